@@ -5,9 +5,10 @@ from __future__ import annotations
 import contextlib
 import shlex
 from collections.abc import Callable, Collection, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import IO
 
 import click
@@ -65,7 +66,8 @@ class Prepared:
         self, stages: Collection[str], log: IO[str], view: View, *, full: bool
     ) -> Iterator[Runner]:
         """Find out which roles of some stages must run, say so, and return what runs them."""
-        runner = Runner(self.call, log, self.redact, view)
+        facts = click.get_current_context().with_resource(TemporaryDirectory(prefix="b2ct-facts-"))
+        runner = Runner(replace(self.call, facts=Path(facts)), log, self.redact, view)
         if set(stages) == {PRECHECK} or (full and self.call.check):
             yield runner
             return

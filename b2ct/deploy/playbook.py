@@ -45,6 +45,8 @@ class Call:
     vault: tuple[tuple[str, bytes], ...] = field(default=(), repr=False)
     extra: tuple[str, ...] = ()
     verbosity: int = 0
+    #: A folder in which the stages of a run share the facts of the hosts.
+    facts: Path | None = None
 
 
 @dataclass(frozen=True)
@@ -87,7 +89,7 @@ def run(
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
-                env=_environment(theirs),
+                env=_environment(theirs, call.facts),
                 pass_fds=passed,
                 start_new_session=True,
             )
@@ -122,7 +124,7 @@ def _argv(
     return [*argv, *call.extra, str(playbook)]
 
 
-def _environment(events: int) -> Mapping[str, str]:
+def _environment(events: int, facts: Path | None) -> Mapping[str, str]:
     kept = {
         name: value
         for name, value in os.environ.items()
@@ -144,12 +146,13 @@ def _environment(events: int) -> Mapping[str, str]:
         kept["LC_ALL"] = "C.UTF-8"  # Ansible ends with an error in any other encoding
     for setting, variable, value in (
         ("DEFAULT_FORKS", "ANSIBLE_FORKS", str(_FORKS)),
-        # Once a stage: a stage has several plays.
         ("DEFAULT_GATHERING", "ANSIBLE_GATHERING", "smart"),
         ("ANSIBLE_PIPELINING", "ANSIBLE_PIPELINING", "true"),
     ):
         if _is_default(setting):
             kept[variable] = value
+    if facts is not None and _is_default("CACHE_PLUGIN"):
+        kept |= {"ANSIBLE_CACHE_PLUGIN": "jsonfile", "ANSIBLE_CACHE_PLUGIN_CONNECTION": str(facts)}
     return kept
 
 

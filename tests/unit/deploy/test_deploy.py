@@ -94,6 +94,19 @@ def test_named_stages_run_whole_and_go_on_where_one_failed(b2ct: Run, scratch: P
         assert "--stage base" not in told
 
 
+def test_facts_are_gathered_once_in_each_run(b2ct: Run, tmp_path: Path) -> None:
+    task = "{ansible.builtin.assert: {that: ansible_facts.os_family is defined}}"
+    for stage in ("base", "network"):
+        play = f"- {{hosts: node1, gather_subset: [min], tasks: [{task}]}}\n"
+        (tmp_path / "playbooks" / f"{stage}.yml").write_text(play)
+    for _ in range(2):
+        done = b2ct("deploy", *TWO, "--json")
+        assert done.exit_code == 0, done.output
+        rows = [json.loads(line) for line in done.stdout.splitlines()]
+        tasks = [row["task"] for row in rows if row["event"] == "result"]
+        assert tasks == ["Gathering Facts", "ansible.builtin.assert", "ansible.builtin.assert"]
+
+
 def test_json_is_one_object_a_line(b2ct: Run, scratch: Path) -> None:
     (scratch / "flag").touch()
     done = b2ct("deploy", *TWO, "--json")
