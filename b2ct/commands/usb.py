@@ -99,7 +99,8 @@ def image_command(
     secrets = load_secrets(site, loaded, vault)
     with ProgressPrinter(as_json=as_json) as progress:
         if debian_image:
-            images = choose_images(loaded, request, progress)
+            with ProgressPrinter(as_json=as_json, unit="%") as building:
+                images = choose_images(loaded, request, building)
             keys, missing = fetch_keys(loaded, images)
             made = make_usb_from_image(
                 loaded, secrets, request, images, output, keys=keys, size=size, progress=progress
