@@ -22,7 +22,7 @@ from b2ct.lab.image import Golden, Image, Say
 from b2ct.lab.lab import Lab
 from b2ct.lab.make import lay_out_saved
 from b2ct.lab.plan import Guest
-from b2ct.lab.qemu import KERNEL, PROGRAM
+from b2ct.lab.qemu import PROGRAM, kernel_line
 
 _SAVE_LIMIT_S: Final = 300.0
 NAME: Final = "golden"
@@ -44,7 +44,7 @@ def shape(guest: Guest) -> dict[str, object]:
 def golden_folder(cache: Path, image: Image, guest: Guest, accel: str) -> Path:
     """Return the folder for the saved machine with a guest's hardware."""
     version = subprocess.run([PROGRAM, "--version"], capture_output=True, text=True, check=False)
-    recipe = [image.folder.name, accel, version.stdout, KERNEL, shape(guest)]
+    recipe = [image.folder.name, accel, version.stdout, kernel_line(accel), shape(guest)]
     digest = hashlib.sha256(json.dumps(recipe, sort_keys=True).encode()).hexdigest()
     return cache / f"golden-{digest[:16]}"
 

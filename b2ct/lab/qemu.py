@@ -20,9 +20,12 @@ _ACCEL: Final = {"tcg": "tcg,thread=multi", "kvm": "kvm"}
 OVMF_CODE: Final = Path("/usr/share/OVMF/OVMF_CODE_4M.fd")
 OVMF_VARIABLES: Final = Path("/usr/share/OVMF/OVMF_VARS_4M.fd")
 #: The watchdog of the emulated board is off: guests have a watchdog card (lab.yml), or softdog.
-KERNEL: Final = (
+_KERNEL: Final = (
     "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off modprobe.blacklist=iTCO_wdt quiet"
 )
+#: Kernel arguments that make a guest faster, by accelerator. With random addresses, QEMU translates
+#: a program again at each start, which then takes three times as long.
+FASTER: Final = {"tcg": ("norandmaps", "init_on_alloc=0"), "kvm": ()}
 
 
 @dataclass(frozen=True)
@@ -50,13 +53,19 @@ class GuestResources:
     wires: tuple[Wire, ...]
 
 
+def kernel_line(accel: str) -> str:
+    """Return the kernel's command line for the guests of :func:`argv`."""
+    return " ".join([_KERNEL, *FASTER[accel]])
+
+
 def argv(guest: Guest, resources: GuestResources) -> list[str]:
     """Return the command line that boots a guest."""
     words = [PROGRAM, "-name", f"b2ct-lab-{resources.lab}-{guest.name}"]
     words += ["-nodefaults", "-no-user-config", "-display", "none"]
     words += ["-machine", "q35", "-accel", _ACCEL[resources.accel], "-cpu", _CPU[resources.accel]]
     words += ["-smp", str(guest.cpus), "-m", str(guest.memory_mib)]
-    words += ["-kernel", str(resources.kernel), "-initrd", str(resources.initrd), "-append", KERNEL]
+    words += ["-kernel", str(resources.kernel), "-initrd", str(resources.initrd)]
+    words += ["-append", kernel_line(resources.accel)]
     words += [*_channel(resources.sockets, QMP), "-mon", f"chardev={QMP},mode=control"]
     words += _channel(resources.sockets, CONSOLE, f",logfile={resources.console_log},logappend=on")
     words += ["-serial", f"chardev:{CONSOLE}"]

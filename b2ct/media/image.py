@@ -52,7 +52,11 @@ def image_folder(image: Image) -> str:
 
 
 def image_archive(
-    selection: Selection, rendered: Rendered, image: Image, keys: Mapping[str, bytes]
+    selection: Selection,
+    rendered: Rendered,
+    image: Image,
+    keys: Mapping[str, bytes],
+    kernel_arguments: Sequence[str],
 ) -> bytes:
     """Return the archive with what the initrd needs to install an image.
 
@@ -68,6 +72,7 @@ def image_archive(
         "IMAGE_BYTES": image.manifest.unpacked,
         "EFI_MIB": EFI_MIB,
         "BOOT_MIB": BOOT_MIB,
+        "KERNEL_ARGUMENTS": " ".join(kernel_arguments),
     }
     own = {
         PRESEED_PATH: rendered.text.encode(),
@@ -96,6 +101,7 @@ def build_image_key(
     images: Sequence[Image],
     out: Path,
     plan: MediaPlan,
+    kernel_arguments: Sequence[str],
     *,
     size: int | None = None,
     progress: Progress = silent,
@@ -118,7 +124,7 @@ def build_image_key(
         kernel=kernel,
         initrd=initrd,
         grub_config=_GRUB_CONFIG,
-        arguments="boot=b2ct quiet",
+        arguments=" ".join(["boot=b2ct", "quiet", *kernel_arguments]),
         plain_entry=False,
         size=size,
         progress=progress,

@@ -214,11 +214,13 @@ def make_usb_from_image(
         "verified_by": "apt: Debian's signature on InRelease, SHA256 of each package",
     }
     manifest = _debian_manifest(selection, texts, facts, chosen.values())
+    arguments = request.kernel_arguments
     archives = [
-        (text, image_archive(selection, text, chosen[text.release], keys)) for text in texts
+        (text, image_archive(selection, text, chosen[text.release], keys, arguments))
+        for text in texts
     ]
     plan = debian_plan(selection, manifest, archives)
-    result = build_image_key([*chosen.values()], out, plan, size=size, progress=progress)
+    result = build_image_key([*chosen.values()], out, plan, arguments, size=size, progress=progress)
     lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
     return _finish(selection, manifest, out, {"menu": lines}, progress=progress)
 

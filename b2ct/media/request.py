@@ -9,8 +9,12 @@ from b2ct.model import ReleaseId
 
 @dataclass(frozen=True)
 class MediumRequest:
-    """The requested nodes: names, or the whole site. ``release`` limits them to one release."""
+    """The requested nodes: names, or the whole site. ``release`` limits them to one release.
+
+    ``kernel_arguments`` are for a key with system images, and for the systems that it installs.
+    """
 
     nodes: tuple[str, ...] = ()
     everything: bool = False
     release: ReleaseId | None = None
+    kernel_arguments: tuple[str, ...] = ()
