@@ -32,6 +32,8 @@ _SYSTEM = (
     "shim-signed",
     "zstd",
 )
+#: What ``b2ct deploy`` would install on nearly every node. They are inactive until then.
+_DEPLOY = ("gpg", "unattended-upgrades")
 #: Microcode, and firmware for network cards and disk controllers of servers.
 FIRMWARE = (
     "amd64-microcode",
@@ -141,7 +143,7 @@ def recipe(site: Site, release: Release, *, services: bool = True) -> Recipe:
         release=release,
         locale=language(site),
         keyboard=keyboard(site),
-        packages=tuple(sorted({*common, *_SYSTEM, *FIRMWARE, _INTEL[release.major]})),
+        packages=tuple(sorted({*common, *_SYSTEM, *_DEPLOY, *FIRMWARE, _INTEL[release.major]})),
         hypervisor=tuple(name for name in wanted if name not in common),
         services=tuple(service_packages(site, release).items()) if services else (),
     )

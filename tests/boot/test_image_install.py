@@ -17,6 +17,7 @@ from b2ct.cli import main
 from b2ct.image.build import ensure
 from b2ct.image.recipe import recipes
 from b2ct.image.store import Image
+from b2ct.lab.qemu import FASTER
 from b2ct.load import load_site
 from b2ct.media.make import FinishedMedium, make_usb_from_image
 from b2ct.media.request import MediumRequest
@@ -33,6 +34,7 @@ from tests.boot.test_install import (
     TARGET,
     RootHash,
     check_first_start,
+    check_installed,
     machine_spec,
     public,
 )
@@ -154,7 +156,7 @@ def site_text(mirror: str, ssh_key: str, releases: tuple[str, str]) -> str:
 
 def make_key(site: Site, images: tuple[Image, ...], out: Path) -> FinishedMedium:
     """Make the key of the whole site."""
-    everything = MediumRequest(everything=True)
+    everything = MediumRequest(everything=True, kernel_arguments=FASTER["tcg"])
     return make_usb_from_image(site, RootHash(), everything, images, out, keys={})
 
 
@@ -194,6 +196,38 @@ def test_a_server_with_debian_12(folder: Path, ssh_key: Path, mirror) -> None:
     assert has_boot_entry(folder / "efi-variables.fd")
     sha256 = made.sha256("debian-12")
     check_first_start(folder, ssh_key, sha256, "uefi", "debian-12")
+
+
+@pytest.mark.install
+@pytest.mark.parametrize(
+    "controllers", [("megasas-gen2",), ("virtio-scsi-pci",) * 2], ids=["raid", "two-paths"]
+)
+def test_a_disk_behind_controllers(folder: Path, made, ssh_key: Path, controllers) -> None:
+    disk = blank_disk(folder / "right.img", 16)
+    extra: tuple[str, ...] = ()
+    for number, controller in enumerate(controllers, 1):
+        file = f"if=none,id=path{number},format=raw,cache=unsafe,file.locking=off,file={disk}"
+        device = f"scsi-hd,bus=hba{number}.0,drive=path{number},bootindex={number}"
+        device += f",serial={TARGET},wwn=0x50000b2c70000009"
+        extra += ("-device", f"{controller},id=hba{number}", "-drive", file, "-device", device)
+    spec = machine_spec("install", (Drive(made.key.out, "usb", boot=True),), None)
+    # After a power cut, the disk has a volume group already.
+    with Machine(dataclasses.replace(spec, name="cut", extra=extra), folder) as machine:
+        machine.wait_for(r"b2ct: copying the system", limit_s=900)
+    with Machine(dataclasses.replace(spec, extra=extra), folder) as machine:
+        machine.wait_for(r"b2ct: server1 is ready", limit_s=1800)
+        machine.wait_exit(limit_s=120)
+    port = free_port()
+    ssh = Ssh(ssh_key, port)
+    spec = machine_spec("installed", (), port)
+    with Machine(dataclasses.replace(spec, extra=extra), folder) as machine:
+        machine.qmp("set_link", name="net1", up=False)
+        ssh.wait(machine, 1800)
+        check_installed(ssh, public(ssh_key), "debian-13")
+        if len(controllers) > 1:
+            assert "mpath" in ssh.run("lsblk --inverse --output TYPE /dev/b2ct/root")
+            ssh.run("echo offline | sudo tee /sys/block/sda/device/state")
+        ssh.run("sudo vgchange --addtag changed b2ct")
 
 
 def has_boot_entry(variables: Path) -> bool:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Settings of the initrd, written before the kernel is installed: it starts the installation from a
+# Settings that packages read when they are installed. The initrd starts the installation from a
 # key, and later the installed server, whatever that server's disks and file systems are.
 # Usage: early.sh ROOT
 set -eu
@@ -14,3 +14,5 @@ cat >"$root/etc/initramfs-tools/hooks/b2ct" <<'END'
 manual_add_modules loop squashfs overlay vfat nls_cp437 nls_ascii nls_iso8859-1 nls_utf8 efivarfs
 END
 chmod 755 "$root/etc/initramfs-tools/hooks/b2ct"
+# Automatic updates are off until b2ct deploy sets them up, if the site wants them.
+echo 'unattended-upgrades unattended-upgrades/enable_auto_updates boolean false' | chroot "$root" debconf-set-selections

@@ -28,6 +28,9 @@ sed -i "s/^XKBLAYOUT=.*/XKBLAYOUT=\"$layout\"/; s/^XKBVARIANT=.*/XKBVARIANT=\"$v
 # The keymap is computed here, instead of at the first start of each server.
 inside setupcon --save-only
 
+# Long descriptions of packages are more than a third of the lists that apt downloads and reads.
+echo 'Acquire::Languages "none";' >"$root/etc/apt/apt.conf.d/20b2ct-languages"
+
 # Controllers with many disks can take longer than the default 90 seconds until all disks are there.
 mkdir -p "$root/etc/systemd/system.conf.d"
 printf '[Manager]\nDefaultDeviceTimeoutSec=10min\n' >"$root/etc/systemd/system.conf.d/b2ct.conf"
@@ -49,6 +52,8 @@ fi
 # the installation takes the one that suits the server's firmware.
 mkdir "$root/usr/lib/b2ct/grub"
 inside sh -c 'cd /usr/lib/b2ct/grub && apt-get -q -o APT::Sandbox::User=root download grub-pc grub-efi-amd64'
+# Only servers whose system disk has several paths get this one.
+inside sh -c 'cd /usr/lib/b2ct && apt-get -q -o APT::Sandbox::User=root download multipath-tools-boot'
 
 for modules in "$root"/lib/modules/*; do
     inside update-initramfs -c -k "${modules##*/}"

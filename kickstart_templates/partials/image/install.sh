@@ -32,12 +32,32 @@ find_partition() {
     [ -e "$partition" ] || fail "partition $1 of $chosen_disk is missing"
 }
 
-# The initrd activates all LVM volumes that it finds. On this disk they are in the way.
+# release_disk NAME: the initrd activates all LVM volumes that it finds. On this disk they are in the way.
 # (sed reverses the lines: what is built upon another volume comes first.)
 release_disk() {
-    lsblk -nro NAME "$R/dev/$chosen_disk" | sed '1!G;h;$!d' | while read -r volume_name; do
+    lsblk -nro NAME "$R/dev/$1" | sed '1!G;h;$!d' | while read -r volume_name; do
         [ ! -e "$R/dev/mapper/$volume_name" ] || dmsetup remove --noudevsync "$volume_name"
     done
+}
+
+# LVM refuses to change a volume group that it sees twice, so the installation uses one path of a SCSI disk.
+# The kernel forgets the others until the restart. $multipath says whether there were any.
+drop_other_paths() {
+    multipath=no
+    find_same_disk "$chosen_disk"
+    for other_path in $same_disk; do
+        if [ "$other_path" != "$chosen_disk" ] && [ -e "$R/sys/block/$other_path/device/delete" ]; then
+            multipath=yes
+            release_disk "$other_path"
+            echo 1 >"$R/sys/block/$other_path/device/delete"
+        fi
+    done
+}
+
+# The initrd of the new system must join the paths, before LVM takes one of them. The package builds it again.
+install_multipath() {
+    chroot "$T" /bin/sh -eu -c "multipath -a /dev/$chosen_disk
+        dpkg -i /usr/lib/b2ct/multipath-tools-boot_*.deb" || fail 'multipath could not be set up'
 }
 
 # LVM creates the device files itself, which is faster than to wait for udev.
@@ -51,7 +71,7 @@ configure_lvm() {
 # its first moment on. Then the partition needs it no more: so the partition table never changes while there is
 # something on the disk that a power cut at this moment could take away.
 make_partitions() {
-    release_disk
+    release_disk "$chosen_disk"
     # GRUB needs an EFI system partition, or on a GPT a BIOS boot partition.
     first="size=1MiB, type=21686148-6449-6E6F-744E-656564454649"
     [ ! -d "$R/sys/firmware/efi" ] || first="size=${EFI_MIB}MiB, type=uefi"
@@ -226,7 +246,7 @@ install_loader() {
         done
         answer="grub-pc/install_devices multiselect $stable_name"
     fi
-    printf '%s\n' "$loader $answer" "$loader grub2/linux_cmdline string $CONSOLES" |
+    printf '%s\n' "$loader $answer" "$loader grub2/linux_cmdline string $CONSOLES${KERNEL_ARGUMENTS:+ $KERNEL_ARGUMENTS}" |
         chroot "$T" debconf-set-selections || fail "$loader could not be configured"
     chroot "$T" /bin/sh -eu -c "export DEBIAN_FRONTEND=noninteractive
         dpkg -i /usr/lib/b2ct/grub/${loader}_*.deb
@@ -269,6 +289,7 @@ image() {
     to_keep=''
     if [ "$known" = no ]; then run_dialog; else select_disk; fi
     write_down
+    drop_other_paths
     read_to_keep
     find_group
     if [ "$known" = yes ]; then
@@ -291,12 +312,15 @@ image() {
     progress 68 'configuring the system'
     personalise
     progress 72 'installing the boot loader'
+    [ "$multipath" = no ] || install_multipath
     install_loader
     progress 92 'creating accounts'
     remember kickstart_sha256 kickstart_short known kind host_name chosen_disk
     for next in late last; do
         sh "$W/script" "$next" || fail "step $next of the configuration failed"
     done
+    # The image has the keymap of this keyboard. The first start would compute it again if it were older than the settings.
+    touch -c "$T"/etc/console-setup/cached_*
     sync
     umount -R "$T" || fail 'the new system could not be unmounted'
     vgchange -q --deltag "$UNFINISHED" "$GROUP" || fail "the volume group $GROUP could not be changed"
