@@ -47,4 +47,4 @@ class Ssh:
                 raise MachineError(
                     f"no login over ssh in {limit_s:.0f} s\n{machine.console[-3000:]}"
                 )
-            time.sleep(10)
+            time.sleep(1)

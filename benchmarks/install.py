@@ -1,0 +1,107 @@
+"""Measure the way of a virtual server from its install key to a login over ssh.
+
+    .venv/bin/python benchmarks/install.py [--firmware bios uefi]
+
+The key has the system image of Debian 13, which is built first if necessary. The result is a table
+with the seconds of each step. Then the installed server reads as many bytes from the key as the
+image has, and writes as many as the system has: no way to copy the image can be faster than that.
+"""
+
+from __future__ import annotations
+
+import argparse
+import dataclasses
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
+
+from b2ct.image.store import Manifest  # noqa: E402
+from b2ct.ssh_keys import new_key, write_private  # noqa: E402
+from tests.boot.installer import archive  # noqa: E402
+from tests.boot.qemu import Drive, Machine, free_port  # noqa: E402
+from tests.boot.ssh import Ssh  # noqa: E402
+from tests.boot.test_image_install import Server, prepare  # noqa: E402
+from tests.boot.test_install import TARGET, machine_spec  # noqa: E402
+
+_COPY = "copy the system"
+#: The steps of an installation, and the message that follows each.
+_STEPS = {
+    "start from the key": "checking the system image",
+    "verify the image, choose the disk": "installing on",
+    "create the volumes": "copying the system",
+    _COPY: "configuring the system",
+    "boot loader and accounts": "server1 is ready",
+}
+_LIMIT_S = 1800
+
+
+def measure(server: Server, ssh_key: Path, image: Manifest) -> dict[str, float]:
+    """Install and start a server, and return its column of the table."""
+    column: dict[str, float] = {}
+    begun = time.monotonic()
+
+    def ended(step: str) -> None:
+        column[step] = time.monotonic() - begun - sum(column.values())
+
+    with Machine(server.spec("install"), server.folder) as machine:
+        for step, message in _STEPS.items():
+            machine.wait_for(f"b2ct: {message}", limit_s=_LIMIT_S)
+            ended(step)
+        machine.wait_exit(limit_s=_LIMIT_S)
+    installing_cpu_s = machine.cpu_s
+    port = free_port()
+    ssh = Ssh(ssh_key, port)
+    disk = Drive(server.folder / "right.img", "virtio", boot=True, serial=TARGET, keep_writes=True)
+    spec = machine_spec("installed", (disk, Drive(server.stick, "usb")), port)
+    with Machine(dataclasses.replace(spec, firmware=server.firmware), server.folder) as machine:
+        # Only the first card leads to the host.
+        machine.qmp("set_link", name="net1", up=False)
+        ssh.wait(machine, _LIMIT_S)
+        ended("first start, until ssh answers")
+        column["from the key to ssh"] = sum(column.values())
+        limit = _read_and_write(ssh, image)
+    return column | {
+        "CPU s of the installation": installing_cpu_s,
+        "read the image, and write as much as the system has": limit,
+        "ratio of the copy to that": column[_COPY] / limit,
+    }
+
+
+def _read_and_write(ssh: Ssh, image: Manifest) -> float:
+    ssh.run("systemctl is-system-running --wait", check=False)
+    script = f"""date +%s.%N
+        dd if=/dev/sda of=/dev/null bs=1M count={image.size >> 20}
+        dd if=/dev/zero of=/zeros bs=1M count={image.unpacked >> 20} conv=fsync
+        date +%s.%N"""
+    begun, ended = map(float, ssh.run("sudo sh -e", given=script).split())
+    return ended - begun
+
+
+def main() -> None:
+    """Print the table."""
+    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser.add_argument("--firmware", nargs="+", choices=("bios", "uefi"), default=("bios", "uefi"))
+    firmwares = parser.parse_args().firmware
+    with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as temporary, archive() as mirror:
+        folder = Path(temporary)
+        pair, ssh_key = new_key("benchmark"), folder / "id"
+        write_private(ssh_key, pair.private)
+        ssh_key.with_suffix(".pub").write_text(pair.public)
+        made = prepare(folder, ssh_key, mirror, ("debian-13", "debian-13"))
+        columns = []
+        for firmware in firmwares:
+            print(f"installing with {firmware.upper()}", file=sys.stderr)
+            (folder / firmware).mkdir()
+            server = Server(folder / firmware, firmware, made.key.out)
+            columns.append(measure(server, ssh_key, made.images[0].manifest))
+    print(f"| step, in s | {' | '.join(firmwares).upper()} |\n|---|{'---|' * len(columns)}")
+    for row in columns[0]:
+        print(f"| {row} | {' | '.join(f'{column[row]:.1f}' for column in columns)} |")
+
+
+if __name__ == "__main__":
+    main()
