@@ -11,7 +11,7 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands._options import site_argument, vault_options
 from b2ct.console import ProgressPrinter, human_time, table
-from b2ct.load import VaultOptions, read_site
+from b2ct.load import VaultOptions
 
 _STEPS = ("install", "deploy", "verify")
 EXIT_FAILED = 1
@@ -33,7 +33,8 @@ def command(site: Path, *, nodes: tuple[str, ...], until: str, vault: VaultOptio
 
     Each node, or each NODE, becomes an empty virtual server that boots the install key of the site
     and installs itself from the system image. Then b2ct deploy configures the servers, and b2ct
-    verify checks them. Real servers are not touched.
+    verify checks them. Real servers are not touched: a simulated power switch replaces the fence
+    devices, and sections of site.yml that need other nodes are left out.
 
     The virtual servers go on running: b2ct lab ssh logs in to them, b2ct lab down removes them.
     Run the command again to continue after an interruption.
@@ -48,12 +49,13 @@ def command(site: Path, *, nodes: tuple[str, ...], until: str, vault: VaultOptio
       b2ct lab ssh torino cache1
       b2ct lab down torino
     """
-    from b2ct.lab.inventory import write_inventory
-    from b2ct.lab.rehearse import install, lock_rehearsal, open_rehearsal
+    from b2ct.lab.inventory import FOLDER, write_inventory
+    from b2ct.lab.rehearse import connect_power_switch, install, lock_rehearsal, open_rehearsal
 
     def say(text: str) -> None:
         click.echo(text, err=True)
 
+    steps = _STEPS[1 : _STEPS.index(until) + 1]
     begun = time.monotonic()
     times: list[tuple[str, float]] = []
 
@@ -61,25 +63,21 @@ def command(site: Path, *, nodes: tuple[str, ...], until: str, vault: VaultOptio
         times.append((what, time.monotonic() - since))
 
     click.get_current_context().with_resource(lock_rehearsal(site))
-    with ProgressPrinter() as progress:
-        lab = open_rehearsal(site, nodes, vault, say, progress)
-        note("create the key and the servers", begun)
     with ProgressPrinter(unit="%") as progress:
+        lab = open_rehearsal(site, nodes, vault, deploy=bool(steps), say=say, progress=progress)
+        note("create the key and the servers", begun)
         times += [(f"install {name}", taken) for name, taken in install(lab, progress).items()]
     with ProgressPrinter(unit="nodes") as progress:
         since = time.monotonic()
         lab.begin(progress)
         note("start the installed servers", since)
-    folder = write_inventory(lab.folder, lab.running)
-    names = [guest.name for guest in lab.running.guests]
-    limited = len(names) < len(read_site(site).site.nodes)
-    report = lab.folder / "acceptance.html"
-    words = {
-        "deploy": ["deploy", str(folder), *(["--limit", ",".join(names)] if limited else [])],
-        "verify": ["verify", str(folder), *names, "--html", str(report)],
-    }
+    if steps:
+        connect_power_switch(lab)
+        write_inventory(lab.folder, lab.running)
+    folder, report = str(lab.folder / FOLDER), lab.folder / "acceptance.html"
+    words = {"deploy": ["deploy", folder], "verify": ["verify", folder, "--html", str(report)]}
     failed = ""
-    for step in _STEPS[1 : _STEPS.index(until) + 1]:
+    for step in steps:
         since = time.monotonic()
         code = _run([*words[step], *_vault_words(vault)])
         note(f"b2ct {step}", since)

@@ -11,14 +11,20 @@ import uuid
 from typing import Any, Final
 
 from b2ct.lab.plan import OWN_DISK, Card, Guest
+from b2ct.lab.running import HOST
 from b2ct.model import Site
 from b2ct.model.interfaces import interfaces
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.render.debian.network import hosts, network_files, node_addresses
 from b2ct.ssh_keys import KeyPair
 
-#: The address at which guests reach the loopback of their host.
-HOST: Final = "10.0.2.2"
+#: The settings of the fence agent in a guest.
+POWER_FILE: Final = "/etc/b2ctlab/power.json"
+
+
+def power_settings(host: str, port: int, token: str) -> str:
+    """Return the text of :data:`POWER_FILE`."""
+    return json.dumps({"ip": host, "ipport": port, "password": token}) + "\n"
 
 
 def identity(
@@ -31,12 +37,11 @@ def identity(
         *network_files(interfaces(site, node)),
         hosts(site, node.name, node_addresses(node)),
     )
-    power = {"ip": HOST, "ipport": power_port, "password": token}
     files = [
         *(_link(card) for card in guest.cards),
         *(_file(file.path, file.text(macs), int(file.mode, 8)) for file in system_files),
         _unreachable_subnets(site),
-        _file("/etc/b2ctlab/power.json", json.dumps(power) + "\n", 0o600),
+        _file(POWER_FILE, power_settings(HOST, power_port, token), 0o600),
         _file("/etc/ssh/ssh_host_ed25519_key", host_key.private, 0o600),
         _file("/etc/ssh/ssh_host_ed25519_key.pub", host_key.public, 0o644),
     ]

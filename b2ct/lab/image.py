@@ -28,7 +28,7 @@ from b2ct.model import RELEASES, ReleaseId
 from iso_builder.progress import silent
 
 RELEASE: Final = RELEASES[ReleaseId.DEBIAN_12]
-_RECIPE: Final = Path(__file__).parent / "image"
+RECIPE: Final = Path(__file__).parent / "image"
 _SIZE: Final = "8G"
 #: Disk space that the tree and the image need during the build, in bytes.
 _ROOM: Final = 4 << 30
@@ -87,14 +87,14 @@ def cache_folder() -> Path:
 
 def packages() -> tuple[str, ...]:
     """Return the packages of the image."""
-    lines = (_RECIPE / "packages.txt").read_text(encoding="utf-8").splitlines()
+    lines = (RECIPE / "packages.txt").read_text(encoding="utf-8").splitlines()
     return tuple(line for line in lines if line and not line.startswith("#"))
 
 
 def recipe_hash() -> str:
     """Return a hash of everything that defines an image, except for the package versions."""
     digest = hashlib.sha256(f"{RELEASE.suite} {_SIZE}".encode())
-    for path in sorted(_RECIPE.iterdir()):
+    for path in sorted(RECIPE.iterdir()):
         content = path.read_bytes()
         digest.update(f"{path.name} {len(content)}\n".encode() + content)
     return digest.hexdigest()[:16]
@@ -129,12 +129,12 @@ def ensure(cache: Path, say: Say) -> Image:
 
 def pack_argv(folder: Path) -> list[str]:
     """Return the command that writes a system, as a tar archive, into an image in a folder."""
-    return as_root(["sh", str(_RECIPE / "pack.sh"), str(folder), _SIZE])
+    return as_root(["sh", str(RECIPE / "pack.sh"), str(folder), _SIZE])
 
 
 def _build(result: Path) -> None:
     archive = read_archive(RELEASE)
-    with workplace(_RECIPE) as place:
+    with workplace(RECIPE) as place:
         hooks = (
             f'--essential-hook=sh "{place}/hooks/early.sh" "$1"',
             f'--customize-hook=sh "{place}/hooks/setup.sh" "$1"',

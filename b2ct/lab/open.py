@@ -16,6 +16,7 @@ from b2ct.lab.inventory import FOLDER as INVENTORY
 from b2ct.lab.inventory import write_inventory
 from b2ct.lab.lab import Lab
 from b2ct.lab.plan import plan
+from b2ct.lab.site import refuse_real_disks
 from b2ct.load import LoadedSite, read_site
 from iso_builder.progress import Progress
 
@@ -99,6 +100,7 @@ def create(
     :param resume: resume guests from a saved machine, which is created if necessary.
     """
     planned = plan(loaded.site, custom or settings.read_settings(loaded.path))
+    refuse_real_disks(loaded.site, [guest.name for guest in planned.guests])
     make.require_programs()
     make.require_memory(planned)
     cache = image.cache_folder()

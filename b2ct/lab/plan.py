@@ -120,13 +120,12 @@ def _guest(
     site: Site, node: ResolvedNode, segments: list[frozenset[str]], settings: Settings
 ) -> Guest:
     cards = []
+    macs = guest_macs(site, node)
     for link in node.links:
         segment = next(
             number for number, names in enumerate(segments) if link.network_name in names
         )
-        for name in node.cards_of(link.device):
-            mac = node.macs.get(name) or _mac(site.site.name, node.name, name)
-            cards.append(Card(name, mac, segment))
+        cards += [Card(name, macs[name], segment) for name in node.cards_of(link.device)]
     disks = [
         _disk(site, name, lun)
         for name, lun in settings.luns.items()
@@ -193,6 +192,12 @@ def _segments(nodes: Iterable[ResolvedNode]) -> list[frozenset[str]]:
             joined = frozenset(wire).union(*(group for group in groups if group & wire))
             groups = [group for group in groups if not group & wire] + [joined]
     return groups
+
+
+def guest_macs(site: Site, node: ResolvedNode) -> dict[str, str]:
+    """Return the MAC addresses of a node's guest: those of site.yml, and made-up ones."""
+    cards = (card for link in node.links for card in node.cards_of(link.device))
+    return {**{card: _mac(site.site.name, node.name, card) for card in cards}, **node.macs}
 
 
 def _mac(site: str, node: str, card: str) -> str:

@@ -16,15 +16,20 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Final
 
+from b2ct.base.download import Client, Retries
 from b2ct.deploy import lock
 from b2ct.errors import B2ctError
-from b2ct.lab.image import Say
+from b2ct.lab.identity import POWER_FILE, power_settings
+from b2ct.lab.image import RECIPE, Say
 from b2ct.lab.lab import INSTALLED, Lab
 from b2ct.lab.open import lab_folder
 from b2ct.lab.running import RunningGuest
-from b2ct.lab.servers import create_servers
+from b2ct.lab.servers import create_servers, with_debian
 from b2ct.lab.settings import read_settings
-from b2ct.load import VaultOptions, load_secrets, read_site
+from b2ct.lab.site import AGENT, lab_site
+from b2ct.load import LoadedSite, VaultOptions, load_secrets, read_site
+from b2ct.model import Role
+from b2ct.suggest import did_you_mean
 from iso_builder.progress import Progress
 
 #: What the installation prints on the console; see kickstart_templates/partials/image/.
@@ -48,11 +53,18 @@ def lock_rehearsal(site: Path) -> contextlib.AbstractContextManager[None]:
 
 
 def open_rehearsal(
-    site: Path, nodes: Collection[str], vault: VaultOptions, say: Say, progress: Progress
+    site: Path,
+    nodes: Collection[str],
+    vault: VaultOptions,
+    *,
+    deploy: bool,
+    say: Say,
+    progress: Progress,
 ) -> Lab:
     """Return the rehearsal of a site, with its keeper running; create it if there is none.
 
     :param nodes: only these nodes; all if empty.
+    :param deploy: they will be deployed, too: say first what cannot be.
     :raises B2ctError: the site has another lab, or cannot be rehearsed.
     """
     loaded = read_site(site)
@@ -62,8 +74,12 @@ def open_rehearsal(
         # A run that was killed while it created the lab may have left a part of it.
         shutil.rmtree(folder, ignore_errors=True)
         settings = read_settings(loaded.path)
-        if nodes:
-            settings = settings.model_copy(update={"nodes": tuple(nodes)})
+        names = tuple(nodes) or settings.nodes or with_debian(loaded.site, say)
+        settings = settings.model_copy(update={"nodes": names})
+        for name in sorted(set(names) - loaded.site.nodes.keys()):
+            raise B2ctError(f"unknown node {name!r}", did_you_mean(name, loaded.site.nodes))
+        if deploy:
+            _say_limits(loaded, names, say)
         secrets = load_secrets(loaded.path, loaded.site, vault)
         lab = create_servers(loaded, secrets, folder, settings, say=say, progress=progress)
     elif not lab.running.gateway:
@@ -76,12 +92,46 @@ def open_rehearsal(
             f"the rehearsal of {loaded.site.site.name} was begun without {', '.join(others)}",
             f"remove it, and begin again: b2ct lab down {site}",
         )
+    elif deploy:
+        _say_limits(loaded, [guest.name for guest in lab.running.guests], say)
     if lab.keeper is None:
         # The folder of its sockets goes when the host restarts.
         for guest in lab.running.guests:
             guest.sockets.mkdir(mode=0o700, parents=True, exist_ok=True)
         lab.start_keeper()
     return lab
+
+
+def _say_limits(loaded: LoadedSite, names: Collection[str], say: Say) -> None:
+    """Say which parts of the site cannot be deployed on these nodes, and what they need."""
+    site = loaded.site
+    if left_out := lab_site(loaded, names, rehearsal=True).left_out:
+        say(f"these sections of site.yml need other nodes, and are left out: {', '.join(left_out)}")
+    if {*site.with_role(Role.CONTROL), *site.with_role(Role.HYPERVISOR)}.isdisjoint(names):
+        return
+    try:
+        Client(Retries(attempts=1)).get_small_file(site.opennebula.gpg_key)
+    except B2ctError as error:
+        say(
+            f"the stage opennebula will probably fail for lack of its packages: {error.message};"
+            " name a mirror under opennebula.repository and opennebula.gpg_key in site.yml"
+        )
+
+
+def connect_power_switch(lab: Lab) -> None:
+    """Give each running server the fence agent that stands for the management boards."""
+    running = lab.running
+    files = (
+        (f"/usr/sbin/{AGENT}", "755", (RECIPE / AGENT).read_text("utf-8")),
+        (POWER_FILE, "600", power_settings(running.host, running.power_port, running.token)),
+    )
+    for guest in running.guests:
+        for path, mode, text in files:
+            # A pair that is deployed already may run the agent at any moment.
+            command = f"install -D -m {mode} /dev/stdin {path}.new && mv {path}.new {path}"
+            done = lab.run(guest.name, command, stdin=text)
+            if done.returncode != 0:
+                raise B2ctError(f"{guest.name}: cannot write {path}: {done.stderr.strip()}")
 
 
 def install(lab: Lab, progress: Progress) -> dict[str, float]:

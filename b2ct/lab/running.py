@@ -15,6 +15,8 @@ from iso_builder.atomic import atomic_output
 RUNNING_FILE: Final = "lab.json"
 KEEPER_FILE: Final = "keeper.json"
 CONTROL: Final = "control"
+#: The address at which guests reach the loopback of their host, by QEMU's default.
+HOST: Final = "10.0.2.2"
 
 
 @dataclass(frozen=True)
@@ -50,6 +52,8 @@ class Running:
     self_test_s: int = 0
     #: The command line of the gateway of the service network. Only rehearsals have one.
     gateway: tuple[str, ...] = ()
+    #: The address at which guests reach the power switch.
+    host: str = HOST
 
     def guest(self, name: str) -> RunningGuest:
         """Return a guest by its name."""

@@ -18,8 +18,9 @@ from b2ct.lab import inventory, make, running
 from b2ct.lab.accel import accelerator
 from b2ct.lab.image import Say
 from b2ct.lab.lab import Lab
-from b2ct.lab.plan import Guest, Plan, plan
+from b2ct.lab.plan import Guest, Plan, guest_macs, plan
 from b2ct.lab.qemu import (
+    FASTER,
     OVMF_VARIABLES,
     Cable,
     ServerResources,
@@ -72,10 +73,7 @@ def create_servers(
     :raises B2ctError: a node that cannot be rehearsed, or too little memory or disk space.
     """
     memory = max(settings.memory, _MEMORY_MIB)
-    names = settings.nodes or _with_debian(loaded.site, say)
-    planned = plan(
-        loaded.site, settings.model_copy(update={"memory": memory, "nodes": names}), DEBIAN
-    )
+    planned = plan(loaded.site, settings.model_copy(update={"memory": memory}), DEBIAN)
     nodes = [guest.node for guest in planned.guests]
     addresses = {node.name: _address(node) for node in nodes}
     make.require_programs()
@@ -95,16 +93,15 @@ def create_servers(
     keys, missing = fetch_keys(site, images)
     for reason in missing:
         say(reason)
-    request = MediumRequest(everything=True)
-    make_usb_from_image(site, vault, request, images, folder / _KEY, keys=keys, progress=progress)
     accel = accelerator(images[0].folder / "vmlinuz", say)
+    request = MediumRequest(everything=True, kernel_arguments=FASTER[accel])
+    make_usb_from_image(site, vault, request, images, folder / _KEY, keys=keys, progress=progress)
     made = _lay_out(site, loaded.path, planned, addresses, folder=folder, accel=accel, uefi=uefi)
     running.write(folder, made)
-    inventory.write_inventory(folder, made)
     return Lab(folder, made)
 
 
-def _with_debian(site: Site, say: Say) -> tuple[str, ...]:
+def with_debian(site: Site, say: Say) -> tuple[str, ...]:
     """Return the nodes that can be rehearsed, and name the others."""
     others = [node for node in site.resolved.values() if node.release.id not in DEBIAN]
     if len(others) == len(site.nodes):
@@ -142,7 +139,7 @@ def as_rehearsed(site: Site, guests: Iterable[Guest], ssh_key: str) -> Site:
         if not disk.rule:
             names = {"by_id": None, "by_path": None, "device": None, "serial": _serial(guest.node)}
             disk = disk.model_copy(update=names)
-        macs = {**guest.node.macs, **{card.name: card.mac for card in guest.cards}}
+        macs = guest_macs(site, guest.node)
         nodes[guest.name] = nodes[guest.name].model_copy(update={"disk": disk, "macs": macs})
     admins = tuple(
         admin.model_copy(update={"ssh_keys": (*admin.ssh_keys, ssh_key)})
@@ -241,7 +238,9 @@ def _lay_out(
         token=secrets.token_urlsafe(24),
         segments=planned.segments,
         guests=tuple(guests),
+        self_test_s=planned.self_test_s,
         gateway=tuple(_gateway(site, forwards, cables, sockets)),
+        host=_gateway_addresses(site)[1],
     )
 
 
@@ -249,6 +248,14 @@ def _gateway(
     site: Site, forwards: Mapping[str, int], cables: Sequence[Cable], sockets: Path
 ) -> list[str]:
     """Return the command line of the gateway that site.yml names, with its name server."""
+    inner, outer = (
+        Cable(sockets / f"{name}-filter", sockets / f"{name}-qemu") for name in ("inner", "outer")
+    )
+    return gateway_argv(*_gateway_addresses(site), forwards, cables, inner=inner, outer=outer)
+
+
+def _gateway_addresses(site: Site) -> tuple[str, str, str]:
+    """Return the subnet of the service network, and in it the host and the name server."""
     name = site.service_network
     assert name is not None
     network = site.networks[name].ipv4
@@ -259,12 +266,7 @@ def _gateway(
     dns = dns or next(unused)
     # QEMU's network has two addresses, for the host and for the name server. Both work as gateway.
     gateway = next(unused) if network.gateway in (None, dns) else network.gateway
-    inner, outer = (
-        Cable(sockets / f"{name}-filter", sockets / f"{name}-qemu") for name in ("inner", "outer")
-    )
-    return gateway_argv(
-        *(str(subnet), str(gateway), str(dns)), forwards, cables, inner=inner, outer=outer
-    )
+    return str(subnet), str(gateway), str(dns)
 
 
 def _unused(subnet: IPv4Network, taken: Iterable[tuple[int, int]]) -> Iterator[IPv4Address]:

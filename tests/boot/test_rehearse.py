@@ -6,12 +6,14 @@ import hashlib
 import http.server
 import json
 import os
+import re
 import shlex
 import ssl
 import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -20,6 +22,8 @@ import pytest
 from pydantic import SecretStr
 
 from b2ct.lab.inventory import KEY_FILE
+from b2ct.lab.lab import Lab
+from b2ct.lab.rehearse import connect_power_switch
 from b2ct.load import Secrets
 from tests import small_worker
 from tests.boot.installer import (
@@ -62,6 +66,10 @@ networks:
   service:
     purpose: service
     ipv4: {{subnet: {SUBNET}, gateway: {GATEWAY}}}
+    service_addresses: {{control: 10.0.2.5}}
+  private:
+    purpose: private
+    ipv4: {{subnet: 10.78.0.0/24}}
 install:
   release: {{release}}
   ask: []
@@ -80,12 +88,15 @@ nodes:
       root: {size: 10GiB, mount: /}
       cache: {size: 2GiB, mount: /var/spool/squid}
 """
-CLOUD = """\
+#: The beginning of the section ``opennebula``.
+_OPENNEBULA = """\
 opennebula:
   version: "7.0"
   repository: {packages}
   gpg_key: {packages}/repo2.key
   gpg_fingerprint: {fingerprint}
+"""
+CLOUD = """\
   test_template: {trial}
   virtual_networks:
     lan:
@@ -121,6 +132,46 @@ nodes:
     macs: {lan0: "52:54:00:77:00:22"}
     addresses: {service: 10.0.2.22}
 """
+#: As on real servers, with management boards. The hypervisor cannot be rehearsed.
+PAIR = """\
+  hosts: {node1: {}}
+ha:
+  address: control
+  links: [private, service]
+  volumes:
+    database: {mount: /var/lib/mysql}
+    one: {mount: /var/lib/one}
+hardware:
+  server:
+    nics: [lan0, lan1]
+    attach: {service: {device: lan0}, private: {device: lan1}}
+    disk: {rule: {type: any}}
+    volumes:
+      root: {size: 14GiB, mount: /}
+      database: {purpose: drbd, size: 768MiB}
+      one: {purpose: drbd, size: 512MiB}
+    fence:
+      - agent: fence_ipmilan
+        options: {ip: "bmc-{node}.lab.example.org", username: b2ct}
+nodes:
+  control1:
+    roles: [control]
+    hardware: server
+    serial: S1
+    addresses: {service: 10.0.2.21, private: 10.78.0.21}
+  control2:
+    roles: [control]
+    hardware: server
+    serial: S2
+    addresses: {service: 10.0.2.22, private: 10.78.0.22}
+  node1:
+    roles: [hypervisor]
+    release: almalinux-9
+    hardware: server
+    serial: S3
+    volumes: {database: none, one: none}
+    addresses: {service: 10.0.2.23, private: 10.78.0.23}
+"""
 ROOT_PASSWORD = SecretStr("a password of the test")
 #: Settings of a server with UEFI, and with another disk, which nobody may change.
 LAB = """\
@@ -132,6 +183,7 @@ VAULT = """\
 vault_oneadmin_password: not-a-real-password
 vault_opennebula_db_password: correct-horse-battery
 vault_opennebula_user_passwords: {small: a-third-one}
+vault_fence_passwords: {control1: of-a-board, control2: of-a-board, node1: of-a-board}
 """
 
 
@@ -260,7 +312,16 @@ def test_a_server_installs_itself_after_a_power_cut(tmp_path: Path) -> None:
         keys = f"{SSH_KEY}\n{own.strip()} b2ct-lab-lab"
         root_hash = Secrets("lab", ROOT_PASSWORD).hashed("root")
         assert root_hash is not None
-        check_installed(Ssh(lab / KEY_FILE, node["ssh_port"]), keys, RELEASE, root_hash)
+        ssh = Ssh(lab / KEY_FILE, node["ssh_port"])
+        check_installed(ssh, keys, RELEASE, root_hash)
+        assert "Periodic::Unattended-Upgrade" not in ssh.run("apt-config dump")
+        keymap = "find /etc/console-setup -name '*.kmap.gz' ! -newermt \"$(uptime -s)\""
+        assert ssh.run(keymap), "the first start has computed the keymap again"
+
+        running = Lab.at(lab)
+        assert running is not None
+        connect_power_switch(running)
+        assert ssh.run("sudo fence_b2ctlab --action=status --plug=server1") == "Status: ON"
 
 
 def copying(folder: Path, run: subprocess.Popen[bytes]) -> Path:
@@ -285,41 +346,57 @@ def test_from_the_key_to_the_acceptance_report(admin: Admin) -> None:
     assert "squid" in admin.run("lab", "ssh", str(admin.site), "cache1", "systemctl status squid")
 
 
+@contextmanager
+def installed_cloud(folder: Path, sections: str, *nodes: str) -> Iterator[Admin]:
+    """Install the servers of a site with OpenNebula, and let them find its packages."""
+    release = "debian-12" if which.is_real() else RELEASE
+    with opennebula_packages() as packages:
+        head = _OPENNEBULA.format(packages=packages, fingerprint=which.fingerprint().strip())
+        with (
+            admin_of(folder, head + sections, release) as admin,
+            with_vault(admin.site, folder, VAULT),
+        ):
+            hosts = [{"address": GATEWAY, "names": [SERVER]}]
+            write_variables(admin.site / "group_vars/all.yml", base_hosts_extra=hosts)
+            print(admin.run("rehearse", str(admin.site), "--until", "install")[-500:])
+            with ThreadPoolExecutor() as pool:
+                list(pool.map(partial(trust_packages, admin), nodes))
+            yield admin
+
+
+def write_variables(file: Path, **variables: object) -> None:
+    file.parent.mkdir()
+    file.write_text(json.dumps(variables))
+
+
 @pytest.mark.install
 def test_a_control_node_and_a_hypervisor_become_a_cloud(tmp_path: Path) -> None:
     """With the packages of the real OpenNebula, a worker does its work there."""
-    release = "debian-12" if which.is_real() else RELEASE
-    with opennebula_packages() as packages:
-        sections = CLOUD.replace("{packages}", packages)
-        sections = sections.replace("{fingerprint}", which.fingerprint().strip())
-        sections = sections.replace("{trial}", "small" if which.is_real() else "null")
-        site = tmp_path / "rehearsed"
-        with admin_of(tmp_path, sections, release) as admin, with_vault(site, tmp_path, VAULT):
-            write_variables(site)
-            admin.run("rehearse", str(site), "--until", "install")
-            for node in ("control1", "node1"):
-                trust_packages(admin, node)
-            if which.is_real():
-                as_root(admin, "control1", patience.script())
-            told = admin.run("rehearse", str(site))
-            print(told[-1500:])
-            assert "rehearsed: accepted" in told
-            if which.is_real():
-                print(work(admin))
-
-
-def write_variables(site: Path) -> None:
-    """Name the server of the packages to the nodes, and the file of the workers' image."""
-    hosts = f"base_hosts_extra: [{{address: {GATEWAY}, names: [{SERVER}]}}]\n"
+    sections = CLOUD.replace("{trial}", "small" if which.is_real() else "null")
     disk = small_worker.build()
     sha256 = hashlib.sha256(disk.read_bytes()).hexdigest()
     image = {"name": "small", "datastore": "default", "file": str(disk), "sha256": sha256}
-    for file, text in {
-        "group_vars/all.yml": hosts,
-        "host_vars/control1.yml": f"opennebula_objects_images: [{json.dumps(image)}]\n",
-    }.items():
-        (site / file).parent.mkdir()
-        (site / file).write_text(text)
+    with installed_cloud(tmp_path, sections, "control1", "node1") as admin:
+        write_variables(admin.site / "host_vars/control1.yml", opennebula_objects_images=[image])
+        if which.is_real():
+            as_root(admin, "control1", patience.script())
+        told = admin.run("rehearse", str(admin.site))
+        print(told[-1500:])
+        assert "rehearsed: accepted" in told
+        if which.is_real():
+            print(work(admin))
+
+
+@pytest.mark.install
+def test_a_failover_pair_fences_with_the_power_switch(tmp_path: Path) -> None:
+    with installed_cloud(tmp_path, PAIR, "control1", "control2") as admin:
+        told = admin.run("rehearse", str(admin.site))
+        print(told[-1500:])
+        assert "rehearsed: accepted" in told
+        inventory = Path(admin.run("lab", "inventory", str(admin.site)).strip())
+        print(admin.run("ha", "drill", str(inventory), "--kind", "power", "--consent"))
+        switched = (inventory.parent / "keeper.log").read_text()
+        assert re.search(r"control1: (off|reboot) by a fence agent", switched)
 
 
 def work(admin: Admin) -> dict[str, float]:

@@ -1,0 +1,131 @@
+"""Nothing that is done with the inventory of a lab reaches the real machines of its site."""
+
+from __future__ import annotations
+
+import dataclasses
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from b2ct.cli import main
+from b2ct.errors import B2ctError
+from b2ct.lab.inventory import write_inventory
+from b2ct.lab.plan import plan
+from b2ct.lab.running import Running, RunningGuest
+from b2ct.lab.servers import DEBIAN
+from b2ct.lab.settings import Settings
+from b2ct.lab.site import lab_site
+from b2ct.load import VaultOptions, check_text, read_site
+from b2ct.remote.fleet import Target, fleet
+from tests.lab.runs import ROOT, SITES
+
+PAIR = ("control1", "control2")
+
+
+@pytest.fixture
+def example(tmp_path: Path) -> Path:
+    return Path(shutil.copytree(ROOT / "inventories" / "example", tmp_path / "example"))
+
+
+def changed(name: str, folder: Path, old: str, new: str) -> Path:
+    """Return a changed copy of one of the lab's sites."""
+    text = (SITES / name / "site.yml").read_text()
+    assert old in text
+    (folder / "site.yml").write_text(text.replace(old, new))
+    return folder
+
+
+def hosts(site: Path, names: tuple[str, ...], *, rehearsal: bool) -> dict[str, Target]:
+    """Return the hosts of a lab's inventory, as Ansible reads them."""
+    lab = site.parent
+    guests = tuple(RunningGuest(name, (), lab, lab, 4022, 1) for name in names)
+    running = Running("x", site / "site.yml", "ada", "tcg", lab, 1, "token", (), guests)
+    if rehearsal:
+        running = dataclasses.replace(running, gateway=("true",))
+    vault = VaultOptions(password_files=(str(site / "vault-password.example"),))
+    found = fleet(write_inventory(lab, running) / "site.yml", (), vault)
+    return {target.name: target for target in found.targets}
+
+
+def destination(host: Target) -> str:
+    """Return the machine to which ssh would connect."""
+    argv = ["ssh", "-G", *host.connection.options, host.connection.address]
+    lines = subprocess.check_output(argv, text=True).splitlines()
+    return next(line.split()[1] for line in lines if line.startswith("hostname "))
+
+
+@pytest.mark.parametrize("rehearsal", [True, False])
+def test_guests_know_no_real_management_board(example: Path, rehearsal: bool) -> None:
+    found = hosts(example, (*PAIR, "node1", "node2"), rehearsal=rehearsal)
+    assert found["control1"].variables["fence_nodes"]["control2"] == [
+        {"agent": "fence_b2ctlab", "level": 1, "options": {"plug": "control2"}}
+    ]
+    assert found["control1"].variables["fence_passwords"] == {}
+    assert found["node1"].variables["cluster_fence_passwords"] == {}
+    assert "bmc-" not in str([host.variables for host in found.values()])
+
+
+def test_sbd_stays_beside_the_power_switch(tmp_path: Path) -> None:
+    sbd = "      - agent: fence_sbd\n"
+    board = '      - {agent: fence_ipmilan, options: {ip: "bmc-{node}"}}\n'
+    loaded = read_site(changed("sbd2", tmp_path, sbd, board + sbd))
+    site = check_text(lab_site(loaded, ("node1", "node2"), rehearsal=False).text, tmp_path)
+    assert [one.agent for one in site.resolved["node1"].fence] == ["fence_b2ctlab", "fence_sbd"]
+
+
+def test_the_deployment_knows_the_cards_of_a_rehearsed_server(example: Path) -> None:
+    loaded = read_site(example)
+    (guest,) = plan(loaded.site, Settings.model_validate({"nodes": ["node3"]}), DEBIAN).guests
+    site = check_text(lab_site(loaded, ("node3",), rehearsal=True).text, example)
+    assert "ens1f0" not in guest.node.macs
+    assert site.resolved["node3"].macs == {card.name: card.mac for card in guest.cards}
+
+
+def test_ssh_reaches_no_real_server(example: Path) -> None:
+    """Not with the site's own ssh settings, and not for a node that the lab does not have."""
+    (example / "host_vars").mkdir(exist_ok=True)
+    for name in PAIR:
+        (example / "host_vars" / f"{name}.yml").write_text("ansible_ssh_common_args: -J gate\n")
+    found = hosts(example, ("control1",), rehearsal=False)
+    assert destination(found["control1"]) == "127.0.0.1"
+    assert destination(found["control2"]) == "control2.is-not-in-the-lab.invalid"
+
+
+@pytest.mark.parametrize(
+    ("names", "left_out"),
+    [
+        (("node3", "cache1"), ("ha", "lvs", "cluster", "san")),
+        (PAIR, ("cluster", "san")),
+        (("node1", "node2"), ("ha", "lvs")),
+    ],
+)
+def test_a_part_of_a_site_is_rehearsed_as_a_site_of_its_own(example, names, left_out) -> None:
+    assert lab_site(read_site(example), names, rehearsal=True).left_out == left_out
+    assert set(hosts(example, names, rehearsal=True)) == set(names)
+
+
+@pytest.mark.parametrize(
+    "portal", ["192.0.2.9", "192.0.2.9:3260", "san.example.org", "[2001:db8::1]"]
+)
+def test_an_iscsi_portal_behind_the_gateway_is_refused(tmp_path: Path, portal: str) -> None:
+    loaded = read_site(changed("iscsi2", tmp_path, "[10.77.0.11, ", f'["{portal}", '))
+    with pytest.raises(B2ctError, match="could write to the real disks"):
+        lab_site(loaded, loaded.site.nodes, rehearsal=True)
+
+
+@pytest.mark.parametrize("command", [("rehearse",), ("lab", "up")])
+def test_it_is_refused_before_a_machine_is_made(tmp_path: Path, command) -> None:
+    site = changed("iscsi2", tmp_path, "[10.77.0.11, ", "[192.0.2.9, ")
+    state = tmp_path / "state"
+    done = CliRunner().invoke(main, [*command, str(site)], env={"XDG_STATE_HOME": str(state)})
+    assert done.exit_code == 2
+    assert "the real disks of the iSCSI portal 192.0.2.9" in done.output
+    assert not list(state.rglob("lab"))
+
+
+def test_a_site_that_is_made_for_the_lab_stays_as_it_is() -> None:
+    loaded = read_site(SITES / "iscsi2")
+    assert lab_site(loaded, loaded.site.nodes, rehearsal=False).text == loaded.path.read_text()
