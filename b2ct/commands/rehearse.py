@@ -50,7 +50,7 @@ def command(site: Path, *, nodes: tuple[str, ...], until: str, vault: VaultOptio
       b2ct lab down torino
     """
     from b2ct.lab.inventory import FOLDER, write_inventory
-    from b2ct.lab.rehearse import connect_power_switch, install, lock_rehearsal, open_rehearsal
+    from b2ct.lab.rehearse import equip, install, lock_rehearsal, open_rehearsal
 
     def say(text: str) -> None:
         click.echo(text, err=True)
@@ -72,7 +72,7 @@ def command(site: Path, *, nodes: tuple[str, ...], until: str, vault: VaultOptio
         lab.begin(progress)
         note("start the installed servers", since)
     if steps:
-        connect_power_switch(lab)
+        equip(lab)
         write_inventory(lab.folder, lab.running)
     folder, report = str(lab.folder / FOLDER), lab.folder / "acceptance.html"
     words = {"deploy": ["deploy", folder], "verify": ["verify", folder, "--html", str(report)]}

@@ -10,7 +10,7 @@ import json
 import uuid
 from typing import Any, Final
 
-from b2ct.lab.plan import OWN_DISK, Card, Guest
+from b2ct.lab.plan import OWN_DISK, Guest
 from b2ct.lab.running import HOST
 from b2ct.model import Site
 from b2ct.model.interfaces import interfaces
@@ -38,7 +38,7 @@ def identity(
         hosts(site, node.name, node_addresses(node)),
     )
     files = [
-        *(_link(card) for card in guest.cards),
+        *(_file(*link_file(card.name, card.mac), 0o644) for card in guest.cards),
         *(_file(file.path, file.text(macs), int(file.mode, 8)) for file in system_files),
         _unreachable_subnets(site),
         _file(POWER_FILE, power_settings(HOST, power_port, token), 0o600),
@@ -80,7 +80,7 @@ def _unreachable_subnets(site: Site) -> dict[str, Any]:
     return _file("/etc/systemd/network/10-b2ctlab.network.d/site.conf", text, 0o644)
 
 
-def _link(card: Card) -> dict[str, Any]:
-    """Return the file that gives a card its name in site.yml."""
-    text = f"[Match]\nPermanentMACAddress={card.mac}\n\n[Link]\nName={card.name}\n"
-    return _file(f"/etc/systemd/network/11-b2ctlab-{card.name}.link", text, 0o644)
+def link_file(card: str, mac: str) -> tuple[str, str]:
+    """Return the path and text of the file that gives a card its name in site.yml."""
+    text = f"[Match]\nPermanentMACAddress={mac}\n\n[Link]\nName={card}\n"
+    return f"/etc/systemd/network/11-b2ctlab-{card}.link", text

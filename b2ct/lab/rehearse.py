@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import shlex
 import shutil
 import threading
 import time
@@ -19,10 +20,11 @@ from typing import Final
 from b2ct.base.download import Client, Retries
 from b2ct.deploy import lock
 from b2ct.errors import B2ctError
-from b2ct.lab.identity import POWER_FILE, power_settings
+from b2ct.lab.identity import POWER_FILE, link_file, power_settings
 from b2ct.lab.image import RECIPE, Say
 from b2ct.lab.lab import INSTALLED, Lab
 from b2ct.lab.open import lab_folder
+from b2ct.lab.plan import guest_macs
 from b2ct.lab.running import RunningGuest
 from b2ct.lab.servers import create_servers, with_debian
 from b2ct.lab.settings import read_settings
@@ -42,6 +44,26 @@ _FAILED: Final = re.compile(
 _SILENCE_LIMIT_S: Final = 1800.0
 _LOOK_EVERY_S: Final = 0.5
 _SHOWN_LINES: Final = 12
+#: Shell functions for :func:`equip`. A file is replaced in one step, because a pair that is
+#: deployed already may fence at any moment. The cards of a bond share an address, and show their
+#: own as permaddr.
+_EQUIP: Final = r"""
+put() {
+    printf %s "$3" | install -D -m "$1" /dev/stdin "$2.new"
+    mv "$2.new" "$2"
+}
+name_card() {
+    for device in /sys/class/net/*/device; do
+        old=$(basename "${device%/device}")
+        mac=$(ip -o link show dev "$old" | sed -E 's/.*(ether|permaddr) ([^ ]+).*/\2/')
+        if [ "$mac" = "$2" ] && [ "$old" != "$1" ]; then
+            ip link property del dev "$old" altname "$1" 2>/dev/null || true
+            ip link set dev "$old" down
+            ip link set dev "$old" name "$1" up || { ip link set dev "$old" up; exit 1; }
+        fi
+    done
+}
+"""
 
 
 def lock_rehearsal(site: Path) -> contextlib.AbstractContextManager[None]:
@@ -113,25 +135,32 @@ def _say_limits(loaded: LoadedSite, names: Collection[str], say: Say) -> None:
         Client(Retries(attempts=1)).get_small_file(site.opennebula.gpg_key)
     except B2ctError as error:
         say(
-            f"the stage opennebula will probably fail for lack of its packages: {error.message};"
+            f"b2ct deploy will probably stop for lack of OpenNebula's packages: {error.message};"
             " name a mirror under opennebula.repository and opennebula.gpg_key in site.yml"
         )
 
 
-def connect_power_switch(lab: Lab) -> None:
-    """Give each running server the fence agent that stands for the management boards."""
+def equip(lab: Lab) -> None:
+    """Give the running servers what real ones have: a fence device, and their cards' names.
+
+    Heartbeat and keepalived find a card by its name in site.yml.
+    """
     running = lab.running
-    files = (
-        (f"/usr/sbin/{AGENT}", "755", (RECIPE / AGENT).read_text("utf-8")),
-        (POWER_FILE, "600", power_settings(running.host, running.power_port, running.token)),
-    )
-    for guest in running.guests:
-        for path, mode, text in files:
-            # A pair that is deployed already may run the agent at any moment.
-            command = f"install -D -m {mode} /dev/stdin {path}.new && mv {path}.new {path}"
-            done = lab.run(guest.name, command, stdin=text)
-            if done.returncode != 0:
-                raise B2ctError(f"{guest.name}: cannot write {path}: {done.stderr.strip()}")
+    site = read_site(running.site_file).site
+    power = power_settings(running.host, running.power_port, running.token)
+    fencing = [
+        ("put", "755", f"/usr/sbin/{AGENT}", (RECIPE / AGENT).read_text("utf-8")),
+        ("put", "600", POWER_FILE, power),
+    ]
+    for name in (guest.name for guest in running.guests if guest.name in site.nodes):
+        calls: list[tuple[str, ...]] = [*fencing]
+        for card, mac in guest_macs(site, site.resolved[name]).items():
+            calls += [("put", "644", *link_file(card, mac)), ("name_card", card, mac.lower())]
+        # The shell reads all of a block before it runs it, and so before a card goes down.
+        script = "\n".join([_EQUIP, "{", *map(shlex.join, calls), "}"])
+        done = lab.run(name, "sh -e", stdin=script)
+        if done.returncode != 0:
+            raise B2ctError(f"{name} cannot be prepared for b2ct deploy: {done.stderr.strip()}")
 
 
 def install(lab: Lab, progress: Progress) -> dict[str, float]:

@@ -61,7 +61,7 @@ def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) ->
 
 def _hardware(site: Site, node: ResolvedNode, *, rehearsal: bool) -> dict[str, Any]:
     """Return the keys in which a guest differs from its node."""
-    # The cards of a rehearsed server have other names than those of the real one.
+    # The install key of a rehearsal has written the network's files with these addresses.
     keys: dict[str, Any] = {"macs": guest_macs(site, node)} if rehearsal else {}
     if any(device.agent != AGENT for device in node.fence_from_outside):
         agents = (SBD_AGENT if device.agent == SBD_AGENT else AGENT for device in node.fence)

@@ -23,6 +23,24 @@
       A pair needs two machines, a link, a replicated volume and an address; pair_heartbeat_nodes has
       {{ pair_heartbeat_nodes | map(attribute='host') | join(', ') }}, this is {{ inventory_hostname }}
 
+- name: List the network interfaces
+  ansible.builtin.find:
+    paths: [/sys/class/net]
+    file_type: link
+  register: __pair_heartbeat_interfaces
+
+# The role network finds a card by its MAC address, whatever its name. In check mode it has not made its bonds yet.
+- name: Refuse a link whose interface is missing
+  ansible.builtin.assert:
+    that: __pair_heartbeat_missing | length == 0 or ansible_check_mode
+    quiet: true
+    fail_msg: >-
+      Heartbeat needs the interface {{ __pair_heartbeat_missing | join(' and ') }}, but this machine has
+      {{ __pair_heartbeat_names | join(', ') }}; give the cards in site.yml the names that they have here
+  vars:
+    __pair_heartbeat_names: "{{ __pair_heartbeat_interfaces.files | map(attribute='path') | map('basename') | sort }}"
+    __pair_heartbeat_missing: "{{ pair_heartbeat_links | map(attribute='interface') | difference(__pair_heartbeat_names) }}"
+
 - name: Check whether the other machine has a fence device
   ansible.builtin.stat:
     path: /etc/b2ct/fence/{{ __pair_heartbeat_peer.host }}.json
