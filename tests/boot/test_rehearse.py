@@ -398,6 +398,7 @@ def test_a_failover_pair_fences_with_the_power_switch(tmp_path: Path) -> None:
         print(admin.run("ha", "drill", str(inventory), "--kind", "power", "--consent"))
         switched = (inventory.parent / "keeper.log").read_text()
         assert re.search(r"control1: (off|reboot) by a fence agent", switched)
+        assert "rehearsed: accepted" in admin.run("verify", str(inventory))
 
 
 def work(admin: Admin) -> dict[str, float]:

@@ -68,11 +68,10 @@ def packages(version: str) -> tuple[Package, ...]:
     }
     if not double:
         raise SystemExit(f"{DOUBLE} holds no double of oned")
-    units = {
-        "/usr/lib/systemd/system/opennebula.service": File(
-            _unit("oned (a double of the tests)", "/usr/bin/oned -f", "notify")
-        )
-    }
+    oned = _unit("oned (a double of the tests)", "/usr/bin/oned -f", "notify")
+    # As in the vendor's unit. After a failover, nothing else starts it.
+    oned = oned.replace("[Unit]\n", "[Unit]\nWants=opennebula-hem.service\n")
+    units = {"/usr/lib/systemd/system/opennebula.service": File(oned)}
     # The roles start them; they do nothing.
     for name in ("hem", "scheduler") if classic else ("hem",):
         title = f"{name} (a stand-in of the tests)"

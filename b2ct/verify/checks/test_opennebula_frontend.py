@@ -12,6 +12,7 @@ from testinfra.host import Host
 from b2ct.model import ports
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.operate.frontend import is_active
+from b2ct.verify.job import Job
 
 GROUPS = ("control",)
 UNITS = ("opennebula", "opennebula-flow", "opennebula-gate", "opennebula-fireedge", "nginx")
@@ -152,11 +153,14 @@ def test_plain_http_is_sent_to_tls(host: Host, variables: Mapping[str, Any]) -> 
     assert done.stdout.strip() == "301 https://front/RPC2", done.stdout
 
 
-def test_secrets_are_private(host: Host) -> None:
+def test_secrets_are_private(host: Host, variables: Mapping[str, Any], job: Job) -> None:
     """Passwords of OpenNebula are readable by oneadmin and root only"""
+    assert host.file("/etc/one/oned.conf").mode & 0o007 == 0
+    moving = [str(volume.mount) for volume in job.site.ha.volumes.values()] if job.site.ha else []
+    if ONEADMIN_HOME in moving and not is_active(host.check_output, variables):
+        pytest.skip(f"{ONEADMIN_HOME} is mounted on the active front-end")
     auth = host.file(f"{ONEADMIN_HOME}/.one/one_auth")
     assert (auth.user, auth.mode) == ("oneadmin", 0o600)
-    assert host.file("/etc/one/oned.conf").mode & 0o007 == 0
     assert host.file(f"{ONEADMIN_HOME}/.ssh/id_rsa").mode == 0o600
     found = host.run(
         f"find {ONEADMIN_HOME}/.one /etc/one -type f -name '*auth*' -perm /0007 -print"

@@ -57,10 +57,12 @@ def test_oneadmin(host: Host, variables: Mapping[str, Any]) -> None:
     user = host.user("oneadmin")
     assert user.exists, "the user oneadmin does not exist: run the stage opennebula"
     assert {"libvirt", "kvm"} <= set(user.groups), "oneadmin is not in the groups libvirt and kvm"
+    frontends = variables["opennebula_node_frontends"]
+    if not frontends:
+        return
     keys = host.file(f"{ONEADMIN_HOME}/.ssh/authorized_keys")
     assert (keys.user, keys.mode) == ("oneadmin", 0o600)
     count = sum(1 for line in keys.content_string.splitlines() if line[:4] in ("ssh-", "ecds"))
-    frontends = variables["opennebula_node_frontends"]
     assert count >= len(frontends), f"{count} keys for {len(frontends)} front-ends"
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.operate.frontend import ASK_ONED
+from b2ct.operate.frontend import ASK_ONED, is_active
 
 GROUPS = ("control",)
 UNITS = ("opennebula",)
@@ -62,6 +62,8 @@ def pools(host: Host, variables: Mapping[str, Any]) -> Pools:
     """Return the objects of each kind that oned has."""
     if not variables.get("opennebula_objects_here", True):
         pytest.skip("only the first control node checks this")
+    if not is_active(host.check_output, variables):
+        pytest.skip("this front-end is a standby")
     done = host.run(
         "python3 -c %s %s %s %s",
         PROBE,
@@ -69,7 +71,8 @@ def pools(host: Host, variables: Mapping[str, Any]) -> Pools:
         variables["opennebula_objects_auth_file"],
         variables["opennebula_objects_ca_file"] or "",
     )
-    assert done.rc == 0, f"oned gives no answer: {done.stderr.strip()[-300:]}"
+    reason = done.stderr.strip().rpartition("\n")[2]
+    assert done.rc == 0, f"oned gives no answer: {reason}"
     found: Pools = json.loads(done.stdout)
     return found
 

@@ -26,7 +26,9 @@ def cloud(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cloud]:
         yield one
 
 
-def report(cloud: Cloud, template: str | None, **variables: Any) -> tuple[verify.Report, Site]:
+def report(
+    cloud: Cloud, template: str | None, area: str = "vm", **variables: Any
+) -> tuple[verify.Report, Site]:
     site = cloud.hosts.site
     objects = site.opennebula.model_copy(update={"test_template": template})
     site = site.model_copy(update={"opennebula": objects})
@@ -39,7 +41,7 @@ def report(cloud: Cloud, template: str | None, **variables: Any) -> tuple[verify
     }
     target = Target("control1", ("control",), found, here)
     fleet = Fleet((target,), {"control": ("control1",)}, lambda name: here)
-    return verify.verify(site, fleet, verify.find_areas(Path("none"), ["vm"])), site
+    return verify.verify(site, fleet, verify.find_areas(Path("none"), [area])), site
 
 
 def test_the_reports_show_the_steps(cloud: Cloud) -> None:
@@ -70,3 +72,10 @@ def test_nothing_is_started_unasked(cloud: Cloud) -> None:
         found, _ = report(cloud, template, opennebula_frontend_active=active)
         assert found.count(verify.Outcome.SKIPPED) == 1
     assert not cloud.oned.world.pool("vm")
+
+
+def test_the_standby_of_a_pair_is_not_asked_for_objects(cloud: Cloud) -> None:
+    address = {"opennebula_frontend_failover_address": "203.0.113.77"}
+    found, _ = report(cloud, None, "opennebula_objects", **address)
+    outcomes = {check.outcome for check in found.checks if check.area == "opennebula_objects"}
+    assert outcomes == {verify.Outcome.SKIPPED}, verify.text(found)
