@@ -123,6 +123,8 @@ def server_argv(guest: Guest, resources: ServerResources) -> list[str]:
     words += _file("disk", resources.disk, "raw")
     words += ["-device", f"{resources.device},drive=disk,serial={resources.serial},bootindex=1"]
     words += _shared(guest, resources.luns)
+    # A bond with LACP does not use a card of unknown speed.
+    words += ["-global", "virtio-net-device.speed=1000", "-global", "virtio-net-device.duplex=full"]
     for card in guest.cards:
         words += _card(card.name, card.mac, resources.networks[card.name])
     return words
