@@ -21,7 +21,8 @@
          + ['authority', '--subject', tls_authority_name, '--key-type', tls_key_type, '--permit']
          + tls_permitted }}
   delegate_to: "{{ __tls_authority }}"
-  run_once: true
+  # At a site without a control node, each machine has its own.
+  run_once: "{{ tls_authority | length > 0 }}"
   check_mode: false
   register: __tls_made
   when: __tls_authority_tool.stat.exists
