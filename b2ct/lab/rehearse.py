@@ -55,7 +55,7 @@ put() {
 name_card() {
     for device in /sys/class/net/*/device; do
         old=$(basename "${device%/device}")
-        mac=$(ip -o link show dev "$old" | sed -E 's/.*(ether|permaddr) ([^ ]+).*/\2/')
+        mac=$(ip -o link show dev "$old" | sed -E 's/.*(ether|permaddr) ([0-9a-f:]+).*/\2/')
         if [ "$mac" = "$2" ] && [ "$old" != "$1" ]; then
             ip link property del dev "$old" altname "$1" 2>/dev/null || true
             ip link set dev "$old" down
