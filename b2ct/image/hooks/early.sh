@@ -12,6 +12,9 @@ cat >"$root/etc/initramfs-tools/hooks/b2ct" <<'END'
 [ "$1" != prereqs ] || exit 0
 . /usr/share/initramfs-tools/hook-functions
 manual_add_modules loop squashfs overlay vfat nls_cp437 nls_ascii nls_iso8859-1 nls_utf8 efivarfs
+# The program of busybox takes twice as long to verify the image.
+rm -f "$DESTDIR/usr/bin/sha256sum"
+copy_exec /usr/bin/sha256sum
 END
 chmod 755 "$root/etc/initramfs-tools/hooks/b2ct"
 # Automatic updates are off until b2ct deploy sets them up, if the site wants them.

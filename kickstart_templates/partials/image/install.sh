@@ -168,7 +168,8 @@ copy_system() {
     copying=$!
     shown=0
     while sleep 1 && kill -0 "$copying" 2>/dev/null; do
-        copied=$(sed -n 's/^wchar: //p' "$R/proc/$copying/io" 2>/dev/null)
+        # The second line has the bytes that were written.
+        { read -r _ && read -r _ copied; } 2>/dev/null <"$R/proc/$copying/io"
         share=$((${copied:-0} * 60 / IMAGE_BYTES))
         if [ "$share" -ge $((shown + 6)) ] && [ "$share" -lt 60 ]; then
             shown=$share
