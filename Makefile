@@ -24,7 +24,7 @@ QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load 
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(BIN)/python -m pytest -q --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check fuzz test boot-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check fuzz test boot-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -82,6 +82,9 @@ check: setup-test ## Run the quick tests: lint, types, unit, golden and contract
 boot-test: setup-test ## Boot every kind of install medium in QEMU
 	$(BIN)/python -m pytest -q -n $(PYTEST_WORKERS) --dist worksteal --durations=25 --durations-min=20 -m "(boot or slow) and not install"
 
+rehearsal-test: setup-test ## Take a control node and a hypervisor from the install key to b2ct verify
+	$(BIN)/python -m pytest -q -s tests/boot/test_rehearse.py::test_a_control_node_and_a_hypervisor_become_a_cloud
+
 role-test: setup-test ## Test the roles base, squid and tls in containers
 	WORKERS=$(WORKERS) tools/molecule test $(QUICK_SCENARIOS)
 
@@ -89,15 +92,17 @@ role-test: setup-test ## Test the roles base, squid and tls in containers
 lab-own-test: setup-test ## Test the lab
 	$(LAB_TEST) tests/lab/test_lab.py -k 'not fences and not reboot'
 
-# These two can run at the same time, because none of their results depends on how long something takes.
+# These can run at the same time, because none of their results depends on how long something takes. The rehearsal
+# takes longest, and often needs only one processor: the others run beside it, one after the other.
 side-by-side-test: setup-test
-	$(MAKE) --jobs=2 --output-sync=target role-test lab-own-test
+	@echo 'The next tests take about half an hour. Each group prints its results when it ends.'
+	$(MAKE) --jobs=2 --output-sync=target rehearsal-test boot-test role-test lab-own-test
 
 # It runs alone, because a busy host would delay heartbeats.
 lab-quick-test: setup-test ## Test the failover pair on virtual machines
 	$(LAB_TEST) $(QUICK_LAB)
 
-test: check boot-test side-by-side-test lab-quick-test ## Run all tests except complete installations, large clusters and the other roles
+test: check side-by-side-test lab-quick-test ## Run all tests except those of Debian's installer, large clusters and the other roles
 
 install-test: setup-test ## Install with Debian's own installer in QEMU, up to a login over ssh (90 minutes)
 	$(BIN)/python -m pytest -q -s -m install
