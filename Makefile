@@ -69,7 +69,7 @@ update: setup-test ## Lock the newest Python packages that pyproject.toml allows
 demo: setup ## Check the example site, and make its install media
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo
 
-demo-server: setup ## Install a virtual server from the example site's key, and log in to it (5 to 8 minutes)
+demo-server: setup ## Install a virtual server from the example site's key, and log in to it (about 5 minutes)
 	@tools/setup-system tools/apt-lab.txt
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo-server
 
