@@ -178,17 +178,20 @@ def _described(rules: list[Rule]) -> str:
 
 def _of_firewalld(host: Host) -> set[Rule]:
     """Return the rules that are open in firewalld's default zone."""
-    zone = host.run("firewall-cmd --get-default-zone").stdout.strip()
+    # One call for all of it, because each takes half a second.
+    listed, _, rich_rules = host.run("firewall-cmd --list-all").stdout.partition("rich rules:")
+    settings = dict(line.strip().partition(":")[::2] for line in listed.splitlines())
+    zone = next(iter(listed.split()), "")
     assert zone == "b2ct", f"the default zone is {zone or 'unknown'}, not b2ct"
     target = host.run("firewall-cmd --permanent --zone=b2ct --get-target").stdout.strip()
     assert target == "DROP", f"the target of the zone b2ct is {target}, not DROP"
-    services = set(host.run("firewall-cmd --zone=b2ct --list-services").stdout.split())
+    services = set(settings["services"].split())
     assert services <= {"dhcpv6-client"}, f"open services: {', '.join(sorted(services))}"
     rules: set[Rule] = set()
-    for entry in host.run("firewall-cmd --zone=b2ct --list-ports").stdout.split():
+    for entry in settings["ports"].split():
         port, _, protocol = entry.partition("/")
         rules.add((protocol, port, ""))
-    for line in host.run("firewall-cmd --zone=b2ct --list-rich-rules").stdout.splitlines():
+    for line in map(str.strip, rich_rules.strip().splitlines()):
         match = re.search(
             r'source address="([^"]+)".*port port="([^"]+)" protocol="(\w+)" accept', line
         )
