@@ -11,6 +11,7 @@ import click
 from b2ct import __version__
 from b2ct.console import replace_unencodable_text
 from b2ct.errors import B2ctError, ProblemsError
+from b2ct.garbage import collect_rarely
 from iso_builder.errors import MediaError
 
 #: command -> module below b2ct.commands whose attribute ``command`` is the click command.
@@ -48,6 +49,7 @@ class LazyGroup(click.Group):
 
     def main(self, *args: Any, **kwargs: Any) -> Any:  # noqa: ANN401 - click's own signature
         """Run the command line."""
+        collect_rarely()
         replace_unencodable_text()
         return super().main(*args, **kwargs)
 

@@ -28,6 +28,8 @@ HOSTS_FAILED: Final = frozenset({2, 4, 6, 8})
 _PATIENCE_S: Final = 15.0
 _CHUNK: Final = 1 << 16
 _FORKS: Final = 25
+#: With -P, Python does not take another b2ct from the current folder.
+_PROGRAM: Final = (sys.executable, "-P", "-m", "b2ct.deploy.start_ansible", "playbook")
 
 OnEvent = Callable[[Event], None]
 
@@ -78,14 +80,14 @@ def run(
         events, theirs = os.pipe()
         stack.callback(os.close, events)
         argv = _argv(call, playbook, secrets, become)
-        log.write(redact(f"$ {' '.join(argv[2:])}\n"))
+        log.write(redact(f"$ ansible-playbook {' '.join(argv)}\n"))
         log.flush()
         passed = [theirs, *texts, *(fd for _, fd in secrets)]
         passed += [become] if become is not None else []
         try:
             process = subprocess.Popen(
                 # Ansible ends its workers in order when this process is gone.
-                tied(argv, signal.SIGTERM),
+                tied([*_PROGRAM, *argv], signal.SIGTERM),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
@@ -108,7 +110,7 @@ def run(
 def _argv(
     call: Call, playbook: Path, secrets: Sequence[tuple[str, int]], become: int | None
 ) -> list[str]:
-    argv = [sys.executable, "-m", "ansible", "playbook", "-i", str(call.inventory)]
+    argv = ["-i", str(call.inventory)]
     if call.limit:
         argv += ["--limit", call.limit]
     if call.check:

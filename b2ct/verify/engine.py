@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 import time
 from collections.abc import Iterable
@@ -161,6 +162,8 @@ class _Run:
 
 def _child(job: Job, pipe: Connection) -> None:
     lead_group()
+    # pytest collects garbage five times at its end, which would copy all memory of the parent.
+    gc.freeze()
     worker.run(job, pipe.send)
     pipe.close()
 
