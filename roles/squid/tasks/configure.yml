@@ -24,7 +24,7 @@
   when: __squid_program.stat.exists
 
 - name: Set the service's limits, and restart it when it fails
-  ansible.builtin.include_tasks: unit.yml
+  ansible.builtin.import_tasks: unit.yml
 
 # squid creates the folders of its cache only when it starts. Later a reload is enough, which keeps connections.
 - name: Configure squid

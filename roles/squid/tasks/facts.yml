@@ -21,7 +21,3 @@
     fail_msg: >-
       {{ squid_flavour }} squid is not packaged for {{ ansible_facts['distribution'] }};
       choose {{ __squid_flavours | join(' or ') }} (squid: flavour: in site.yml)
-
-- name: Select the chosen flavour
-  ansible.builtin.set_fact:
-    __squid: "{{ __squid_flavours[squid_flavour] }}"

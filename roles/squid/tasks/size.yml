@@ -13,23 +13,6 @@
   check_mode: false
   failed_when: __squid_df.stdout_lines | length < 2
 
-- name: Compute how much of the partition squid may use
-  ansible.builtin.set_fact:
-    __squid_partition: "{{ __squid_first[0] | int }}"
-    __squid_mount: "{{ __squid_first[1] }}"
-    __squid_percent: >-
-      {{ __squid_system_share_percent if __squid_first[1] in __squid_system_mounts
-         else __squid_share_percent }}
-  vars:
-    __squid_first: "{{ __squid_df.stdout_lines[1].split(none, 1) }}"
-
-- name: Set the size of the cache
-  ansible.builtin.set_fact:
-    __squid_most: "{{ __squid_partition | int * __squid_percent | int // 100 }}"
-    __squid_size: >-
-      {{ squid_cache_size if squid_cache_size > 0
-         else [__squid_default_cache_size, __squid_partition | int * __squid_percent | int // 100] | min }}
-
 - name: Refuse a cache that the partition cannot hold
   ansible.builtin.assert:
     that:
