@@ -91,7 +91,7 @@ def main() -> None:
         pair, ssh_key = new_key("benchmark"), folder / "id"
         write_private(ssh_key, pair.private)
         ssh_key.with_suffix(".pub").write_text(pair.public)
-        made = prepare(folder, ssh_key, mirror, ("debian-13", "debian-13"))
+        made = prepare(folder, ssh_key, mirror, other="control")
         columns = []
         for firmware in firmwares:
             print(f"installing with {firmware.upper()}", file=sys.stderr)

@@ -24,7 +24,7 @@ from b2ct.media.request import MediumRequest
 from b2ct.model import Question, Site
 from iso_builder.progress import silent
 from tests.boot.diskview import gpt
-from tests.boot.installer import archive, blank_disk, digest, read_volume_group
+from tests.boot.installer import RELEASE, archive, blank_disk, digest, read_volume_group
 from tests.boot.qemu import Drive, Firmware, Machine, MachineSpec, Network, free_port
 from tests.boot.ssh import Ssh
 from tests.boot.test_install import (
@@ -47,8 +47,7 @@ STORE = Path(__file__).resolve().parents[2] / "build" / "base"
 #: The other server of the site.
 OTHER = """\
   server2:
-    release: {release}
-    roles: [control]
+    roles: [{role}]
     macs: {lan1: "52:54:00:b2:c7:31"}
     attach: {service: {device: lan1}}
     addresses: {service: 10.0.2.16}
@@ -124,12 +123,12 @@ class Prepared:
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory, ssh_key: Path, mirror) -> Prepared:
     """The key of the site, with its system image."""
-    return prepare(tmp_path_factory.mktemp("key"), ssh_key, mirror, ("debian-13", "debian-13"))
+    return prepare(tmp_path_factory.mktemp("key"), ssh_key, mirror)
 
 
-def prepare(folder: Path, ssh_key: Path, mirror, releases: tuple[str, str]) -> Prepared:
-    """Make the key of the site, with ``releases`` for server1 and server2."""
-    (folder / "site.yml").write_text(site_text(mirror.address, public(ssh_key), releases))
+def prepare(folder: Path, ssh_key: Path, mirror, **choices: str) -> Prepared:
+    """Make the key of the site; ``choices`` are those of :func:`site_text`."""
+    (folder / "site.yml").write_text(site_text(mirror.address, public(ssh_key), **choices))
     site = load_site(folder / "site.yml")
     with pytest.MonkeyPatch.context() as environment:
         environment.setenv("B2CT_BASE_DIR", str(STORE))
@@ -137,21 +136,16 @@ def prepare(folder: Path, ssh_key: Path, mirror, releases: tuple[str, str]) -> P
     return Prepared(site, images, make_key(site, images, folder / "key.img"))
 
 
-def server_text(mirror: str, ssh_key: str) -> str:
-    """Return the site file of a server whose installation asks nothing."""
-    text = SITE.replace("{mirror}", mirror).replace("{ssh_key}", ssh_key)
-    return text.replace("install:\n", "install:\n  ask: []\n")
+def site_text(mirror: str, ssh_key: str, release: str = RELEASE, other: str = "hypervisor") -> str:
+    """Return the site file, with the release of server1 and the role of the other server.
 
-
-def site_text(mirror: str, ssh_key: str, releases: tuple[str, str]) -> str:
-    """Return the site file, with ``releases`` for server1 and server2."""
-    one, other = releases
+    With a hypervisor, the site has the same system image as the rehearsed cloud.
+    """
     address = f'{{url: "{mirror}", security: "{mirror}-security"}}'
-    text = server_text(mirror, ssh_key).replace(
-        "  mirrors: {", f"  mirrors: {{debian-12: {address}, "
-    )
-    text = text.replace("  server1:\n", f"  server1:\n    release: {one}\n")
-    return text + OTHER.replace("{release}", other)
+    text = SITE.replace("{mirror}", mirror).replace("{ssh_key}", ssh_key)
+    text = text.replace("  mirrors: {", f"  ask: []\n  mirrors: {{debian-12: {address}, ")
+    text = text.replace("  server1:\n", f"  server1:\n    release: {release}\n")
+    return text + OTHER.replace("{role}", other)
 
 
 def make_key(site: Site, images: tuple[Image, ...], out: Path) -> FinishedMedium:
@@ -191,7 +185,7 @@ def test_from_the_key_to_ssh(folder: Path, made, ssh_key: Path) -> None:
 @pytest.mark.install
 def test_a_server_with_debian_12(folder: Path, ssh_key: Path, mirror) -> None:
     """The kernel that installs it is that of Debian 13, which the key boots."""
-    made = prepare(folder, ssh_key, mirror, ("debian-12", "debian-13"))
+    made = prepare(folder, ssh_key, mirror, release="debian-12")
     install(Server(folder, "uefi", made.key.out))
     assert has_boot_entry(folder / "efi-variables.fd")
     sha256 = made.sha256("debian-12")
@@ -247,7 +241,7 @@ def test_a_kept_volume_survives_a_power_cut(tmp_path, folder: Path, made, mirror
     """Its file is there after a second installation that was interrupted, and it is larger."""
     keys = {}
     for name, images in KEPT.items():
-        text = server_text(mirror.address, public(ssh_key))
+        text = site_text(mirror.address, public(ssh_key))
         text = re.sub("images: {.*}", f"images: {images}", text)
         text = text.replace("size: 16GiB}", "size: 16GiB, erase: b2ct}")
         (tmp_path / "site.yml").write_text(text)

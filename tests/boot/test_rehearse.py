@@ -36,7 +36,7 @@ from tests.boot.installer import (
     digest,
 )
 from tests.boot.ssh import Ssh
-from tests.boot.test_image_install import STORE, has_boot_entry, server_text
+from tests.boot.test_image_install import STORE, has_boot_entry, site_text
 from tests.boot.test_install import check_installed
 from tests.fast_ansible import FAST
 from tests.lab.runs import with_vault
@@ -275,10 +275,11 @@ def opennebula_packages() -> Iterator[str]:
 def trust_packages(admin: Admin, node: str) -> None:
     """Let an installed server find the server of the packages, and trust its certificate."""
     certificate = shlex.quote((build() / "ca.pem").read_text())
+    # update-ca-certificates takes half a minute in emulation, and the role tls runs it anyway.
     script = f"""
         echo {GATEWAY} {SERVER} >>/etc/hosts
         printf %s {certificate} >/usr/local/share/ca-certificates/packages.crt
-        update-ca-certificates"""
+        cat /usr/local/share/ca-certificates/packages.crt >>/etc/ssl/certs/ca-certificates.crt"""
     as_root(admin, node, f"set -e\n{script}")
 
 
@@ -290,8 +291,8 @@ def as_root(admin: Admin, node: str, script: str) -> str:
 @pytest.mark.longest
 def test_a_server_installs_itself_after_a_power_cut(tmp_path: Path) -> None:
     """The key does not ask the second time, although site.yml does not allow to erase anything."""
-    with archive() as mirror, admin_with(tmp_path, server_text(mirror.address, SSH_KEY)) as admin:
-        rehearse = ("rehearse", str(admin.site), "--until", "install")
+    with archive() as mirror, admin_with(tmp_path, site_text(mirror.address, SSH_KEY)) as admin:
+        rehearse = ("rehearse", str(admin.site), "server1", "--until", "install")
         (admin.site / "lab.yml").write_text(LAB)
         vault = f"vault_root_password: {ROOT_PASSWORD.get_secret_value()}\n"
         with with_vault(admin.site, tmp_path, vault), admin.started(*rehearse) as first:
@@ -315,6 +316,7 @@ def test_a_server_installs_itself_after_a_power_cut(tmp_path: Path) -> None:
         ssh = Ssh(lab / KEY_FILE, node["ssh_port"])
         check_installed(ssh, keys, RELEASE, root_hash)
         assert "Periodic::Unattended-Upgrade" not in ssh.run("apt-config dump")
+        assert ssh.run("systemctl is-enabled libvirtd || true") == "disabled"
         keymap = "find /etc/console-setup -name '*.kmap.gz' ! -newermt \"$(uptime -s)\""
         assert ssh.run(keymap), "the first start has computed the keymap again"
 
