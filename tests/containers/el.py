@@ -470,8 +470,10 @@ class _Apt:
         }
 
     def _apt(self, *arguments: str, cwd: Path | None = None) -> str:
+        # Containers switch this cache off in apt.conf.d, and then each call reads all lists again.
+        cache = "--option=Dir::Cache::pkgcache=pkgcache.bin"
         done = subprocess.run(
-            ["apt-get", "-qq", *arguments], env=self.environment, cwd=cwd, check=False,
+            ["apt-get", "-qq", cache, *arguments], env=self.environment, cwd=cwd, check=False,
             capture_output=True, text=True,
         )  # fmt: skip
         if done.returncode:
