@@ -34,6 +34,8 @@ from tests.containers.places import SCENARIOS  # noqa: E402
 from tests.containers.runner import environment_of, images_of  # noqa: E402
 from tests.containers.session import Session, admin_public_key  # noqa: E402
 
+#: A short run varies much, so the table has the median of this many.
+_CHANGES = 5
 _SITE = """\
 plugin: b2ct.cloud.site
 site:
@@ -184,10 +186,15 @@ def whole_site() -> list[Measured]:
             site.deploy(FULL, "--full"),
             site.deploy("`b2ct deploy`, nothing has changed"),
         ]
-        site.edit("memory: 64MiB", "memory: 65MiB")
+        changes = []
+        for size in range(64, 64 + _CHANGES):
+            site.edit(f"memory: {size}MiB", f"memory: {size + 1}MiB")
+            changes.append(site.deploy("`b2ct deploy`, one role has changed on one node"))
+        changes.sort(key=lambda one: one.wall_s)
+        print("one role has changed, in s:", *(f"{one.wall_s:.1f}" for one in changes), end="\n\n")
         return [
             *runs,
-            site.deploy("`b2ct deploy`, one role has changed on one node"),
+            changes[_CHANGES // 2],
             site.plan("`b2ct plan`, nothing has changed"),
             site.verify("`b2ct verify`"),
         ]
