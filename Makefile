@@ -14,6 +14,10 @@ WORKERS ?= $(shell nproc)
 unexport PYTHONDONTWRITEBYTECODE
 # Many tests wait for something, so one more than there are processors can run at a time.
 PYTEST_WORKERS ?= $(shell expr $(WORKERS) + 1)
+QUICK_PYTHON := PYTHONPATH='$(CURDIR)/tests/python'
+PYTEST := $(QUICK_PYTHON) $(BIN)/python -m pytest -q
+LONG_TESTS := $(PYTEST) -n $(PYTEST_WORKERS) --dist worksteal --durations=25 --durations-min=20
+MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 
 # Only these scenarios are in `make test`, which should take less than an hour. They need 12 minutes on two busy
 # cores, including the container images.
@@ -22,9 +26,9 @@ QUICK_SCENARIOS := base squid tls
 # The tests of the failover pair that are in `make test`.
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
-LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(BIN)/python -m pytest -q --durations=10 --durations-min=20 -m lab
+LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check fuzz test boot-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check fuzz test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -73,39 +77,43 @@ demo-server: setup ## Install a virtual server from the example site's key, and 
 	@tools/setup-system tools/apt-lab.txt
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo-server
 
-check: setup-test ## Run the quick tests: lint, types, unit, golden and contract tests (6 to 9 minutes)
+check: setup-test ## Run the quick tests: lint, types, unit, golden and contract tests (about 3 minutes)
 	$(BIN)/ruff check . && $(BIN)/ruff format --check .
 	$(BIN)/codespell
 	$(BIN)/mypy
-	$(BIN)/python -m pytest -q -n $(PYTEST_WORKERS) -m "not boot and not slow and not fuzz and not install and not lab"
+	$(PYTEST) -n $(PYTEST_WORKERS) -m "not boot and not slow and not fuzz and not install and not lab"
 
 boot-test: setup-test ## Boot every kind of install medium in QEMU
-	$(BIN)/python -m pytest -q -n $(PYTEST_WORKERS) --dist worksteal --durations=25 --durations-min=20 -m "(boot or slow) and not install"
+	$(LONG_TESTS) -m "boot and not install"
+
+slow-test: setup-test ## Run the tests that are too slow for make check: Ansible, LVM, the installers' scripts
+	$(LONG_TESTS) -m "slow and not boot and not install"
 
 rehearsal-test: setup-test ## Take a control node and a hypervisor from the install key to b2ct verify
-	$(BIN)/python -m pytest -q -s tests/boot/test_rehearse.py::test_a_control_node_and_a_hypervisor_become_a_cloud
+	$(PYTEST) -s tests/boot/test_rehearse.py::test_a_control_node_and_a_hypervisor_become_a_cloud
 
 role-test: setup-test ## Test the roles base, squid and tls in containers
-	WORKERS=$(WORKERS) tools/molecule test $(QUICK_SCENARIOS)
+	$(MOLECULE) $(QUICK_SCENARIOS)
 
 # The failover pair tests fencing and restarts, too. `make lab-test` runs all tests of the lab.
 lab-own-test: setup-test ## Test the lab
 	$(LAB_TEST) tests/lab/test_lab.py -k 'not fences and not reboot'
 
 # These can run at the same time, because none of their results depends on how long something takes. The rehearsal
-# takes longest, and often needs only one processor: the others run beside it, one after the other.
+# takes longest, and often needs only one processor: the others run beside it, one after the other. Many short
+# tests come last, so that no processor is idle at the end.
 side-by-side-test: setup-test
-	@echo 'The next tests take about half an hour. Each group prints its results when it ends.'
-	$(MAKE) --jobs=2 --output-sync=target rehearsal-test boot-test role-test lab-own-test
+	@echo 'The next tests take 30 to 45 minutes. Each group prints its results when it ends.'
+	$(MAKE) --jobs=2 --output-sync=target rehearsal-test check lab-own-test role-test boot-test slow-test
 
 # It runs alone, because a busy host would delay heartbeats.
 lab-quick-test: setup-test ## Test the failover pair on virtual machines
 	$(LAB_TEST) $(QUICK_LAB)
 
-test: check side-by-side-test lab-quick-test ## Run all tests except those of Debian's installer, large clusters and the other roles
+test: side-by-side-test lab-quick-test ## Run all tests except those of Debian's installer, large clusters and the other roles
 
-install-test: setup-test ## Install with Debian's own installer in QEMU, up to a login over ssh (90 minutes)
-	$(BIN)/python -m pytest -q -s -m install
+install-test: setup-test ## Run all installations in QEMU: Debian's own installer, images, rehearsals (three hours)
+	$(PYTEST) -s -m install
 
 # docs/developers/el-test.md describes its variables ISO, SHA256, MIRROR and TIME_SERVER.
 el-test: setup-test ## Install and check two servers from your ISO of Enterprise Linux: ISO=FILE
@@ -115,10 +123,10 @@ lab-test: setup-test ## Test all clusters on virtual machines: power cuts, pulle
 	$(LAB_TEST) -s
 
 molecule: setup-test ## Test all roles in containers, or one with SCENARIO=squid
-	WORKERS=$(WORKERS) tools/molecule test $(SCENARIO)
+	$(MOLECULE) $(SCENARIO)
 
 fuzz: setup-test ## Run the property tests with new random input
-	B2CT_HYPOTHESIS=fuzz $(BIN)/python -m pytest -q -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit)
+	B2CT_HYPOTHESIS=fuzz $(PYTEST) -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit)
 
 bench: setup-test ## Measure the speed of loading, rendering and making media
 	$(BIN)/python benchmarks/load.py

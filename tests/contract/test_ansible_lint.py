@@ -13,6 +13,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 @pytest.mark.slow
+@pytest.mark.longest
 def test_ansible_lint_is_content(tmp_path: Path) -> None:
     """About forty CPU seconds: too much for the fast tier."""
     tools = Path(sys.executable).parent

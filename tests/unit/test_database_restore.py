@@ -14,6 +14,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 PROGRAMS = {
     "ssh": 'for last; do :; done; exec env "NODE=$B2CT_NODE" sh -c "$last"',

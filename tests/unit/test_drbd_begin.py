@@ -52,7 +52,10 @@ PLAY = """
     - ansible.builtin.include_role: {name: b2ct.cloud.drbd, tasks_from: initialize.yml}
       when: inventory_hostname == 'control1'
 """
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need root")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need root"),
+]
 
 
 @dataclass(frozen=True)

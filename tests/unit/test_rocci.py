@@ -16,6 +16,8 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from tests.unit.site_texts import BASE, altered, told
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 ROLE = ROOT / "roles/rocci"
 ON = "rocci: {enabled: true} #!\ninstall:\n"

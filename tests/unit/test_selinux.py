@@ -21,7 +21,10 @@ from ansible.template import Templar
 
 ROOT = Path(__file__).parents[2]
 GALERA = (ROOT / "roles/mariadb/files/b2ct_galera.cil").read_text()
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="labels of files need root")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(os.geteuid() != 0, reason="labels of files need root"),
+]
 
 #: Types, port labels and the boolean as the policy of EL 9 has them.
 POLICY = """

@@ -26,6 +26,8 @@ from b2ct.load import load_site
 from tests.unit.site_texts import BASE
 from tests.waiting import FAR_S, until
 
+pytestmark = pytest.mark.slow
+
 TOOL = Path(__file__).parents[2] / "roles/tls/files/b2ct_tls.py"
 EXAMPLE = Path(__file__).parents[2] / "inventories/example"
 NAMES = ["web.cloud.example.org", "10.0.0.1", "2001:DB8::0:1"]

@@ -21,6 +21,8 @@ from b2ct.process import process
 from tests.unit.deploy.conftest import PASSWORD, SECRET, Run
 from tests.waiting import FAR_S, until
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[3]
 TWO = ("--stage", "base", "--stage", "network")
 

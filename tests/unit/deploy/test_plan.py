@@ -13,6 +13,8 @@ from b2ct.deploy.events import Diff, Item, Task
 from b2ct.deploy.plan import Risk, risk_of
 from tests.unit.deploy.conftest import ROOT, SECRET, Run
 
+pytestmark = pytest.mark.slow
+
 TWO = ("--stage", "base", "--stage", "network")
 
 

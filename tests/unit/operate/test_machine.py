@@ -29,6 +29,8 @@ from tests.ssh_machines import USER, Cloud, small_cloud, ssh_server, users_with_
 from tests.unit.site_texts import BASE
 from tests.waiting import FAR_S, until
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = Path(machine.__file__).with_name("machine_ssh.py")
 EXAMPLE = Path(__file__).parents[3] / "inventories/example"
 

@@ -22,6 +22,8 @@ from ansible_collections.b2ct.cloud.plugins.modules import precheck as module
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[3]
 
 PLAY = """\

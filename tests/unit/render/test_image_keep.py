@@ -18,7 +18,10 @@ from b2ct.render.environment import raw
 from tests.unit.render.test_image_step import STUBS
 from tests.unit.render.test_preseed_acts import Installer, made, node1
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need root")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need root"),
+]
 
 MIB = 1 << 20
 VOLUMES = {

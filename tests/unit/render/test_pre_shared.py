@@ -14,6 +14,8 @@ from .test_pre_dialog import EVERY_SHELL_WAITING, Talk, brisk
 from .test_pre_known import control1, stopped
 from .test_preseed_acts import Installer
 
+pytestmark = pytest.mark.slow
+
 EVERY_SHELL = pytest.mark.parametrize("shell", SHELLS)
 EL, DEBIAN = ReleaseId.ALMALINUX_9, ReleaseId.DEBIAN_13
 EVERY_FAMILY = pytest.mark.parametrize("release", [EL, DEBIAN])

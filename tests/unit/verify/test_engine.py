@@ -16,6 +16,8 @@ from b2ct.load import VaultOptions, load_site
 from b2ct.verify import Limits, Outcome, Report, find_areas, fleet, json_text, junit, text, verify
 from tests.unit.site_texts import BASE
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[3]
 EXAMPLE = ROOT / "inventories" / "example"
 VAULT = VaultOptions(password_files=(str(EXAMPLE / "vault-password.example"),))

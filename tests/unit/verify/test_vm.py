@@ -16,6 +16,8 @@ from b2ct.remote.fleet import Fleet, Target
 from tests.oned import Fate
 from tests.ssh_machines import Cloud, small_cloud, ssh_server
 
+pytestmark = pytest.mark.slow
+
 VARIABLES = {"opennebula_frontend_failover_address": "", "opennebula_objects_ca_file": ""}
 
 
