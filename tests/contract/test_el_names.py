@@ -105,7 +105,7 @@ def installed(role: str, major: int) -> set[str]:
             found.add(name)
         elif name is not None:
             assert re.search(
-                r"\b__\w*(packages|tools|ping|packages_to_install)\b|__squid.packages", name
+                r"\b__\w*(packages|tools|ping|packages_to_install)\b|__squid_chosen.packages", name
             ), f"{role} installs {name}, and nobody collects that"
     return found
 

@@ -5,13 +5,13 @@
 
 - name: Restart squid
   ansible.builtin.systemd_service:
-    name: "{{ __squid.service }}"
+    name: "{{ __squid_chosen.service }}"
     state: restarted
   register: __squid_restarted
   when: not ansible_check_mode or __squid_program.stat.exists
 
 - name: Reload squid
   ansible.builtin.systemd_service:
-    name: "{{ __squid.service }}"
+    name: "{{ __squid_chosen.service }}"
     state: reloaded
   when: not (__squid_restarted.changed | default(false))

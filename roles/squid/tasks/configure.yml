@@ -1,25 +1,25 @@
 ---
 - name: Install squid
   ansible.builtin.package:
-    name: "{{ __squid.packages }}"
+    name: "{{ __squid_chosen.packages }}"
     state: present
 
 - name: Check whether squid has used the cache's folder before
   ansible.builtin.stat:
-    path: "{{ __squid.cache }}/00"
+    path: "{{ __squid_chosen.cache }}/00"
   register: __squid_used
 
 - name: Check whether squid is installed
   ansible.builtin.stat:
-    path: "{{ __squid.program }}"
+    path: "{{ __squid_chosen.program }}"
   register: __squid_program
 
 - name: Create the cache's folder
   ansible.builtin.file:
-    path: "{{ __squid.cache }}"
+    path: "{{ __squid_chosen.cache }}"
     state: directory
-    owner: "{{ __squid.user }}"
-    group: "{{ __squid.group }}"
+    owner: "{{ __squid_chosen.user }}"
+    group: "{{ __squid_chosen.group }}"
     mode: "0750"
   when: __squid_program.stat.exists
 
@@ -30,29 +30,29 @@
 - name: Configure squid
   ansible.builtin.template:
     src: etc/squid/squid.conf.j2
-    dest: "{{ __squid.configuration }}"
+    dest: "{{ __squid_chosen.configuration }}"
     owner: root
-    group: "{{ __squid.group if __squid_program.stat.exists else 'root' }}"
+    group: "{{ __squid_chosen.group if __squid_program.stat.exists else 'root' }}"
     mode: "0640"
-    validate: "{{ __squid.program ~ ' -k parse -f %s' if __squid_program.stat.exists else omit }}"
+    validate: "{{ __squid_chosen.program ~ ' -k parse -f %s' if __squid_program.stat.exists else omit }}"
   notify: "{{ 'Reload squid' if __squid_used.stat.exists else 'Restart squid' }}"
   when: __squid_program.stat.exists or ansible_check_mode
 
 - name: Configure frontier-squid to use this configuration
   ansible.builtin.template:
     src: etc/squid/customize.sh.j2
-    dest: "{{ __squid.customize }}"
+    dest: "{{ __squid_chosen.customize }}"
     owner: root
     group: root
     mode: "0755"
-  when: __squid.customize is defined
+  when: __squid_chosen.customize is defined
   notify: Reload squid
 
 - name: Rotate the logs
   ansible.builtin.template:
     src: etc/logrotate.d/squid.j2
-    dest: "{{ __squid.logrotate }}"
+    dest: "{{ __squid_chosen.logrotate }}"
     owner: root
     group: root
     mode: "0644"
-  when: __squid.logrotate is defined
+  when: __squid_chosen.logrotate is defined

@@ -1,7 +1,7 @@
 ---
 - name: Start squid and enable it at boot
   ansible.builtin.systemd_service:
-    name: "{{ __squid.service }}"
+    name: "{{ __squid_chosen.service }}"
     enabled: true
     state: started
   when: __squid_program.stat.exists or not ansible_check_mode

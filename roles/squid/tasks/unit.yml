@@ -1,7 +1,7 @@
 ---
 - name: Create the folder of the service's systemd drop-in
   ansible.builtin.file:
-    path: "/etc/systemd/system/{{ __squid.service }}.service.d"
+    path: "/etc/systemd/system/{{ __squid_chosen.service }}.service.d"
     state: directory
     owner: root
     group: root
@@ -10,7 +10,7 @@
 - name: Write the service's systemd drop-in
   ansible.builtin.template:
     src: etc/systemd/system/squid.service.d/b2ct.conf.j2
-    dest: "/etc/systemd/system/{{ __squid.service }}.service.d/b2ct.conf"
+    dest: "/etc/systemd/system/{{ __squid_chosen.service }}.service.d/b2ct.conf"
     owner: root
     group: root
     mode: "0644"

@@ -1,5 +1,5 @@
 ---
-__squid: "{{ __squid_flavours[squid_flavour] }}"
+__squid_chosen: "{{ __squid_flavours[squid_flavour] }}"
 # Share of the partition that the cache may use: the rest is for squid's index and the file system. The share is smaller when
 # the operating system is on the same partition.
 __squid_share_percent: 80
