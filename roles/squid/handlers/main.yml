@@ -8,7 +8,7 @@
     name: "{{ __squid_chosen.service }}"
     state: restarted
   register: __squid_restarted
-  when: not ansible_check_mode or __squid_program.stat.exists
+  when: __squid_installed
 
 - name: Reload squid
   ansible.builtin.systemd_service:

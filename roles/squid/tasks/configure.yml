@@ -13,6 +13,7 @@
   ansible.builtin.stat:
     path: "{{ __squid_chosen.program }}"
   register: __squid_program
+  when: ansible_check_mode
 
 - name: Create the cache's folder
   ansible.builtin.file:
@@ -21,7 +22,7 @@
     owner: "{{ __squid_chosen.user }}"
     group: "{{ __squid_chosen.group }}"
     mode: "0750"
-  when: __squid_program.stat.exists
+  when: __squid_installed
 
 - name: Set the service's limits, and restart it when it fails
   ansible.builtin.import_tasks: unit.yml
@@ -32,11 +33,10 @@
     src: etc/squid/squid.conf.j2
     dest: "{{ __squid_chosen.configuration }}"
     owner: root
-    group: "{{ __squid_chosen.group if __squid_program.stat.exists else 'root' }}"
+    group: "{{ __squid_chosen.group if __squid_installed else 'root' }}"
     mode: "0640"
-    validate: "{{ __squid_chosen.program ~ ' -k parse -f %s' if __squid_program.stat.exists else omit }}"
+    validate: "{{ __squid_chosen.program ~ ' -k parse -f %s' if __squid_installed else omit }}"
   notify: "{{ 'Reload squid' if __squid_used.stat.exists else 'Restart squid' }}"
-  when: __squid_program.stat.exists or ansible_check_mode
 
 - name: Configure frontier-squid to use this configuration
   ansible.builtin.template:

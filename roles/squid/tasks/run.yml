@@ -4,4 +4,4 @@
     name: "{{ __squid_chosen.service }}"
     enabled: true
     state: started
-  when: __squid_program.stat.exists or not ansible_check_mode
+  when: __squid_installed

@@ -1,5 +1,7 @@
 ---
 __squid_chosen: "{{ __squid_flavours[squid_flavour] }}"
+# Check mode does not install it.
+__squid_installed: "{{ not ansible_check_mode or __squid_program.stat.exists }}"
 # Share of the partition that the cache may use: the rest is for squid's index and the file system. The share is smaller when
 # the operating system is on the same partition.
 __squid_share_percent: 80
