@@ -46,7 +46,9 @@ _FAT_LABEL_MAX = 11
 class Model(BaseModel):
     """The base of every section: frozen, and unknown keys are refused."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", str_strip_whitespace=True)
+    model_config = ConfigDict(
+        frozen=True, extra="forbid", str_strip_whitespace=True, defer_build=True
+    )
 
 
 def section(kind: type[Model], description: str) -> Any:  # noqa: ANN401 - as pydantic's Field
