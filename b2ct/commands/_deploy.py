@@ -80,14 +80,15 @@ class Prepared:
             return
         if not full:
             click.echo("Looking for what has changed since the last run.", err=True)
-        with socket_folder() as sockets:
+        with socket_folder() as sockets, contextlib.closing(runner):
+            runner.prepare()
             connections = {target.name: target.connection for target in fleet.targets}
             remote = RemoteHosts(self.loaded.site, connections, sockets)
             key = key_from((password for _, password in self.selected.vault), self.name)
             runner.receipts = Receipts(remote, fleet, key)
             runner.due = every = runner.receipts.every(stages)
             if not full:
-                runner.due = runner.receipts.due(stages, failed_checks(self.loaded, fleet))
+                runner.due = runner.receipts.due(stages, failed_checks(self.loaded, fleet, sockets))
                 for line in reasons(runner.due, every):
                     click.echo(line, err=True)
             yield runner
@@ -139,8 +140,10 @@ def prepare(
             # The inventory names the files.
             selected = select_hosts(loaded.path, limit, vault, login)
     secrets = [*selected.secrets, *([login.become_password] if login.become_password else [])]
+    folder = state.state_folder(loaded.path, name)
     call = playbook.Call(
         inventory=loaded.path.absolute(),
+        modules=folder / "modules",
         limit=limit,
         check=check,
         user=login.user,
@@ -148,7 +151,6 @@ def prepare(
         vault=selected.vault,
         verbosity=verbosity,
     )
-    folder = state.state_folder(loaded.path, name)
     return Prepared(loaded, name, selected, call, Redactor(secrets), folder)
 
 

@@ -8,13 +8,14 @@ vault.
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import selectors
 import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO, Any, Final
 
@@ -29,7 +30,7 @@ _PATIENCE_S: Final = 15.0
 _CHUNK: Final = 1 << 16
 _FORKS: Final = 25
 #: With -P, Python does not take another b2ct from the current folder.
-_PROGRAM: Final = (sys.executable, "-P", "-m", "b2ct.deploy.start_ansible", "playbook")
+_PROGRAM: Final = (sys.executable, "-P", "-m", "b2ct.deploy.start_ansible")
 
 OnEvent = Callable[[Event], None]
 
@@ -39,6 +40,8 @@ class Call:
     """Arguments of ansible-playbook that are the same for every stage of a run."""
 
     inventory: Path
+    #: A folder in which Ansible's packed modules are kept; nobody else may write to it.
+    modules: Path
     limit: str | None = None
     check: bool = False
     user: str | None = None
@@ -59,52 +62,81 @@ class Ended:
     last: tuple[str, ...]
 
 
-def run(
-    call: Call, playbook: Path | str, log: IO[str], redact: Redactor, on_event: OnEvent
-) -> Ended:
-    """Run a playbook to its end.
+class Ansible:
+    """An ansible-playbook that is started before its playbook is known, and runs one.
 
-    :param playbook: its file, or its text.
-    :raises KeyboardInterrupt: after Ctrl-C, when the playbook has ended.
+    Its start takes most of a second, for which a stage then need not wait.
     """
-    with contextlib.ExitStack() as stack:
-        secrets = [(name, stack.enter_context(_in_memory(text))) for name, text in call.vault]
-        become = None
-        if call.become_password is not None:
-            become = stack.enter_context(_in_memory(call.become_password.encode()))
-        texts = []
+
+    def __init__(self, call: Call) -> None:
+        self._call = call
+        with contextlib.ExitStack() as stack:
+            self._vault = [
+                (name, stack.enter_context(_in_memory(text))) for name, text in call.vault
+            ]
+            self._become = None
+            if call.become_password is not None:
+                self._become = stack.enter_context(_in_memory(call.become_password.encode()))
+            self._text = stack.enter_context(_in_memory(b""))
+            self._events, theirs = os.pipe()
+            stack.callback(os.close, self._events)
+            passed = [theirs, self._text, *(fd for _, fd in self._vault)]
+            passed += [self._become] if self._become is not None else []
+            try:
+                self._process = subprocess.Popen(
+                    # Ansible ends its workers in order when this process is gone.
+                    tied([*_PROGRAM, str(call.modules)], signal.SIGTERM),
+                    bufsize=0,
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.STDOUT,
+                    env=_environment(theirs, call.facts),
+                    pass_fds=passed,
+                    start_new_session=True,
+                )
+            finally:
+                os.close(theirs)
+            # At the end of its input, it removes its temporary folder and ends.
+            stack.enter_context(self._process)
+            self._stack = stack.pop_all()
+
+    def run(
+        self,
+        playbook: Path | str,
+        limit: str | None,
+        log: IO[str],
+        redact: Redactor,
+        on_event: OnEvent,
+    ) -> Ended:
+        """Run a playbook to its end.
+
+        :param playbook: its file, or its text.
+        :param limit: replaces that of the call.
+        :raises KeyboardInterrupt: after Ctrl-C, when the playbook has ended.
+        """
         if isinstance(playbook, str):
             log.write(f"{playbook}\n")
-            texts = [stack.enter_context(_in_memory(playbook.encode()))]
-            playbook = Path(f"/dev/fd/{texts[0]}")
-        events, theirs = os.pipe()
-        stack.callback(os.close, events)
-        argv = _argv(call, playbook, secrets, become)
+            os.write(self._text, playbook.encode())
+            playbook = Path(f"/dev/fd/{self._text}")
+        argv = _argv(replace(self._call, limit=limit), playbook, self._vault, self._become)
         log.write(redact(f"$ ansible-playbook {' '.join(argv)}\n"))
         log.flush()
-        passed = [theirs, *texts, *(fd for _, fd in secrets)]
-        passed += [become] if become is not None else []
-        try:
-            process = subprocess.Popen(
-                # Ansible ends its workers in order when this process is gone.
-                tied([*_PROGRAM, *argv], signal.SIGTERM),
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                env=_environment(theirs, call.facts),
-                pass_fds=passed,
-                start_new_session=True,
-            )
-        finally:
-            os.close(theirs)
         reader = _Reader(log, redact, on_event)
+        assert self._process.stdin is not None
         try:
-            reader.read(process, events)
-            code = process.wait()
+            # If it could not start, its output says why.
+            with contextlib.suppress(BrokenPipeError), self._process.stdin as arguments:
+                arguments.write(f"{json.dumps(argv)}\n".encode())
+            reader.read(self._process, self._events)
+            code = self._process.wait()
         except BaseException:
-            _end(process)
+            _end(self._process)
             raise
-    return Ended(code, tuple(reader.last))
+        return Ended(code, tuple(reader.last))
+
+    def close(self) -> None:
+        """End it, if it still waits for a playbook."""
+        self._stack.close()
 
 
 def _argv(

@@ -292,8 +292,11 @@ def key_from(passwords: Iterable[bytes], site: str) -> bytes:
     )
 
 
-def failed_checks(loaded: LoadedSite, fleet: Fleet) -> FailedChecks:
-    """Return a function that runs the checks of `b2ct verify` for some roles."""
+def failed_checks(loaded: LoadedSite, fleet: Fleet, sockets: Path) -> FailedChecks:
+    """Return a function that runs the checks of `b2ct verify` for some roles.
+
+    :param sockets: the folder of the ssh connections that are open already.
+    """
     from b2ct import verify
 
     areas = verify.find_areas(loaded.path.parent, ())
@@ -308,8 +311,9 @@ def failed_checks(loaded: LoadedSite, fleet: Fleet) -> FailedChecks:
         )
         if not targets:
             return {}
-        limits = verify.Limits(narrow=True)
-        report = verify.verify(loaded.site, replace(fleet, targets=targets), chosen, limits)
+        limits = verify.Limits(narrow=True, explain=False)
+        checked = replace(fleet, targets=targets)
+        report = verify.verify(loaded.site, checked, chosen, limits, shared=sockets)
         of_area = {area.name: area.roles for area in chosen}
         return {
             (check.host, role): check.title

@@ -5,7 +5,8 @@ from __future__ import annotations
 import time
 from collections import defaultdict
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from contextlib import closing
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Final, Protocol
 
@@ -79,6 +80,16 @@ class Runner:
     view: View
     receipts: Receipts | None = None
     due: Due = field(default_factory=dict)
+    _waiting: playbook.Ansible | None = None
+
+    def prepare(self) -> None:
+        """Start Ansible for the next stage; :meth:`close` ends it if there is none."""
+        self._waiting = self._waiting or playbook.Ansible(self.call)
+
+    def close(self) -> None:
+        """End an Ansible that waits for a stage."""
+        if self._waiting:
+            self._waiting.close()
 
     def stage(self, stage: str) -> StageEnd:
         """Run one stage, and report its progress to the view."""
@@ -115,8 +126,13 @@ class Runner:
                     failed.append(Failure(stage, event.host, task, message, unreachable))
             self.view.event(event)
 
-        call, plays = self._reduced(stage, due)
-        ended = playbook.run(call, plays, self.log, self.redact, on_event)
+        plays, limit = self._reduced(stage, due)
+        with closing(self._waiting or playbook.Ansible(self.call)) as ansible:
+            self._waiting = None
+            stages_due = [role.stage for role, hosts in self.due.items() if hosts]
+            if stages_due and stages_due[-1] != stage:
+                self.prepare()
+            ended = ansible.run(plays, limit, self.log, self.redact, on_event)
         if ended.code == _INTERRUPTED:
             raise KeyboardInterrupt
         if ended.code and not failed:
@@ -126,14 +142,14 @@ class Runner:
         # After code 0 Ansible handled the failures in a rescue block: the stage did not fail.
         return failed if ended.code else []
 
-    def _reduced(self, stage: str, due: Due) -> tuple[playbook.Call, Path | str]:
-        """Return the playbook of a stage, or one with the roles and hosts that are due."""
+    def _reduced(self, stage: str, due: Due) -> tuple[Path | str, str | None]:
+        """Return the playbook of a stage and its limit, or those for the roles that are due."""
         every = self.receipts.every([stage]) if self.receipts else {}
         if all(due[role].keys() == hosts.keys() for role, hosts in every.items()):
-            return self.call, stages.playbook(stage)
+            return stages.playbook(stage), self.call.limit
         limit = ",".join(sorted({name for hosts in due.values() for name in hosts}))
         plays = stages.plays_for(stage, {role.name: tuple(due[role]) for role in due})
-        return replace(self.call, limit=limit), plays
+        return plays, limit
 
 
 @dataclass

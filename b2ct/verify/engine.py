@@ -6,6 +6,7 @@ import gc
 import multiprocessing
 import time
 from collections.abc import Iterable
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from multiprocessing.connection import Connection, wait
@@ -38,11 +39,13 @@ class Limits:
     """How many hosts are checked at the same time, and the time limits in seconds.
 
     ``narrow`` is for a selection of areas: hosts that they do not concern are left out. Otherwise
-    a host without checks is a failure.
+    a host without checks is a failure. Without ``explain``, a failed assertion does not show its
+    values, and the checks start sooner.
     """
 
     workers: int = 8
     narrow: bool = False
+    explain: bool = True
     command_s: float = COMMAND_LIMIT_S
     host_s: float = HOST_LIMIT_S
 
@@ -64,9 +67,12 @@ def verify(
     available: tuple[Area, ...],
     limits: Limits | None = None,
     progress: Progress = silent,
+    *,
+    shared: Path | None = None,
 ) -> Report:
     """Check every target of a fleet, and return the report.
 
+    :param shared: the folder of the caller's ssh connections, which are used and stay open.
     :raises B2ctError: nothing would be checked at all.
     """
     limits = limits or Limits()
@@ -80,11 +86,12 @@ def verify(
     if limits.narrow:
         plan = [(target, mine) for target, mine in plan if mine]
     begun, epoch = datetime.now(UTC), time.time()
-    with socket_folder() as sockets:
+    with nullcontext(shared) if shared else socket_folder() as sockets:
         runs = []
         for target, mine in plan:
             host = Host(SessionBackend(target.connection, sockets, limits.command_s))
-            runs.append(_Run(Job(site, target, mine, fleet, host, epoch), limits))
+            job = Job(site, target, mine, fleet, host, epoch, limits.explain)
+            runs.append(_Run(job, limits, log_out=not shared))
         with contained():
             _run_all(runs, limits, progress)
     return Report(
@@ -99,8 +106,9 @@ def verify(
 class _Run:
     """The process that checks one host, and the results that it has sent."""
 
-    def __init__(self, job: Job, limits: Limits) -> None:
+    def __init__(self, job: Job, limits: Limits, *, log_out: bool) -> None:
         self.target = job.target
+        self._log_out = log_out
         self._job = job
         self._limits = limits
         self._checks: list[Check] = []
@@ -151,7 +159,8 @@ class _Run:
     def close(self) -> None:
         backend = self._job.host.backend
         assert isinstance(backend, NodeBackend)
-        backend.close()
+        if self._log_out:
+            backend.close()
 
     def result(self) -> HostResult:
         target = self.target

@@ -26,6 +26,7 @@ class Job:
     fleet: Fleet
     host: Host
     epoch: float
+    explain: bool = True
 
     @contextlib.contextmanager
     def open(self, kind: type[Hosts], names: Iterable[str]) -> Iterator[Hosts]:

@@ -138,6 +138,7 @@ def _pytest(job: Job, plugin: _Plugin, output: Any) -> int:  # noqa: ANN401 - a 
         *(str(area.file) for area in job.areas),
         *("-c", os.devnull, "--rootdir", str(BUILTIN_CHECKS)),
         *("--noconftest", "--import-mode=importlib"),
+        f"--assert={'rewrite' if job.explain else 'plain'}",
         *("-p", "no:cacheprovider", "-q", "--color=no", "--tb=short", "-W", "ignore"),
     ]
     if not job.areas:

@@ -60,7 +60,7 @@ print("accepted" if accepted and chosen == version else "refused")
 Service = Mapping[str, Any]
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def services(host: Host, variables: Mapping[str, Any]) -> tuple[Service, ...]:
     """Return the certificates that the host has, those of other roles among them."""
     listed = host.run(f"ls -1 {TLS_FOLDER}/*/service.json").stdout.split()

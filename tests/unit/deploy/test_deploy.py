@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import pwd
+import re
 import signal
 import socket
 import subprocess
@@ -173,7 +174,7 @@ def slow_deploy(site: Path, stages: Path, tmp_path: Path) -> Iterator[subprocess
     )
     running = subprocess.Popen(
         [
-            *(sys.executable, "-c", script, "deploy", site, "--stage", "base"),
+            *(sys.executable, "-c", script, "deploy", site, *TWO),
             *("--vault-password-file", PASSWORD),
         ],
         stdout=subprocess.PIPE,
@@ -189,6 +190,12 @@ def slow_deploy(site: Path, stages: Path, tmp_path: Path) -> Iterator[subprocess
         running.communicate()
 
 
+def ansibles(tmp_path: Path) -> list[str]:
+    """Return the processes of Ansible that belong to a test."""
+    lines = subprocess.check_output(["ps", "-eww", "-o", "args"], text=True).splitlines()
+    return [line for line in lines if f"start_ansible {tmp_path}/" in line]
+
+
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 def test_an_ended_deploy_leaves_no_process(
     number: signal.Signals, site: Path, stages: Path, scratch: Path, tmp_path: Path
@@ -196,16 +203,50 @@ def test_an_ended_deploy_leaves_no_process(
     with slow_deploy(site, stages, tmp_path) as running:
         task = process(int((scratch / "pid").read_text()))
         assert task is not None
+        assert ansibles(tmp_path)
         running.send_signal(number)
         output, _ = running.communicate(timeout=FAR_S)
     if number == signal.SIGKILL:
         # Nothing is left that could end the task at once; Ansible notices and does.
         until("the task has ended", lambda: not task.alive)
+        until("Ansible has ended", lambda: not ansibles(tmp_path))
         return
     assert running.returncode == 130, output
     assert "Interrupted; Ansible has ended." in output
     assert "Continue with: b2ct deploy" in output
     assert not task.alive, "the task of the interrupted playbook still runs"
+    assert not ansibles(tmp_path)
+
+
+def test_the_next_stage_s_ansible_waits_and_ends_unused(
+    b2ct: Run, stages: Path, scratch: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each Ansible has a temporary folder: the first stage waits for the second one, and fails."""
+    temporary = tmp_path / "temporary"
+    monkeypatch.setenv("ANSIBLE_LOCAL_TEMP", str(temporary))
+    (stages / "base.yml").write_text(
+        "- name: Wait\n  hosts: node1\n  gather_facts: false\n  tasks:\n"
+        "    - name: Count the folders\n"
+        f"      ansible.builtin.find: {{paths: {temporary}, file_type: directory}}\n"
+        "      register: found\n      until: found.matched == 2\n"
+        "      retries: 600\n      delay: 1\n"
+        "    - name: Give up\n      ansible.builtin.fail:\n"
+    )
+    failed = b2ct("deploy", *TWO)
+    assert "base: node1: FAILED: Give up" in failed.output
+    assert not (scratch / "done").exists()
+    assert not ansibles(tmp_path)
+    assert not list(temporary.iterdir())
+
+
+def test_ansible_packs_a_module_once(
+    b2ct: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("ANSIBLE_DEBUG", "true")
+    for packs in (True, False):
+        assert b2ct("deploy", "--stage", "base", "--limit", "node1").exit_code == 0
+        log = logs(tmp_path)[-1].read_text()
+        assert bool(re.search(r"ANSIBALLZ: Lock acquired: \S+modules.stat-", log)) is packs
 
 
 def test_one_run_at_a_time_changes_the_nodes(
@@ -242,7 +283,8 @@ def test_no_password_is_in_the_list_of_processes(
     )
     assert b2ct("deploy", "--stage", "base").exit_code == 0
     seen = (scratch / "ps").read_text()
-    assert "--vault-id default@/dev/fd/" in seen
+    assert "b2ct.deploy.start_ansible" in seen
+    assert "--vault-id default@/dev/fd/" in logs(tmp_path)[-1].read_text()
     assert Path(PASSWORD).read_text().strip() not in seen
     assert SECRET not in seen
 
