@@ -14,6 +14,7 @@ import argparse
 import json
 import os
 import platform
+import re
 import resource
 import shutil
 import subprocess
@@ -33,9 +34,12 @@ from tests.containers import images  # noqa: E402
 from tests.containers.places import SCENARIOS  # noqa: E402
 from tests.containers.runner import environment_of, images_of  # noqa: E402
 from tests.containers.session import Session, admin_public_key  # noqa: E402
+from tests.opennebula import which  # noqa: E402
 
 #: A short run varies much, so the table has the median of this many.
 _CHANGES = 5
+#: Scenarios start a program for each address of their packages. Real sites have plain values.
+_LOOKUP = re.compile(r"\{\{ lookup\([^)]*tests\.opennebula\.which (\w+)'\) \}\}")
 _SITE = """\
 plugin: b2ct.cloud.site
 site:
@@ -157,6 +161,9 @@ def hosts(
         }
         if inventory is not None:
             inventory = shutil.copytree(inventory, session.folder / "inventory")
+            for file in inventory.glob("host_vars/*.yml"):
+                text = _LOOKUP.sub(lambda found: which.answer(found[1]).strip(), file.read_text())
+                file.write_text(text)
         made = Hosts(session, inventory or _inventory(session.folder, nodes), environment)
         made.playbook(SCENARIOS / "shared" / "create.yml")
         yield made
