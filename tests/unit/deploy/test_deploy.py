@@ -88,6 +88,24 @@ def test_only_what_has_changed_runs(b2ct: Run, scratch: Path, site: Path) -> Non
     assert "left out" not in full.output
 
 
+def test_a_role_whose_check_fails_runs_again(b2ct: Run, scratch: Path, site: Path) -> None:
+    (site / "checks").mkdir()
+    (site / "checks" / "test_maker.py").write_text(
+        'GROUPS = ("hypervisor",)\n'
+        "def test_folder(host):\n"
+        '    """The folder is there"""\n'
+        f'    assert host.file("{scratch}/other").exists\n'
+    )
+    (scratch / "flag").touch()
+    (scratch / "other").mkdir()
+    assert b2ct("deploy").exit_code == 0
+    assert "All roles are left out" in b2ct("deploy").output
+    (scratch / "other").rmdir()
+    again = b2ct("deploy")
+    assert "network: maker runs on node1: a check fails: The folder is there" in again.output
+    assert "base: nothing to do" in again.output
+
+
 def test_named_stages_run_whole_and_go_on_where_one_failed(b2ct: Run, scratch: Path) -> None:
     for _ in range(2):
         done = b2ct("deploy", *TWO, "--stage", "cache", "--limit", "all")
