@@ -14,9 +14,10 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.image.build import ensure
+from b2ct.image.archive import read_archive
+from b2ct.image.build import build, ensure
 from b2ct.image.recipe import recipes
-from b2ct.image.store import Image
+from b2ct.image.store import STARTERS, SYSTEM, Image
 from b2ct.lab.qemu import FASTER
 from b2ct.load import load_site
 from b2ct.media.make import FinishedMedium, make_usb_from_image
@@ -168,6 +169,21 @@ def install(server: Server) -> None:
         machine.wait_for(r"b2ct: server1 is ready", limit_s=1800)
         machine.wait_exit(limit_s=120)
     print(f"\ninstallation: {machine.wall_s:.0f} s, {machine.cpu_s:.0f} CPU s")
+
+
+@pytest.mark.install
+def test_two_builds_give_the_same_image(
+    tmp_path: Path, mirror, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "site.yml").write_text(site_text(mirror.address, SSH_KEY))
+    (recipe,) = recipes(load_site(tmp_path / "site.yml"))
+    packages = read_archive(recipe.release)
+    hashes = []
+    for store in ("first", "second"):
+        monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / store))
+        files = build(recipe, packages, silent).manifest.files
+        hashes.append({name: files[name] for name in (SYSTEM, *STARTERS)})
+    assert hashes[0] == hashes[1]
 
 
 @pytest.mark.install

@@ -55,6 +55,8 @@ inside sh -c 'cd /usr/lib/b2ct/grub && apt-get -q -o APT::Sandbox::User=root dow
 # Only servers whose system disk has several paths get this one.
 inside sh -c 'cd /usr/lib/b2ct && apt-get -q -o APT::Sandbox::User=root download multipath-tools-boot'
 
+# The initrd gets a copy of this file, which has a random name from the installation of open-iscsi.
+: >"$root/etc/iscsi/initiatorname.iscsi"
 for modules in "$root"/lib/modules/*; do
     inside update-initramfs -c -k "${modules##*/}"
 done
