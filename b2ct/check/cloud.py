@@ -16,7 +16,7 @@ from b2ct.model.cloud import (
     DatastoreType,
     is_published,
 )
-from b2ct.model.cloud_resolved import bridge_of, default_tm_mad, virtual_networks
+from b2ct.model.cloud_resolved import default_tm_mad, virtual_networks
 from b2ct.model.workers_resolved import with_workers
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
@@ -24,7 +24,6 @@ from b2ct.yaml_path import YamlPath
 #: What a fresh OpenNebula holds.
 _CLUSTERS = ("default",)
 _DATASTORES = ("default", "files", "system")
-_SECURITY_GROUPS = ("default",)
 _CLOUD = "opennebula"
 
 
@@ -150,32 +149,6 @@ def _cloud_image(report: Report, path: YamlPath, ident: str) -> None:
         )
     elif ident not in known:
         report.problem(path, f"{ident!r} is an install medium", did_you_mean(ident, known))
-
-
-def networks(report: Report) -> None:
-    """A virtual network has a bridge; its site network and security groups exist."""
-    site = report.site
-    cloud = site.opennebula
-    for name, network in cloud.virtual_networks.items():
-        path: YamlPath = (_CLOUD, "virtual_networks", name)
-        if network.network is not None:
-            _known(report, (*path, "network"), "network", network.network, site.networks)
-        known = (*_SECURITY_GROUPS, *cloud.security_groups)
-        groups = (*path, "security_groups")
-        _all_known(report, groups, "security group", network.security_groups, known)
-    for name, network in virtual_networks(site).items():
-        below = network.network or name
-        if network.bridge or network.vn_mad != "bridge" or below not in site.networks:
-            continue
-        if site.with_role(Role.HYPERVISOR) and not bridge_of(site, below):
-            is_named = name in cloud.virtual_networks
-            report.note(
-                (_CLOUD, "virtual_networks", name) if is_named else ("networks", below),
-                f"the hypervisors have no common bridge on {below!r}, so OpenNebula's virtual"
-                f" network {name!r} gets a bridge of its own",
-                "give their attachments one name in bridge:",
-                depends_on=[("nodes",), ("hardware",)],
-            )
 
 
 def test_template(report: Report) -> None:

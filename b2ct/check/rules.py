@@ -28,6 +28,7 @@ from b2ct.check import (
     sbd,
     services,
     templates,
+    virtual_networks,
     volumes,
     workers,
 )
@@ -115,7 +116,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     cloud.hosts,
     cloud.datastores,
     cloud.images,
-    cloud.networks,
+    virtual_networks.networks,
     cloud.test_template,
     templates.numbers,
     templates.references,

@@ -74,6 +74,27 @@ def bridge_of(site: Site, network: str) -> str | None:
     return found.pop() if len(found) == 1 else None
 
 
+def hypervisors_of(site: Site, network_name: str) -> tuple[str, ...]:
+    """Return the hypervisors on which a machine can be connected to a virtual network.
+
+    That is all of them where site.yml does not tell, as for a network that it does not have.
+    """
+    every = site.with_role(Role.HYPERVISOR)
+    section = virtual_networks(site).get(network_name)
+    if section is None:
+        return every
+    below = section.network or network_name
+    if below not in site.networks or site.networks[below].nat:
+        return every
+    links = {name: site.resolved[name].link_on(below) for name in every}
+    if section.vn_mad in ("bridge", "fw") and "PHYDEV" not in section.attributes:
+        bridge = section.bridge or bridge_of(site, below)
+        return tuple(
+            name for name, link in links.items() if link and bridge and link.bridge == bridge
+        )
+    return tuple(name for name, link in links.items() if link)
+
+
 def nat_network(site: Site) -> str | None:
     """Return the name of the network with ``nat``; None if the site has none."""
     return next((name for name, network in site.networks.items() if network.nat), None)

@@ -4,28 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
-from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
 from b2ct.base.store import stored_image
 from b2ct.errors import B2ctError
-from b2ct.model import Network, ResolvedNode, Role, Site
+from b2ct.inventory.virtual_networks import group_rules, network_variable
+from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.cloud import (
     OWN_USERS,
     WORKER_IMAGE,
     CloudHost,
     CloudImage,
-    CloudNetwork,
     CloudObjects,
     Quota,
-    SecurityRule,
     is_published,
 )
 from b2ct.model.cloud_resolved import (
-    address_ranges,
-    bridge_of,
     default_tm_mad,
-    guest_mtu,
     virtual_networks,
 )
 from b2ct.model.pair import front_end_pair
@@ -50,10 +45,11 @@ def site_variables(site: Site) -> dict[str, Any]:
             for one in _named(cloud.datastores.items())
         ],
         "opennebula_objects_networks": [
-            _network(site, name, network) for name, network in virtual_networks(site).items()
+            network_variable(site, _plain(name, network, _OWNED), network)
+            for name, network in virtual_networks(site).items()
         ],
         "opennebula_objects_security_groups": [
-            {**_plain(name, group, _OWNED | {"description"}), "rules": _rules(group.rules)}
+            {**_plain(name, group, _OWNED | {"description"}), "rules": group_rules(group.rules)}
             for name, group in cloud.security_groups.items()
         ],
         "opennebula_objects_images": [
@@ -138,50 +134,6 @@ def _file(site: Site, cloud_image: str) -> dict[str, Any]:
         return {"file": str(image.system), "sha256": image.sha256} if image is not None else {}
     record = stored_image(cloud_image)
     return {"file": record.path, "sha256": record.sha256} if record is not None else {}
-
-
-def _rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:
-    names = {"direction": "rule_type", "ports": "range", "first": "ip"}
-    return [
-        {
-            names.get(key, key): value
-            for key, value in rule.model_dump(mode="json", exclude_none=True).items()
-        }
-        for rule in rules
-    ]
-
-
-def _network(site: Site, name: str, section: CloudNetwork) -> dict[str, Any]:
-    plain = _plain(name, section, _OWNED | {"vn_mad", "bridge", "clusters", "security_groups"})
-    below = section.network or name
-    attributes: dict[str, Any] = {}
-    if below in site.networks:
-        attributes = _attributes(site, site.networks[below])
-        bridge = bridge_of(site, below)
-        if bridge is not None:
-            plain.setdefault("bridge", bridge)
-    plain["attributes"] = {**attributes, **plain.get("attributes", {})}
-    if ranges := address_ranges(site, name, section):
-        plain["ranges"] = [part.model_dump(mode="json", exclude_none=True) for part in ranges]
-    return plain
-
-
-def _attributes(site: Site, network: Network) -> dict[str, Any]:
-    """Return the attributes of a network that OpenNebula passes on to virtual machines."""
-    found: dict[str, Any] = {"GUEST_MTU": guest_mtu(site, network)}
-    servers = [str(one) for one in site.site.dns.servers if isinstance(one, IPv4Address)]
-    if network.ipv4 is not None:
-        found["NETWORK_ADDRESS"] = str(network.ipv4.subnet.network_address)
-        found["NETWORK_MASK"] = str(network.ipv4.subnet.netmask)
-        if network.ipv4.gateway is not None:
-            found["GATEWAY"] = str(network.ipv4.gateway)
-    else:
-        servers = [str(one) for one in site.site.dns.servers if isinstance(one, IPv6Address)]
-    if network.ipv6 is not None and network.ipv6.gateway is not None:
-        found["GATEWAY6"] = str(network.ipv6.gateway)
-    if servers:
-        found["DNS"] = " ".join(servers)
-    return found
 
 
 def _quotas(cloud: CloudObjects) -> list[dict[str, Any]]:
