@@ -15,7 +15,7 @@ repository: https://github.com/b2ct/b2ct
 manifest:
   omit_default_directives: true
   directives:
-    - include CHANGELOG.md LICENSE README.md meta/runtime.yml playbooks/*.yml
+    - include CHANGELOG.md LICENSE README.md meta/runtime.yml meta/*.json playbooks/*.yml
     - recursive-include plugins *.py
     - recursive-include roles *
     - global-exclude *.py[co] *~ *.sw? *.img *.iso

@@ -24,6 +24,7 @@ from b2ct.data import collection_folder
 from b2ct.deploy import on_host
 from b2ct.deploy.stages import PRECHECK, StageRole, stage_roles
 from b2ct.load import LoadedSite
+from b2ct.model.lines import TABLE
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import ANSWER_S, RemoteHosts
 
@@ -271,10 +272,10 @@ def _source(role: str) -> _Source:
 
 @cache
 def _release() -> list[str]:
-    """Return the versions of b2ct and Ansible, and a hash of the code that the roles use."""
+    """Return the versions of b2ct and Ansible, and a hash of the code and data that roles use."""
     from ansible.release import __version__ as ansible_version
 
-    digest = hashlib.sha256()
+    digest = hashlib.sha256(TABLE.read_bytes())
     for folder in (Path(inspect.getfile(on_host)).parents[1], collection_folder("plugins")):
         for file in sorted(folder.rglob("*.py")):
             digest.update(f"{file.relative_to(folder)}\0".encode() + file.read_bytes() + b"\0")

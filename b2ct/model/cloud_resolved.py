@@ -109,7 +109,7 @@ def guest_mtu(site: Site, network: Network) -> int:
 
 def default_tm_mad(site: Site) -> str:
     """Return the transfer driver that copies over ssh: its name depends on the release."""
-    return "ssh" if site.opennebula.version.startswith("6.") else "local"
+    return site.opennebula.line.default_tm_mad
 
 
 def _has_vm_ranges(network: Network) -> bool:

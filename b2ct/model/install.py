@@ -8,6 +8,7 @@ from typing import Annotated, Final
 from pydantic import Field
 
 from b2ct.model.cloud import CloudObjects
+from b2ct.model.lines import Line, line_of
 from b2ct.model.releases import Release, ReleaseId
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
@@ -152,3 +153,8 @@ class OpenNebula(CloudObjects):
         default_factory=dict,
         description="Attributes of oned.conf over the package's, such as LOG: {SYSTEM: file}",
     )
+
+    @property
+    def line(self) -> Line:
+        """The facts about the release line."""
+        return line_of(self.version)

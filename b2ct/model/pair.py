@@ -93,17 +93,9 @@ def units(site: Site) -> list[str]:
     section = site.ha
     if section is None:
         return []
-    classic = site.opennebula.version.startswith(("5.", "6."))
     of = {
         HaService.MARIADB: ["mariadb.service"],
-        HaService.OPENNEBULA: [
-            "opennebula.service",
-            *(["opennebula-scheduler.service"] if classic else []),
-            "opennebula-flow.service",
-            "opennebula-gate.service",
-            "opennebula-fireedge.service",
-            *(["opennebula-sunstone.service"] if classic else []),
-        ],
+        HaService.OPENNEBULA: [f"{unit}.service" for unit in site.opennebula.line.units],
     }
     if nat_network(site) is not None:
         of[HaService.OPENNEBULA].append("b2ct-vm-gateway.service")

@@ -75,5 +75,6 @@ def test_the_collection_holds_what_ansible_needs_only(
         packed = {member.name for member in tar if member.isfile()}
     needed = ("playbooks/", "plugins/", "roles/")
     wanted = {name for name in tracked if name.startswith(needed)}
-    wanted |= {"CHANGELOG.md", "LICENSE", "README.md", "meta/runtime.yml"}
+    wanted |= {"CHANGELOG.md", "LICENSE", "README.md"}
+    wanted |= {"meta/runtime.yml", "meta/opennebula_lines.json"}
     assert packed == wanted | {"FILES.json", "MANIFEST.json"}

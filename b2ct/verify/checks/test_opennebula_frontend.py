@@ -10,6 +10,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model import ports
+from b2ct.model.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.operate.frontend import is_active
 from b2ct.verify.job import Job
@@ -19,8 +20,6 @@ UNITS = ("opennebula", "opennebula-flow", "opennebula-gate", "opennebula-fireedg
 
 #: The service that executes the hooks. It reads the password of oneadmin only when it starts.
 HOOKS = "opennebula-hem"
-CLASSIC = ("opennebula-scheduler", "opennebula-sunstone")
-ALL = ("opennebula", "opennebula-flow", "opennebula-gate", "opennebula-fireedge")
 #: Ports that only nginx and services of this machine may reach.
 INNER = {
     ports.ONED_PORT: "oned",
@@ -54,8 +53,7 @@ VERSION = (
 @pytest.fixture
 def units(variables: Mapping[str, Any]) -> tuple[str, ...]:
     """Return the units of the release line."""
-    classic = str(variables["opennebula_frontend_version"]).startswith("6.")
-    return (*ALL, *CLASSIC) if classic else ALL
+    return line_of(str(variables["opennebula_frontend_version"])).units
 
 
 @pytest.fixture

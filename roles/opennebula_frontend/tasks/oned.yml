@@ -16,11 +16,10 @@
   b2ct.cloud.oned_conf:
     path: /etc/one/oned.conf
     settings: >-
-      {{ (opennebula_frontend_dummy_drivers and __opennebula_frontend_is_classic) | ternary(__opennebula_frontend_dummy_classic, {})
+      {{ opennebula_frontend_dummy_drivers | ternary(__opennebula_frontend_dummy_of_line[__opennebula_frontend_line.name] | default({}), {})
          | combine(opennebula_frontend_settings)
          | combine((opennebula_frontend_names | length > 0) | ternary(__opennebula_frontend_gate_settings, {}))
-         | combine(__opennebula_frontend_own_settings)
-         | combine(__opennebula_frontend_is_classic | ternary({}, __opennebula_frontend_own_settings_7)) }}
+         | combine(__opennebula_frontend_own_settings) }}
     owner: root
     group: oneadmin
     mode: "0640"

@@ -2,8 +2,10 @@
 - name: Bind each service to loopback
   ansible.builtin.lineinfile:
     path: /etc/one/{{ item.file }}
-    regexp: ^{{ item.key }}\s*:(\s|$)
-    line: "{{ item.key }}: {{ item.value }}"
+    regexp: ^{{ item.section | ternary(' +', '') }}{{ item.key }}\s*:(\s|$)
+    line: "{{ item.section | ternary('  ', '') }}{{ item.key }}: 127.0.0.1"
+    # A key of a section is only replaced: at the end of the file it would be in another section.
+    backrefs: "{{ item.section | length > 0 }}"
     owner: root
     group: oneadmin
     mode: "0640"

@@ -1,14 +1,10 @@
 ---
-__opennebula_frontend_is_classic: "{{ opennebula_frontend_version is ansible.builtin.version('7', '<') }}"
+__opennebula_frontend_line: "{{ opennebula_frontend_version | b2ct.cloud.opennebula_line }}"
 
-# Packages and units of the release line. 7.x has neither the scheduler's unit nor the Sunstone written in Ruby.
-__opennebula_frontend_packages: "{{ __opennebula_frontend_all.packages + (__opennebula_frontend_is_classic | ternary(['opennebula-sunstone'], [])) }}"
-__opennebula_frontend_core: "{{ ['opennebula'] + (__opennebula_frontend_is_classic | ternary(['opennebula-scheduler'], [])) }}"
-__opennebula_frontend_others: "{{ __opennebula_frontend_all.units + (__opennebula_frontend_is_classic | ternary(['opennebula-sunstone'], [])) }}"
-__opennebula_frontend_all:
-  packages: [opennebula, opennebula-flow, opennebula-gate, opennebula-fireedge]
-  # opennebula-hem executes the hooks. It reads them and oneadmin's password when it starts, so it must not start before oned.
-  units: [opennebula-hem, opennebula-flow, opennebula-gate, opennebula-fireedge]
+__opennebula_frontend_packages: "{{ __opennebula_frontend_line.frontend_packages }}"
+__opennebula_frontend_core: "{{ __opennebula_frontend_line.core_units }}"
+# opennebula-hem executes the hooks. It reads them and oneadmin's password when it starts, so it must not start before oned.
+__opennebula_frontend_others: "{{ ['opennebula-hem'] + __opennebula_frontend_line.services | map(attribute='unit') | list }}"
 
 __opennebula_frontend_home: /var/lib/one
 # oned creates this file at its first start.
@@ -19,20 +15,9 @@ __opennebula_frontend_running: >-
   {{ __opennebula_frontend_managed | zip(__opennebula_frontend_states.stdout_lines)
      | selectattr(1, 'in', ['active', 'activating']) | map('first') | list }}
 
-# Addresses and ports of the services: all listen on loopback, behind nginx.
-__opennebula_frontend_listening: >-
-  {{ __opennebula_frontend_listening_all + (__opennebula_frontend_is_classic | ternary(__opennebula_frontend_listening_classic, [])) }}
-__opennebula_frontend_listening_all:
-  - {file: oneflow-server.conf, key: ":host", value: 127.0.0.1, unit: opennebula-flow, port: 2474}
-  - {file: onegate-server.conf, key: ":host", value: 127.0.0.1, unit: opennebula-gate, port: 5030}
-  - {file: fireedge-server.conf, key: "host", value: 127.0.0.1, unit: opennebula-fireedge, port: 2616}
-__opennebula_frontend_listening_classic:
-  - {file: sunstone-server.conf, key: ":host", value: 127.0.0.1, unit: opennebula-sunstone, port: 9869}
-
-__opennebula_frontend_own_settings:
-  LISTEN_ADDRESS: 127.0.0.1
-__opennebula_frontend_own_settings_7:
-  GRPC_LISTEN_ADDRESS: 127.0.0.1
+# All services listen on loopback, behind nginx.
+__opennebula_frontend_listening: "{{ __opennebula_frontend_line.services }}"
+__opennebula_frontend_own_settings: "{{ dict(__opennebula_frontend_line.listen_settings | product(['127.0.0.1'])) }}"
 __opennebula_frontend_gate_settings:
   ONEGATE_ENDPOINT: https://{{ opennebula_frontend_names | first | default('') }}/onegate
 __opennebula_frontend_db_sqlite:
@@ -55,6 +40,7 @@ __opennebula_frontend_dummy:
     IM_MAD: {NAME: dummy, SUNSTONE_NAME: Dummy, EXECUTABLE: one_im_sh, ARGUMENTS: "-r 3 -t 15 -w 90 dummy", THREADS: 0}
 # 6.10 does not monitor system datastores with the driver dummy, and its scheduler places nothing on a datastore of unknown
 # size; 7.x does. All other values are those of the package's file.
-__opennebula_frontend_dummy_classic:
-  DATASTORE_MAD:
-    ARGUMENTS: "-t 15 -d dummy,fs,lvm,ceph,dev,iscsi_libvirt,vcenter,restic,rsync -s dummy,shared,ssh,ceph,fs_lvm,fs_lvm_ssh,qcow2,vcenter"
+__opennebula_frontend_dummy_of_line:
+  "6.10":
+    DATASTORE_MAD:
+      ARGUMENTS: "-t 15 -d dummy,fs,lvm,ceph,dev,iscsi_libvirt,vcenter,restic,rsync -s dummy,shared,ssh,ceph,fs_lvm,fs_lvm_ssh,qcow2,vcenter"

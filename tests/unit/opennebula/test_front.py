@@ -14,6 +14,7 @@ import pytest
 import requests
 from jinja2 import Environment
 
+from b2ct.model.lines import line_of
 from tests.debs import unpack
 from tests.waiting import FAR_S, until
 
@@ -75,7 +76,7 @@ def front(nginx: Path, tmp_path: Path) -> Iterator[str]:
         opennebula_frontend_certificate=str(tmp_path),
         opennebula_frontend_logins_per_minute=20,
         opennebula_frontend_calls_per_second=20,
-        __opennebula_frontend_is_classic=False,
+        __opennebula_frontend_line=line_of("7.4"),
     )
     text = re.sub(r"listen \[::\].*", "", text)
     text = re.sub(r"listen (\d+)", lambda found: f"listen 127.0.0.1:{ports[found[1]]}", text)

@@ -1,0 +1,34 @@
+"""The table of OpenNebula's release lines, as b2ct and as the roles read it."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+
+import pytest
+
+from b2ct.model.lines import TABLE, line_of
+from plugins.filter.opennebula_line import opennebula_line
+
+
+@pytest.mark.parametrize(
+    ("version", "name"),
+    [
+        ("6.10", "6.10"),
+        ("6.10.0.1", "6.10"),
+        ("7.0", "7.0"),
+        ("7.1", "7.2"),
+        ("7.2", "7.2"),
+        ("7.4", "7.4"),
+        ("7.10", "7.4"),
+    ],
+)
+def test_roles_and_b2ct_read_the_same_line(version: str, name: str) -> None:
+    assert line_of(version).name == name
+    assert json.loads(json.dumps(asdict(line_of(version)))) == opennebula_line(version)
+
+
+def test_each_fact_has_a_source() -> None:
+    table = json.loads(TABLE.read_text())
+    for facts in table["lines"].values():
+        assert {*facts, "lines", "folders"} == set(table["sources"])
