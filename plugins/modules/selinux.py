@@ -9,7 +9,7 @@ module: selinux
 short_description: Adapts SELinux's policy to a role's services
 version_added: "0.1.0"
 description:
-  - Switches booleans on, labels ports, installs policy modules and restores the labels of folders.
+  - Switches booleans on, labels ports and folders, installs policy modules and restores labels.
   - Changes nothing when SELinux is disabled or not installed, as on Debian.
 extends_documentation_fragment:
   - b2ct.cloud.attributes
@@ -25,6 +25,12 @@ options:
     default: {}
   policies:
     description: Policy modules by name, each as text in CIL.
+    type: dict
+    default: {}
+  folders:
+    description:
+      - Types of folders and of all files in them, by folder. Needs the program C(semanage).
+      - The files of running virtual machines keep the labels that libvirt gave them.
     type: dict
     default: {}
   paths:
@@ -55,6 +61,7 @@ steps:
 """
 
 import os
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
@@ -97,6 +104,25 @@ def policy_steps(run: Run, policies: Mapping[str, str]) -> Iterator[Step]:
             yield Step(f"install the policy module {name}", ("semodule", "-i", str(file)))
 
 
+def folder_steps(run: Run, folders: Mapping[str, str]) -> Iterator[Step]:
+    """Yield the steps that give folders and their contents a type that outlasts a relabelling."""
+    if not folders:
+        return
+    listed = run("semanage", "fcontext", "-l", "-n", "-C")[1]
+    own = {words[0]: words[-1] for words in map(str.split, listed.splitlines()) if words}
+    for folder, label in folders.items():
+        # Labels belong to the path without links.
+        path = os.path.realpath(folder)
+        pattern = re.sub(r"[.+]", r"\\\g<0>", path) + "(/.*)?"
+        if f":{label}:" in own.get(pattern, ""):
+            yield from path_steps(run, [path])
+            continue
+        argv = ("semanage", "fcontext", "-m" if pattern in own else "-a", "-t", label, pattern)
+        yield Step(f"label {path} as {label}", argv)
+        if Path(path).exists():
+            yield Step(f"restore the labels of {path}", ("restorecon", "-R", path))
+
+
 def path_steps(run: Run, paths: list[str]) -> Iterator[Step]:
     """Yield the steps that restore the labels of folders whose own label is wrong."""
     for path in paths:
@@ -111,6 +137,7 @@ def main() -> None:
             "booleans": {"type": "list", "elements": "str", "default": []},
             "ports": {"type": "dict", "default": {}},
             "policies": {"type": "dict", "default": {}},
+            "folders": {"type": "dict", "default": {}},
             "paths": {"type": "list", "elements": "path", "default": []},
         },
         supports_check_mode=True,
@@ -121,6 +148,7 @@ def main() -> None:
         steps.take(boolean_steps(run, module.params["booleans"]))
         steps.take(port_steps(run, module.params["ports"]))
         steps.take(policy_steps(run, module.params["policies"]))
+        steps.take(folder_steps(run, module.params["folders"]))
         steps.take(path_steps(run, module.params["paths"]))
     module.exit_json(**steps.result())
 

@@ -204,12 +204,13 @@ def test_roles_ask_selinux_for_what_they_need_and_by_known_names() -> None:
     assert {role: list(one) for role, one in asked.items()} == {
         "mariadb": ["policies"],
         "opennebula_frontend": ["booleans"],
+        "opennebula_node": ["booleans", "folders"],
         "pair_pacemaker": ["paths"],
         "rocci": ["ports", "policies"],
-        "san": ["paths"],
+        "san": ["folders"],
     }
-    booleans = {name for one in asked.values() for name in one.get("booleans", [])}
-    texts = [str(one.get("ports", "")) for one in asked.values()]
+    booleans = set(re.findall(r"'(\w+)'", " ".join(str(o.get("booleans")) for o in asked.values())))
+    texts = [str(one.get(kind, "")) for one in asked.values() for kind in ("ports", "folders")]
     texts += [
         re.sub(r"(?m)^;.*", "", f.read_text()) for f in (ROOT / "roles").glob("*/files/*.cil")
     ]

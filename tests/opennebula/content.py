@@ -10,6 +10,7 @@ from pathlib import Path
 
 from tests.containers.places import ROOT
 from tests.containers.vendor import File, Package
+from tests.opennebula.node import node
 
 DOUBLE = ROOT / "tests" / "oned"
 _HERE = Path(__file__).parent / "files"
@@ -112,7 +113,7 @@ def packages(version: str) -> tuple[Package, ...]:
         _service("gate", "OneGate", "onegate-server.conf", "---\n:host: 0.0.0.0\n:port: 5030\n"),
         _service("fireedge", "FireEdge", "fireedge-server.conf", gui, "opennebula-guacd"),
         _guacd(),
-        _node(),
+        node(),
     ]
     if classic:
         text = "---\n:host: 0.0.0.0\n:port: 9869\n"
@@ -134,37 +135,4 @@ def _guacd() -> Package:
         },
         requires=("opennebula-common",),
         units=("opennebula-guacd.service",),
-    )
-
-
-def _node() -> Package:
-    """Give the KVM node: real libvirt on Debian, a stand-in where none can be had."""
-    return Package(
-        "opennebula-node-kvm",
-        requires=("opennebula-common",),
-        requires_debian=("libvirt-daemon-system",),
-        files_el={
-            "/etc/libvirt/qemu.conf": File('#user = "root"\n#migration_port_min = 49152\n', 0o600),
-            "/usr/lib/systemd/system/libvirtd.service": File(
-                "[Unit]\nDescription=libvirtd (a stand-in of the tests)\n\n[Service]\n"
-                "ExecStart=/usr/bin/sleep infinity\n\n[Install]\nWantedBy=multi-user.target\n"
-            ),
-            # As EL 9 has it: enabled by the distribution, and neither runs beside the other.
-            "/usr/lib/systemd/system/virtqemud.service": File(
-                "[Unit]\nDescription=virtqemud (a stand-in of the tests)\n"
-                "Conflicts=libvirtd.service\nRequires=virtqemud.socket\n\n[Service]\n"
-                "ExecStart=/usr/bin/sleep infinity\n\n[Install]\nWantedBy=multi-user.target\n"
-                "Also=virtqemud.socket\n"
-            ),
-            "/usr/lib/systemd/system/virtqemud.socket": File(
-                "[Unit]\nDescription=virtqemud's socket (a stand-in of the tests)\n\n[Socket]\n"
-                "ListenStream=/run/libvirt/virtqemud-sock\nRemoveOnStop=yes\n\n"
-                "[Install]\nWantedBy=sockets.target\n"
-            ),
-        },
-        pre="for group in libvirt kvm; do getent group $group >/dev/null"
-        " || groupadd --system $group; done\n",
-        post="usermod -a -G libvirt,kvm oneadmin\n"
-        "[ ! -e /usr/lib/systemd/system/virtqemud.service ]"
-        " || systemctl enable --now virtqemud.service\n",
     )

@@ -65,6 +65,18 @@ POLICY = """
 (type stunnel_exec_t)
 (type unconfined_service_t)
 (type var_run_t)
+(type virt_image_t)
+(typeattribute device_node)
+(expandtypeattribute (device_node) false)
+(typeattributeset device_node (var_run_t))
+(allow mysqld_t device_node (file (getattr)))
+(typeattribute file_type)
+(expandtypeattribute (file_type) false)
+(typeattributeset file_type (mysqld_db_t virt_image_t))
+(roletype object_r virt_image_t)
+(allow mysqld_t file_type (file (getattr)))
+(boolean virt_use_nfs false)
+(booleanif virt_use_nfs (true (allow mysqld_t virt_image_t (file (read)))))
 (roletype object_r port_type)
 (roletype object_r mysqld_db_t)
 (roletype system_r httpd_t)
@@ -81,6 +93,8 @@ POLICY = """
 (filecon "/.*" any (system_u object_r mysqld_db_t ((s0) (s0))))
 """
 DATABASE_LABEL = "system_u:object_r:mysqld_db_t:s0"
+IMAGE_LABEL = "system_u:object_r:virt_image_t:s0"
+MODULE = "b2ct.cloud.selinux"
 PROGRAMS = {
     "selinuxenabled": "exit 0",
     "getsebool": """semanage boolean -l -n | sed -n "s/^$1 *(\\([a-z]*\\) .*/$1 --> \\1/p" """,
@@ -240,12 +254,40 @@ def test_the_roles_allow_their_services_what_the_distribution_does_not(
     assert machine.allows(*needed)
 
 
-@pytest.mark.parametrize("role", ["pair_pacemaker", "san"])
-def test_a_new_volume_gets_its_labels_once_it_is_mounted(machine: Machine, role: str) -> None:
+@pytest.mark.parametrize(
+    ("role", "label"), [("pair_pacemaker", DATABASE_LABEL), ("san", IMAGE_LABEL)]
+)
+def test_a_new_volume_gets_its_labels_once_it_is_mounted(
+    machine: Machine, role: str, label: str
+) -> None:
     volume = machine.folder / "database"
     assert machine.label(volume) == ""
     machine.set_up(role, pair_pacemaker_volumes=[{"mount": str(volume)}], san_mount=str(volume))
-    assert machine.label(volume) == DATABASE_LABEL
+    assert machine.label(volume) == label
+
+
+@pytest.mark.parametrize(
+    ("by_opennebula", "findmnt", "state"), [(False, 1, "off"), (True, 1, "on"), (False, 0, "on")]
+)
+def test_a_hypervisor_labels_its_datastores_for_good_and_allows_nfs_if_it_has_some(
+    machine: Machine, by_opennebula: bool, findmnt: int, state: str
+) -> None:
+    volume, link = machine.folder / "big.1", machine.folder / "datastores"
+    volume.mkdir()
+    link.symlink_to(volume)
+    (volume / "disk.0").touch()
+    (task,) = (t for b in tasks("opennebula_node") for t in b.get("block", ()) if MODULE in t)
+    variables = {
+        "opennebula_node_datastore_folders": [str(link)],
+        "opennebula_node_nfs": by_opennebula,
+        "__opennebula_node_nfs_mounts": {"rc": findmnt},
+    }
+    arguments = Templar(DataLoader(), variables).template(task[MODULE])
+    assert machine.module(**arguments)
+    assert machine.module(**arguments) == []
+    machine.run("restorecon", "-R", str(volume))
+    assert machine.label(volume / "disk.0") == IMAGE_LABEL
+    assert machine.run("getsebool", "virt_use_nfs").split()[-1] == state
 
 
 def test_a_new_text_of_a_policy_module_replaces_the_old_one(machine: Machine) -> None:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from b2ct.model import Family, OpenNebulaDatabase, ResolvedNode, Role, Site
+from b2ct.model.datastore_folders import folders
 from b2ct.model.pair import front_end_pair
-from b2ct.model.paths import TLS_FOLDER
+from b2ct.model.paths import DATASTORES, TLS_FOLDER
 from b2ct.model.ports import (
     CONSOLE_PORTS,
     HTTP_PORT,
@@ -92,6 +93,13 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             "opennebula_node_peers": _peers(site),
             "opennebula_node_networks": list(site.service_subnets),
         }
+        if (found := folders(site, node.name)) != [DATASTORES]:
+            variables["opennebula_node_datastore_folders"] = found
+        if any(
+            str(store.attributes.get("NFS_AUTO_ENABLE")).upper() in {"YES", "TRUE"}
+            for store in site.opennebula.datastores.values()
+        ):
+            variables["opennebula_node_nfs"] = True
     return variables
 
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Mapping
 from typing import Any
 
+import pytest
 from testinfra.host import Host
 
 from b2ct.model.paths import ONEADMIN_HOME
@@ -25,17 +27,30 @@ def test_virtualization(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def test_libvirt(host: Host) -> None:
-    """libvirt runs or waits on its socket, and starts at boot"""
-    ready = host.service("libvirtd").is_running or host.service("libvirtd.socket").is_running
-    assert ready, "see journalctl -u libvirtd"
+    """libvirt runs without an idle timeout, and starts at boot"""
+    assert host.service("libvirtd").is_running, "libvirtd is stopped; see journalctl -u libvirtd"
     assert host.service("libvirtd").is_enabled, "enable it: systemctl enable libvirtd"
+    pid = host.check_output("systemctl show --property=MainPID --value libvirtd")
+    arguments = host.check_output("tr '\\0' ' ' <%s", f"/proc/{pid}/cmdline")
+    assert not re.search(r" (--timeout|-t)[ =]*[1-9]", arguments), (
+        f"libvirtd ends when it is idle ({arguments.strip()}): run the stage opennebula again"
+    )
+
+
+def test_virsh(host: Host) -> None:
+    """libvirt answers oneadmin, as OpenNebula's probes and drivers need it"""
+    # The probes connect read-only, which is another socket.
+    for options in ("--readonly --connect", "--connect"):
+        command = f"virsh {options} qemu:///system version"
+        done = host.run(f"cd / && runuser -u oneadmin -- {command}")
+        assert done.rc == 0, f"{command} fails for oneadmin: {' '.join(done.stderr.split())}"
 
 
 def test_modular_daemons(host: Host) -> None:
     """libvirt's modular daemons, which would stop libvirtd, are masked"""
     listed = host.run("systemctl list-unit-files --no-legend --no-pager 'virt*d*'").stdout
     loose = re.findall(rf"(?m)^({MODULAR}\S*)\s+(?!masked)\S", listed)
-    assert not loose, f"run the stage opennebula again, or: systemctl mask --now {' '.join(loose)}"
+    assert not loose, f"not masked: {', '.join(loose)}; run the stage opennebula again"
 
 
 def test_machines_run_as_oneadmin(host: Host, variables: Mapping[str, Any]) -> None:
@@ -64,6 +79,29 @@ def test_oneadmin(host: Host, variables: Mapping[str, Any]) -> None:
     assert (keys.user, keys.mode) == ("oneadmin", 0o600)
     count = sum(1 for line in keys.content_string.splitlines() if line[:4] in ("ssh-", "ecds"))
     assert count >= len(frontends), f"{count} keys for {len(frontends)} front-ends"
+
+
+def test_datastore_folders(host: Host, variables: Mapping[str, Any]) -> None:
+    """oneadmin can write to its home and to the folders of the datastores"""
+    script = 'for folder; do test -d "$folder" -a -w "$folder" || echo "$folder"; done'
+    folders = shlex.join([ONEADMIN_HOME, *variables["opennebula_node_datastore_folders"]])
+    closed = host.check_output("runuser -u oneadmin -- sh -c %s sh " + folders, script).split()
+    assert not closed, f"oneadmin cannot write to {', '.join(closed)}: run the stage opennebula"
+
+
+def test_selinux(host: Host, variables: Mapping[str, Any]) -> None:
+    """SELinux lets virtual machines use the datastores"""
+    if host.run("selinuxenabled").rc != 0:
+        pytest.skip("SELinux is off")
+    for folder in variables["opennebula_node_datastore_folders"]:
+        label = host.check_output("stat --dereference --format=%%C %s", folder)
+        assert re.search(":(virt_image_t|nfs_t):", label), (
+            f"{folder} has the label {label}, not virt_image_t: run the stage opennebula again"
+        )
+    if variables["opennebula_node_nfs"] or host.run("findmnt --types nfs,nfs4").rc == 0:
+        assert host.check_output("getsebool virt_use_nfs").endswith(" on"), (
+            "virt_use_nfs is off, and the node uses NFS: run the stage opennebula again"
+        )
 
 
 def test_host_keys_are_known(host: Host, variables: Mapping[str, Any]) -> None:

@@ -9,6 +9,10 @@ opennebula_node_frontends: []
 opennebula_node_peers: []
 opennebula_node_networks: []
 
+opennebula_node_datastore_folders: [/var/lib/one/datastores]
+opennebula_node_nfs: false
+opennebula_node_apparmor: true
+
 opennebula_node_emulation: false
 opennebula_node_migration_ports: {first: 49152, last: 49215}
 opennebula_node_hugepages: []

@@ -31,6 +31,16 @@ argument_specs:
         type: list
         elements: str
         description: Subnets from which migrations and consoles are accepted. The firewall of the role C(base) uses it.
+      opennebula_node_datastore_folders:
+        type: list
+        elements: str
+        description: Folders with datastores. They belong to oneadmin, and SELinux and AppArmor let virtual machines use the files in them.
+      opennebula_node_nfs:
+        type: bool
+        description: Whether OpenNebula mounts datastores over NFS. Installs the client, and sets SELinux's C(virt_use_nfs), as any NFS mount does.
+      opennebula_node_apparmor:
+        type: bool
+        description: Whether libvirt confines virtual machines with AppArmor on Debian. Incremental backups need C(false).
       opennebula_node_emulation:
         type: bool
         description: Whether to accept a CPU without virtualization, on which QEMU emulates the virtual machines' CPU slowly. For trials.

@@ -10,7 +10,15 @@
   loop: "{{ __opennebula_node_qemu | dict2items }}"
   loop_control:
     label: "{{ item.key }}"
-  when: __opennebula_node_installed.stat.exists
+  notify: Restart libvirt
+
+# The comment tells this line from one that the admin wrote, which stays.
+- name: Switch AppArmor's confinement of virtual machines on or off
+  ansible.builtin.lineinfile:
+    path: /etc/libvirt/qemu.conf
+    line: 'security_driver = "none" # b2ct: opennebula_node_apparmor'
+    state: "{{ opennebula_node_apparmor | ternary('absent', 'present') }}"
+  when: __opennebula_node_apparmor_file | length > 0
   notify: Restart libvirt
 
 - name: List libvirt's modular daemons
@@ -21,41 +29,60 @@
   check_mode: false
   # 1: there are none.
   failed_when: __opennebula_node_unit_files.rc > 1
-  when: __opennebula_node_installed.stat.exists
 
-# From EL 9 on libvirt's packages enable modular daemons. They conflict with libvirtd, which OpenNebula needs, over the same sockets.
-- name: Mask the modular daemons in favour of libvirtd
+# From EL 9 on libvirt's packages enable modular daemons, which conflict with the libvirtd that OpenNebula needs. Virtual machines outlive
+# them. Not `mask --now`: it masks first, and a masked unit no longer removes its socket when it stops.
+- name: Stop and then mask the modular daemons in favour of libvirtd
   ansible.builtin.command:
-    argv: "{{ ['systemctl', 'mask', '--now'] + __opennebula_node_modular }}"
+    argv: "{{ ['systemctl', item] + __opennebula_node_modular }}"
+  loop: [stop, mask]
   changed_when: true
-  when:
-    - __opennebula_node_installed.stat.exists
-    - __opennebula_node_modular | length > 0
+  when: __opennebula_node_modular | length > 0
+  tags: [risk_restart]
 
-- name: Enable libvirt
+# virsh prefers such a socket to that of libvirtd, even if nothing listens on it.
+- name: Find sockets that the modular daemons have left
+  ansible.builtin.find:
+    paths: /run/libvirt
+    patterns: "{{ __opennebula_node_daemons }}-(admin-)?sock"
+    use_regex: true
+    file_type: any
+  register: __opennebula_node_sockets
+  when: __opennebula_node_unit_files.stdout is search(__opennebula_node_daemons)
+
+- name: Remove these sockets
+  ansible.builtin.file:
+    path: "{{ item }}"
+    state: absent
+  loop: "{{ __opennebula_node_sockets.files | default([]) | map(attribute='path') | sort }}"
+
+# By default it ends after two idle minutes, and OpenNebula's probes start it again and again.
+- name: Keep libvirtd running when it is idle
+  ansible.builtin.blockinfile:
+    path: /etc/systemd/system/libvirtd.service.d/b2ct.conf
+    create: true
+    owner: root
+    group: root
+    mode: "0644"
+    marker: "# {mark} b2ct: no idle timeout"
+    block: |
+      [Service]
+      Environment=LIBVIRTD_ARGS=
+  register: __opennebula_node_drop_in
+  notify: Restart libvirt
+
+- name: Remove the distribution's own idle timeout
+  ansible.builtin.lineinfile:
+    path: "{{ __opennebula_node_arguments_file }}"
+    regexp: ^LIBVIRTD_ARGS="--timeout \d+"$
+    state: absent
+  when: __opennebula_node_arguments_file | length > 0
+  notify: Restart libvirt
+
+- name: Start libvirt and enable it at boot
   ansible.builtin.systemd_service:
     name: "{{ item }}"
     enabled: true
-  loop: "{{ __opennebula_node_units }}"
-  when: __opennebula_node_installed.stat.exists
-
-# With socket activation libvirtd stops after two idle minutes, and starts at the next connection.
-- name: Check whether libvirt uses socket activation
-  ansible.builtin.command:
-    argv: [systemctl, is-active, "{{ item }}.socket"]
-  loop: "{{ __opennebula_node_units }}"
-  register: __opennebula_node_sockets
-  changed_when: false
-  check_mode: false
-  # 3 and 4: inactive, or no such unit.
-  failed_when: __opennebula_node_sockets.rc not in [0, 3, 4]
-  when: __opennebula_node_installed.stat.exists
-
-- name: Start libvirt
-  ansible.builtin.systemd_service:
-    name: "{{ item.item }}"
     state: started
-  loop: "{{ __opennebula_node_sockets.results | rejectattr('skipped', 'defined') }}"
-  loop_control:
-    label: "{{ item.item }}"
-  when: item.stdout != 'active'
+    daemon_reload: "{{ __opennebula_node_drop_in is changed }}"
+  loop: "{{ __opennebula_node_units }}"

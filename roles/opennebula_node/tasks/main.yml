@@ -1,4 +1,7 @@
 ---
+- name: Load the variables of this distribution
+  ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
+
 - name: Check the settings
   ansible.builtin.include_tasks: validate.yml
 
@@ -14,11 +17,16 @@
 - name: Install the node's packages
   ansible.builtin.include_tasks: packages.yml
 
+- name: Prepare the folders of the datastores
+  ansible.builtin.include_tasks: datastores.yml
+  when: __opennebula_node_installed.stat.exists
+
 - name: Set up oneadmin's access
   ansible.builtin.include_tasks: oneadmin.yml
 
 - name: Set up libvirt
   ansible.builtin.include_tasks: libvirt.yml
+  when: __opennebula_node_installed.stat.exists
 
 - name: Reserve huge pages
   ansible.builtin.include_tasks: hugepages.yml

@@ -1,11 +1,14 @@
 ---
-__opennebula_node_packages: [opennebula-node-kvm]
+__opennebula_node_line: "{{ opennebula_node_version | b2ct.cloud.opennebula_line }}"
+__opennebula_node_packages: >-
+  {{ __opennebula_node_line.node_packages + __opennebula_node_selinux_packages + (__opennebula_node_nfs_packages if opennebula_node_nfs else []) }}
 __opennebula_node_groups: [libvirt, kvm]
 __opennebula_node_units: [libvirtd]
-# Units of libvirt's modular daemons that are not masked yet. virtlogd and virtlockd serve libvirtd, too.
+# libvirt's modular daemons. virtlogd and virtlockd serve libvirtd, too.
+__opennebula_node_daemons: virt(?:interface|network|nodedev|nwfilter|proxy|qemu|secret|storage)d
+# Their units that are not masked yet.
 __opennebula_node_modular: >-
-  {{ __opennebula_node_unit_files.stdout | default('')
-     | regex_findall('(?m)^(virt(?:interface|network|nodedev|nwfilter|proxy|qemu|secret|storage)d\S*)\s+(?!masked)\S') }}
+  {{ __opennebula_node_unit_files.stdout | regex_findall('(?m)^(' ~ __opennebula_node_daemons ~ '\S*)\s+(?!masked)\S') }}
 # Virtual machines run as oneadmin, who owns their disks.
 __opennebula_node_qemu:
   user: '"oneadmin"'

@@ -25,7 +25,7 @@
     mode: "0750"
   when: inventory_hostname == __san_first
 
-- name: Set SELinux labels on the shared folder
+# On every member: one without the rule would undo the labels for all when it relabels its files.
+- name: Label the shared folder for virtual machines under SELinux
   b2ct.cloud.selinux:
-    paths: ["{{ san_mount }}"]
-  when: inventory_hostname == __san_first
+    folders: "{{ {san_mount: 'virt_image_t'} }}"

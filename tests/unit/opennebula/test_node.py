@@ -1,21 +1,29 @@
-"""Which of libvirt's daemons the role ``opennebula_node`` leaves running, by Ansible itself."""
+"""What the role ``opennebula_node`` does to libvirt and AppArmor, by Ansible itself."""
 
 from __future__ import annotations
 
 import json
 import os
+import socket
 import subprocess
 import sys
+from contextlib import chdir
 from pathlib import Path
 
+import pytest
+
+from tests.opennebula.node import STAND_IN
+
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[3]
-#: A service manager that keeps the state of unit files in a table, and notes what it is told.
+#: A service manager that keeps the state of unit files in a table, and notes what it is told. As
+#: with systemd, a unit that is masked before it stops leaves its socket.
 SYSTEMCTL = """\
 #!/bin/sh
 cd {folder}
 case $1 in
     list-unit-files) cat units ;;
-    is-active) echo inactive; exit 3 ;;
     is-enabled)
         state=$(awk -v unit="$2.service" '$1 == unit { print $2 }' units)
         echo "$state"
@@ -24,7 +32,8 @@ case $1 in
     *)
         echo "$*" >>calls
         case $1 in
-            mask) shift 2; for unit; do sed -i "s/^$unit .*/$unit masked enabled/" units; done ;;
+            stop) grep -q '^virtqemud.socket masked' units || rm -f run/libvirt/virtqemud-sock* ;;
+            mask) shift; for unit; do sed -i "s/^$unit .*/$unit masked enabled/" units; done ;;
             enable) sed -i "s/^$2.service .*/$2.service enabled disabled/" units ;;
             start) echo active >active ;;
         esac ;;
@@ -34,7 +43,10 @@ PLAY = """
 - hosts: node1
   gather_facts: false
   tasks:
-    - ansible.builtin.include_role: {name: b2ct.cloud.opennebula_node, tasks_from: libvirt.yml}
+    - ansible.builtin.include_role:
+        name: b2ct.cloud.opennebula_node
+        tasks_from: "{{ part }}.yml"
+        vars_from: "{{ family }}.yml"
 """
 #: EL 9 with its virtualization host: libvirtd is there and disabled, its parts are enabled.
 EL_9 = """\
@@ -47,49 +59,117 @@ virtqemud.socket enabled enabled
 virtstoraged.service disabled disabled
 libvirtd.service disabled disabled
 """
+MODULAR = (
+    "virtinterfaced.socket virtproxyd.socket virtqemud-ro.socket virtqemud.service"
+    " virtqemud.socket virtstoraged.service"
+)
+SOCKETS = ("virtqemud-sock", "virtqemud-sock-ro", "virtlogd-sock", "virtlockd-admin-sock")
+#: Runs a command with the machine's folders in the place of the system's.
+INSIDE = """
+set -e
+mount -t overlay -o lowerdir=/etc,upperdir=etc,workdir=work overlay /etc
+mount --bind run /run
+mount --bind lib /var/lib
+exec "$@"
+"""
 
 
-def played(folder: Path) -> list[str]:
-    """Run the role's part about libvirt; return what the service manager was told."""
-    variables = {
-        "ansible_connection": "local",
-        "ansible_python_interpreter": sys.executable,
-        "__opennebula_node_installed": {"stat": {"exists": True}},
-        "__opennebula_node_qemu": {},
-    }
-    (folder / "play.yml").write_text(PLAY)
-    (folder / "calls").unlink(missing_ok=True)
-    done = subprocess.run(
-        [
-            str(Path(sys.executable).with_name("ansible-playbook")),
-            *("-i", "node1,", "-e", json.dumps(variables), str(folder / "play.yml")),
-        ],
+@pytest.fixture
+def machine(tmp_path: Path) -> Path:
+    """Return the folder of a machine with EL 9's libvirt, whose oneadmin is root."""
+    for name in ("etc/libvirt", "work", "run/libvirt", "lib", "bin"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "etc/libvirt/qemu.conf").write_text('#user = "root"\n')
+    (tmp_path / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\noneadmin:x:0:0::/:/bin/sh\n")
+    (tmp_path / "etc/group").write_text("root:x:0:\noneadmin:x:0:\n")
+    (tmp_path / "units").write_text(EL_9)
+    programs = {"systemctl": SYSTEMCTL, "virsh": STAND_IN.read_text()}
+    for name, text in programs.items():
+        (tmp_path / "bin" / name).write_text(text.replace("{folder}", str(tmp_path)))
+        (tmp_path / "bin" / name).chmod(0o755)
+    with chdir(tmp_path / "run/libvirt"):
+        for name in SOCKETS:
+            with socket.socket(socket.AF_UNIX) as one:
+                one.bind(name)
+    return tmp_path
+
+
+def inside(machine: Path, *argv: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        ["unshare", "--mount", "--map-root-user", "sh", "-c", INSIDE, "sh", *argv],
         env=os.environ
         | {
-            "PATH": f"{folder}:{os.environ['PATH']}",
+            "PATH": f"{machine}/bin:{os.environ['PATH']}",
             "ANSIBLE_NOCOLOR": "1",
             "ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"),
-            "ANSIBLE_HOME": str(folder / "ansible"),
+            "ANSIBLE_HOME": str(machine / "ansible"),
+            "ANSIBLE_REMOTE_TEMP": str(machine / "ansible"),
+            "ANSIBLE_PIPELINING": "true",
         },
-        cwd=folder,
+        cwd=machine,
         capture_output=True,
         text=True,
         check=False,
     )
+
+
+def played(machine: Path, part: str, family: str = "RedHat", **more: object) -> list[str]:
+    """Run a part of the role; return what the service manager was told."""
+    variables = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}
+    variables |= {"part": part, "family": family, "__opennebula_node_qemu": {}, **more}
+    (machine / "play.yml").write_text(PLAY)
+    calls = machine / "calls"
+    calls.write_text("")
+    program = str(Path(sys.executable).with_name("ansible-playbook"))
+    own = f"@{ROOT}/roles/opennebula_node/vars/main.yml"
+    done = inside(
+        machine, program, "-i", "node1,", "-e", own, "-e", json.dumps(variables), "play.yml"
+    )
     assert done.returncode == 0, done.stdout + done.stderr
-    calls = folder / "calls"
-    return calls.read_text().splitlines() if calls.exists() else []
+    return calls.read_text().splitlines()
 
 
-def test_libvirt_s_modular_daemons_give_way_to_libvirtd(tmp_path: Path) -> None:
-    program = tmp_path / "systemctl"
-    program.write_text(SYSTEMCTL.replace("{folder}", str(tmp_path)))
-    program.chmod(0o755)
-    (tmp_path / "units").write_text(EL_9)
-    assert played(tmp_path) == [
-        "mask --now virtinterfaced.socket virtproxyd.socket virtqemud-ro.socket virtqemud.service"
-        " virtqemud.socket virtstoraged.service",
-        "enable libvirtd",
-        "start libvirtd",
-    ]
-    assert played(tmp_path) == []
+def socket_of_virsh(machine: Path) -> str:
+    return inside(machine, "virsh", "--readonly", "version").stderr.split("'")[1]
+
+
+def test_libvirt_s_modular_daemons_give_way_to_libvirtd(machine: Path) -> None:
+    (machine / "etc/sysconfig").mkdir()
+    (machine / "etc/sysconfig/libvirtd").write_text('LIBVIRTD_ARGS="--timeout 120"\nOTHER=1\n')
+    calls = played(machine, "libvirt")
+    assert calls[:4] == [f"stop {MODULAR}", f"mask {MODULAR}", "daemon-reload", "enable libvirtd"]
+    assert socket_of_virsh(machine) == "/run/libvirt/libvirt-sock-ro"
+    drop_in = (machine / "etc/systemd/system/libvirtd.service.d/b2ct.conf").read_text()
+    assert "\n[Service]\nEnvironment=LIBVIRTD_ARGS=\n" in drop_in
+    assert (machine / "etc/sysconfig/libvirtd").read_text() == "OTHER=1\n"
+    assert played(machine, "libvirt") == []
+
+
+def test_sockets_of_daemons_that_were_masked_while_they_ran_are_removed(machine: Path) -> None:
+    inside(machine, "systemctl", "mask", "--now", *MODULAR.split())
+    assert socket_of_virsh(machine) == "/run/libvirt/virtqemud-sock-ro"
+    assert not [call for call in played(machine, "libvirt") if "virtqemud" in call]
+    assert socket_of_virsh(machine) == "/run/libvirt/libvirt-sock-ro"
+    # Running machines write their logs through virtlogd.
+    assert {path.name for path in (machine / "run/libvirt").iterdir()} == set(SOCKETS[2:])
+
+
+def test_apparmor_allows_the_datastores_and_keeps_the_admin_s_rules(machine: Path) -> None:
+    file = machine / "etc/apparmor.d/local/abstractions/libvirt-qemu"
+    file.parent.mkdir(parents=True)
+    file.write_text("/dev/sev rw,\n")
+    folders = ["/var/lib/one/datastores", "/var/lib/big"]
+    played(machine, "datastores", "Debian", opennebula_node_datastore_folders=folders)
+    rules = [line for line in file.read_text().splitlines() if not line.startswith("#")]
+    assert rules == ["/dev/sev rw,", '"/var/lib/one/datastores/**" rwk,', '"/var/lib/big/**" rwk,']
+    assert (machine / "lib/one/datastores").is_dir()
+
+
+def test_apparmor_can_be_switched_off_for_backups_and_on_again(machine: Path) -> None:
+    (machine / "units").write_text("libvirtd.service enabled enabled\n")
+    file = machine / "etc/libvirt/qemu.conf"
+    before = file.read_text()
+    played(machine, "libvirt", "Debian", opennebula_node_apparmor=False)
+    assert '\nsecurity_driver = "none"' in file.read_text()
+    assert played(machine, "libvirt", "Debian") == ["restart libvirtd"]
+    assert file.read_text() == before

@@ -1,0 +1,65 @@
+"""Notes about what a site expects of its hypervisors, and b2ct does not set up there."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from b2ct.check.report import Report, short_list
+from b2ct.check.setups import setups
+from b2ct.model import Family, Role
+from b2ct.model.cloud import DatastoreType
+from b2ct.model.datastore_folders import location, volumes_elsewhere
+
+_CLOUD: Final = "opennebula"
+_PAGE: Final = "docs/reference/hypervisors.md"
+
+
+def datastore_volumes(report: Report) -> None:
+    """A volume for datastores is mounted where OpenNebula writes them."""
+    site = report.site
+    place = location(site)
+    for setup in setups(site):
+        roles = {role for name in setup.nodes for role in site.nodes[name].roles}
+        if roles.isdisjoint({Role.CONTROL, Role.HYPERVISOR}):
+            continue
+        for name, mount in volumes_elsewhere(site, setup.hardware.volumes).items():
+            report.note(
+                setup.path("volumes", name, "mount"),
+                f"OpenNebula keeps images and disks in {place}, so it does not use the volume at"
+                f" {mount}",
+                f"mount it at {place}; on an installed node, link to it (see {_PAGE}, A volume"
+                " that is mounted elsewhere)",
+                depends_on=[*setup.depends_on("volumes"), (_CLOUD, "settings")],
+            )
+
+
+def backups(report: Report) -> None:
+    """AppArmor does not stand in the way of backups."""
+    site = report.site
+    stores = site.opennebula.datastores
+    kept = [name for name, store in stores.items() if store.type is DatastoreType.BACKUP]
+    debian = [
+        name
+        for name, node in site.resolved.items()
+        if Role.HYPERVISOR in node.roles and node.release.family is Family.DEBIAN
+    ]
+    if kept and debian:
+        report.note(
+            (_CLOUD, "datastores", kept[0]),
+            f"incremental backups of running machines can fail on {short_list(debian)}: the"
+            " AppArmor profiles of Debian's libvirt forbid merging snapshots",
+            f"make full backups, or set opennebula_node_apparmor: false (see {_PAGE}, AppArmor)",
+            depends_on=[("nodes",), ("install",)],
+        )
+
+
+def pci_devices(report: Report) -> None:
+    """A template with PCI devices needs hypervisors that the admin has prepared."""
+    for name, template in report.site.opennebula.templates.items():
+        if template.attributes.get("PCI"):
+            report.note(
+                (_CLOUD, "templates", name, "attributes", "PCI"),
+                "b2ct sets up neither the IOMMU nor the driver vfio-pci, which PCI devices of"
+                " virtual machines need",
+                f"prepare the hypervisors by hand (see {_PAGE}, PCI devices)",
+            )

@@ -1,0 +1,43 @@
+---
+# A volume that was mounted before the package came belongs to root. Only the folders themselves change, nothing in them.
+- name: Give oneadmin its home and the folders of the datastores
+  ansible.builtin.file:
+    path: "{{ item }}"
+    state: directory
+    owner: oneadmin
+    group: oneadmin
+    mode: u+rwx
+  loop: "{{ ['/var/lib/one'] + opennebula_node_datastore_folders }}"
+
+- name: Let virtual machines use the datastores under AppArmor
+  ansible.builtin.blockinfile:
+    path: "{{ __opennebula_node_apparmor_file }}"
+    create: true
+    owner: root
+    group: root
+    mode: "0644"
+    marker: "# {mark} b2ct: OpenNebula's datastores"
+    # libvirt compiles the profile of a machine when it starts it or changes its disks, so nothing needs a reload.
+    block: |
+      {% for folder in opennebula_node_datastore_folders %}
+      "{{ folder }}/**" rwk,
+      {% endfor %}
+  when: __opennebula_node_apparmor_file | length > 0
+
+- name: Let virtual machines use the datastores under SELinux
+  when: __opennebula_node_selinux_packages | length > 0
+  block:
+    # A datastore's folder may be a link to any of them.
+    - name: Look for NFS mounts
+      ansible.builtin.command:
+        argv: [findmnt, --noheadings, --types, "nfs,nfs4"]
+      register: __opennebula_node_nfs_mounts
+      changed_when: false
+      check_mode: false
+      # 1: there are none.
+      failed_when: __opennebula_node_nfs_mounts.rc > 1
+
+    - name: Label the datastores, and allow those on NFS
+      b2ct.cloud.selinux:
+        booleans: "{{ ['virt_use_nfs'] if opennebula_node_nfs or __opennebula_node_nfs_mounts.rc == 0 else [] }}"
+        folders: "{{ dict(opennebula_node_datastore_folders | product(['virt_image_t'])) }}"

@@ -1,0 +1,6 @@
+---
+__opennebula_node_selinux_packages: []
+__opennebula_node_nfs_packages: [nfs-common]
+# abstractions/libvirt-qemu includes this file in Debian 12 (libvirt 9.0) and 13 (11.3); only 13 also reads libvirt-qemu.d.
+__opennebula_node_apparmor_file: /etc/apparmor.d/local/abstractions/libvirt-qemu
+__opennebula_node_arguments_file: ""

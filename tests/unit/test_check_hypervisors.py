@@ -1,0 +1,74 @@
+"""Notes about hypervisors, and the folders of datastores that their role gets."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from b2ct.inventory import inventory
+from b2ct.load import load_site
+from tests.unit.site_texts import BASE, notes
+
+VOLUME = "mount: /var/lib/one}"
+BACKUP = "{type: backup, ds_mad: rsync, attributes: {RSYNC_HOST: 192.0.2.40, RSYNC_USER: one}}"
+
+
+def about(word: str, folder: Path, text: str) -> list[str]:
+    return [note for note in notes(folder, text) if word in note]
+
+
+def variable(name: str, folder: Path) -> object:
+    return inventory(load_site(folder)).host_variables["node1"].get(f"opennebula_node_{name}")
+
+
+@pytest.mark.parametrize(
+    ("mount", "used", "more"),
+    [
+        ("/var/lib/one", True, None),
+        ("/var", True, None),
+        ("/var/lib/one/datastores", True, None),
+        ("/var/lib/one/datastores/0", True, "/var/lib/one/datastores/0"),
+        ("/mnt/datastore", False, "/mnt/datastore"),
+        ("/var/lib/one2", False, None),
+        # Other programs have their files there.
+        ("/home", False, None),
+    ],
+)
+def test_a_volume_that_opennebula_does_not_use_is_reported(
+    tmp_path: Path, mount: str, used: bool, more: str | None
+) -> None:
+    found = about("does not use the volume", tmp_path, BASE.replace(VOLUME, f"mount: {mount}}}"))
+    assert len(found) == (0 if used else 1)
+    assert all("hardware.box.volumes.images.mount" in note and mount in note for note in found)
+    assert variable("datastore_folders", tmp_path) == (more and ["/var/lib/one/datastores", more])
+
+
+def test_the_datastores_can_be_moved_to_the_volume(tmp_path: Path) -> None:
+    text = BASE.replace(VOLUME, "mount: /data}")
+    text += "opennebula: {settings: {DATASTORE_LOCATION: /data/}}\n"
+    assert about("does not use the volume", tmp_path, text) == []
+    assert variable("datastore_folders", tmp_path) == ["/data"]
+
+
+@pytest.mark.parametrize(("value", "nfs"), [("true", True), ("'yes'", True), ("'NO'", None)])
+def test_nfs_that_opennebula_mounts_reaches_the_role(tmp_path: Path, value: str, nfs: bool) -> None:
+    attributes = f"{{NFS_AUTO_ENABLE: {value}, NFS_AUTO_HOST: nas, NFS_AUTO_PATH: /export}}"
+    store = f"{{type: system, tm_mad: shared, attributes: {attributes}}}"
+    notes(tmp_path, f"{BASE}opennebula: {{datastores: {{nas: {store}}}}}\n")
+    assert variable("nfs", tmp_path) is nfs
+
+
+def test_backups_on_debian_get_a_note_about_apparmor(tmp_path: Path) -> None:
+    text = f"{BASE}opennebula: {{datastores: {{backups: {BACKUP}}}}}\n"
+    assert about("AppArmor", tmp_path, text) == []
+    (note,) = about("AppArmor", tmp_path, text.replace("almalinux-9", "debian-12"))
+    assert "can fail on node1" in note
+    assert "opennebula_node_apparmor: false" in note
+
+
+def test_pci_devices_get_a_note(tmp_path: Path) -> None:
+    text = BASE + "opennebula: {templates: {gpu: {attributes: {CPU: 1, MEMORY: 512%s}}}}\n"
+    assert about("IOMMU", tmp_path, text % "") == []
+    (note,) = about("IOMMU", tmp_path, text % ", PCI: [{VENDOR: 10de}]")
+    assert "opennebula.templates.gpu.attributes.PCI" in note
