@@ -47,7 +47,7 @@ notes:
   - A call that changes something is never sent twice. When its connection breaks, the error message
     says whether the change may have been made. The next run compares again, and makes what is
     missing.
-  - Tested with OpenNebula 6.10. The calls have the same form in 7.x.
+  - Tested with OpenNebula 6.10 and 7.4.
 """
 
     TEMPLATE = r"""
@@ -58,7 +58,18 @@ options:
         converted to upper case, booleans to C(YES) and C(NO).
       - A nested mapping is merged into the vector attribute of that name. A list replaces all
         attributes of that name.
+      - A value that oned has stored without the blanks and newlines at its ends counts as equal.
+        Attributes that oned encrypts are compared in clear, which needs a login of the group
+        C(oneadmin).
     type: raw
+  secret_attributes:
+    description:
+      - Keys of O(template), also those inside a vector, whose old and new values are hidden in the
+        output. Keys that are named like a password or token, and those that oned encrypts, are
+        always hidden in the diff.
+    type: list
+    elements: str
+    default: []
 """
 
     OWNED = r"""

@@ -36,6 +36,11 @@ options:
   tm_mad:
     description: The transfer driver, such as C(ssh) (6.10), C(local) (7.x), C(shared) or C(qcow2).
     type: str
+  update_tm_mad:
+    description: Whether to change the transfer driver of an existing datastore, too.
+    type: str
+    choices: [always, on_create]
+    default: always
 """
 
 EXAMPLES = r"""
@@ -78,6 +83,10 @@ _TYPES = ("image", "system", "file", "backup")
 _DISK_TYPES = {0: "FILE", 1: "CD_ROM", 2: "BLOCK", 3: "RBD"}
 
 
+def _type(element: Element) -> str:
+    return f"{_TYPES[number_of(element, 'TYPE', 0)].upper()}_DS"
+
+
 class Datastore(Clustered):
     """A datastore."""
 
@@ -89,8 +98,7 @@ class Datastore(Clustered):
 
     def template(self, element: Element) -> dict[str, Any]:
         attributes = super().template(element)
-        kind = number_of(element, "TYPE", 0)
-        attributes["TYPE"] = f"{_TYPES[kind].upper()}_DS"
+        attributes["TYPE"] = _type(element)
         disk = number_of(element, "DISK_TYPE", 0)
         attributes["DISK_TYPE"] = _DISK_TYPES.get(disk, attributes.get("DISK_TYPE", ""))
         return attributes
@@ -110,9 +118,22 @@ class Datastore(Clustered):
             raise OneError(f"{self.label} is a system datastore, which has no ds_mad", "remove it")
         return requested
 
+    def requested_changes(self, element: Element) -> dict[str, Any]:
+        requested = self.requested_template()
+        # A backup datastore has no transfer driver, whatever it is told.
+        if self.params["update_tm_mad"] == "on_create" or _type(element) == "BACKUP_DS":
+            requested.pop("TM_MAD", None)
+        return requested
+
     def refuse(self, element: Element) -> None:
         images = element.findall("IMAGES/ID")
         requested = self.requested_template()
+        fixed = number_of(element, "ID") == 0 or _type(element) == "BACKUP_DS"
+        if fixed and requested.get("TYPE", _type(element)) != _type(element):
+            raise OneError(
+                f"{self.label} is a {_type(element)}, and oned never changes its type",
+                "correct type, or create another datastore",
+            )
         for key in ("TYPE", "LVM_THIN_ENABLE"):
             only = {key: requested[key]} if key in requested else {}
             if images and lacking(only, self.template(element)):
@@ -122,7 +143,7 @@ class Datastore(Clustered):
                 )
 
     def create(self) -> Step:
-        text = texts.compose({"NAME": self.params["name"], **self.requested_template()})
+        text = texts.compose({**self.requested_template(), "NAME": self.params["name"]})
         return Step(f"create {self.label}", "one.datastore.allocate", (text, self.first_cluster()))
 
 
@@ -134,6 +155,11 @@ def main() -> None:
             "type": {"type": "str", "choices": list(_TYPES)},
             "ds_mad": {"type": "str"},
             "tm_mad": {"type": "str"},
+            "update_tm_mad": {
+                "type": "str",
+                "choices": ["always", "on_create"],
+                "default": "always",
+            },
         },
     )
 

@@ -133,7 +133,7 @@ class Image(Owned):
         }
         attributes["TYPE"] = attributes["TYPE"].upper() if "TYPE" in attributes else None
         attributes = {key: value for key, value in attributes.items() if value is not None}
-        text = texts.compose({**texts.normalised(attributes), **self.requested_template()})
+        text = texts.compose({**self.requested_template(), **texts.normalised(attributes)})
         number = self.directory.number("datastore", self.params["datastore"])
         return Step(f"create {self.label}", "one.image.allocate", (text, number))
 

@@ -72,6 +72,10 @@ class Template(Owned):
 
     noun: ClassVar[str] = "template"
     prefix: ClassVar[str] = "one.template"
+    decrypt: ClassVar[tuple[bool, ...]] = (
+        False,
+        True,
+    )  # the first would add the images' attributes
 
     def create(self) -> Step:
         text = texts.compose({**self.requested_template(), "NAME": self.params["name"]})

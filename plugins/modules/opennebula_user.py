@@ -27,8 +27,9 @@ options:
   password:
     description:
       - Password of the user. With another driver than C(core), whatever identifies the user to that
-        driver, such as the subject of a certificate without spaces. Required for a new user with
-        the driver C(core).
+        driver. With C(x509) that is the subject of the certificate, such as C(/O=Lab/CN=Ada King),
+        or several with C(|) between them; the module escapes blanks as OpenNebula needs it.
+      - Required for a new user, except with C(ldap) and C(saml).
     type: str
   update_password:
     description: Whether to change the password of an existing user, too.
@@ -41,6 +42,8 @@ options:
   groups:
     description:
       - Names of all groups of the user, beginning with the primary one. Not changed when omitted.
+      - Drivers such as C(ldap) set the groups at each login, and oned lets nobody else change them.
+        The groups of such a user are set only at the creation.
     type: list
     elements: str
   enabled:
@@ -71,10 +74,16 @@ id:
 """
 
 import hashlib
+import re
 from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, Step, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
+    Kind,
+    Plan,
+    Step,
+    run,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
     ids_of,
@@ -96,12 +105,39 @@ class User(Kind):
         choice: str = self.params["update_password"]
         return choice == "always"
 
+    def _password(self, driver: str) -> str | None:
+        """Return the password as oned takes it. The driver x509 writes a blank as ``\\20``."""
+        password: str | None = self.params["password"]
+        if password is None or (self.params["auth_driver"] or driver) != "x509":
+            return password
+        return re.sub(r"\s", lambda blank: f"\\{ord(blank[0]):x}", password.strip(), flags=re.ASCII)
+
+    def _manages_groups(self, driver: str) -> bool:
+        """Return whether oned.conf leaves the groups of a driver's users to the driver."""
+        return driver != "core" and any(
+            text_of(one, "NAME").lower() == driver.lower()
+            and text_of(one, "DRIVER_MANAGED_GROUPS").upper() == "YES"
+            for one in self.client.info("one.system.config").findall("AUTH_MAD_CONF")
+        )
+
+    def plan(self, element: Element | None) -> Plan:
+        if element is not None and self.params["groups"]:
+            driver = self.params["auth_driver"] or text_of(element, "AUTH_DRIVER")
+            present = self.settings(element)["groups"]
+            if present != self.requested()["groups"] and self._manages_groups(driver):
+                self.params = {**self.params, "groups": None}
+                self.directory.warn(
+                    f"the driver {driver} sets the groups of {self.label}, which stay"
+                    f" {', '.join(present)}; remove groups, and map them in the driver's settings"
+                )
+        return super().plan(element)
+
     def settings(self, element: Element) -> dict[str, Any]:
         primary = number_of(element, "GID")
         names = {n: self.directory.name("group", n) for n in ids_of(element, "GROUPS/ID")}
         rest = sorted(name for number, name in names.items() if number != primary)
         driver = text_of(element, "AUTH_DRIVER")
-        password = self.params["password"]
+        password = self._password(driver)
         if password is not None and driver == "core":
             password = hashlib.sha256(password.encode("utf-8")).hexdigest()
         return {
@@ -128,9 +164,12 @@ class User(Kind):
 
     def create(self) -> Step:
         driver = self.params["auth_driver"] or "core"
-        password = self.params["password"]
-        if not password and driver == "core":
-            raise OneError(f"{self.label} is new and has no password", "give one from the vault")
+        password = self._password(driver)
+        if not password and driver in ("core", "x509"):
+            what = "one" if driver == "core" else "the subject of the certificate as the password,"
+            raise OneError(
+                f"{self.label} is new and has no password", f"give {what} from the vault"
+            )
         arguments: tuple[Any, ...] = (self.params["name"], password or "", driver)
         if self.params["groups"]:
             numbers = [self.directory.number("group", name) for name in self.requested()["groups"]]
@@ -156,13 +195,14 @@ class User(Kind):
     def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
         if key == "auth_driver":
             words = f"change the authentication of {self.label} from {before} to {after}"
-            arguments = (number, after, self.params["password"] or "")
+            arguments = (number, after, self._password(after) or "")
             return [Step(words, "one.user.chauth", arguments)]
         if key == "password":
-            if self.params["auth_driver"] not in (None, self._driver(number)):
+            driver = self._driver(number)
+            if self.params["auth_driver"] not in (None, driver):
                 return []  # it is set together with the driver
             words = f"set the password of {self.label}"
-            return [Step(words, "one.user.passwd", (number, self.params["password"]))]
+            return [Step(words, "one.user.passwd", (number, self._password(driver)))]
         if key == "enabled":
             words = f"{'enable' if after else 'disable'} {self.label}"
             return [Step(words, "one.user.enable", (number, after))]

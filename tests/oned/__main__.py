@@ -22,7 +22,7 @@ def main() -> int:
     parser.add_argument("--address", default="127.0.0.1")
     parser.add_argument("--port", type=int, default=2633)
     parser.add_argument("--state", metavar="FILE", help="keep everything there")
-    parser.add_argument("--release", default="6.10.0", help="what one.system.version says")
+    parser.add_argument("--release", default="7.4.0", help="what one.system.version says")
     parser.add_argument("--host-delay", type=float, default=2.0, metavar="SECONDS")
     parser.add_argument("--image-delay", type=float, default=1.0, metavar="SECONDS")
     parser.add_argument("--log", metavar="FILE", help="a line for each call; stdout if absent")

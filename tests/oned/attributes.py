@@ -7,6 +7,7 @@ The reader follows oned's lexer: of all patterns that match, the longest wins.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from xml.etree import ElementTree
 
 Value = str | dict
@@ -152,6 +153,16 @@ def merge(template: Template, newer: Template) -> None:
     coming = {key for key, _ in newer}
     template[:] = [pair for pair in template if pair[0] not in coming]
     template += [[key, value] for key, value in newer if value != {}]
+
+
+def changed(template: Template, change: Callable[[str, str], str]) -> Template:
+    """Give a copy with other values. ``change`` takes ``KEY`` or ``KEY/INNER``, and the value."""
+    return [
+        [key, {inner: change(f"{key}/{inner}", part) for inner, part in value.items()}]
+        if isinstance(value, dict)
+        else [key, change(key, value)]
+        for key, value in template
+    ]
 
 
 def cdata(tag: str, value: str) -> str:

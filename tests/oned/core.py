@@ -60,24 +60,29 @@ def check_name(name: str, more: str = "", dot: str = "") -> None:
         raise RefusalError(INTERNAL, f"Invalid NAME, max length is 128 chars{dot}")
 
 
-def read_template(text: str, prefix: str = "") -> at.Template:
-    """Read a template that a caller sent."""
-    try:
-        return at.parse(text)
-    except at.ParseError as error:
-        raise RefusalError(INTERNAL, f"{prefix}{error}") from None
-
-
 class World:
     """All objects of one oned, as plain data (it is stored as JSON)."""
 
-    def __init__(self, data: dict[str, Any] | None, host_delay: float, image_delay: float) -> None:
+    def __init__(
+        self, data: dict[str, Any] | None, version: str, host_delay: float, image_delay: float
+    ) -> None:
+        self.release = tuple(int(number) for number in version.split(".")[:2])
         self.host_delay = host_delay
         self.image_delay = image_delay
         self.data = data or {"last": {}, "objects": {kind: {} for kind in KINDS}}
 
     def pool(self, kind: str) -> dict[str, Any]:
         return self.data["objects"][kind]
+
+    def read_template(self, text: str, prefix: str = "") -> at.Template:
+        """Read a template that a caller sent. Since 7.4 oned trims its values (Template.cc)."""
+        try:
+            template = at.parse(text)
+        except at.ParseError as error:
+            raise RefusalError(INTERNAL, f"{prefix}{error}") from None
+        if self.release < (7, 4):
+            return template
+        return at.changed(template, lambda path, value: value.strip())
 
     def next_id(self, kind: str) -> int:
         """Give a number. One of an insertion that fails is lost, as with oned."""

@@ -14,17 +14,16 @@ from .core import (
     World,
     check_name,
     now,
-    read_template,
     stamp,
 )
-from .things import room
+from .datastores import room
 
 _IMAGE_TYPES = ["OS", "CDROM", "DATABLOCK", "KERNEL", "RAMDISK", "CONTEXT", "BACKUP"]
 
 
 def image_allocate(oned: Any, user: Any, text: str, datastore: int, unchecked: bool = False) -> int:
     world: World = oned.world
-    template = read_template(text)
+    template = oned.world.read_template(text)
     store = world.get("datastore", datastore)
     if store["kind"] in (1, 3):
         raise RefusalError(
@@ -153,13 +152,16 @@ def image_xml(world: World, one: Any, extended: bool = True) -> str:
     return (
         f"<IMAGE>{world.head(one)}{world.permissions(one)}<TYPE>{one['kind']}</TYPE>"
         f"<DISK_TYPE>0</DISK_TYPE><PERSISTENT>{int(one['persistent'])}</PERSISTENT>"
-        f"<REGTIME>1</REGTIME>{at.cdata('SOURCE', source)}{at.cdata('PATH', one['path'])}"
+        f"<REGTIME>1</REGTIME><MODTIME>1</MODTIME>"
+        f"{at.cdata('SOURCE', source)}{at.cdata('PATH', one['path'])}"
         f"{at.cdata('FORMAT', one['format'] or 'raw')}{at.cdata('FS', one['fs'])}"
         f"<SIZE>{one['size']}</SIZE><STATE>{state}</STATE><PREV_STATE>{state}</PREV_STATE>"
         f"<RUNNING_VMS>{len(users)}</RUNNING_VMS><CLONING_OPS>0</CLONING_OPS><CLONING_ID>-1</CLONING_ID>"
         f"<TARGET_SNAPSHOT>-1</TARGET_SNAPSHOT><DATASTORE_ID>{one['datastore']}</DATASTORE_ID>"
         f"<DATASTORE>{store['name']}</DATASTORE>{world.ids('VMS', users)}<CLONES></CLONES>"
-        f"<APP_CLONES></APP_CLONES>{at.to_xml(template)}<SNAPSHOTS></SNAPSHOTS></IMAGE>"
+        f"<APP_CLONES></APP_CLONES>{at.to_xml(template)}<SNAPSHOTS><ALLOW_ORPHANS>NO</ALLOW_ORPHANS>"
+        "<CURRENT_BASE>-1</CURRENT_BASE><NEXT_SNAPSHOT>0</NEXT_SNAPSHOT></SNAPSHOTS>"
+        "<BACKUP_INCREMENTS></BACKUP_INCREMENTS><BACKUP_DISK_IDS></BACKUP_DISK_IDS></IMAGE>"
     )
 
 

@@ -17,6 +17,7 @@ from typing import Any
 
 from . import attributes as at
 from .core import ACTION, INTERNAL, RefusalError, World, now, stamp
+from .datastores import SYSTEM, takes_images_of
 from .things import HOST_CPU, HOST_MEMORY, host_state
 
 #: Numbers of states, as ``STATE`` and ``LCM_STATE`` have them.
@@ -149,20 +150,40 @@ def _next(world: World, one: Any, events: list[Any], time: float) -> None:
         _done(one, events, time)
 
 
+def _system_datastore(world: World, one: Any, host: Any) -> Any:
+    """Give a system datastore of a host's cluster that takes a machine's images; None if none."""
+    images = [
+        world.get("datastore", int(disk["DATASTORE_ID"]))
+        for disk in at.every(one["machine"], "DISK")
+        if "DATASTORE_ID" in disk
+    ]
+    asked = at.get(one["machine"], "TM_MAD_SYSTEM")
+    for store in world.pool("datastore").values():
+        if store["kind"] != SYSTEM or host["clusters"][0] not in store["clusters"]:
+            continue
+        if asked == at.get(store["template"], "TM_MAD") or (
+            not asked and all(takes_images_of(store, other) for other in images)
+        ):
+            return store
+    return None
+
+
 def _place(world: World, one: Any, events: list[Any], time: float) -> None:
-    """Do the scheduler's work: the first host with room. It looks at no requirements."""
+    """Do the scheduler's work: the first host that fits. It reads no ``SCHED_REQUIREMENTS``."""
+    words = "No hosts enabled to run VMs"
     for host in world.pool("host").values():
         cpu, memory = world.load(host["id"])
-        if (
-            host_state(host) == 2
-            and cpu + one["cpu"] * 100 <= HOST_CPU
-            and memory + one["memory"] * 1024 <= HOST_MEMORY
-        ):
+        if host_state(host) != 2:
+            continue
+        if one.get("clusters") is not None and host["clusters"][0] not in one["clusters"]:
+            words = "No host meets capacity and SCHED_REQUIREMENTS"
+        elif cpu + one["cpu"] * 100 > HOST_CPU or memory + one["memory"] * 1024 > HOST_MEMORY:
+            words = "No host with enough capacity to deploy the VM"
+        elif (store := _system_datastore(world, one, host)) is None:
+            words = "No system datastore meets capacity and SCHED_DS_REQUIREMENTS"
+        else:
             break
     else:
-        words = "No hosts enabled to run VMs"
-        if any(host_state(host) == 2 for host in world.pool("host").values()):
-            words = "No host with enough capacity to deploy the VM"
         at.put(one["template"], "SCHED_MESSAGE", f"{stamp()}: Cannot dispatch VM: {words}")
         one["due"] = now() + 0.2
         return
@@ -178,7 +199,13 @@ def _place(world: World, one: Any, events: list[Any], time: float) -> None:
         "STIME": int(time),
         "PSTIME": int(time),
         "VM_MAD": at.get(host["template"], "VM_MAD"),
+        "TM_MAD": at.get(store["template"], "TM_MAD"),
+        "DS_ID": store["id"],
     }
+    if world.release >= (7, 0):
+        record |= {"PLAN_ID": -1, "ACTION_ID": 0}
+    if not at.get(one["machine"], "TM_MAD_SYSTEM"):
+        at.put(one["machine"], "TM_MAD_SYSTEM", record["TM_MAD"])
     one["history"].append(record)
     _enter(events, one, "ACTIVE")
     _wait(one, _TO_PROLOG_S, time)

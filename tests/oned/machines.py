@@ -10,7 +10,7 @@ import re
 from typing import Any
 
 from . import attributes as at
-from .core import ALLOCATE, AUTHORIZATION, RefusalError, World, check_name, now, read_template
+from .core import ALLOCATE, AUTHORIZATION, RefusalError, World, check_name, now
 from .images import image_state
 from .lifecycle import begin, schedule
 from .networks import lease
@@ -20,7 +20,7 @@ from .people import quota_problem
 _MACHINE = {
     "CONTEXT", "CPU", "CPU_MODEL", "DISK", "EMULATOR", "FEATURES", "GRAPHICS", "INPUT", "MEMORY",
     "NIC", "NIC_ALIAS", "NIC_DEFAULT", "NUMA_NODE", "OS", "PCI", "RAW", "SUBMIT_ON_HOLD",
-    "TOPOLOGY", "VCPU", "VIDEO",
+    "TM_MAD_SYSTEM", "TOPOLOGY", "VCPU", "VIDEO",
 }  # fmt: skip
 #: What disks and cards take, and the metrics of quotas that count it.
 _PARTS = (("DISK", "image", "IMAGE", "RVMS"), ("NIC", "vn", "NETWORK", "LEASES"))
@@ -38,7 +38,7 @@ def template_instantiate(oned: Any, user: Any, oid: int, name: str, hold: bool =
     source = world.get("template", oid)
     template = [[key, dict(value) if isinstance(value, dict) else value]
                 for key, value in source["template"]]  # fmt: skip
-    at.merge(template, read_template(more))
+    at.merge(template, oned.world.read_template(more))
     for key in ("NAME", "TEMPLATE_NAME"):
         at.take(template, key)
     at.put(template, "TEMPLATE_ID", str(oid))
@@ -48,7 +48,7 @@ def template_instantiate(oned: Any, user: Any, oid: int, name: str, hold: bool =
 
 
 def vm_allocate(oned: Any, user: Any, text: str, hold: bool = False) -> int:
-    template = read_template(text)
+    template = oned.world.read_template(text)
     oned.world.may_all(user, _rights(oned.world, user, template))
     return _new(oned, user, template, at.take(template, "NAME"), "one", hold, "virtual machine")
 
@@ -72,6 +72,8 @@ def _new(oned: Any, user: Any, template: at.Template, name: str, prefix: str, ho
     if hold:
         machine.append(["SUBMIT_ON_HOLD", "YES"])
     actions = at.every(template, "SCHED_ACTION")
+    if world.release >= (7, 2):  # the default of vmm_exec_kvm.conf (VirtualMachineParser.cc)
+        at.put(template, "OS", {"MACHINE": "q35", **at.get(template, "OS", {})})
     machine += [pair for pair in template if pair[0] in _MACHINE]
     kept = [pair for pair in template if pair[0] not in _MACHINE | {"SCHED_ACTION"}]
     images = [
@@ -157,7 +159,31 @@ def _checked(world: World, user: Any, template: at.Template, oid: int) -> dict[s
             if refusal.code == AUTHORIZATION:
                 raise
             raise RefusalError(ALLOCATE, f"DISK {number}: {refusal.text}") from None
-    return {**needs, "disks": disks}
+    return {**needs, "disks": disks, "clusters": _common_clusters(world, disks, cards)}
+
+
+def _common_clusters(world: World, disks: list[Any], cards: list[Any]) -> list[int] | None:
+    """Give the clusters that have all datastores and networks of a machine (VirtualMachine.cc)."""
+    common: set[int] | None = None
+    for part, noun, kind, parts in (
+        ("DISK", "Datastore", "datastore", disks),
+        ("NIC", "Network", "vn", cards),
+    ):
+        for number, one in enumerate(parts):
+            if not one.get(f"{noun.upper()}_ID"):
+                continue
+            own = set(world.get(kind, int(one[f"{noun.upper()}_ID"]))["clusters"])
+            what = f"{noun} for {part} {number} is not in"
+            if not own:
+                raise RefusalError(ALLOCATE, f"Missing clusters. {what} any cluster")
+            if common is not None and not common & own:
+                raise RefusalError(
+                    ALLOCATE,
+                    f"Incompatible clusters in {part}. {what} the same cluster as the one used by"
+                    f" other VM elements (cluster {','.join(map(str, sorted(common)))})",
+                )
+            common = own if common is None else common & own
+    return None if common is None else sorted(common)
 
 
 def _find(world: World, user: Any, kind: str, one: dict[str, str], key: str) -> Any:
@@ -282,10 +308,11 @@ def _elements(values: dict[str, Any]) -> str:
 
 def _record(one: Any, record: dict[str, Any], extended: bool) -> str:
     keys = ["OID", "SEQ", "HOSTNAME", "HID", "CID"]
-    values = record | {"OID": one["id"], "TM_MAD": "ssh", "DS_ID": 0}
+    values = {"OID": one["id"], "TM_MAD": "ssh", "DS_ID": 0} | record
     if extended:
-        keys += ["STIME", "ETIME", "VM_MAD", "TM_MAD", "DS_ID", "PSTIME", "PETIME", "RSTIME",
-                 "RETIME", "ESTIME", "EETIME", "ACTION"]  # fmt: skip
+        keys += ["STIME", "ETIME", "VM_MAD", "TM_MAD", "DS_ID",
+                 *(["PLAN_ID", "ACTION_ID"] if "PLAN_ID" in record else []),
+                 "PSTIME", "PETIME", "RSTIME", "RETIME", "ESTIME", "EETIME", "ACTION"]  # fmt: skip
         values |= {"UID": -1, "GID": -1, "REQUEST_ID": -1}
         keys += ["UID", "GID", "REQUEST_ID"]
     else:
@@ -301,16 +328,20 @@ def _action_xml(one: Any, action: dict[str, Any]) -> str:
     return f"<SCHED_ACTION>{_elements(values)}</SCHED_ACTION>"
 
 
-def vm_xml(world: World, one: Any, extended: bool = True) -> str:
-    """Describe a machine; a pool has the short form, which lacks most of the user's template."""
+def vm_xml(world: World, one: Any, extended: bool = True, listed: bool = False) -> str:
+    """Describe a machine. The short form lacks most of the user's template.
+
+    :param listed: for a pool, which has neither monitoring data nor scheduled actions.
+    """
     times = {"RESCHED": 0, "STIME": int(one["created"]), "ETIME": one["etime"]}
     times["DEPLOY_ID"] = f"one-{one['id']}" if one["history"] else ""
-    states = {"LAST_POLL": 0, "STATE": one["state"], "LCM_STATE": one["lcm"]}
+    polled = 0 if listed else max((record["RSTIME"] for record in one["history"]), default=0)
+    states = {"LAST_POLL": polled, "STATE": one["state"], "LCM_STATE": one["lcm"]}
     if not extended:
         return _short(world, one, states | times)
     before = {"PREV_STATE": one["before"][0], "PREV_LCM_STATE": one["before"][1]}
     # One that is done has lost them, and kept their numbers.
-    kept = one["scheduled"] if one["state"] != 6 else ()
+    kept = one["scheduled"] if one["state"] != 6 and not listed else ()
     actions = "".join(_action_xml(one, action) for action in kept)
     template = at.to_xml(one["machine"]).replace("</TEMPLATE>", f"{actions}</TEMPLATE>")
     records = "".join(_record(one, record, True) for record in one["history"])

@@ -6,17 +6,18 @@ whole number, ``b`` a truth value, ``A`` an array.
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Callable
 from typing import Any
 
 from . import attributes as at
-from . import images, lifecycle, machines, networks, people, texts, things
-from .core import API, INTERNAL, RefusalError, World, read_template
+from . import datastores, images, lifecycle, machines, networks, people, texts, things
+from .core import API, INTERNAL, RefusalError, World, sha256
 
 Method = tuple[str, Callable[..., Any]]
 _XML = {
     "cluster": things.cluster_xml,
-    "datastore": things.datastore_xml,
+    "datastore": datastores.datastore_xml,
     "group": people.group_xml,
     "hook": texts.hook_xml,
     "host": things.host_xml,
@@ -42,11 +43,29 @@ _POOLS = {
     "vn": ("VNET_POOL", "iii"),
 }
 _AFTER_UPDATE = {
-    "datastore": things.datastore_updated,
+    "datastore": datastores.datastore_updated,
     "hook": texts.hook_updated,
     "secgroup": texts.secgroup_updated,
     "vn": networks.vn_updated,
 }
+#: The ``…_ENCRYPTED_ATTR`` of oned.conf. Templates take those of machines (VMTemplatePool.cc).
+ENCRYPTED = {
+    "datastore": {"RESTIC_PASSWORD", "NETAPP_PASS", "PUREFA_API_TOKEN"},
+    "template": {"CONTEXT/PASSWORD"},
+    "user": {"SSH_PRIVATE_KEY", "SSH_PASSPHRASE"},
+    "vm": {"CONTEXT/PASSWORD"},
+}
+
+
+def _encrypted(kind: str, one: Any) -> Any:
+    """Give a copy of an object with base64 of something else in place of its secrets."""
+
+    def cipher(path: str, value: str) -> str:
+        secret = path in ENCRYPTED.get(kind, ())
+        return base64.b64encode(bytes.fromhex(sha256(value))).decode() if secret else value
+
+    parts = {key: at.changed(one[key], cipher) for key in ("template", "machine") if key in one}
+    return {**one, **parts}
 
 
 def _sweep(oned: Any) -> None:
@@ -55,12 +74,15 @@ def _sweep(oned: Any) -> None:
 
 
 def _info(kind: str) -> Callable[..., str]:
-    def info(oned: Any, user: Any, oid: int, *_: bool) -> str:
+    def info(oned: Any, user: Any, oid: int, *flags: bool) -> str:
         _sweep(oned)
         if kind == "user" and oid == -1:
             oid = user["id"]
         oned.world.may(user, "USE", kind, oid)
-        return str(_XML[kind](oned.world, oned.world.get(kind, oid)))
+        one = oned.world.get(kind, oid)
+        # A template's first flag is "extended".
+        decrypt = any(flags[1:2] if kind == "template" else flags[:1]) and oned.world.is_admin(user)
+        return str(_XML[kind](oned.world, one if decrypt else _encrypted(kind, one)))
 
     return info
 
@@ -107,10 +129,14 @@ def _pool(kind: str) -> Callable[..., str]:
         _sweep(oned)
         shown = ""
         for one in _selected(oned.world, kind, user, whose, first, last):
-            shown += _XML[kind](oned.world, one, False)
+            shown += _XML[kind](oned.world, _encrypted(kind, one), False)
             if kind in ("user", "group"):
                 quotas = people.quotas_xml(oned.world, one)
                 shown += f"<QUOTAS><ID>{one['id']}</ID>{quotas}</QUOTAS>"
+            if kind == "group":
+                shown += people.vlan_rules(oned.world, one)
+        if kind in ("user", "group"):
+            shown += people.default_quotas(kind)
         return f"<{root}>{shown}</{root}>"
 
     return pool
@@ -125,7 +151,10 @@ def _machine_pool(extended: bool) -> Callable[..., str]:
         if query:
             raise RefusalError(INTERNAL, "JSON query search is not supported by the SQL backend")
         found = _selected(oned.world, "vm", user, whose, first, last, state)
-        shown = "".join(machines.vm_xml(oned.world, one, extended) for one in found)
+        shown = "".join(
+            machines.vm_xml(oned.world, _encrypted("vm", one), extended, listed=True)
+            for one in found
+        )
         return f"<VM_POOL>{shown}</VM_POOL>"
 
     return pool
@@ -138,7 +167,7 @@ def _update(kind: str) -> Callable[..., int]:
         if how not in (0, 1):
             raise RefusalError(API, "Wrong update type")
         one = oned.world.get(kind, oid)
-        newer = read_template(text, "Cannot update template. ")
+        newer = oned.world.read_template(text, "Cannot update template. ")
         before = list(one["template"])
         if how == 0:
             one["template"] = newer
@@ -214,13 +243,14 @@ def _constant(text: str) -> Callable[..., str]:
 
 METHODS: dict[str, Method] = {
     "one.system.version": ("", lambda oned, user: oned.version),
+    "one.system.config": ("", people.system_config),
     "one.cluster.allocate": ("s", things.cluster_allocate),
     "one.cluster.delete": ("i?b", _with_flag(things.cluster_delete)),
     "one.host.allocate": ("sssi", things.host_allocate),
     "one.host.status": ("ii", things.host_status),
     "one.host.delete": ("i?b", _with_flag(things.host_delete)),
-    "one.datastore.allocate": ("si", things.datastore_allocate),
-    "one.datastore.delete": ("i?b", _with_flag(things.datastore_delete)),
+    "one.datastore.allocate": ("si", datastores.datastore_allocate),
+    "one.datastore.delete": ("i?b", _with_flag(datastores.datastore_delete)),
     "one.vn.allocate": ("si", networks.vn_allocate),
     "one.vn.delete": ("i?b", _with_flag(networks.vn_delete)),
     "one.vn.add_ar": ("is", networks.vn_add_ar),

@@ -7,7 +7,7 @@ import secrets
 from typing import Any
 
 from . import attributes as at
-from .core import ACTION, INTERNAL, RefusalError, World, check_name, now, read_template, stamp
+from .core import ACTION, INTERNAL, RefusalError, World, check_name, now, stamp
 
 _DRIVERS = {
     **dict.fromkeys(
@@ -22,7 +22,7 @@ _DERIVED = ("MAC_END", "IP_END", "IP6_END", "IP6_ULA", "IP6_ULA_END", "IP6_GLOBA
 
 def vn_allocate(oned: Any, user: Any, text: str, cluster: int) -> int:
     world: World = oned.world
-    template = read_template(text)
+    template = oned.world.read_template(text)
     if cluster >= 0:
         world.get("cluster", cluster)
     world.may(user, "CREATE", "vn")
@@ -140,12 +140,15 @@ def vn_xml(world: World, one: Any, extended: bool = True) -> str:
         at.put(template, "ERROR", one["error"])
     vlan = one["auto_vlan"] if one["automatic"] else at.get(template, "VLAN_ID")
     taken = leases(world, one)
-    ranges = "".join(_range_xml(part, taken) for part in one["ranges"])
+    ranges = "".join(
+        _range_xml(part, taken) if extended else at.vector_xml("AR", part) for part in one["ranges"]
+    )
+    origin = "<TEMPLATE_ID/>" if world.release >= (7, 4) else ""
     return (
         f"<VNET>{world.head(one)}{world.permissions(one)}{world.ids('CLUSTERS', one['clusters'])}"
         f"{at.cdata('BRIDGE', at.get(template, 'BRIDGE'))}"
         f"{at.cdata('BRIDGE_TYPE', one['bridge_type'])}{at.cdata('STATE', str(state))}"
-        f"{at.cdata('PREV_STATE', str(state))}<PARENT_NETWORK_ID/>"
+        f"{at.cdata('PREV_STATE', str(state))}<PARENT_NETWORK_ID/>{origin}"
         f"{_optional('VN_MAD', at.get(template, 'VN_MAD'))}"
         f"{_optional('PHYDEV', at.get(template, 'PHYDEV'))}{_optional('VLAN_ID', vlan)}"
         f"{_optional('OUTER_VLAN_ID', at.get(template, 'OUTER_VLAN_ID'))}"
@@ -262,22 +265,22 @@ def _network(oned: Any, user: Any, oid: int) -> Any:
     return oned.world.get("vn", oid)
 
 
-def _one_range(text: str) -> dict[str, str]:
-    ranges = at.every(read_template(text), "AR")
+def _one_range(oned: Any, text: str) -> dict[str, str]:
+    ranges = at.every(oned.world.read_template(text), "AR")
     if not ranges or not isinstance(ranges[0], dict):
         raise RefusalError(INTERNAL, "Wrong AR definition. AR vector attribute is missing.")
     return dict(ranges[0])
 
 
 def vn_add_ar(oned: Any, user: Any, oid: int, text: str) -> int:
-    _add_range(_network(oned, user, oid), _one_range(text))
+    _add_range(_network(oned, user, oid), _one_range(oned, text))
     return oid
 
 
 def vn_update_ar(oned: Any, user: Any, oid: int, text: str) -> int:
     """Replace a range's attributes; what makes it up (type, addresses) stays."""
     one = _network(oned, user, oid)
-    wanted = _one_range(text)
+    wanted = _one_range(oned, text)
     if not wanted.get("AR_ID", "").isdigit():
         raise RefusalError(INTERNAL, "AR/AR_ID attribute is missing.")
     ident = wanted["AR_ID"]

@@ -7,7 +7,8 @@ import secrets
 from typing import Any
 
 from . import attributes as at
-from .core import ACTION, INTERNAL, KINDS, RefusalError, World, check_name, sha256
+from .core import ACTION, AUTHORIZATION, INTERNAL, KINDS, RefusalError, World, check_name, sha256
+from .datastores import built_in
 
 _METRICS = {
     "VM": (
@@ -26,6 +27,10 @@ _METRICS = {
     "NETWORK": (["LEASES"], "NETWORK_QUOTA"),
     "IMAGE": (["RVMS"], "IMAGE_QUOTA"),
 }
+#: Further metrics of the machines since 7.2.
+_PCI_METRICS = ["PCI_DEV", "RUNNING_PCI_DEV", "PCI_NIC", "RUNNING_PCI_NIC"]
+#: Drivers with DRIVER_MANAGED_GROUPS and without PASSWORD_REQUIRED in oned.conf.
+DIRECTORY_DRIVERS = ("ldap", "saml")
 _NO_QUOTAS = (
     "<DATASTORE_QUOTA></DATASTORE_QUOTA><NETWORK_QUOTA></NETWORK_QUOTA><VM_QUOTA>"
     "</VM_QUOTA><IMAGE_QUOTA></IMAGE_QUOTA>"
@@ -66,14 +71,7 @@ def first_start(world: World, user: str, password: str, server_password: str) ->
     admin = world.get("user", 0)
     world.insert("cluster", None, "default", template=[["RESERVED_CPU", ""], ["RESERVED_MEM", ""]])
     world.set_last("cluster", 99)
-    from .things import new_datastore
-
-    for text in (
-        "NAME=system\nTYPE=SYSTEM_DS\nTM_MAD=ssh",
-        "NAME=default\nTYPE=IMAGE_DS\nDS_MAD=fs\nTM_MAD=ssh",
-        "NAME=files\nTYPE=FILE_DS\nDS_MAD=fs\nTM_MAD=ssh",
-    ):
-        new_datastore(world, admin, at.parse(text), 0)
+    built_in(world, admin)
     world.set_last("datastore", 99)
     rules = [["RULE", {"RULE_TYPE": way, "PROTOCOL": "ALL"}] for way in ("OUTBOUND", "INBOUND")]
     world.insert("secgroup", admin, "default", template=rules, perms=[1, 1, 1, 1, 0, 0, 1, 0, 0])
@@ -117,7 +115,8 @@ def user_allocate(oned: Any, user: Any, name: str, password: str, driver: str = 
     world.may(user, "CREATE", "user")
     for gid in groups or []:
         world.get("group", gid)
-    _check_password(password, ".")
+    if driver not in DIRECTORY_DRIVERS:
+        _check_password(password, ".")
     check_name(name, " :\t\n\v\f\r", ".")
     world_taken(world, "user", name, ".")
     driver = driver or "core"
@@ -143,7 +142,7 @@ def user_xml(world: World, one: Any, extended: bool = True) -> str:
         f"<ENABLED>{int(one['enabled'])}</ENABLED>{at.to_xml(one['template'])}"
     )
     if extended:
-        text += quotas_xml(world, one) + f"<DEFAULT_USER_QUOTAS>{_NO_QUOTAS}</DEFAULT_USER_QUOTAS>"
+        text += quotas_xml(world, one) + default_quotas("user")
     return text + "</USER>"
 
 
@@ -176,8 +175,28 @@ def user_chauth(oned: Any, user: Any, oid: int, driver: str, password: str) -> i
     return oid
 
 
+def _refuse_managed(one: Any) -> None:
+    if one["driver"] in DIRECTORY_DRIVERS:
+        words = f"Groups cannot be manually managed for auth driver {one['driver']}"
+        raise RefusalError(ACTION, words)
+
+
+def system_config(oned: Any, user: Any) -> str:
+    """Give the part of oned.conf about authentication drivers."""
+    if not oned.world.is_admin(user):
+        words = "The oned configuration can only be retrieved by users in the oneadmin group"
+        raise RefusalError(AUTHORIZATION, words)
+    drivers = [
+        ["AUTH_MAD_CONF", {"NAME": name, "DRIVER_MANAGED_GROUPS": managed}]
+        for managed, names in (("NO", ("core", "x509")), ("YES", DIRECTORY_DRIVERS))
+        for name in names
+    ]
+    return at.to_xml(drivers, "OPENNEBULA_CONFIGURATION")
+
+
 def user_addgroup(oned: Any, user: Any, oid: int, gid: int) -> int:
     one = oned.world.get("user", oid)
+    _refuse_managed(one)
     oned.world.may(user, "MANAGE", "user", oid)
     oned.world.may(user, "MANAGE", "group", gid)
     if gid in one["groups"]:
@@ -188,6 +207,7 @@ def user_addgroup(oned: Any, user: Any, oid: int, gid: int) -> int:
 
 def user_delgroup(oned: Any, user: Any, oid: int, gid: int) -> int:
     one = oned.world.get("user", oid)
+    _refuse_managed(one)
     oned.world.may(user, "MANAGE", "user", oid)
     oned.world.may(user, "MANAGE", "group", gid)
     if gid not in one["groups"]:
@@ -201,6 +221,8 @@ def user_delgroup(oned: Any, user: Any, oid: int, gid: int) -> int:
 def user_chgrp(oned: Any, user: Any, oid: int, gid: int) -> int:
     one = oned.world.get("user", oid)
     oned.world.get("group", gid)
+    if gid not in one["groups"]:
+        _refuse_managed(one)
     if oid == 0:
         raise RefusalError(
             INTERNAL, "user [0] oneadmin cannot be moved outside of the group [0] oneadmin"
@@ -244,10 +266,16 @@ def group_xml(world: World, one: Any, extended: bool = True) -> str:
         f"{world.ids('USERS', members)}{world.ids('ADMINS', one['admins'])}"
     )
     if extended:
-        text += (
-            quotas_xml(world, one) + f"<DEFAULT_GROUP_QUOTAS>{_NO_QUOTAS}</DEFAULT_GROUP_QUOTAS>"
-        )
+        text += quotas_xml(world, one) + vlan_rules(world, one) + default_quotas("group")
     return text + "</GROUP>"
+
+
+def vlan_rules(world: World, one: Any) -> str:
+    return f"<VLAN_RULES><ID>{one['id']}</ID></VLAN_RULES>" if world.release >= (7, 4) else ""
+
+
+def default_quotas(kind: str) -> str:
+    return f"<DEFAULT_{kind.upper()}_QUOTAS>{_NO_QUOTAS}</DEFAULT_{kind.upper()}_QUOTAS>"
 
 
 def group_delete(oned: Any, user: Any, oid: int) -> int:
@@ -293,6 +321,10 @@ def group_deladmin(oned: Any, user: Any, gid: int, oid: int) -> int:
 # -- quotas --------------------------------------------------------------------------------------
 
 
+def _metrics(world: World, word: str) -> list[str]:
+    return _METRICS[word][0] + (_PCI_METRICS if word == "VM" and world.release >= (7, 2) else [])
+
+
 def _limit(text: str) -> str:
     try:
         number = float(text)
@@ -310,9 +342,9 @@ def quota(kind: str) -> Any:
         oned.world.may(user, "ADMIN", kind, oid)
         one = oned.world.get(kind, oid)
         template = at.parse(text)
-        for word, (metrics, _tag) in _METRICS.items():
+        for word in _METRICS:
             for wanted in at.every(template, word):
-                _set_one(one, word, metrics, wanted)
+                _set_one(one, word, _metrics(oned.world, word), wanted)
         return oid
 
     return set_quota
@@ -387,7 +419,7 @@ def quotas_xml(world: World, one: Any) -> str:
     usage = _usage(world, one)
     text = ""
     for word in ("DATASTORE", "NETWORK", "VM", "IMAGE"):
-        metrics, tag = _METRICS[word]
+        metrics, tag = _metrics(world, word), _METRICS[word][1]
         inner = ""
         kept = one["quotas"].get(word, {})
         # What is used is listed without a limit, too; but not for oneadmin.
@@ -399,7 +431,7 @@ def quotas_xml(world: World, one: Any) -> str:
             used = usage.get(word, {}).get(ident, {})
             values = {"ID": ident} if word != "VM" else {}
             for metric in metrics:
-                values[metric] = limits[metric]
+                values[metric] = limits.get(metric, "-1")
                 values[f"{metric}_USED"] = f"{used.get(metric, 0):g}"
             inner += at.vector_xml(word, values)
         text += f"<{tag}>{inner}</{tag}>"

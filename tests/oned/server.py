@@ -58,7 +58,7 @@ class Oned:
         address: str = "127.0.0.1",
         state: str | os.PathLike[str] | None = None,
         auth_folder: str | os.PathLike[str] | None = None,
-        version: str = "6.10.0",
+        version: str = "7.4.0",
         host_delay: float = 0.0,
         image_delay: float = 0.0,
         log: Any = None,
@@ -82,7 +82,7 @@ class Oned:
         stored = None
         if self._state is not None and self._state.exists():
             stored = json.loads(self._state.read_text())
-        self.world = World(stored, host_delay, image_delay)
+        self.world = World(stored, version, host_delay, image_delay)
         if stored is None:
             self._first_start(Path(auth_file), Path(auth_folder) if auth_folder else None)
         self._http = _Server((address, port), self)
@@ -134,7 +134,11 @@ class Oned:
 
     def changes(self) -> list[str]:
         """Give the methods that changed something, in order."""
-        return [m for m, _, done in self.calls if done and not m.endswith((".info", ".version"))]
+        return [
+            m
+            for m, _, done in self.calls
+            if done and not m.endswith((".info", ".version", ".config"))
+        ]
 
     def save(self) -> None:
         if self._state is None:

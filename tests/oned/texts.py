@@ -6,11 +6,11 @@ import re
 from typing import Any
 
 from . import attributes as at
-from .core import ACTION, INTERNAL, RefusalError, World, check_name, read_template
+from .core import ACTION, INTERNAL, RefusalError, World, check_name
 
 
 def template_allocate(oned: Any, user: Any, text: str) -> int:
-    template = read_template(text)
+    template = oned.world.read_template(text)
     oned.world.may(user, "CREATE", "template")
     name = at.get(template, "NAME")
     check_name(name)
@@ -56,7 +56,7 @@ def _check_rules(template: at.Template, prefix: str = "") -> None:
 
 
 def secgroup_allocate(oned: Any, user: Any, text: str) -> int:
-    template = read_template(text)
+    template = oned.world.read_template(text)
     oned.world.may(user, "CREATE", "secgroup")
     name = at.get(template, "NAME")
     check_name(name)
@@ -108,7 +108,7 @@ _STATES = {
 
 
 def hook_allocate(oned: Any, user: Any, text: str) -> int:
-    template = read_template(text)
+    template = oned.world.read_template(text)
     oned.world.may(user, "CREATE", "hook")
     name = at.get(template, "NAME")
     word = at.get(template, "TYPE")

@@ -30,7 +30,7 @@ _LIMIT_S = 120
 #: Elements whose numbers depend on what else there is, on the hardware, or on the time.
 _NUMBERED = re.compile(
     r"(^|_)([UGHCO]?ID|UUID|IMAGES|SOURCE|HOSTNAME|TARGET|PATH|TOKEN_PASSWORD|SECURITY_GROUPS)$"
-    r"|TIME$|^SEQ$"
+    r"|TIME$|^SEQ$|^LAST_POLL$"
 )
 #: Marks a single user or object in the numbers of ACL rules.
 _ONE = 0x100000000

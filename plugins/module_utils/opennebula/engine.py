@@ -7,7 +7,7 @@ as an existing one, so that the next run continues an interrupted one.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
@@ -17,9 +17,14 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import templ
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
     DEFAULT_AUTH_FILE,
     DEFAULT_ENDPOINT,
+    NO_EXISTS,
     Client,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.directory import Directory
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import (
+    OneError,
+    RefusedError,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.waiting import gone, settled
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
@@ -41,25 +46,6 @@ WAITING: dict[str, Any] = {
 }
 APPEND = 1
 _ROUNDS = 4
-#: Methods that list all objects of a kind, with their further arguments.
-_EVERYBODYS = (-2, -1, -1)
-_POOLS: dict[str, tuple[str, tuple[int, ...]]] = {
-    "cluster": ("one.clusterpool.info", ()),
-    "datastore": ("one.datastorepool.info", ()),
-    "group": ("one.grouppool.info", ()),
-    "hook": ("one.hookpool.info", _EVERYBODYS),
-    "host": ("one.hostpool.info", ()),
-    "image": ("one.imagepool.info", _EVERYBODYS),
-    "network": ("one.vnpool.info", _EVERYBODYS),
-    "security group": ("one.secgrouppool.info", _EVERYBODYS),
-    "template": ("one.templatepool.info", _EVERYBODYS),
-    "user": ("one.userpool.info", ()),
-}
-_TAGS = {
-    "network": "VNET",
-    "security group": "SECURITY_GROUP",
-    "template": "VMTEMPLATE",
-}
 
 
 @dataclass(frozen=True)
@@ -80,57 +66,6 @@ class Plan:
     after: dict[str, Any] = field(default_factory=dict)
 
 
-class Directory:
-    """Looks up names and IDs of oned's objects."""
-
-    def __init__(self, client: Client, warn: Callable[[str], None], checking: bool) -> None:
-        self.client = client
-        self.warn = warn
-        self.checking = checking
-        self._pools: dict[str, list[Element]] = {}
-
-    def forget(self) -> None:
-        """Clear the cache after a change."""
-        self._pools.clear()
-
-    def every(self, kind: str) -> list[Element]:
-        """Return all objects of a kind, as their pool lists them."""
-        if kind not in self._pools:
-            method, arguments = _POOLS[kind]
-            root = self.client.info(method, *arguments)
-            self._pools[kind] = root.findall(_TAGS.get(kind, kind.upper()))
-        return self._pools[kind]
-
-    def number(self, kind: str, name: str) -> int:
-        """Return the ID of an object.
-
-        In check mode a missing object causes a warning, and its ID is -1: an earlier task of the
-        same play may create it.
-        """
-        matching = [one for one in self.every(kind) if text_of(one, "NAME") == name]
-        own = [one for one in matching if text_of(one, "UNAME") == self.client.user]
-        if len(own) == 1 or len(matching) == 1:
-            return number_of((own or matching)[0], "ID")
-        if matching:
-            owners = ", ".join(sorted(text_of(one, "UNAME") for one in matching))
-            raise OneError(
-                f"there are {len(matching)} objects of kind {kind} named {name!r}, of {owners}",
-                "rename all but one",
-            )
-        if self.checking:
-            self.warn(f"the {kind} {name!r} does not exist yet; it must exist before the real run")
-            return -1
-        known = ", ".join(sorted(text_of(one, "NAME") for one in self.every(kind))) or "none"
-        raise OneError(f"the {kind} {name!r} does not exist", f"existing ones: {known}")
-
-    def name(self, kind: str, number: int) -> str:
-        """Return the name of an object; its ID when the object does not exist."""
-        for one in self.every(kind):
-            if number_of(one, "ID") == number:
-                return text_of(one, "NAME")
-        return str(number)
-
-
 class Kind:
     """A kind of object. Subclasses define how it is found, created, compared and changed."""
 
@@ -138,10 +73,13 @@ class Kind:
     options: ClassVar[Mapping[str, Any]] = {
         "name": {"type": "str", "required": True},
         "template": {"type": "raw"},
+        "secret_attributes": {"type": "list", "elements": "str", "default": [], "no_log": False},
     }
     noun: ClassVar[str]
     #: Beginning of its methods' names, such as ``one.host``.
     prefix: ClassVar[str]
+    #: Arguments of its method ``info`` with which oned decrypts the encrypted attributes.
+    decrypt: ClassVar[tuple[bool, ...]] = (True,)
     #: Keys of its template whose lists have no order.
     unordered: ClassVar[frozenset[str]] = frozenset()
     #: Keys of the template that oned returns as elements beside it.
@@ -157,6 +95,8 @@ class Kind:
         self.client = client
         self.params = params
         self.directory = directory
+        #: Keys whose values the diff hides: those that the task names or that oned encrypts.
+        self.secret = {key.upper() for key in params.get("secret_attributes") or ()}
 
     # -- methods that subclasses may override --------------------------------------------------
 
@@ -164,7 +104,7 @@ class Kind:
         """Return the object as its method ``info`` returns it; None if it does not exist."""
         for one in self.directory.every(self.noun):
             if text_of(one, "NAME") == self.params["name"]:
-                return self.read(number_of(one, "ID"))
+                return self.read_listed(one)
         return None
 
     def settings(self, element: Element) -> dict[str, Any]:
@@ -178,6 +118,10 @@ class Kind:
     def requested_template(self) -> dict[str, Any]:
         """Return the task's keys of the template."""
         return texts.normalised(self.params.get("template"))
+
+    def requested_changes(self, element: Element) -> dict[str, Any]:
+        """Return those keys of the template that an existing object must have, too."""
+        return self.requested_template()
 
     def create(self) -> Step:
         """Return the call that creates the object."""
@@ -215,7 +159,20 @@ class Kind:
         return f"{self.noun} {self.params['name']!r}"
 
     def read(self, number: int) -> Element:
-        element: Element = self.client.info(f"{self.prefix}.info", number)
+        element: Element = self.client.info(f"{self.prefix}.info", number, *self.decrypt)
+        return element
+
+    def read_listed(self, listed: Element) -> Element | None:
+        """Read an object of a pool; None if it has been removed since."""
+        try:
+            element = self.read(number_of(listed, "ID"))
+        except RefusedError as refusal:
+            if refusal.code != NO_EXISTS:
+                raise
+            return None
+        self.secret |= texts.encrypted_keys(
+            attributes_of(listed.find("TEMPLATE")), attributes_of(element.find("TEMPLATE"))
+        )
         return element
 
     def delete(self, element: Element) -> Step:
@@ -256,7 +213,7 @@ class Kind:
 
     def _plan_template(self, element: Element, plan: Plan) -> None:
         template = self.template(element)
-        differing = lacking(self.requested_template(), template, self.unordered)
+        differing = lacking(self.requested_changes(element), template, self.unordered)
         if not differing:
             return
         plan.steps.append(self.update(differing, number_of(element, "ID")))
@@ -273,6 +230,11 @@ class Kind:
         )
 
 
+class _Module(AnsibleModule):  # type: ignore[misc]
+    def log(self, *_arguments: object, **_options: object) -> None:
+        """Write nothing: Ansible would put the whole template, with its secrets, in the journal."""
+
+
 def run(
     kind: type[Kind],
     options: Mapping[str, Any],
@@ -280,7 +242,7 @@ def run(
 ) -> None:
     """Run a module for a kind of object. ``options`` are the module's own."""
     argument_spec = {**CONNECTION, **kind.options, **options}
-    module = AnsibleModule(argument_spec, supports_check_mode=True, **further)
+    module = _Module(argument_spec, supports_check_mode=True, **further)
     done: list[str] = []
     try:
         _hide(module)
@@ -304,20 +266,26 @@ def _hide(module: AnsibleModule) -> None:
     """Hide secrets of the template in Ansible's output."""
     template = module.params.get("template")
     if template is not None:
-        module.no_log_values.update(texts.secrets(texts.normalised(template)))
+        keys = {key.upper() for key in module.params["secret_attributes"]}
+        module.no_log_values.update(texts.secrets(texts.normalised(template), keys))
 
 
-def _result(element: Element | None, plan: Plan, changes: list[str]) -> dict[str, Any]:
+def _result(
+    subject: Kind, element: Element | None, plan: Plan, changes: list[str]
+) -> dict[str, Any]:
     number = -1 if element is None else number_of(element, "ID")
     return {
         "changed": bool(changes),
         "changes": changes,
         "id": number if number >= 0 else None,
-        "diff": {"before": shown(plan.before), "after": shown(plan.after)},
+        "diff": {
+            "before": shown(plan.before, subject.secret),
+            "after": shown(plan.after, subject.secret),
+        },
     }
 
 
-def shown(state: Mapping[str, Any]) -> str:
+def shown(state: Mapping[str, Any], secret: Collection[str] = ()) -> str:
     """Return settings and template as text for the diff, without secrets."""
     lines = []
     for key, value in state.items():
@@ -327,7 +295,7 @@ def shown(state: Mapping[str, Any]) -> str:
         lines.append(f"{key}: {texts.hidden(key.upper(), text)}")
     template = state.get("template")
     if template:
-        lines.append(texts.shown(template))
+        lines.append(texts.shown(template, secret))
     return "\n".join(lines) + "\n" if lines else ""
 
 
@@ -335,7 +303,7 @@ def _present(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str,
     element = subject.find()
     first = subject.plan(element)
     if module.check_mode:
-        return _result(element, first, [step.words for step in first.steps])
+        return _result(subject, element, first, [step.words for step in first.steps])
     plan = first
     made = element is None
     for _ in range(_ROUNDS):
@@ -363,7 +331,7 @@ def _present(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str,
             break
     if element is not None:
         element = _settled(module, subject, element, bool(done))
-    return _result(element, first, done)
+    return _result(subject, element, first, done)
 
 
 def _settled(module: AnsibleModule, subject: Kind, element: Element, fresh: bool) -> Element:
@@ -375,12 +343,12 @@ def _settled(module: AnsibleModule, subject: Kind, element: Element, fresh: bool
 def _absent(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, Any]:
     element = subject.find()
     if element is None:
-        return _result(None, Plan([]), [])
+        return _result(subject, None, Plan([]), [])
     step = subject.delete(element)
     plan = Plan([step], {"name": module.params.get("name", subject.label)}, {})
     if module.check_mode:
-        return _result(element, plan, [step.words])
+        return _result(subject, element, plan, [step.words])
     subject.client.call(step.method, *step.arguments)
     done.append(step.words)
     gone(subject, module.params.get("wait_timeout"), subject.directory.forget)
-    return _result(element, plan, done)
+    return _result(subject, element, plan, done)

@@ -35,8 +35,25 @@ def _same(requested: Any, present: Any, unordered: bool) -> bool:  # noqa: ANN40
         return requested == []
     here, there = _listed(requested), _listed(present)
     if unordered:
-        return _sorted(here) == _sorted(there)
-    return here == there
+        return _sorted(_trimmed(here)) == _sorted(_trimmed(there))
+    return len(here) == len(there) and all(map(is_stored_as, here, there))
+
+
+def is_stored_as(requested: Any, present: Any) -> bool:  # noqa: ANN401 - as above
+    """Return whether a text or vector is in oned as requested. Since 7.4, oned trims all texts."""
+    if isinstance(requested, Mapping) and isinstance(present, Mapping):
+        return requested.keys() == present.keys() and all(
+            is_stored_as(value, present[key]) for key, value in requested.items()
+        )
+    return present in (requested, _trimmed(requested))
+
+
+def _trimmed(value: Any) -> Any:  # noqa: ANN401 - as above
+    if isinstance(value, Mapping):
+        return {key: _trimmed(part) for key, part in value.items()}
+    if isinstance(value, list):
+        return [_trimmed(part) for part in value]
+    return value.strip(" \t\n")
 
 
 def _listed(value: Any) -> list[Any]:  # noqa: ANN401 - as above

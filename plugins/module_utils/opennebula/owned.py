@@ -43,13 +43,13 @@ class Owned(Kind):
             if text_of(one, "NAME") == self.params["name"]
         ]
         if self.unique and found:
-            return self.read(number_of(found[0], "ID"))
+            return self.read_listed(found[0])
         for owner in (self.params["owner"], self.client.user):
             for one in found:
                 if owner and text_of(one, "UNAME") == owner:
-                    return self.read(number_of(one, "ID"))
+                    return self.read_listed(one)
         if len(found) == 1 and not self.params["owner"]:
-            return self.read(number_of(found[0], "ID"))
+            return self.read_listed(found[0])
         if found and not self.params["owner"]:
             owners = ", ".join(sorted(text_of(one, "UNAME") for one in found))
             raise OneError(f"{self.label} exists {len(found)} times, of {owners}", "set owner")

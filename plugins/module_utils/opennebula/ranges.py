@@ -10,6 +10,7 @@ from xml.etree.ElementTree import Element
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Plan, Step
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import is_stored_as
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
     attributes_of,
     number_of,
@@ -99,7 +100,9 @@ class Ranges:
         return plan
 
     def _compare(self, number: int, part: dict[str, str], own: dict[str, str], plan: Plan) -> None:
-        differing = {key: value for key, value in part.items() if _text(own, key) != value}
+        differing = {
+            key: value for key, value in part.items() if not is_stored_as(value, _text(own, key))
+        }
         if not differing:
             return
         # The call replaces all attributes of the range, so the present ones are sent, too.

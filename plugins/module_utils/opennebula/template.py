@@ -11,7 +11,7 @@ backslash therefore has no quoted form; such a template is written as XML, which
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 from xml.sax.saxutils import escape
 
@@ -20,8 +20,10 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors impor
 _KEY = re.compile(r"[A-Za-z_][A-Za-z0-9_]*\Z")
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\ufffe\uffff\ud800-\udfff]")
 #: Keys whose values are secret.
-_SECRET = re.compile(r"PASSW|PASSPHRASE|SECRET|TOKEN|PRIVATE|ACCESS_KEY|AUTH_KEY")
+_SECRET = re.compile(r"PASSW|PASSPHRASE|_PASS\Z|SECRET|TOKEN|PRIVATE|ACCESS_KEY|AUTH_KEY")
 HIDDEN = "********"
+#: oned writes the first 20 characters of each argument into its log (LOG_CALL_FORMAT).
+_NOT_FOR_THE_LOG = " " * 20
 
 
 def normalised(template: Any, where: str = "template") -> dict[str, Any]:  # noqa: ANN401 - YAML data
@@ -94,26 +96,40 @@ def compose(template: Mapping[str, Any]) -> str:
                 "OpenNebula's syntax has no form for this: change one of them",
             )
         return _as_xml(template)
-    return "\n".join(_lines(template))
+    return _NOT_FOR_THE_LOG + "\n".join(_lines(template))
 
 
-def shown(template: Mapping[str, Any]) -> str:
-    """Return a template for the diff: sorted, and without secrets."""
-    return "\n".join(_lines({key: hidden(key, template[key]) for key in sorted(template)}))
+def shown(template: Mapping[str, Any], secret: Collection[str] = ()) -> str:
+    """Return a template for the diff: sorted, and without secrets.
+
+    :param secret: keys with secret values, besides those that are named like one.
+    """
+    return "\n".join(_lines({key: hidden(key, template[key], secret) for key in sorted(template)}))
 
 
-def hidden(key: str, value: Any) -> Any:  # noqa: ANN401 - a part of a template
+def hidden(key: str, value: Any, secret: Collection[str] = ()) -> Any:  # noqa: ANN401 - a part of it
     """Return a value with its secrets hidden."""
     if isinstance(value, Mapping):
-        return {inner: hidden(inner, part) for inner, part in value.items()}
+        return {inner: hidden(inner, part, secret) for inner, part in value.items()}
     if isinstance(value, list):
-        return [hidden(key, part) for part in value]
-    return HIDDEN if value and _SECRET.search(key) else value
+        return [hidden(key, part, secret) for part in value]
+    return HIDDEN if value and _is_secret(key, secret) else value
 
 
-def secrets(template: Mapping[str, Any]) -> set[str]:
+def secrets(template: Mapping[str, Any], secret: Collection[str] = ()) -> set[str]:
     """Return the values that must not be printed."""
-    return {value for key, value in _flat(template) if value and _SECRET.search(key)}
+    return {value for key, value in _flat(template) if value and _is_secret(key, secret)}
+
+
+def encrypted_keys(listed: Mapping[str, Any], decrypted: Mapping[str, Any]) -> set[str]:
+    """Return the keys whose values differ between a pool's template and the decrypted one."""
+    return {key for key, _value in set(_flat(decrypted)) - set(_flat(listed))} & {
+        key for key, _value in _flat(listed)
+    }
+
+
+def _is_secret(key: str, secret: Collection[str]) -> bool:
+    return key in secret or _SECRET.search(key) is not None
 
 
 def _flat(template: Mapping[str, Any]) -> list[tuple[str, str]]:
@@ -151,7 +167,7 @@ def _as_xml(template: Mapping[str, Any]) -> str:
             else:
                 inner = escape(part)
             parts.append(f"<{key}>{inner}</{key}>")
-    return "<TEMPLATE>" + "".join(parts) + "</TEMPLATE>"
+    return "<TEMPLATE>" + _NOT_FOR_THE_LOG + "".join(parts) + "</TEMPLATE>"
 
 
 _BLANK = re.compile(r"(?:[ \t\n]+|#[^\n]*(?:\n|\Z))*")

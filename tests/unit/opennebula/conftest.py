@@ -10,10 +10,10 @@ from contextlib import redirect_stdout
 from importlib import import_module
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 from ansible.module_utils import basic
-from ansible.module_utils.common import warnings as said
 
 from tests.oned import Oned
 
@@ -41,14 +41,15 @@ class Cloud:
         basic._ANSIBLE_ARGS = json.dumps({"ANSIBLE_MODULE_ARGS": given}).encode()
         basic._ANSIBLE_PROFILE = "legacy"
         out = io.StringIO()
-        said._global_warnings.clear()
+        # In this process Ansible would print the warnings instead of returning them.
+        warned = mock.patch.object(basic.AnsibleModule, "warn")
         try:
-            with redirect_stdout(out), pytest.raises(SystemExit):
+            with redirect_stdout(out), warned as warn, pytest.raises(SystemExit):
                 module.main()
         finally:
             basic._ANSIBLE_ARGS, basic._ANSIBLE_PROFILE = saved
         answer: dict[str, Any] = json.loads(out.getvalue().strip().splitlines()[-1])
-        return answer
+        return answer | {"warnings": [call.args[0] for call in warn.call_args_list]}
 
     def done(self, kind: str, /, **arguments: Any) -> dict[str, Any]:
         """Run a module that must succeed."""
