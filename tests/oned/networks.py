@@ -140,9 +140,11 @@ def vn_xml(world: World, one: Any, extended: bool = True) -> str:
         at.put(template, "ERROR", one["error"])
     vlan = one["auto_vlan"] if one["automatic"] else at.get(template, "VLAN_ID")
     taken = leases(world, one)
-    ranges = "".join(
-        _range_xml(part, taken) if extended else at.vector_xml("AR", part) for part in one["ranges"]
-    )
+    ranges = ""
+    for part in one["ranges"]:
+        used = sum(card["AR_ID"] == part["AR_ID"] for _, card in taken)
+        shown = part | ({"NEXT_INDEX": str(used)} if world.release >= (7, 4) else {})
+        ranges += _range_xml(shown, taken) if extended else at.vector_xml("AR", shown)
     origin = "<TEMPLATE_ID/>" if world.release >= (7, 4) else ""
     return (
         f"<VNET>{world.head(one)}{world.permissions(one)}{world.ids('CLUSTERS', one['clusters'])}"

@@ -150,14 +150,10 @@ def test_host_stays_in_its_cluster(cloud: Cloud) -> None:
     assert "the cluster 'test' does not exist" in cloud.fails("host", name="node1", cluster="test")
 
 
-def test_host_that_cannot_be_monitored(cloud: Cloud, capfd: pytest.CaptureFixture[str]) -> None:
+def test_host_that_cannot_be_monitored(cloud: Cloud) -> None:
     words = cloud.fails("host", name="broken1", wait_timeout=0)
     assert "Error monitoring Host broken1" in words
-    capfd.readouterr()
-    cloud.done("host", name="broken1")
-    # In a process of Ansible's controller, as this one, a module's warning is shown at once.
-    shown = " ".join(capfd.readouterr().err.split())
-    assert "[WARNING]: host 'broken1' has failed" in shown
+    assert "host 'broken1' has failed" in cloud.done("host", name="broken1")["warnings"][0]
 
 
 def test_image_that_fails_is_told_in_oneds_words(cloud: Cloud) -> None:

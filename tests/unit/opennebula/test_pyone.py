@@ -24,7 +24,7 @@ OPTIONAL = {
     *("LOCK", "CLUSTER/PLAN", "HOOK/HOOKLOG", "VM_QUOTA/VM", "VM/CLUSTER_IDS"),
     *(f"LEASE/{name}" for name in ["IP6", "IP6_GLOBAL", "IP6_LINK", "IP6_ULA", "VNET", "VROUTER"]),
     *(f"AR/IP6{end}" for end in ("", "_END", "_GLOBAL", "_GLOBAL_END", "_ULA", "_ULA_END")),
-    *(f"AR/{name}" for name in ["ALLOCATED", "CVLANS", "GLOBAL_PREFIX", "NEXT_INDEX", "PORT_SIZE"]),
+    *(f"AR/{name}" for name in ["ALLOCATED", "CVLANS", "GLOBAL_PREFIX", "PORT_SIZE"]),
     *(f"AR/{name}" for name in ["PARENT_NETWORK_AR_ID", "PORT_START", "SHARED", "ULA_PREFIX"]),
     *("AR/VLAN_ID", "AR/VN_MAD"),
 }
