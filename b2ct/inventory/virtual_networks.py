@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
 from b2ct.model import Network, Site
-from b2ct.model.cloud import CloudNetwork, SecurityRule
-from b2ct.model.cloud_resolved import address_ranges, bridge_of, guest_mtu
+from b2ct.model.cloud import FILTERING, CloudNetwork, CloudRange, SecurityRule
+from b2ct.model.cloud_resolved import address_ranges, guest_mtu
+from b2ct.model.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, options, wiring
 
 
 def group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:
@@ -28,20 +29,50 @@ def network_variable(site: Site, common: dict[str, Any], section: CloudNetwork) 
 
     :param common: what every object has: its name, owner and attributes.
     """
-    name = common["name"]
-    own = {"vn_mad", "bridge", "clusters", "security_groups"}
+    one = wiring(site, common["name"], section)
+    own = {"vn_mad", "clusters", "security_groups"}
     plain = common | section.model_dump(mode="json", exclude_none=True, include=own)
-    below = section.network or name
-    attributes: dict[str, Any] = {}
-    if below in site.networks:
-        attributes = _attributes(site, site.networks[below])
-        bridge = bridge_of(site, below)
-        if bridge is not None:
-            plain.setdefault("bridge", bridge)
-    plain["attributes"] = {**attributes, **plain.get("attributes", {})}
-    if ranges := address_ranges(site, name, section):
+    if one.bridge is not None:
+        plain["bridge"] = one.bridge
+    ranges = address_ranges(site, one.name, section)
+    attributes = {
+        **(_attributes(site, site.networks[one.below]) if one.below else {}),
+        **_tagging(one),
+        **_against_spoofing(section, ranges),
+        **plain.get("attributes", {}),
+    }
+    written = attributes.get("CONF", "")
+    if must_keep_bridge(site, one) and KEEP_BRIDGE not in options(section.text("CONF")):
+        attributes["CONF"] = f"{written},{KEEP_BRIDGE}=true".lstrip(",")
+    plain["attributes"] = attributes
+    if ranges:
         plain["ranges"] = [part.model_dump(mode="json", exclude_none=True) for part in ranges]
     return plain
+
+
+def _tagging(one: Wiring) -> dict[str, Any]:
+    """Return what the drivers 802.1Q and vxlan need."""
+    if not one.is_tagged:
+        return {}
+    found = {
+        "PHYDEV": one.phydev,
+        "VLAN_ID": one.vlan_id,
+        "AUTOMATIC_VLAN_ID": "YES" if one.automatic else None,
+        "MTU": one.mtu,
+        "GUEST_MTU": one.mtu,
+    }
+    return {key: value for key, value in found.items() if value is not None}
+
+
+def _against_spoofing(section: CloudNetwork, ranges: Sequence[CloudRange]) -> dict[str, str]:
+    """Let a machine send only from its own addresses, as far as OpenNebula knows them."""
+    if section.vn_mad not in FILTERING:
+        return {}
+    found = {"FILTER_MAC_SPOOFING": "YES"}
+    # With the other types a machine gets addresses from DHCP or a router: all would be dropped.
+    if ranges and all(part.type in ("IP4", "IP6_STATIC", "IP4_6_STATIC") for part in ranges):
+        found["FILTER_IP_SPOOFING"] = "YES"
+    return found
 
 
 def _attributes(site: Site, network: Network) -> dict[str, Any]:

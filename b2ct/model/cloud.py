@@ -24,6 +24,12 @@ WORKER_IMAGE: Final = "worker"
 #: OpenNebula makes them at its first start, the users with their passwords.
 OWN_GROUPS: Final = ("oneadmin", "users")
 OWN_USERS: Final = ("oneadmin", "serveradmin")
+#: OpenNebula's network drivers that make a device on PHYDEV, and those that use it as it is.
+VLAN: Final = "802.1Q"
+VXLAN: Final = "vxlan"
+BRIDGING: Final = ("fw", "bridge")
+#: The drivers that apply security groups; the others accept them, and filter nothing.
+FILTERING: Final = ("fw", VLAN, VXLAN, "elastic", "nodeport", "ebtables")
 #: The names under which `b2ct image publish` publishes images.
 _PUBLISHED: Final = re.compile(r"[a-z0-9-]+-\d{8}-[0-9a-f]{12}")
 #: What oned takes for a name (its PoolObjectSQL, releases 6.10 and 7.4).
@@ -142,7 +148,10 @@ class CloudNetwork(_Owned):
     network: SectionName | None = Field(
         None, description="Network of the site; the one of the same name if absent"
     )
-    vn_mad: str = Field("bridge", description="Network driver")
+    vn_mad: str = Field(
+        "fw",
+        description="Network driver: fw, 802.1Q and vxlan apply security groups, bridge does not",
+    )
     bridge: str | None = Field(None, description="Bridge on the hypervisors; from nodes if absent")
     clusters: tuple[CloudName, ...] | None = Field(
         None, description="All clusters that use it; left as they are if absent"
@@ -153,6 +162,19 @@ class CloudNetwork(_Owned):
     ranges: tuple[CloudRange, ...] | None = Field(
         None, description="Address ranges; the site network's vm_ranges if absent"
     )
+
+    def text(self, key: str) -> str | None:
+        """Return an attribute as a text; None if it is absent or empty."""
+        return str(self.attributes.get(key, "")).strip() or None
+
+    def number(self, key: str) -> int | None:
+        """Return an attribute as a whole number; None if it is absent or something else."""
+        text = self.text(key) or ""
+        return int(text) if text.isdecimal() else None
+
+    def says_yes(self, key: str) -> bool:
+        """Whether an attribute is switched on."""
+        return self.attributes.get(key) is True or (self.text(key) or "").upper() == "YES"
 
 
 class CloudPublisher(Model):

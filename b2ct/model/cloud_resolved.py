@@ -12,7 +12,7 @@ from b2ct.model.types import Role
 #: The bridge for a network with ``nat`` on all nodes.
 NAT_BRIDGE: Final = "br-vms"
 #: What VXLAN adds to a packet.
-_VXLAN_BYTES: Final = 50
+VXLAN_BYTES: Final = 50
 
 
 def virtual_networks(site: Site) -> dict[str, CloudNetwork]:
@@ -39,6 +39,7 @@ def address_ranges(site: Site, name: str, section: CloudNetwork) -> tuple[CloudR
     four = [
         {"ip": str(part.first), "size": int(part.last) - int(part.first) + 1}
         for part in (network.ipv4.vm_ranges if network.ipv4 else ())
+        if part.first <= part.last  # the rules report the others
     ]
     six = [
         {
@@ -47,7 +48,7 @@ def address_ranges(site: Site, name: str, section: CloudNetwork) -> tuple[CloudR
             "size": int(part.last) - int(part.first) + 1,
         }
         for part in (network.ipv6.vm_ranges if network.ipv6 else ())
-        if network.ipv6 is not None
+        if network.ipv6 is not None and part.first <= part.last
     ]
     if len(four) == len(six) == 1:
         size = min(int(str(four[0]["size"])), int(str(six[0]["size"])))
@@ -79,20 +80,12 @@ def hypervisors_of(site: Site, network_name: str) -> tuple[str, ...]:
 
     That is all of them where site.yml does not tell, as for a network that it does not have.
     """
-    every = site.with_role(Role.HYPERVISOR)
+    from b2ct.model.wiring import carriers, wiring  # which builds on this module
+
     section = virtual_networks(site).get(network_name)
     if section is None:
-        return every
-    below = section.network or network_name
-    if below not in site.networks or site.networks[below].nat:
-        return every
-    links = {name: site.resolved[name].link_on(below) for name in every}
-    if section.vn_mad in ("bridge", "fw") and "PHYDEV" not in section.attributes:
-        bridge = section.bridge or bridge_of(site, below)
-        return tuple(
-            name for name, link in links.items() if link and bridge and link.bridge == bridge
-        )
-    return tuple(name for name, link in links.items() if link)
+        return site.with_role(Role.HYPERVISOR)
+    return carriers(site, wiring(site, network_name, section))
 
 
 def nat_network(site: Site) -> str | None:
@@ -104,7 +97,7 @@ def guest_mtu(site: Site, network: Network) -> int:
     """Return the MTU of the virtual machines on a network."""
     if not network.nat or site.service_network is None:
         return network.mtu
-    return min(network.mtu, site.networks[site.service_network].mtu - _VXLAN_BYTES)
+    return min(network.mtu, site.networks[site.service_network].mtu - VXLAN_BYTES)
 
 
 def default_tm_mad(site: Site) -> str:

@@ -131,6 +131,8 @@ def interfaces(site: Site, node: ResolvedNode) -> tuple[Interface, ...]:
         device: max(link.network.mtu for link in node.links if link.device == device)
         for device in devices
     }
+    devices += node.trunks
+    mtu |= node.trunks
 
     def new(name: str, layer: Layer, mtu: int) -> Interface:
         return Interface(name, layer, connection_uuid(site.site.domain, node.name, name), mtu)

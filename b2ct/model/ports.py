@@ -31,6 +31,8 @@ ONE_MONITOR_PORT: Final = 4124
 MIGRATION_PORTS: Final = "49152-49215"
 #: Between the bridges of a network with ``nat`` (VXLAN, UDP).
 VXLAN_PORT: Final = 4789
+#: Of OpenNebula's network driver vxlan (UDP): it takes the default of Linux.
+ONE_VXLAN_PORT: Final = 8472
 #: oned gives a virtual machine's console port 5900 plus its id, below what it reserves.
 CONSOLE_PORTS: Final = "5900-32767"
 

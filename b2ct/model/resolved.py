@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
 from typing import Literal
 
+from b2ct.model.cloud import BRIDGING, VLAN
 from b2ct.model.cluster import SBD_AGENT
 from b2ct.model.fencing import ResolvedDevice, resolved_devices
 from b2ct.model.network import Network, Purpose
@@ -70,7 +71,8 @@ class ResolvedNode:
     """One machine with everything filled in.
 
     ``mirror`` is the base address of the release's packages. ``nics`` are all card names,
-    ``macs`` the MAC address of those that are known.
+    ``macs`` the MAC address of those that are known. ``trunks`` are the cards and bonds that only
+    virtual networks use, as their PHYDEV, each with its MTU.
     """
 
     name: str
@@ -87,6 +89,7 @@ class ResolvedNode:
     disk: Disk | None
     volumes: Mapping[str, Volume]
     fence: tuple[ResolvedDevice, ...] = ()
+    trunks: Mapping[str, int] = field(default_factory=dict)
 
     def cards_of(self, device: str) -> tuple[str, ...]:
         """Return the network cards of a device: the members of a bond, or the card itself."""
@@ -100,7 +103,8 @@ class ResolvedNode:
     @property
     def used_cards(self) -> tuple[str, ...]:
         """The network cards that its networks use."""
-        names = (name for link in self.links for name in self.cards_of(link.device))
+        devices = (*(link.device for link in self.links), *self.trunks)
+        names = (name for device in devices for name in self.cards_of(device))
         return tuple(dict.fromkeys(names))
 
     @property
@@ -225,7 +229,22 @@ def resolve(site: Site, name: str, node: Node) -> ResolvedNode:
         disk=hardware.disk,
         volumes=hardware.volumes,
         fence=resolved_devices(name, hardware.fence),
+        trunks=_trunks(site, hardware) if Role.HYPERVISOR in node.roles else {},
     )
+
+
+def _trunks(site: Site, hardware: Hardware) -> dict[str, int]:
+    taken = {one.device for one in hardware.attach.values()}
+    taken |= {card for bond in hardware.bonds.values() for card in bond.members}
+    free = {*hardware.nics, *hardware.bonds} - taken
+    found: dict[str, int] = {}
+    for name, virtual in site.opennebula.virtual_networks.items():
+        device = virtual.text("PHYDEV") or ""
+        if device in free and virtual.vn_mad in (*BRIDGING, VLAN):
+            below = site.networks.get(virtual.network or name)
+            mtu = virtual.number("MTU") or (below.mtu if below else 0)
+            found[device] = max(mtu, found.get(device, 1500))
+    return found
 
 
 def _link(network: Network, name: str, attachment: Attachment, node: Node) -> Link:

@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 class Ports:
     """Open ports of one service. Nothing else is open on a node but ssh and ICMP.
 
-    ``ports`` are numbers or ranges such as ``49152-49215``; none with ``vrrp``, which has no ports.
+    ``ports`` are numbers or ranges such as ``49152-49215``; ``vrrp`` and ``igmp`` have none.
     ``sources`` are subnets and addresses that may connect; with none, everybody may.
     """
 
     name: str
     ports: tuple[str | int, ...]
     sources: tuple[str, ...]
-    protocol: Literal["tcp", "udp", "sctp", "vrrp"] = "tcp"
+    protocol: Literal["tcp", "udp", "sctp", "vrrp", "igmp"] = "tcp"
 
 
 @dataclass(frozen=True)

@@ -30,7 +30,9 @@ options:
     required: true
 
   vn_mad:
-    description: Network driver, such as C(bridge) or C(802.1Q). Required for a new network.
+    description:
+      Network driver, such as C(fw) or C(802.1Q); C(bridge) ignores security groups.
+      Required for a new network.
     type: str
   bridge:
     description: Bridge on the hypervisors.
@@ -67,10 +69,10 @@ EXAMPLES = r"""
 - name: Create the public network
   b2ct.cloud.opennebula_network:
     name: public
-    vn_mad: bridge
+    vn_mad: fw
     bridge: br-public
     clusters: [production]
-    security_groups: [default, ssh]
+    security_groups: [ssh]
     address_ranges:
       - {type: IP4, ip: 198.51.100.100, size: 151}
     template:

@@ -7,7 +7,7 @@ from itertools import count
 from typing import Any, Final
 
 from b2ct.inventory.roles.mariadb import database_members
-from b2ct.model import Family, Link, ResolvedNode, Site
+from b2ct.model import Family, Link, ResolvedNode, Role, Site
 
 #: Time windows for updates in one night. Members of a larger cluster share a window, but never
 #: a majority of them.
@@ -36,6 +36,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "base_hostname": node.name if short else node.fqdn,
         "base_fqdn": node.fqdn,
     }
+    if Role.HYPERVISOR in node.roles:
+        variables["base_firewall_bridges"] = True
     turn = _turns(site).get(node.name, 0) % _WINDOWS
     return variables | ({"base_updates_turn": turn} if turn else {})
 

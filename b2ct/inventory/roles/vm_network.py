@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from ipaddress import IPv4Address, ip_address
+from ipaddress import IPv4Address, IPv4Interface, ip_address
 from typing import Any
 
-from b2ct.model import ResolvedNode, Role, Site
+from b2ct.model import Link, ResolvedNode, Role, Site
+from b2ct.model.cloud import VXLAN
 from b2ct.model.cloud_resolved import NAT_BRIDGE, nat_network
 from b2ct.model.pair import front_end_pair
 from b2ct.model.ports import VXLAN_PORT
 from b2ct.model.service import Ports
+from b2ct.model.wiring import tunnel_links, wiring
 
 
 def members(site: Site) -> tuple[str, ...]:
@@ -26,10 +28,36 @@ def _peers(site: Site, node: ResolvedNode) -> list[str]:
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-    """Return the port for the packets of virtual machines, open for the other nodes."""
+    """Return the ports for the packets of virtual machines, open for the other nodes."""
+    opened = _overlay_ports(site, node)
     if node.name not in members(site) or not (peers := _peers(site, node)):
-        return ()
-    return (Ports("network of virtual machines", (VXLAN_PORT,), tuple(peers), "udp"),)
+        return opened
+    return (Ports("network of virtual machines", (VXLAN_PORT,), tuple(peers), "udp"), *opened)
+
+
+def _overlay_ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
+    """Return what the virtual networks with OpenNebula's driver vxlan need on a hypervisor."""
+    opened = []
+    for name, section in site.opennebula.virtual_networks.items():
+        if section.vn_mad != VXLAN:
+            continue
+        one = wiring(site, name, section)
+        links = tunnel_links(site, one.phydev)
+        if links.pop(node.name, None) is not None and links:
+            peers = tuple(dict.fromkeys(_sender(link) for link in links.values()))
+            opened.append(Ports("VXLAN of OpenNebula", (one.udp_port,), peers, "udp"))
+    if opened:
+        # A switch stops sending a group's packets to a host that does not answer its queries,
+        # whose sender may be 0.0.0.0.
+        opened.append(Ports("multicast groups of VXLAN", (), (), "igmp"))
+    return tuple(dict.fromkeys(opened))
+
+
+def _sender(link: Link) -> str:
+    """Return a link's IPv4 address, or where DHCP gives it, the subnet."""
+    if isinstance(link.ipv4, IPv4Interface):
+        return str(link.ipv4.ip)
+    return str(link.network.ipv4.subnet) if link.network.ipv4 else "0.0.0.0/0"
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:

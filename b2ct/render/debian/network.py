@@ -204,6 +204,9 @@ def _network(interface: Interface, attached: list[str]) -> list[str]:
         lines.append("RequiredForOnline=no")
     lines += ["", "[Network]", *attached]
     if interface.ip is None:
+        if not attached and interface.layer is not Layer.BRIDGE:
+            # OpenNebula puts it into a bridge; a restart of networkd would take it out again.
+            lines.append("KeepMaster=yes")
         lines += ["LinkLocalAddressing=no", "IPv6AcceptRA=no"]
         return lines
     return lines + _ip(interface.ip)

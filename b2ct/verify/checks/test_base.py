@@ -191,6 +191,8 @@ def _of_firewalld(host: Host) -> set[Rule]:
     for entry in settings["ports"].split():
         port, _, protocol = entry.partition("/")
         rules.add((protocol, port, ""))
+    plain = set(settings.get("protocols", "").split()) - {"icmp", "ipv6-icmp"}
+    rules |= {(protocol, "", "") for protocol in plain}
     for line in map(str.strip, rich_rules.strip().splitlines()):
         match = re.search(
             r'source address="([^"]+)".*port port="([^"]+)" protocol="(\w+)" accept', line
@@ -243,6 +245,8 @@ def _of_rule(expressions: list[dict[str, Any]]) -> set[Rule]:
         match = part.get("match")
         if match and "meta" in match["left"] and _values(match["right"])[0] in ("112", "vrrp"):
             protocol, ports = "vrrp", [""]
+        if match and "meta" in match["left"] and _values(match["right"])[0] in ("2", "igmp"):
+            protocol, ports = "igmp", [""]
         payload = match["left"].get("payload") if match else None
         if not payload:
             continue

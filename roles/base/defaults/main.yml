@@ -14,6 +14,7 @@ base_ssh_root_login: "no"
 base_firewall: true
 base_firewall_rules: []
 base_firewall_extra_rules: []
+base_firewall_bridges: false
 base_sysctl:
   fs.protected_fifos: 1
   fs.protected_hardlinks: 1

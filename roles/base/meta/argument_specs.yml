@@ -92,8 +92,8 @@ argument_specs:
           protocol:
             type: str
             default: tcp
-            choices: [tcp, udp, sctp, vrrp]
-            description: Protocol; C(vrrp) is IP protocol 112, which has no ports.
+            choices: [tcp, udp, sctp, vrrp, igmp]
+            description: Protocol; C(vrrp) and C(igmp) are IP protocols without ports.
           ports:
             type: list
             elements: str
@@ -109,6 +109,9 @@ argument_specs:
         elements: dict
         description: Additional firewall rules, set by the admin.
         options: *rules
+      base_firewall_bridges:
+        type: bool
+        description: Whether the machine bridges virtual machines. The firewall then leaves their packets, and the rules of their security groups, alone.
       base_sysctl:
         type: dict
         description: Kernel parameters, in C(/etc/sysctl.d/60-b2ct.conf).

@@ -28,6 +28,15 @@
   register: __base_default_zone
   notify: Reload firewalld
 
+# It would drop their IPv6 packets, for which this machine has no route (firewalld's issue 1235).
+- name: Switch off firewalld's reverse path filter for bridged virtual machines
+  ansible.builtin.lineinfile:
+    path: /etc/firewalld/firewalld.conf
+    regexp: ^IPv6_rpfilter=
+    line: IPv6_rpfilter=no
+  when: base_firewall_bridges
+  notify: Reload firewalld
+
 - name: Check firewalld's configuration
   ansible.builtin.command:
     argv: [firewall-offline-cmd, --check-config]
