@@ -1,4 +1,4 @@
-# `make demo` installs b2ct and makes the example site's media; `make test` installs it and runs all tests.
+# `make demo` installs b2ct and makes the example site's media; `make test` installs it and runs the tests of CI.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 # The distribution's Python is built with optimisations; one that pyenv has built is often a third slower.
@@ -19,16 +19,15 @@ PYTEST := $(QUICK_PYTHON) $(BIN)/python -m pytest -q
 LONG_TESTS := $(PYTEST) -n $(PYTEST_WORKERS) --dist worksteal --durations=25 --durations-min=20
 MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 
-# Only these scenarios are in `make test`, which should take less than an hour. They need 12 minutes on two busy
-# cores, including the container images.
-QUICK_SCENARIOS := base squid tls
+# Only this scenario is in `make test`, which must take less than an hour on a slow machine.
+QUICK_SCENARIOS := base
 
 # The tests of the failover pair that are in `make test`.
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check fuzz test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check fuzz test test-all real-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -83,16 +82,16 @@ check: setup-test ## Run the quick tests: lint, types, unit, golden and contract
 	$(BIN)/mypy
 	$(PYTEST) -n $(PYTEST_WORKERS) -m "not boot and not slow and not fuzz and not install and not lab"
 
-boot-test: setup-test ## Boot every kind of install medium in QEMU
+boot-test: setup-test ## Boot each layout of install media once with each firmware, in QEMU
 	$(LONG_TESTS) -m "boot and not install"
 
 slow-test: setup-test ## Run the tests that are too slow for make check: Ansible, LVM, the installers' scripts
 	$(LONG_TESTS) -m "slow and not boot and not install"
 
-rehearsal-test: setup-test ## Take a control node and a hypervisor from the install key to b2ct verify
-	$(PYTEST) -s tests/boot/test_rehearse.py::test_a_control_node_and_a_hypervisor_become_a_cloud
+rehearsal-test: setup-test ## Take a server that is control node and hypervisor from the install key to b2ct verify
+	$(PYTEST) -s tests/boot/test_rehearse.py::test_one_server_becomes_a_cloud
 
-role-test: setup-test ## Test the roles base, squid and tls in containers
+role-test: setup-test ## Test the role base in containers
 	$(MOLECULE) $(QUICK_SCENARIOS)
 
 # The failover pair tests fencing and restarts, too. `make lab-test` runs all tests of the lab.
@@ -103,16 +102,23 @@ lab-own-test: setup-test ## Test the lab
 # takes longest, and often needs only one processor: the others run beside it, one after the other. Many short
 # tests come last, so that no processor is idle at the end.
 side-by-side-test: setup-test
-	@echo 'The next tests take 30 to 45 minutes. Each group prints its results when it ends.'
-	$(MAKE) --jobs=2 --output-sync=target rehearsal-test check lab-own-test role-test boot-test slow-test
+	@echo 'The next tests take 15 to 35 minutes. Each group prints its results when it ends.'
+	$(MAKE) --jobs=2 --output-sync=target rehearsal-test check role-test boot-test slow-test
 
 # It runs alone, because a busy host would delay heartbeats.
 lab-quick-test: setup-test ## Test the failover pair on virtual machines
 	$(LAB_TEST) $(QUICK_LAB)
 
-test: side-by-side-test lab-quick-test ## Run all tests except those of Debian's installer, large clusters and the other roles
+test: side-by-side-test lab-quick-test ## Run the tests of CI: the quick ones, and a choice of the long ones
 
-install-test: setup-test ## Run all installations in QEMU: Debian's own installer, images, rehearsals (three hours)
+test-all: check slow-test boot-test install-test lab-test molecule ## Run all tests that need nothing from you (about seven hours)
+
+# tests/opennebula/README.md describes its variables.
+real-test: setup-test ## Take a new site to a running virtual machine, with OpenNebula's real packages
+	@tools/setup-system tools/apt-browser.txt
+	$(MOLECULE) first_cloud
+
+install-test: setup-test ## Run the long tests in QEMU: all media, Debian's own installer, images, rehearsals (three hours)
 	$(PYTEST) -s -m install
 
 # docs/developers/el-test.md describes its variables ISO, SHA256, MIRROR and TIME_SERVER.

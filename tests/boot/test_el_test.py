@@ -43,6 +43,7 @@ def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
         yield f"{server.url}/el"
 
 
+@pytest.mark.install
 def test_from_the_iso_to_the_installer_s_end(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mirror: str
 ) -> None:

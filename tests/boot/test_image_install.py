@@ -337,6 +337,7 @@ def test_a_damaged_image_is_refused(folder: Path, made) -> None:
     assert digest(folder / "right.img") == before
 
 
+@pytest.mark.install
 def test_an_unknown_server_is_recorded_and_asks(folder: Path, made) -> None:
     """It ends when the installation begins; from there on it is that of any server."""
     asking = made.site.install.model_copy(update={"ask": tuple(Question)})

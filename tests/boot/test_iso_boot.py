@@ -19,16 +19,9 @@ pytestmark = pytest.mark.boot
 _DEVICES = {"ahci-cd": ("sr0",), "scsi-cd": ("sr0",), "usb": ("sda", "sda1")}
 
 
-#: With those of test_menu_boot.py, each layout starts with each firmware, and both from each bus.
+#: With those of test_usb_boot.py and test_site_boot.py, each layout starts once with each firmware.
 #: The other combinations are only in the long tests.
-_QUICK = {
-    ("el6", "bios", "ahci-cd"),
-    ("el6", "uefi", "usb"),
-    ("el7", "bios", "usb"),
-    ("el7", "uefi", "ahci-cd"),
-    ("el9", "uefi", "usb"),
-    ("el10", "uefi", "ahci-cd"),
-}
+_QUICK = {("el6", "bios", "ahci-cd"), ("el7", "uefi", "ahci-cd"), ("el10", "bios", "usb")}
 
 
 @pytest.mark.parametrize(
@@ -45,6 +38,7 @@ def test_iso_boots(style: Style, firmware: Firmware, bus: Bus, tmp_path: Path) -
     check_found(found, style=style, firmware=firmware, devices=_DEVICES[bus])
 
 
+@pytest.mark.install
 @pytest.mark.parametrize(("style", "bus"), [("el9", "scsi-cd"), ("el10", "usb")])
 def test_iso_boots_under_secure_boot(style: Style, bus: Bus, tmp_path: Path) -> None:
     iso = tmp_path / "secure.iso"

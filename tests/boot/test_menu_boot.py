@@ -17,7 +17,7 @@ from tests.boot.qemu import Bus, Drive, Firmware, Machine, MachineSpec
 from tests.media.bases import Style
 from tests.media.localdisk import MESSAGE, local_disk
 
-pytestmark = pytest.mark.boot
+pytestmark = [pytest.mark.boot, pytest.mark.install]
 
 #: Seconds for firmware and menu, and for what was chosen.
 _LIMIT_S = 120

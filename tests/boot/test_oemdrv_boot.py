@@ -12,7 +12,7 @@ from tests.boot.probe import boot, bootable_base
 from tests.boot.qemu import Bus, Drive, Firmware
 from tests.media.bases import Style
 
-pytestmark = pytest.mark.boot
+pytestmark = [pytest.mark.boot, pytest.mark.install]
 
 KICKSTART = b"# kickstart of the OEMDRV test\ntext\n"
 

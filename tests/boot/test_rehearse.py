@@ -132,6 +132,23 @@ nodes:
     macs: {lan0: "52:54:00:77:00:22"}
     addresses: {service: 10.0.2.22}
 """
+#: One machine with both roles: in emulation, each further one costs as much again.
+ALONE = """\
+  virtual_networks:
+    lan:
+      bridge: br-service
+      ranges: [{type: IP4, ip: 10.0.2.100, size: 10}]
+      attributes: {NETWORK_MASK: 255.255.255.0, GATEWAY: 10.0.2.2}
+nodes:
+  server1:
+    roles: [control, hypervisor]
+    macs: {lan0: "52:54:00:77:00:21"}
+    attach: {service: {device: lan0, bridge: br-service}}
+    addresses: {service: 10.0.2.21}
+    disk: {rule: {type: any}}
+    volumes:
+      root: {size: 14GiB, mount: /}
+"""
 #: As on real servers, with management boards. The hypervisor cannot be rehearsed.
 PAIR = """\
   hosts: {node1: {}}
@@ -288,7 +305,7 @@ def as_root(admin: Admin, node: str, script: str) -> str:
     return admin.run("lab", "ssh", str(admin.site), node, f"sudo sh -c {shlex.quote(script)}")
 
 
-@pytest.mark.longest
+@pytest.mark.install
 def test_a_server_installs_itself_after_a_power_cut(tmp_path: Path) -> None:
     """The key does not ask the second time, although site.yml does not allow to erase anything."""
     with archive() as mirror, admin_with(tmp_path, site_text(mirror.address, SSH_KEY)) as admin:
@@ -352,11 +369,10 @@ def test_from_the_key_to_the_acceptance_report(admin: Admin) -> None:
 @contextmanager
 def installed_cloud(folder: Path, sections: str, *nodes: str) -> Iterator[Admin]:
     """Install the servers of a site with OpenNebula, and let them find its packages."""
-    release = "debian-12" if which.is_real() else RELEASE
     with opennebula_packages() as packages:
         head = _OPENNEBULA.format(packages=packages, fingerprint=which.fingerprint().strip())
         with (
-            admin_of(folder, head + sections, release) as admin,
+            admin_of(folder, head + sections) as admin,
             with_vault(admin.site, folder, VAULT),
         ):
             hosts = [{"address": GATEWAY, "names": [SERVER]}]
@@ -370,6 +386,17 @@ def installed_cloud(folder: Path, sections: str, *nodes: str) -> Iterator[Admin]
 def write_variables(file: Path, **variables: object) -> None:
     file.parent.mkdir()
     file.write_text(json.dumps(variables))
+
+
+@pytest.mark.install
+def test_one_server_becomes_a_cloud(tmp_path: Path) -> None:
+    """`make test` runs this one, beside its other tests."""
+    with installed_cloud(tmp_path, ALONE, "server1") as admin:
+        if which.is_real():
+            as_root(admin, "server1", patience.script())
+        told = admin.run("rehearse", str(admin.site))
+        print(told[-1500:])
+        assert "rehearsed: accepted" in told
 
 
 @pytest.mark.install

@@ -12,17 +12,18 @@ from iso_builder.usb import build_usb_image
 from tests.boot.media import DEFAULT_KICKSTART, LABEL, check_found, two_node_plan
 from tests.boot.probe import boot, bootable_base
 from tests.boot.qemu import Firmware
-from tests.boot.test_menu_boot import MENUS
 from tests.media.bases import LAYOUTS, Style
 
 pytestmark = pytest.mark.boot
+
+#: What test_iso_boot.py and test_site_boot.py leave out; the rest is only in the long tests.
+_QUICK = {("el6", "uefi"), ("el7", "bios"), ("el10", "uefi")}
 
 
 @pytest.mark.parametrize(
     ("style", "firmware"),
     [
-        # What test_menu_boot.py boots is only in the long tests.
-        pytest.param(*one, marks=pytest.mark.install if ("key", *one, "usb") in MENUS else ())
+        pytest.param(*one, marks=() if one in _QUICK else pytest.mark.install)
         for one in itertools.product(LAYOUTS, ("bios", "uefi"))
     ],
 )
@@ -33,6 +34,7 @@ def test_key_boots(style: Style, firmware: Firmware, tmp_path: Path) -> None:
     check_found(found, style=style, firmware=firmware, devices=("sda1",))
 
 
+@pytest.mark.install
 def test_key_boots_under_secure_boot(tmp_path: Path) -> None:
     key = tmp_path / "key.img"
     build_usb_image(bootable_base("el9", signed=True), key, two_node_plan())
