@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from b2ct.check.report import Report
-from b2ct.model import OWN_SETTINGS
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
 
@@ -31,22 +30,3 @@ def certificates(report: Report) -> None:
             "write a smaller number, such as 30",
             depends_on=depends,
         )
-
-
-def settings(report: Report) -> None:
-    """Settings of oned.conf can be written there, and other parts of the site decide none."""
-    for name, value in report.site.opennebula.settings.items():
-        if name in OWN_SETTINGS:
-            report.problem(
-                ("opennebula", "settings", name),
-                f"b2ct itself sets {name}",
-                "remove it; see docs/reference/opennebula.md for what decides it",
-            )
-        keys = value if isinstance(value, dict) else {"": value}
-        for key, text in keys.items():
-            if isinstance(text, str) and text.endswith("\\"):
-                report.problem(
-                    ("opennebula", "settings", name, *([key] if key else [])),
-                    "ends in a backslash, which oned.conf does not support",
-                    "leave the backslash out",
-                )

@@ -123,6 +123,7 @@ OWN_SETTINGS: Final = ("DB", "FEDERATION", "GRPC_LISTEN_ADDRESS", "LISTEN_ADDRES
 _Attribute = Annotated[
     str, matching(r"^[A-Z][A-Z0-9_]*$", "a name in capital letters, as oned.conf has it")
 ]
+_Setting = _Value | dict[_Attribute, _Value]
 
 
 class OpenNebula(CloudObjects):
@@ -149,9 +150,10 @@ class OpenNebula(CloudObjects):
     names: tuple[DomainName, ...] = Field(
         (), description="Further DNS names of the web interface, the one that users know first"
     )
-    settings: dict[_Attribute, _Value | dict[_Attribute, _Value]] = Field(
+    settings: dict[_Attribute, _Setting | tuple[_Setting, ...]] = Field(
         default_factory=dict,
-        description="Attributes of oned.conf over the package's, such as LOG: {SYSTEM: file}",
+        description="Attributes of oned.conf over the package's, such as LOG: {SYSTEM: file};"
+        " a list for an attribute that occurs several times",
     )
 
     @property

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Interface
 from typing import Final
 
-from b2ct.model import Family, Ha, HaEngine, HaService, Link, ResolvedNode, Site
+from b2ct.model import Family, Ha, HaEngine, HaService, Link, ResolvedNode, Role, Site
 from b2ct.model.cloud_resolved import nat_network
 
 #: Seconds that the standby node waits with Pacemaker before it fences the active one: if only the
@@ -81,6 +81,19 @@ def front_end_pair(site: Site) -> Pair | None:
     if found is None or HaService.OPENNEBULA not in found.section.services:
         return None
     return found
+
+
+def front_url(site: Site) -> str:
+    """Return where guests and browsers reach the active front-end of a site that has one.
+
+    Guests need not know the names of nodes, so it has an address unless the site gives it a name.
+    """
+    if site.opennebula.names:
+        return f"https://{site.opennebula.names[0]}"
+    found = front_end_pair(site)
+    first = next(node for node in site.resolved.values() if Role.CONTROL in node.roles)
+    host = str(found.address.ip) if found else first.address
+    return f"https://[{host}]" if ":" in host else f"https://{host}"
 
 
 def kernel_name(node: ResolvedNode) -> str:

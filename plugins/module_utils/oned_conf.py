@@ -2,7 +2,8 @@
 
 The syntax is that of OpenNebula's templates: ``NAME = value`` and ``NAME = [ KEY = value, … ]``,
 values quoted or bare, comments from ``#`` to the end of a line. Some attributes occur several times
-(``VM_MAD``, ``TM_MAD_CONF``); their key ``NAME`` identifies them. All other text, including
+(``VM_MAD``, ``TM_MAD_CONF``); their key ``NAME`` identifies them. Others are lists with one
+value on each line (``VM_RESTRICTED_ATTR``); they are only added to. All other text, including
 comments, is kept.
 
 In quotes, ``\\"`` stands for a quote; any other backslash is an ordinary character for oned.
@@ -11,7 +12,7 @@ In quotes, ``\\"`` stands for a quote; any other backslash is an ordinary charac
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -21,9 +22,12 @@ _QUOTED = re.compile(r'"((?:\\"|[^"])*)"')
 _BARE = re.compile(r"[^\s#\[\]=,\"]+")
 _NUMBER = re.compile(r"-?\d+(?:\.\d+)?")
 _SECRET = re.compile(r'(\bPASSWD\s*=\s*)("(?:\\"|[^"])*"|[^\s,\]#]+)', re.IGNORECASE)
+#: The attributes of which oned reads every line, even if the package's file has only one.
+_LIST = re.compile(r".*_ATTR|QUOTA_VM_ATTRIBUTE")
 
 if TYPE_CHECKING:
     Scalar = str | int | float
+    Value = Scalar | Mapping[str, Scalar]
 
 
 class ConfError(Exception):
@@ -156,6 +160,8 @@ def _chosen(entries: list[Entry], name: str, value: Scalar | Mapping[str, Scalar
         matching = [
             e for e in matching if e.keys and "NAME" in e.keys and e.keys["NAME"].value == label
         ]
+    elif _LIST.fullmatch(name) and not isinstance(value, Mapping):
+        matching = [e for e in matching if e.single and _same(e.single, value)][:1]
     if len(matching) > 1:
         raise ConfError(f"{name} occurs {len(matching)} times; identify one of them by its NAME")
     if matching and (matching[0].keys is not None) != isinstance(value, Mapping):
@@ -189,9 +195,16 @@ def _changes(
     return changes
 
 
+def _each(settings: Mapping[str, Value | list[Value]]) -> Iterator[tuple[str, Value]]:
+    """Iterate over the names and values; a list has one value for each occurrence."""
+    for name, value in settings.items():
+        for one in value if isinstance(value, list) else [value]:
+            yield name, one
+
+
 def merged(
     text: str,
-    settings: Mapping[str, Scalar | Mapping[str, Scalar]],
+    settings: Mapping[str, Value | list[Value]],
     replace: frozenset[str] = frozenset(),
 ) -> str:
     """Return the text with these settings: values changed in place, new attributes at the end.
@@ -199,7 +212,7 @@ def merged(
     :param replace: names of vector attributes that keep only the keys in the settings.
     :raises ConfError: the text does not have this syntax, or the entry to change is ambiguous.
     """
-    for name, value in settings.items():
+    for name, value in _each(settings):
         entry = _chosen(parse(text), name, value)
         if entry is None:
             line = (
@@ -213,10 +226,10 @@ def merged(
     return text
 
 
-def _verify(text: str, settings: Mapping[str, Scalar | Mapping[str, Scalar]]) -> None:
+def _verify(text: str, settings: Mapping[str, Value | list[Value]]) -> None:
     """Parse the result again, and raise an error unless it contains the settings."""
     entries = parse(text)
-    for name, value in settings.items():
+    for name, value in _each(settings):
         entry = _chosen(entries, name, value)
         good = entry is not None and (
             all(

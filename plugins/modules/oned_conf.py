@@ -15,6 +15,8 @@ description:
     comments, is kept.
   - Keys of a vector attribute are merged into the existing ones. An attribute that occurs several
     times, such as C(VM_MAD), is identified by its C(NAME).
+  - A value of a list with one value on each line, such as C(VM_RESTRICTED_ATTR), is added to the
+    lines that exist.
   - The new text is parsed and checked before it is written. Passwords are hidden in the diff.
 options:
   path:
@@ -22,7 +24,9 @@ options:
     type: path
     required: true
   settings:
-    description: Values by attribute; a vector attribute is a mapping of keys to values.
+    description: >-
+      Values by attribute; a vector attribute is a mapping of keys to values. An attribute that
+      occurs several times can have a list of them.
     type: dict
     required: true
   replace:

@@ -117,3 +117,16 @@ def test_no_password_in_a_diff() -> None:
     assert "se" not in told.split("PASSWD")[1].split(",")[0]
     assert "cr]et" not in told
     assert "secret" not in without_secrets("DB = [passwd = secret]")
+
+
+def test_a_list_is_only_added_to() -> None:
+    text = 'VM_ENCRYPTED_ATTR = "A"\nINHERIT_VNET_ATTR = "B"\nINHERIT_VNET_ATTR = "C"\n'
+    after = merged(text, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]})
+    assert after == text + 'VM_ENCRYPTED_ATTR = "X"\nINHERIT_VNET_ATTR = "Y"\n'
+    assert merged(after, {"VM_ENCRYPTED_ATTR": "X", "INHERIT_VNET_ATTR": ["C", "Y"]}) == after
+
+
+def test_several_drivers_at_once() -> None:
+    after = merged(TEXT, {"VM_MAD": [{"NAME": "kvm", "A": 1}, {"NAME": "lxc", "A": 2}]})
+    drivers = [entry.keys for entry in parse(after) if entry.name == "VM_MAD"]
+    assert [keys["A"].value for keys in drivers if keys] == ["1", "2"]
