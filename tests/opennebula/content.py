@@ -35,6 +35,20 @@ if [ ! -e /var/lib/one/.one/one_auth ]; then
     chown oneadmin: /var/lib/one/.one/one_auth
 fi
 """
+_AGENT = "opennebula-ssh-agent.service"
+#: Holds oneadmin's key for the drivers, at the vendor's place.
+_AGENT_UNIT = """\
+[Service]
+Type=forking
+User=oneadmin
+RuntimeDirectory=one
+Environment=SSH_AUTH_SOCK=/run/one/ssh-agent.sock
+ExecStart=/usr/bin/ssh-agent -a /run/one/ssh-agent.sock
+ExecStartPost=-/usr/bin/ssh-add
+ExecReload=/usr/bin/ssh-add -D
+ExecReload=/usr/bin/ssh-add
+SuccessExitStatus=2
+"""
 
 
 def _unit(description: str, command: str, kind: str, after: str = "") -> str:
@@ -72,6 +86,7 @@ def packages(version: str) -> tuple[Package, ...]:
     oned = _unit("oned (a double of the tests)", "/usr/bin/oned -f", "notify")
     # As in the vendor's unit. After a failover, nothing else starts it.
     oned = oned.replace("[Unit]\n", "[Unit]\nWants=opennebula-hem.service\n")
+    oned = oned.replace("[Unit]\n", f"[Unit]\nWants={_AGENT}\nAfter={_AGENT}\n")
     units = {"/usr/lib/systemd/system/opennebula.service": File(oned)}
     # The roles start them; they do nothing.
     for name in ("hem", "scheduler") if classic else ("hem",):
@@ -79,10 +94,11 @@ def packages(version: str) -> tuple[Package, ...]:
         units[f"/usr/lib/systemd/system/opennebula-{name}.service"] = File(
             _unit(title, "/usr/bin/sleep infinity", "simple", "opennebula.service")
         )
+    stand_in = (_HERE / "service.py").read_text().replace("@VERSION@", version)
     common = Package(
         "opennebula-common",
         folders=("/var/lib/one", "/var/log/one", "/etc/one", "/var/lib/one/datastores"),
-        files={f"{_LIB}/service.py": File((_HERE / "service.py").read_text())},
+        files={f"{_LIB}/service.py": File(stand_in)},
         requires_debian=("openssh-client",),
         requires_el=("openssh-clients",),
         pre=_ACCOUNT,
@@ -98,6 +114,7 @@ def packages(version: str) -> tuple[Package, ...]:
             "/usr/bin/oned": File(
                 (_HERE / "oned.py").read_text().replace("@VERSION@", f"{version}.0"), 0o755
             ),
+            f"/usr/lib/systemd/system/{_AGENT}": File(_AGENT_UNIT),
             **double,
             **units,
         },

@@ -82,7 +82,13 @@ def test_a_virtual_machine_can_start_at_once() -> None:
     assert template["DISK"] == [{"IMAGE": "debian-13", "SIZE": 10240}]
     assert cloud.images["debian-13"].cloud_image == "debian-13-cloud"
     assert template["NIC"] == [{"NETWORK": machines}]
-    assert template["CONTEXT"] == {"NETWORK": True, "SSH_PUBLIC_KEY": "$USER[SSH_PUBLIC_KEY]"}
+    assert template["CONTEXT"] == {
+        "NETWORK": True,
+        "SSH_PUBLIC_KEY": "$USER[SSH_PUBLIC_KEY]",
+        "TOKEN": True,
+        "REPORT_READY": True,
+    }
+    assert template["GRAPHICS"]["RANDOM_PASSWD"] is True
     assert cloud.users["oneadmin"].attributes["SSH_PUBLIC_KEY"] == SSH_KEY
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from b2ct.model import Family, OpenNebulaDatabase, ResolvedNode, Role, Site
 from b2ct.model.datastore_folders import folders
-from b2ct.model.pair import front_end_pair
+from b2ct.model.pair import front_end_pair, front_url
 from b2ct.model.paths import DATASTORES, TLS_FOLDER
 from b2ct.model.ports import (
     CONSOLE_PORTS,
@@ -111,13 +111,13 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         **_repository(site, node, "opennebula_frontend"),
         "opennebula_frontend_active": node.name == control[0].name,
         "opennebula_frontend_names": front_names(site, node),
+        "opennebula_frontend_url": front_url(site),
         "opennebula_frontend_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",
         "opennebula_frontend_address": node.address,
         "opennebula_frontend_password": Secret("vault_oneadmin_password"),
-        "opennebula_frontend_settings": {
-            name: dict(value) if isinstance(value, dict) else value
-            for name, value in cloud.settings.items()
-        },
+        "opennebula_frontend_settings": cloud.model_dump(mode="json", include={"settings"})[
+            "settings"
+        ],
         "opennebula_frontend_dummy_drivers": any(
             host.drivers == "dummy" for host in cloud.hosts.values()
         ),

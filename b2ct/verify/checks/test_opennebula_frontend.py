@@ -5,14 +5,16 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 from testinfra.host import Host
 
-from b2ct.model import ports
+from b2ct.model import Role, ports
 from b2ct.model.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.operate.frontend import is_active
+from b2ct.verify import clients
 from b2ct.verify.job import Job
 
 GROUPS = ("control",)
@@ -31,23 +33,9 @@ INNER = {
 }
 INNER_CLASSIC = {ports.SUNSTONE_PORT: "Sunstone"}
 
-#: Asks the front over TLS, as a client that trusts what the system trusts. Prints status and body.
-ASK = r"""
-import http.client, socket, ssl, sys
-name, method, path, body = sys.argv[1:5]
-context = ssl.create_default_context()
-connection = http.client.HTTPSConnection(name, 443, timeout=20, context=context)
-here = ("127.0.0.1", 443)
-connection._create_connection = lambda where, *rest: socket.create_connection(here, 20)
-connection.request(method, path, body=body or None, headers={"Content-Type": "text/xml"})
-answer = connection.getresponse()
-print(answer.status, answer.getheader("Strict-Transport-Security") or "-")
-print(answer.read(4000).decode(errors="replace"))
-"""
-VERSION = (
-    '<?xml version="1.0"?><methodCall><methodName>one.system.version</methodName><params><param>'
-    "<value><string>nobody:wrong</string></value></param></params></methodCall>"
-)
+ONED_CONF = "/etc/one/oned.conf"
+#: Where opennebula-ssh-agent listens; oned gives it to its drivers.
+AGENT = "/var/run/one/ssh-agent.sock"
 
 
 @pytest.fixture
@@ -63,12 +51,25 @@ def active(host: Host, variables: Mapping[str, Any]) -> None:
         pytest.skip("this front-end is a standby")
 
 
-def _ask(host: Host, variables: Mapping[str, Any], method: str, path: str, body: str = "") -> str:
-    names = variables["opennebula_frontend_names"]
-    name = names[0] if names else "localhost"
-    done = host.run("python3 -c %s %s %s %s %s", ASK, name, method, path, body)
-    assert done.rc == 0, f"https://{name}{path} gives no answer: {done.stderr.strip()[-200:]}"
-    return str(done.stdout)
+def _client(host: Host, program: str, url: str, address: str, *more: str) -> None:
+    """Run a program of :mod:`b2ct.verify.clients`; what it prints is a reason to skip."""
+    words = (program, url, address, ONEADMIN_HOME, *more)
+    done = host.run("python3 -c" + " %s" * len(words), *words)
+    assert done.rc == 0, (done.stderr.strip().splitlines() or ["no answer"])[-1]
+    if done.stdout.strip():
+        pytest.skip(done.stdout.strip())
+
+
+def _by_name(host: Host, variables: Mapping[str, Any], program: str) -> None:
+    """Run a client with the name that users know, which need not resolve on this machine."""
+    name = next(iter(variables["opennebula_frontend_names"]), "localhost")
+    _client(host, program, f"https://{name}:{ports.HTTPS_PORT}", "127.0.0.1")
+
+
+def _setting(host: Host, name: str) -> str:
+    """Return a single value of oned.conf, which also holds a password; empty if it is not set."""
+    script = rf's/^[[:space:]]*{name}[[:space:]]*=[[:space:]]*"?([^"[:space:]]*).*/\1/p'
+    return str(host.check_output("sed -nE %s %s", script, ONED_CONF)).partition("\n")[0]
 
 
 def test_services(host: Host, variables: Mapping[str, Any], units: tuple[str, ...]) -> None:
@@ -123,20 +124,48 @@ def test_inner_ports(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def test_xmlrpc(host: Host, variables: Mapping[str, Any], active: None) -> None:
-    """XML-RPC answers over TLS, and refuses a wrong password"""
-    answer = _ask(host, variables, "POST", "/RPC2", VERSION)
-    status, _, rest = answer.partition(" ")
-    assert status == "200", f"/RPC2 answers {status}; is oned running?"
-    assert "<methodResponse>" in rest, "what answers at /RPC2 does not speak XML-RPC"
-    assert "<boolean>0</boolean>" in rest, "oned accepts a wrong password"
+    """XML-RPC over TLS lists the hosts for oneadmin, and refuses a wrong password"""
+    _by_name(host, variables, clients.XMLRPC)
 
 
 def test_web(host: Host, variables: Mapping[str, Any], active: None) -> None:
-    """The web front-end answers over TLS, with Strict-Transport-Security"""
-    for path in ("/fireedge/sunstone", "/oneflow/", "/onegate/"):
-        status, _, hsts = _ask(host, variables, "GET", path).partition("\n")[0].partition(" ")
-        assert int(status) < 500, f"{path} answers {status}; see journalctl -u nginx"
-        assert hsts.startswith("max-age="), f"{path} has no Strict-Transport-Security"
+    """oneadmin logs in to the web interface over TLS, and sees the hosts"""
+    _by_name(host, variables, clients.FIREEDGE)
+    if line_of(str(variables["opennebula_frontend_version"])).ruby_sunstone:
+        _by_name(host, variables, clients.SUNSTONE)
+
+
+def test_oneflow(host: Host, variables: Mapping[str, Any], active: None) -> None:
+    """OneFlow lists the services for oneadmin over TLS"""
+    _by_name(host, variables, clients.ONEFLOW)
+
+
+def test_onegate(host: Host, variables: Mapping[str, Any], active: None) -> None:
+    """OneGate answers at the endpoint that guests get"""
+    endpoint = _setting(host, "ONEGATE_ENDPOINT")
+    assert endpoint, f"{ONED_CONF} has no ONEGATE_ENDPOINT; run the stage opennebula"
+    name = urlsplit(endpoint).hostname or ""
+    assert name not in ("", "localhost", "127.0.0.1", "::1"), f"guests cannot reach {endpoint}"
+    names = variables["opennebula_frontend_names"]
+    own = variables["opennebula_frontend_address"] or "127.0.0.1"
+    oned = f"http://127.0.0.1:{ports.ONED_PORT}/RPC2"
+    if name not in names:
+        _client(host, clients.ONEGATE, f"https://localhost:{ports.HTTPS_PORT}", own, oned)
+        pytest.skip(f"OneGate answers here, but guests get {endpoint}, which is another machine")
+    is_address = re.fullmatch(r"[\d.]+|.*:.*", name)
+    _client(host, clients.ONEGATE, endpoint, name if is_address else own, oned)
+    if not is_address and host.run("getent ahosts %s", name).rc != 0:
+        pytest.skip(f"OneGate answers, but guests need {name} in the DNS")
+
+
+def test_drivers_log_in(host: Host, job: Job, active: None) -> None:
+    """oneadmin logs in over ssh to the front-end, to each hypervisor, and from there back"""
+    simulated = {n for n, one in job.site.opennebula.hosts.items() if one.drivers == "dummy"}
+    hypervisors = [name for name in job.site.with_role(Role.HYPERVISOR) if name not in simulated]
+    front = _setting(host, "HOSTNAME") or host.check_output("hostname --fqdn")
+    words = (f"SSH_AUTH_SOCK={AGENT}", "sh", "-c", clients.TRANSFER, "sh", front, *hypervisors)
+    failed = host.check_output("runuser -u oneadmin -- env" + " %s" * len(words), *words)
+    assert not failed, f"images cannot be copied; run the stage opennebula on all nodes\n{failed}"
 
 
 def test_plain_http_is_sent_to_tls(host: Host, variables: Mapping[str, Any]) -> None:
@@ -153,7 +182,7 @@ def test_plain_http_is_sent_to_tls(host: Host, variables: Mapping[str, Any]) -> 
 
 def test_secrets_are_private(host: Host, variables: Mapping[str, Any], job: Job) -> None:
     """Passwords of OpenNebula are readable by oneadmin and root only"""
-    assert host.file("/etc/one/oned.conf").mode & 0o007 == 0
+    assert host.file(ONED_CONF).mode & 0o007 == 0
     moving = [str(volume.mount) for volume in job.site.ha.volumes.values()] if job.site.ha else []
     if ONEADMIN_HOME in moving and not is_active(host.check_output, variables):
         pytest.skip(f"{ONEADMIN_HOME} is mounted on the active front-end")

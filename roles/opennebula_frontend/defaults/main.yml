@@ -11,6 +11,7 @@ opennebula_frontend_failover_hosts: []
 opennebula_frontend_fenced_hosts: []
 opennebula_frontend_workers: false
 opennebula_frontend_names: []
+opennebula_frontend_url: ""
 opennebula_frontend_address: ""
 opennebula_frontend_node_networks: []
 opennebula_frontend_certificate: /etc/b2ct/tls/opennebula

@@ -35,6 +35,12 @@
     state: restarted
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-sunstone' in __opennebula_frontend_running
 
+- name: Reload oneadmin's ssh agent
+  ansible.builtin.systemd_service:
+    name: opennebula-ssh-agent
+    state: reloaded
+  when: not ansible_check_mode and 'opennebula-ssh-agent' in __opennebula_frontend_running
+
 - name: Check nginx's configuration
   ansible.builtin.command:
     argv: [nginx, -t, -q]

@@ -6,7 +6,8 @@ argument_specs:
       - Installs OpenNebula's services from its repository, after checking the fingerprint of the repository's key.
       - Starts oned with the given database and password of oneadmin. The database cannot be changed after oned's first start.
       - Sets up nginx as reverse proxy. From outside, port 443 offers FireEdge (and Sunstone on 6.10), XML-RPC at C(/RPC2), OneFlow
-        below C(/oneflow/) and OneGate below C(/onegate/). The services themselves listen on loopback only.
+        below C(/oneflow/) and OneGate below C(/onegate/), and for every request with a guest's token. The services themselves listen on
+        loopback only.
       - Needs a certificate in O(opennebula_frontend_certificate), such as the role C(tls) installs there.
     options:
       opennebula_frontend_version:
@@ -49,6 +50,11 @@ argument_specs:
         type: list
         elements: str
         description: Host names and addresses of the web interface, beginning with the one that users know. Empty to answer to any name.
+      opennebula_frontend_url:
+        type: str
+        description: >-
+          Address without a path at which guests and browsers reach nginx, such as C(https://192.0.2.10). It is the default of
+          C(ONEGATE_ENDPOINT), and on 6.10 the address of consoles. Empty for the first of O(opennebula_frontend_names).
       opennebula_frontend_address:
         type: str
         description: Address to which hypervisors send monitoring data. Empty to let OpenNebula detect it.
@@ -92,7 +98,9 @@ argument_specs:
         description: Name of the database.
       opennebula_frontend_settings:
         type: dict
-        description: Attributes of C(oned.conf) that replace the package's defaults. Mappings are merged into vector attributes.
+        description: >-
+          Attributes of C(oned.conf) that replace the package's defaults, as the module C(b2ct.cloud.oned_conf) takes them. Mappings are
+          merged into vector attributes.
       opennebula_frontend_dummy_drivers:
         type: bool
         description: >-

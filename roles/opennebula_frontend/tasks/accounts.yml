@@ -37,3 +37,4 @@
     - not opennebula_frontend_active
     - __opennebula_frontend_installed.stat.exists
   no_log: "{{ opennebula_frontend_secure_logging }}"
+  notify: Reload oneadmin's ssh agent

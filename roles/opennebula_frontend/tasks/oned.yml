@@ -17,8 +17,8 @@
     path: /etc/one/oned.conf
     settings: >-
       {{ opennebula_frontend_dummy_drivers | ternary(__opennebula_frontend_dummy_of_line[__opennebula_frontend_line.name] | default({}), {})
-         | combine(opennebula_frontend_settings)
-         | combine((opennebula_frontend_names | length > 0) | ternary(__opennebula_frontend_gate_settings, {}))
+         | combine((__opennebula_frontend_url | length > 0) | ternary(__opennebula_frontend_gate_settings, {}))
+         | combine(opennebula_frontend_settings, recursive=true)
          | combine(__opennebula_frontend_own_settings) }}
     owner: root
     group: oneadmin

@@ -15,6 +15,33 @@
   when: __opennebula_frontend_installed.stat.exists
   notify: Restart {{ item.unit }}
 
+# Only the package's empty list is replaced: one that an admin has filled stays.
+- name: Limit what guests can do through OneGate
+  ansible.builtin.replace:
+    path: /etc/one/onegate-server.conf
+    regexp: ^:restricted_actions:[ \t]*$(?!(\n[ \t]*(#.*)?)*\n[ \t]*[-\[])
+    replace: ":restricted_actions: [{{ __opennebula_frontend_gate_refused | join(', ') }}]"
+    owner: root
+    group: oneadmin
+    mode: "0640"
+  when: __opennebula_frontend_installed.stat.exists
+  notify: Restart opennebula-gate
+
+# Sunstone sends browsers there for consoles; the package says localhost.
+- name: Tell Sunstone the public address of FireEdge
+  ansible.builtin.lineinfile:
+    path: /etc/one/sunstone-server.conf
+    regexp: "^:public_fireedge_endpoint:"
+    line: ":public_fireedge_endpoint: {{ __opennebula_frontend_url }}"
+    owner: root
+    group: oneadmin
+    mode: "0640"
+  when:
+    - __opennebula_frontend_line.ruby_sunstone
+    - __opennebula_frontend_installed.stat.exists
+    - __opennebula_frontend_url | length > 0
+  notify: Restart opennebula-sunstone
+
 # guacd connects to the consoles of virtual machines for FireEdge, whose unit starts it. It asks nobody for a password.
 - name: Bind guacd to loopback
   ansible.builtin.copy:

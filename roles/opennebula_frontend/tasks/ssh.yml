@@ -1,11 +1,15 @@
 ---
-- name: Create oneadmin's .ssh folder
+# A volume that the installer has mounted belongs to root. sshd accepts no key from a home that others can write to.
+- name: Give oneadmin its home, datastores and .ssh folder
   ansible.builtin.file:
-    path: /var/lib/one/.ssh
+    path: "{{ item.key }}"
     state: directory
     owner: oneadmin
     group: oneadmin
-    mode: "0700"
+    mode: "{{ item.value }}"
+  loop: "{{ __opennebula_frontend_folders | dict2items }}"
+  loop_control:
+    label: "{{ item.key }}"
   when: __opennebula_frontend_installed.stat.exists
 
 # The package generates this key on most systems. Its ssh agent uses it for connections to hypervisors.
@@ -16,6 +20,7 @@
   become: true
   become_user: oneadmin
   when: __opennebula_frontend_installed.stat.exists
+  notify: Reload oneadmin's ssh agent
 
 - name: Restrict the key's permissions
   ansible.builtin.file:
@@ -25,6 +30,41 @@
     mode: "0600"
   when:
     - __opennebula_frontend_installed.stat.exists
+    - not ansible_check_mode
+
+- name: Read oneadmin's public key
+  ansible.builtin.command:
+    argv: [ssh-keygen, -y, -f, /var/lib/one/.ssh/id_rsa]
+  register: __opennebula_frontend_key
+  changed_when: false  # it only looks
+  check_mode: false
+  # In check mode, a missing key was not generated.
+  failed_when: __opennebula_frontend_key.rc != 0 and not ansible_check_mode
+  when: __opennebula_frontend_installed.stat.exists
+
+# The drivers copy an image over ssh from the front-end, also when they run on it.
+- name: Authorize oneadmin's own key
+  ansible.builtin.blockinfile:
+    path: /var/lib/one/.ssh/authorized_keys
+    create: true
+    owner: oneadmin
+    group: oneadmin
+    mode: "0600"
+    marker: "# {mark} b2ct: this front-end"
+    block: "{{ __opennebula_frontend_key.stdout }}"
+  when: __opennebula_frontend_key.rc | default(1) == 0
+  register: __opennebula_frontend_authorized
+
+# The package authorizes the first key outside of b2ct's blocks, where it would stay valid after it was replaced.
+- name: Remove other copies of this machine's key  # noqa: no-handler
+  ansible.builtin.replace:
+    path: /var/lib/one/.ssh/authorized_keys
+    regexp: ^ssh-rsa \S+ oneadmin@{{ ansible_facts['hostname'] | regex_escape }}(\.\S+)?\n(?!(ssh-.*\n)*\# END b2ct)
+    owner: oneadmin
+    group: oneadmin
+    mode: "0600"
+  when:
+    - __opennebula_frontend_authorized is changed
     - not ansible_check_mode
 
 - name: Add the machines' host keys to known_hosts

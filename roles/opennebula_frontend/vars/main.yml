@@ -7,9 +7,13 @@ __opennebula_frontend_core: "{{ __opennebula_frontend_line.core_units }}"
 __opennebula_frontend_others: "{{ ['opennebula-hem'] + __opennebula_frontend_line.services | map(attribute='unit') | list }}"
 
 __opennebula_frontend_home: /var/lib/one
+__opennebula_frontend_folders:
+  /var/lib/one: u+rwx,go-w
+  /var/lib/one/datastores: u+rwx
+  /var/lib/one/.ssh: "0700"
 # oned creates this file at its first start.
 __opennebula_frontend_started: /var/lib/one/.one/oneflow_auth
-__opennebula_frontend_managed: "{{ __opennebula_frontend_core + __opennebula_frontend_others + ['opennebula-guacd'] }}"
+__opennebula_frontend_managed: "{{ __opennebula_frontend_core + __opennebula_frontend_others + ['opennebula-guacd', 'opennebula-ssh-agent'] }}"
 # Services that were running before this run started any.
 __opennebula_frontend_running: >-
   {{ __opennebula_frontend_managed | zip(__opennebula_frontend_states.stdout_lines)
@@ -18,8 +22,13 @@ __opennebula_frontend_running: >-
 # All services listen on loopback, behind nginx.
 __opennebula_frontend_listening: "{{ __opennebula_frontend_line.services }}"
 __opennebula_frontend_own_settings: "{{ dict(__opennebula_frontend_line.listen_settings | product(['127.0.0.1'])) }}"
+__opennebula_frontend_url: "{{ opennebula_frontend_url or opennebula_frontend_names[:1] | map('regex_replace', '^', 'https://') | join }}"
 __opennebula_frontend_gate_settings:
-  ONEGATE_ENDPOINT: https://{{ opennebula_frontend_names | first | default('') }}/onegate
+  ONEGATE_ENDPOINT: "{{ __opennebula_frontend_url }}"
+# OneGate acts with all rights of a machine's owner, so a guest of oneadmin could attach any file or network of its hypervisor. These are
+# the actions that the guests' program onegate does not offer, and reboot, which OneGate refuses by default.
+__opennebula_frontend_gate_refused: [reboot, attachdisk, detachdisk, attachnic, detachnic, chown, chmod, rename, resize, saveas, deploy,
+                                     undeploy, migrate, livemigrate, recover, snapshot_create, snapshot_revert, snapshot_delete]
 __opennebula_frontend_db_sqlite:
   BACKEND: sqlite
   TIMEOUT: 2500

@@ -2,52 +2,31 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
-import socket
-import subprocess
-import threading
-from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+import xmlrpc.client
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 import requests
-from jinja2 import Environment
+import testinfra
 
-from b2ct.model.lines import line_of
+from b2ct.model import ports
+from b2ct.model.lines import LINES
+from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.debs import unpack
-from tests.waiting import FAR_S, until
+from tests.unit.opennebula.front import NAME, PASSWORD, Front, front
+from tests.waiting import until
 
-ROLE = Path(__file__).parents[3] / "roles" / "opennebula_frontend"
-TEMPLATE = ROLE / "templates/etc/nginx/conf.d/b2ct-opennebula.conf.j2"
-MAIN = """\
-pid {folder}/pid;
-events {{}}
-http {{
-    access_log off;
-    {temporary}
-    map $http_upgrade $b2ct_connection {{ default upgrade; "" ""; }}
-    include {folder}/front.conf;
-}}
-"""
-
-
-class Behind(BaseHTTPRequestHandler):
-    """Any service behind nginx: whatever is asked is well."""
-
-    def answer(self) -> None:
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.send_response(200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def __getattr__(self, name: str) -> object:
-        if name.startswith("do_"):
-            return self.answer
-        raise AttributeError(name)
-
-    def log_message(self, format: str, *args: object) -> None:
-        """Say nothing."""
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.filterwarnings("ignore::urllib3.exceptions.InsecureRequestWarning"),
+]
+Start = Callable[..., Front]
+CHECKS = ("xmlrpc", "web", "oneflow", "onegate")
+LOGIN = f"oneadmin:{PASSWORD}"
 
 
 @pytest.fixture(scope="module")
@@ -56,67 +35,147 @@ def nginx(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def front(nginx: Path, tmp_path: Path) -> Iterator[str]:
-    """Run the role's configuration on free ports of this machine; return its address."""
-    behind = ThreadingHTTPServer(("127.0.0.1", 0), Behind)
-    threading.Thread(target=behind.serve_forever, daemon=True).start()
-    with socket.socket() as one, socket.socket() as two:
-        one.bind(("127.0.0.1", 0))
-        two.bind(("127.0.0.1", 0))
-        ports = {"80": one.getsockname()[1], "443": two.getsockname()[1]}
-    certificate = ["-keyout", str(tmp_path / "key.pem"), "-out", str(tmp_path / "fullchain.pem")]
-    make = ["openssl", "req", "-x509", "-nodes", "-newkey", "rsa:2048", "-subj", "/CN=front"]
-    subprocess.run([*make, *certificate], check=True, capture_output=True)
-    environment = Environment(trim_blocks=True)
-    environment.filters["comment"] = "# {}".format
-    environment.tests["search"] = lambda text, pattern: bool(re.search(pattern, text))
-    text = environment.from_string(TEMPLATE.read_text()).render(
-        ansible_managed="managed",
-        opennebula_frontend_names=[],
-        opennebula_frontend_certificate=str(tmp_path),
-        opennebula_frontend_logins_per_minute=20,
-        opennebula_frontend_calls_per_second=20,
-        __opennebula_frontend_line=line_of("7.4"),
-    )
-    text = re.sub(r"listen \[::\].*", "", text)
-    text = re.sub(r"listen (\d+)", lambda found: f"listen 127.0.0.1:{ports[found[1]]}", text)
-    text = re.sub(r"(proxy_pass http://127\.0\.0\.1):\d+", rf"\1:{behind.server_port}", text)
-    (tmp_path / "front.conf").write_text(text)
-    kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
-    temporary = "".join(f"{kind}_temp_path {tmp_path}/{kind};" for kind in kinds)
-    (tmp_path / "nginx.conf").write_text(MAIN.format(folder=tmp_path, temporary=temporary))
-    options = ["-p", str(tmp_path), "-c", str(tmp_path / "nginx.conf"), "-e", "stderr"]
-    running = subprocess.Popen([str(nginx), *options, "-g", "daemon off;"])
-    try:
-        until("nginx answers", lambda: running.poll() is not None or answers(ports["443"]))
-        assert running.poll() is None
-        yield f"https://127.0.0.1:{ports['443']}"
-    finally:
-        running.terminate()
-        running.wait(FAR_S)
-        behind.shutdown()
-        behind.server_close()
+def start(nginx: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Start]:
+    """Start a front-end with one host, and point the checks of verify at it."""
+    with contextlib.ExitStack() as stack:
+
+        def start(version: str, **options: Any) -> Front:
+            one = stack.enter_context(front(nginx, tmp_path, version, **options))
+            oned(one).one.host.allocate(LOGIN, "kvm1", "kvm", "kvm", -1)
+            give_endpoint(one, f"https://{NAME}:{one.ports[443]}/onegate")
+            monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "fullchain.pem"))
+            monkeypatch.setattr(checks, "ONEADMIN_HOME", str(tmp_path))
+            monkeypatch.setattr(checks, "ONED_CONF", str(tmp_path / "oned.conf"))
+            monkeypatch.setattr(ports, "HTTPS_PORT", one.ports[443])
+            monkeypatch.setattr(ports, "ONED_PORT", one.ports[2633])
+            # No test asks the DNS.
+            (tmp_path / "getent").write_text("#!/bin/sh\n")
+            (tmp_path / "getent").chmod(0o755)
+            monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+            return one
+
+        yield start
 
 
-def answers(port: int) -> bool:
-    with socket.socket() as client:
-        return client.connect_ex(("127.0.0.1", port)) == 0
+@pytest.fixture
+def client() -> Iterator[requests.Session]:
+    with requests.Session() as session:
+        session.verify = session.trust_env = False
+        session.headers["Host"] = NAME
+        yield session
 
 
-@pytest.mark.slow
-@pytest.mark.filterwarnings("ignore::urllib3.exceptions.InsecureRequestWarning")
-def test_passwords_cannot_be_guessed_at_any_speed(front: str) -> None:
-    with requests.Session() as client:
-        client.verify = client.trust_env = False
+def oned(one: Front) -> Any:
+    return xmlrpc.client.ServerProxy(one.oned.endpoint)
 
-        def codes(method: str, path: str, number: int) -> list[int]:
-            return [client.request(method, front + path).status_code for _ in range(number)]
 
-        assert set(codes("GET", "/fireedge/sunstone", 100)) == {200}
-        assert codes("POST", "/fireedge/api/auth/", 20) == [200] * 20
-        assert 429 in codes("POST", "/fireedge/api/auth/", 50)
-        # Express takes capital letters for small ones.
-        assert 429 in codes("POST", "/fireedge/API/Auth", 50)
-        assert codes("GET", "/fireedge/api/vmpool/info", 50) == [200] * 50
-        # A program with many calls is slowed down, not turned away.
-        assert codes("POST", "/RPC2", 60) == [200] * 60
+def give_endpoint(one: Front, endpoint: str) -> None:
+    text = f'#ONEGATE_ENDPOINT = "http://frontend:5030"\nONEGATE_ENDPOINT = "{endpoint}"\n'
+    (one.home / "oned.conf").write_text(text)
+
+
+def guest(one: Front) -> dict[str, str]:
+    """Start a machine with a token; return the headers that it sends."""
+    number = oned(one).one.vm.allocate(LOGIN, "CPU=1\nMEMORY=64", False)[1]
+    until("it runs", lambda: "<STATE>3<" in oned(one).one.vm.info(LOGIN, number, False)[1])
+    (one.home / f"vms/{number}").mkdir(parents=True)
+    (one.home / f"vms/{number}/token.txt").write_text("dG9rZW4=\n")
+    return {"X-ONEGATE-TOKEN": "dG9rZW4=", "X-ONEGATE-VMID": str(number)}
+
+
+def verify(one: Front, *names: str) -> dict[str, str]:
+    """Return the first line of each check that does not pass."""
+    variables = {
+        "opennebula_frontend_version": one.version,
+        "opennebula_frontend_names": [NAME],
+        "opennebula_frontend_address": "127.0.0.1",
+    }
+    told = {}
+    for name in names or CHECKS:
+        try:
+            getattr(checks, f"test_{name}")(testinfra.get_host("local://"), variables, None)
+        except (AssertionError, pytest.skip.Exception) as error:
+            assert PASSWORD not in str(error)
+            told[name] = str(error).splitlines()[0]
+    return told
+
+
+@pytest.mark.parametrize("version", LINES)
+def test_every_client_is_served(start: Start, client: requests.Session, version: str) -> None:
+    one = start(version)
+    assert verify(one, "onegate") == {}
+    token = guest(one)
+    assert verify(one) == {}
+    # The program onegate, and curl with an endpoint that has a path.
+    for path in ("/vm", "/onegate/vm"):
+        assert client.put(one.url + path, "READY=YES", headers=token).status_code == 200
+    assert client.get(f"{one.url}/service", headers=token).text == "Empty or invalid SERVICE_ID"
+    behind_a_proxy = {**token, "X-Forwarded-Host": NAME}
+    assert client.get(f"{one.url}/vm", headers=behind_a_proxy).status_code == 200
+    without_token = client.get(f"{one.url}/vm")
+    if version == "6.10":
+        assert without_token.text == "csrftoken", "this is Sunstone's list of machines"
+    else:
+        assert without_token.status_code == 404
+
+
+def test_verify_sees_that_sinatra_refuses_a_name(start: Start) -> None:
+    one = start("7.2", change=lambda text: text.replace("Host localhost", "Host $host"))
+    assert verify(one) == {
+        "oneflow": "GET /oneflow/service answers 403: Host not permitted",
+        "onegate": "GET /onegate/vm answers 403: Host not permitted",
+    }
+
+
+@pytest.mark.parametrize(
+    ("version", "answer"), [("6.10", "401: csrftoken"), ("7.4", "404: 404 Not Found")]
+)
+def test_verify_sees_that_guests_miss_onegate(start: Start, version: str, answer: str) -> None:
+    one = start(version, change=lambda text: re.sub(r"rewrite .*", "", text))
+    assert verify(one, "onegate")["onegate"].startswith(f"GET /vm answers {answer}")
+
+
+def test_verify_sees_that_nobody_can_log_in(start: Start) -> None:
+    one = start("7.4", consoles="")
+    guest(one)
+    oned(one).one.user.passwd(LOGIN, 0, "another-password")
+    told = verify(one)
+    assert set(told) == set(CHECKS)
+    assert told["oneflow"] == "GET /oneflow/service answers 401: Invalid credentials"
+    assert told["web"].startswith("POST /fireedge/api/auth/ answers ")
+
+
+def test_verify_sees_that_sunstone_has_no_consoles(start: Start) -> None:
+    told = verify(start("6.10", consoles="http://localhost:2616"), "web")
+    assert told == {"web": "it sends browsers to 'http://localhost:2616' for consoles"}
+
+
+def test_verify_judges_the_endpoint(start: Start) -> None:
+    one = start("7.4")
+    for endpoint, told in (
+        ("http://localhost:5030", "guests cannot reach http://localhost:5030"),
+        (f"http://{NAME}:{one.ports[80]}", "GET /vm answers 301"),
+        ("https://192.0.2.99", "OneGate answers here, but guests get https://192.0.2.99, which"),
+    ):
+        give_endpoint(one, endpoint)
+        assert verify(one, "onegate")["onegate"].startswith(told)
+
+
+def test_passwords_cannot_be_guessed_at_any_speed(start: Start, client: requests.Session) -> None:
+    one = start("7.4")
+
+    def codes(method: str, path: str, number: int, body: str = "") -> list[int]:
+        return [
+            client.request(method, one.url + path, data=body).status_code for _ in range(number)
+        ]
+
+    assert set(codes("GET", "/fireedge/sunstone", 100)) == {200}
+    assert 429 not in codes("POST", "/fireedge/api/auth/", 20)
+    assert 429 in codes("POST", "/fireedge/api/auth/", 50)
+    # Express takes capital letters for small ones.
+    assert 429 in codes("POST", "/fireedge/API/Auth", 50)
+    assert verify(one, "web") == {}, "it waits for its turn"
+    assert codes("GET", "/fireedge/api/hostpool/info", 50) == [401] * 50
+    # A program with many calls is slowed down, not turned away.
+    call = xmlrpc.client.dumps((LOGIN,), "one.system.version")
+    assert codes("POST", "/RPC2", 60, call) == [200] * 60

@@ -21,11 +21,13 @@ try:
 except OSError:
     print("closed")
 """
+#: Prints status and body of a request with the headers of the arguments.
 GET = r"""
-import sys, urllib.request
-front = "https://cloud.scenario.example.org"
-with urllib.request.urlopen(front + sys.argv[1], timeout=20) as answer:
-    print(answer.read().decode(), answer.headers)
+import http.client, sys
+front = http.client.HTTPSConnection("cloud.scenario.example.org", timeout=20)
+front.request("GET", sys.argv[1], headers=dict(one.split("=") for one in sys.argv[2:]))
+answer = front.getresponse()
+print(answer.status, answer.read().decode(), answer.headers)
 """
 
 
@@ -52,18 +54,17 @@ def test_a_wrong_password_does_not(host):
 
 
 @pytest.mark.parametrize(
-    ("path", "service"),
+    ("path", "header", "answer"),
     [
-        ("/fireedge/sunstone", "FireEdge (stand-in) GET /fireedge/sunstone"),
-        ("/oneflow/service", "OneFlow (stand-in) GET /service"),
-        ("/onegate/vm", "OneGate (stand-in) GET /vm"),
+        ("/fireedge/sunstone", "Accept=text/html", "Sunstone by OpenNebula"),
+        ("/oneflow/service", "Accept=*/*", "401 A username and password must be provided"),
+        ("/onegate/vm", "Accept=*/*", "401 Not authorized"),
+        ("/vm", "X-ONEGATE-TOKEN=wrong", "401 Not authorized"),
     ],
 )
-def test_each_path_leads_to_its_service(host, path, service):
-    # Real services answer 401 here; the role's own checks judge those.
-    said = host.check_output("python3 -c %s %s", GET, path)
-    assert service in said
-    assert "X-Seen-Proto: https" in said
+def test_each_path_leads_to_its_service(host, path, header, answer):
+    said = host.check_output("python3 -c %s %s %s", GET, path, header)
+    assert answer in said
     assert "Strict-Transport-Security: max-age=31536000" in said
 
 

@@ -8,7 +8,7 @@ print(urllib.request.urlopen("https://cloud.scenario.example.org/", timeout=20).
 
 
 def test_sunstone(host):
-    assert "Sunstone (stand-in) GET /" in host.check_output("python3 -c %s", GET)
+    assert "OpenNebula Sunstone Login" in host.check_output("python3 -c %s", GET)
 
 
 def test_scheduler(host):

@@ -1,0 +1,192 @@
+"""Programs that use the front-end's services as their real clients do.
+
+They run on the front-end, also with Python 3.6, and read passwords there: none is in an argument.
+Each ends with a message if an answer is not the one that the real client needs.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+#: The beginning of each program. Its arguments: a URL, the address to connect to instead of the
+#: URL's host, and oneadmin's home.
+_START: Final = r"""
+import base64, http.client, json, os, re, socket, ssl, sys, time, xmlrpc.client
+from urllib.parse import urlsplit
+from xml.etree import ElementTree
+url, address, home = urlsplit(sys.argv[1]), sys.argv[2], sys.argv[3]
+with open(home + "/.one/one_auth") as file:
+    login = file.readline().strip()
+basic = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()}
+context = ssl.create_default_context()
+cookies = {}
+
+def ask(method, path, expected=(200,), body=None, headers={}):
+    scheme, port = url.scheme, url.port
+    for _ in range(15):
+        if scheme == "https":
+            line = http.client.HTTPSConnection(url.hostname, port or 443, context=context)
+        else:
+            line = http.client.HTTPConnection(url.hostname, port or 80)
+        line._create_connection = lambda to, *rest: socket.create_connection((address, to[1]), 40)
+        sent = dict(headers, Cookie="; ".join(cookies.values())) if cookies else headers
+        try:
+            line.request(method, path, body and body.encode(), sent)
+            answer = line.getresponse()
+            answer.text = answer.read().decode(errors="replace")
+        except (OSError, http.client.HTTPException) as error:
+            sys.exit("%s://%s%s gives no answer: %s" % (scheme, url.netloc, path, error))
+        if answer.status != 429:
+            break
+        time.sleep(3)  # nginx limits the logins of an address
+    answer.asked = "%s %s" % (method, path.partition("?")[0])
+    if answer.status not in expected:
+        refuse(answer)
+    for cookie in answer.headers.get_all("Set-Cookie", ()):
+        cookies[cookie.partition("=")[0]] = cookie.partition(";")[0]
+    return answer
+
+def refuse(answer):
+    words = " ".join(re.sub("<[^>]*>", " ", answer.text).split())
+    sys.exit("%s answers %d: %s" % (answer.asked, answer.status, words[:100]))
+
+def part(answer, *keys):
+    try:
+        found = json.loads(answer.text)
+        for key in keys:
+            found = found[key]
+    except (ValueError, LookupError, TypeError):
+        refuse(answer)
+    return found
+
+def call(method, *arguments, login=login):
+    body = xmlrpc.client.dumps((login,) + arguments, method)
+    answer = ask("POST", "/RPC2", body=body, headers={"Content-Type": "text/xml"})
+    try:
+        return xmlrpc.client.loads(answer.text)[0][0]
+    except Exception:
+        refuse(answer)
+
+def pool(method, *arguments):
+    answer = call(method, *arguments)
+    if not answer[0]:
+        sys.exit("oned refuses oneadmin: %s" % answer[1])
+    return ElementTree.fromstring(answer[1])
+
+def same_hosts(shown):
+    hosts = (shown or {}).get("HOST", [])
+    names = sorted(str(one["NAME"]) for one in (hosts if isinstance(hosts, list) else [hosts]))
+    known = sorted(one.text for one in pool("one.hostpool.info").findall("HOST/NAME"))
+    if names != known:
+        sys.exit("it shows the hosts %s, but oned has %s" % (names, known))
+
+def unless_second_factor(answer):
+    if answer.status == 202:
+        print("oneadmin needs a second factor to log in")
+        sys.exit()
+"""
+
+#: The command line tools, from another machine.
+XMLRPC: Final = (
+    _START
+    + r"""
+pool("one.hostpool.info")
+if call("one.hostpool.info", login="oneadmin:wrong")[0]:
+    sys.exit("oned accepts a wrong password")
+"""
+)
+
+#: A browser. It does not log out, because all sessions of a user share one token.
+FIREEDGE: Final = (
+    _START
+    + r"""
+page = ask("GET", "/fireedge/sunstone")
+if not page.getheader("Strict-Transport-Security", "").startswith("max-age="):
+    sys.exit("the page has no Strict-Transport-Security")
+scripts = re.findall("<script src=[\"'](/fireedge/[^\"']+)", page.text)
+if not scripts:
+    refuse(page)
+for script in scripts:
+    if "javascript" not in ask("HEAD", script).getheader("Content-Type", ""):
+        sys.exit("%s is not a script" % script)
+user, _, password = login.partition(":")
+form = json.dumps({"user": user, "token": password})
+session = ask("POST", "/fireedge/api/auth/", (200, 202), form, {"Content-Type": "application/json"})
+unless_second_factor(session)
+# The session is a cookie since 7.2, and a token before.
+bearer = {} if cookies else {"Authorization": "Bearer " + part(session, "data", "token")}
+same_hosts(part(ask("GET", "/fireedge/api/hostpool/info", headers=bearer), "data", "HOST_POOL"))
+"""
+)
+
+#: A browser with the Sunstone of 6.10.
+SUNSTONE: Final = (
+    _START
+    + r"""
+unless_second_factor(ask("POST", "/login", (204, 202), "remember=false", basic))
+page = ask("GET", "/")
+token = re.search("csrftoken = '(\\w+)'", page.text) or refuse(page)
+same_hosts(part(ask("GET", "/host?pool_filter=-2&csrftoken=" + token.group(1)), "HOST_POOL"))
+consoles = re.search("'public_fireedge_endpoint': '([^']*)'", page.text) or refuse(page)
+if not consoles.group(1).startswith("https://"):
+    sys.exit("it sends browsers to %r for consoles" % consoles.group(1))
+"""
+)
+
+#: ``oneflow list``.
+ONEFLOW: Final = (
+    _START
+    + r"""
+part(ask("GET", "/oneflow/service", headers=basic), "DOCUMENT_POOL")
+"""
+)
+
+#: Guests; the URL is their endpoint. None of them verifies the certificate. The program onegate
+#: leaves out the endpoint's path; Windows and older context packages keep it. The fourth argument
+#: is oned's own address. If a machine has a token, OneGate must tell it about itself.
+ONEGATE: Final = (
+    _START
+    + r"""
+context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+listed = xmlrpc.client.ServerProxy(sys.argv[4]).one.vmpool.info(login, -2, -1, -1, 3)
+if not listed[0]:
+    sys.exit("oned refuses oneadmin: %s" % listed[1])
+tokens = [
+    (one.text, "%s/vms/%s/token.txt" % (home, one.text))
+    for one in ElementTree.fromstring(listed[1]).findall("VM/ID")
+]
+tokens = sorted((int(number), file) for number, file in tokens if os.path.isfile(file))
+for path in sorted({"/vm", url.path + "/vm"}):
+    answer = ask("GET", path, (401,), headers={"X-ONEGATE-TOKEN": "wrong", "X-ONEGATE-VMID": "0"})
+    if answer.text != "Not authorized":
+        refuse(answer)
+    for number, name in tokens[-1:]:
+        with open(name) as file:
+            guest = {"X-ONEGATE-TOKEN": file.read().strip(), "X-ONEGATE-VMID": str(number)}
+        answer = ask("GET", path, headers=guest)
+        if str(part(answer, "VM", "ID")) != str(number):
+            refuse(answer)
+"""
+)
+
+#: A shell script for oneadmin, with its ssh agent; its arguments are the name that oned gives the
+#: front-end, and the hypervisors. The transfer drivers log in to both, and copy an image from one
+#: to the other with the forwarded agent. Prints a line for each login that fails.
+TRANSFER: Final = r"""
+ssh="ssh -n -o BatchMode=yes -o ConnectTimeout=10 -o ControlPath=none -o StrictHostKeyChecking=yes"
+front=$1
+shift
+attempt() {
+    way=$1
+    shift
+    said=$("$@" 2>&1) || { echo "$way: $(echo "$said" | tail -n 1)"; return 1; }
+}
+attempt "from the front-end to itself" $ssh "$front" true
+for host; do
+    {
+        attempt "to $host" $ssh "$host" true &&
+            attempt "from $host to $front" $ssh -o ForwardAgent=yes "$host" "$ssh $front true"
+    } &
+done
+wait
+"""

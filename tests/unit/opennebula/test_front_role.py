@@ -1,0 +1,162 @@
+"""The files that the role ``opennebula_frontend`` changes, in folders that only it sees."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from b2ct.inventory import inventory
+from b2ct.load import load_site
+from plugins.module_utils.oned_conf import parse
+from tests.fast_ansible import FAST
+from tests.unit.opennebula.front import ROOT
+from tests.unit.site_texts import BASE, SSH_KEY
+from tests.unit.test_check_ha import SITE as PAIR
+
+#: /etc/one and /var/lib/one are folders of the test, and oneadmin is the caller.
+ALONE = """\
+set -eu
+cd "$1"
+shift
+mount --rbind /etc real
+mount -t tmpfs none /etc
+ln -s "$PWD"/real/* /etc
+rm -f /etc/one /etc/passwd /etc/group
+ln -s "$PWD/one" /etc/one
+{ cat real/passwd; echo oneadmin:x:0:0::/var/lib/one:/bin/sh; } >/etc/passwd
+{ cat real/group; echo oneadmin:x:0:; } >/etc/group
+mount -t tmpfs none /var/lib
+mkdir /var/lib/one
+mount --bind home /var/lib/one
+cd "$OLDPWD"
+exec "$@"
+"""
+PLAY = """\
+- hosts: control1
+  gather_facts: false
+  tasks:
+    - ansible.builtin.include_role: {name: b2ct.cloud.opennebula_frontend, tasks_from: "{{ file }}"}
+      loop: "{{ files }}"
+      loop_control: {loop_var: file}
+"""
+GATE = ":host: 0.0.0.0\n:restricted_actions:\n  #- deploy\n  #- hold\n"
+
+
+def played(folder: Path, *files: str) -> bool:
+    """Run task files of the role; return whether they changed something."""
+    for name in ("real", "one", "home"):
+        (folder / name).mkdir(exist_ok=True)
+    (folder / "play.yml").write_text(PLAY)
+    variables = {
+        "files": files,
+        "ansible_connection": "local",
+        "ansible_become": False,
+        "ansible_python_interpreter": sys.executable,
+        "ansible_facts": {"hostname": "control1"},
+        "opennebula_frontend_peers": [],
+        "opennebula_frontend_db_backend": "sqlite",
+        "opennebula_frontend_db_password": "",
+        "opennebula_frontend_password": "",
+        "__opennebula_frontend_installed": {"stat": {"exists": True}},
+        "__opennebula_frontend_running": [],
+    }
+    done = subprocess.run(
+        [
+            *("unshare", "--map-root-user", "--mount", "sh", "-c", ALONE, "sh", str(folder)),
+            str(Path(sys.executable).with_name("ansible-playbook")),
+            *("-i", str(folder / "site.yml"), "-e", json.dumps(variables)),
+            str(folder / "play.yml"),
+        ],
+        cwd=ROOT,
+        env={
+            **os.environ,
+            **FAST,
+            "ANSIBLE_STDOUT_CALLBACK": "ansible.builtin.default",
+            "ANSIBLE_LOCAL_TEMP": str(folder / "local"),
+            "ANSIBLE_REMOTE_TEMP": str(folder / "remote"),
+        },
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return "changed=0" not in done.stdout
+
+
+@pytest.mark.parametrize(
+    ("text", "url"),
+    [
+        (BASE, "https://10.20.0.11"),
+        (PAIR, "https://10.20.0.5"),
+        (PAIR + "opennebula: {names: [cloud.example.org]}\n", "https://cloud.example.org"),
+    ],
+    ids=["one", "pair", "named"],
+)
+def test_guests_get_an_address_unless_the_site_has_a_name(
+    tmp_path: Path, text: str, url: str
+) -> None:
+    (tmp_path / "site.yml").write_text(text)
+    hosts = inventory(load_site(tmp_path)).host_variables
+    assert {hosts[name]["opennebula_frontend_url"] for name in hosts if "control" in name} == {url}
+
+
+@pytest.mark.slow
+def test_settings_and_addresses(tmp_path: Path) -> None:
+    one = tmp_path / "one"
+    one.mkdir()
+    for name in ("oned.conf", "monitord.conf"):
+        shutil.copy(ROOT / "tests/opennebula/files" / name, one)
+    for name in ("oneflow", "fireedge"):
+        (one / f"{name}-server.conf").touch()
+    (one / "onegate-server.conf").write_text(GATE)
+    (one / "sunstone-server.conf").write_text(":public_fireedge_endpoint: http://localhost:2616\n")
+
+    def values(name: str) -> list[str]:
+        entries = parse((one / "oned.conf").read_text())
+        return [entry.single.value for entry in entries if entry.name == name and entry.single]
+
+    def read(name: str) -> dict[str, object]:
+        return dict(yaml.safe_load((one / f"{name}-server.conf").read_text()))
+
+    site = BASE + 'opennebula:\n  version: "6.10"\n  settings:\n'
+    (tmp_path / "site.yml").write_text(site + "    VM_RESTRICTED_ATTR: [CPU_MODEL, OS/KERNEL]\n")
+    played(tmp_path, "oned", "services")
+    assert values("ONEGATE_ENDPOINT") == ["https://10.20.0.11"]
+    assert values("VM_RESTRICTED_ATTR") == ["CONTEXT/FILES", "NIC/MAC", "CPU_MODEL", "OS/KERNEL"]
+    assert read("sunstone")[":public_fireedge_endpoint"] == "https://10.20.0.11"
+    assert "attachdisk" in str(read("onegate")[":restricted_actions"])
+    assert not played(tmp_path, "oned", "services")
+
+    (tmp_path / "site.yml").write_text(site + "    ONEGATE_ENDPOINT: https://192.0.2.10\n")
+    (one / "onegate-server.conf").write_text(GATE.replace("#- hold", "- hold"))
+    played(tmp_path, "oned", "services")
+    assert values("ONEGATE_ENDPOINT") == ["https://192.0.2.10"]
+    assert read("onegate")[":restricted_actions"] == ["hold"]
+
+
+@pytest.mark.slow
+def test_a_new_key_of_oneadmin_replaces_the_old_one(tmp_path: Path) -> None:
+    (tmp_path / "site.yml").write_text(BASE)
+    ssh = tmp_path / "home/.ssh"
+    ssh.mkdir(parents=True)
+    ssh.parent.chmod(0o775)
+    hypervisor = "# BEGIN b2ct: x\nssh-rsa AAAA oneadmin@control1\n# END b2ct: x\n"
+    others = f"{SSH_KEY}\nssh-rsa BBBB oneadmin@control10\n{hypervisor}"
+    (ssh / "authorized_keys").write_text(f"ssh-rsa OLD oneadmin@control1.example.org\n{others}")
+    for _ in range(2):
+        for key in ssh.glob("id_rsa*"):
+            key.unlink()
+        assert played(tmp_path, "ssh")
+        text = (ssh / "authorized_keys").read_text()
+        assert text.startswith(others)
+        own = [line for line in text.removeprefix(others).splitlines() if line[0] != "#"]
+        assert [line.split()[1] for line in own] == [(ssh / "id_rsa.pub").read_text().split()[1]]
+    assert ssh.parent.stat().st_mode & 0o777 == 0o755
+    assert not played(tmp_path, "ssh")
