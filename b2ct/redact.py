@@ -27,7 +27,8 @@ class Redactor:
 
 def _forms(secret: str) -> Iterable[str]:
     # A secret of several lines (a key) shows up line by line.
-    for line in (secret, *secret.splitlines()):
+    # Files of apt and dnf have the password of user:password on a line of its own.
+    for line in (secret, *secret.splitlines(), *re.findall(r"\A[^\s:]+:(\S{8,})\Z", secret)):
         bare = line.strip()
         if len(bare) >= _SHORTEST and not bare.startswith("-----"):
             yield bare

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from importlib.metadata import version
 
-from b2ct.check.el import lacks
 from b2ct.check.report import Report
 from b2ct.check.setups import is_described
 from b2ct.model import RELEASES, Family, Release, Role
@@ -187,29 +186,4 @@ def transport(report: Report) -> None:
                 f"give an http:// mirror in your own network: mirrors: {{{release.id.value}:"
                 " {url: …}}",
                 depends_on=[*depends, path],
-            )
-
-
-def opennebula(report: Report) -> None:
-    """OpenNebula 7 is certified on EL 9 and 10, Debian 12 and 13; 6.10 is packaged up to EL 9."""
-    section = report.site.opennebula
-    version = section.version
-    for release in report.site.releases:
-        if version == "6.10":
-            if (
-                lacks(release, "opennebula-sunstone")
-                and "repository" not in section.model_fields_set
-            ):
-                report.problem(
-                    ("opennebula", "version"),
-                    f"OpenNebula 6.10 is not packaged for {release.title}",
-                    "write version: '7.0' or a later one, or choose EL 9",
-                    depends_on=[("nodes",), ("install", "release")],
-                )
-        elif release.family is Family.EL and release.major < 9 and not release.legacy:
-            report.note(
-                ("opennebula", "version"),
-                f"OpenNebula {version} is not certified for {release.title} by its vendor",
-                "version '6.10' is, or choose EL 9",
-                depends_on=[("nodes",), ("install", "release")],
             )

@@ -20,9 +20,10 @@ from b2ct.image.store import Image
 from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import DEBIAN_RELEASES, RELEASES, Family, ReleaseId, Site
+from b2ct.model.sources import media_sources
 from b2ct.render import Rendered, choose_nodes
 from b2ct.render.debian.facts import BOOT_MIB, EFI_MIB, PRESEED_PATH
-from b2ct.render.debian.sources import key_addresses, repositories
+from b2ct.render.debian.sources import key_addresses
 from b2ct.render.debian.storage import least_mib
 from b2ct.render.environment import raw
 from b2ct.render.quoting import shell_quote
@@ -81,7 +82,7 @@ def image_archive(
         "keep.sh": raw("partials/image/keep.sh").encode(),
         "keys/.keep": b"",
     }
-    for name, address in key_addresses(repositories(site, rendered.release)).items():
+    for name, address in key_addresses(media_sources(site, rendered.release)).items():
         if address in keys:
             own[f"keys/{name}"] = keys[address]
     return newc(
@@ -193,7 +194,7 @@ def fetch_keys(site: Site, images: Iterable[Image]) -> tuple[dict[str, bytes], t
     names: dict[str, str] = {}
     for image in images:
         release = RELEASES[ReleaseId(image.manifest.release)]
-        for name, address in key_addresses(repositories(site, release)).items():
+        for name, address in key_addresses(media_sources(site, release)).items():
             names.setdefault(address, name)
     keys: dict[str, bytes] = {}
     missing: list[str] = []

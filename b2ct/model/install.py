@@ -9,7 +9,7 @@ from pydantic import Field
 
 from b2ct.model.cloud import CloudObjects
 from b2ct.model.lines import Line, line_of
-from b2ct.model.releases import Release, ReleaseId
+from b2ct.model.releases import Family, Release, ReleaseId
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
     DomainName,
@@ -36,6 +36,10 @@ class Question(StrEnum):
 _SuiteName = Annotated[
     str, matching(r"^[A-Za-z0-9][A-Za-z0-9._/-]*$", "a name such as stable or main")
 ]
+_VaultName = Annotated[
+    str, matching(r"^vault_[a-z0-9_]+$", "a variable of vault.yml such as vault_repository_login")
+]
+_PUBLIC_REPOSITORY: Final = "https://downloads.opennebula.io/repo"
 
 
 class Repository(Model):
@@ -48,6 +52,12 @@ class Repository(Model):
     name: SectionName = Field(description="Name of the repository's file on the machines")
     url: RepositoryUrl = Field(description="Address of the repository; TLS only")
     gpg_key: RepositoryUrl = Field(description="Address of its signing key; TLS only")
+    family: Family | None = Field(
+        None, description="The family of releases that it is for; both if absent"
+    )
+    login: _VaultName | None = Field(
+        None, description="Variable of vault.yml with its user:password, if it needs one"
+    )
     signed_metadata: bool = Field(
         False,
         description="EL only: its metadata are signed too (repo_gpgcheck); packages always are",
@@ -130,10 +140,13 @@ class OpenNebula(CloudObjects):
     """The cloud's own software and what is kept inside it; the media configure its repository."""
 
     version: Annotated[str, matching(r"^(6\.10|7\.\d{1,2})$", "6.10 or 7.x, in quotes")] = Field(
-        "7.0", description="Release line: 6.10 (LTS) or 7.x; in quotes"
+        "7.0", description="Release line, in quotes: 6.10, 7.0, 7.2 or 7.4; `b2ct new` writes 7.4"
     )
-    repository: HttpsUrl = Field(
-        "https://downloads.opennebula.io/repo", description="Base address of the repository"
+    repository: HttpsUrl = Field(_PUBLIC_REPOSITORY, description="Base address of the repository")
+    repository_login: _VaultName | None = Field(
+        None,
+        description="Variable of vault.yml with the repository's user:password, such as the token"
+        " of a subscription",
     )
     gpg_key: HttpsUrl = Field(
         "https://downloads.opennebula.io/repo/repo2.key",
@@ -160,3 +173,8 @@ class OpenNebula(CloudObjects):
     def line(self) -> Line:
         """The facts about the release line."""
         return line_of(self.version)
+
+    @property
+    def has_own_repository(self) -> bool:
+        """Whether the packages come from another repository than the vendor's public one."""
+        return self.repository != _PUBLIC_REPOSITORY

@@ -36,6 +36,7 @@ class Line:
 
     name: str
     systems: tuple[str, ...]
+    subscriber_systems: tuple[str, ...]
     frontend_packages: tuple[str, ...]
     node_packages: tuple[str, ...]
     core_units: tuple[str, ...]
@@ -83,6 +84,5 @@ def published_for(release: Release) -> tuple[str, ...]:
 
 def repository_address(base: str, version: str, release: Release) -> str:
     """Return the address that apt or dnf needs, in a repository laid out like the vendor's."""
-    folders: dict[str, str] = _CONTENT["folders"]
-    folder = folders.get(release.vendor, folders[release.family.value])
+    folder: str = _CONTENT["folders"][release.family.value]
     return f"{base.rstrip('/')}/{version}/{folder.format(major=release.major)}"

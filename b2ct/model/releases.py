@@ -113,6 +113,13 @@ RELEASES: dict[ReleaseId, Release] = {
 DEBIAN_RELEASES = tuple(release for release in RELEASES.values() if release.family is Family.DEBIAN)
 
 
+def trees(major: int) -> tuple[tuple[str, str], ...]:
+    """Return name and folder of the repositories of an EL; the first is the install tree."""
+    if major < 8:
+        return ("os", "os/x86_64/"), ("updates", "updates/x86_64/")
+    return ("BaseOS", "BaseOS/x86_64/os/"), ("AppStream", "AppStream/x86_64/os/")
+
+
 def release_hint(word: str) -> str:
     """Return a hint for a release that b2ct does not know.
 

@@ -15,7 +15,8 @@ from b2ct.inventory import needed_secrets
 from b2ct.inventory.secrets import ADMINS, BOOTLOADER, ROOT, rule_for
 from b2ct.load import VAULT_FILE, check_text
 from b2ct.load.vault_passwords import Vault
-from b2ct.model import Site
+from b2ct.model import RELEASES, ReleaseId, Site
+from b2ct.model.lines import published_for
 from b2ct.new.answers import Answers
 from b2ct.new.disk import disk_lines
 from iso_builder.atomic import atomic_output
@@ -47,6 +48,7 @@ def site_text(answers: Answers, shown: str) -> str:
         shown=shown,
         label=_label(answers.name),
         image=_IMAGE,
+        version=published_for(RELEASES[ReleaseId(answers.release)])[-1],
         disk=disk_lines(answers.disk),
     )
 

@@ -57,13 +57,18 @@ networks:
 install:
   release: almalinux-9
   serial_console: ttyS0,115200n8
+  repositories:
+    - name: elrepo                 # has DRBD, for the failover pair
+      family: el
+      url: https://elrepo.org/linux/elrepo/el{major}/{arch}
+      gpg_key: https://www.elrepo.org/RPM-GPG-KEY-v2-elrepo.org
 
 # On EL this needs packages from EPEL: add it under install.repositories first.
 # monitoring:
 #   enabled: true
 
 opennebula:
-  version: "7.0"
+  version: "7.4"
   clusters:
     production: {}
   # b2ct adds each hypervisor as a host; these are additional settings.

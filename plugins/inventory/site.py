@@ -59,6 +59,8 @@ networks:
     ipv4: {subnet: 10.20.0.0/24, gateway: 10.20.0.1}
 install:
   release: debian-13
+opennebula:
+  version: "7.4"
 nodes:
   control1:
     roles: [control, hypervisor]

@@ -12,6 +12,14 @@ _FAMILIES = {
 }
 _FAMILY_NAMES = {"el": "Enterprise Linux", "debian": "Debian"}
 
+_LOGIN = "name its user:password of vault.yml in site.yml, as repository_login or login"
+#: What to do about the answer of a repository.
+_REMEDIES = {
+    "HTTP 401": _LOGIN,
+    "HTTP 403": f"check its address; if it needs a login, {_LOGIN}",
+    "HTTP 404": "correct its address in site.yml, or opennebula.version, or the node's release",
+}
+
 
 def problem(what: str, remedy: str) -> dict[str, str]:
     """Return a problem in the form in which Ansible transports it."""
@@ -71,7 +79,7 @@ def _network(seen: Mapping[str, Any]) -> Iterator[dict[str, str]]:
     for url, why in sorted(seen["silent"].items()):
         yield problem(
             f"the repository {url} cannot be reached: {why}",
-            "allow it in the site's firewall, or set a mirror in site.yml",
+            _REMEDIES.get(why[-8:], "allow it in the site's firewall, or set a mirror in site.yml"),
         )
 
 

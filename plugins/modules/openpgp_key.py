@@ -29,6 +29,18 @@ options:
         suffix C(.asc).
     type: path
     required: true
+  rpm:
+    description: Whether to import the key into rpm, too.
+    type: bool
+    default: false
+  repository:
+    description: Address of the key's repository. If the key is on its server, it gets its login.
+    type: str
+    default: ""
+  login:
+    description: C(user:password) of O(repository).
+    type: str
+    default: ""
 extends_documentation_fragment: [ansible.builtin.files, b2ct.cloud.attributes.no_diff]
 author:
   - The b2ct maintainers
@@ -53,20 +65,14 @@ fingerprint:
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible.module_utils.urls import fetch_url
 from ansible_collections.b2ct.cloud.plugins.module_utils.openpgp import KeyFileError, extract
+from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import (
+    fetch_key,
+    hide_logins,
+    key_login,
+)
 
 #: Maximum size of a file of keys in bytes.
-_MAX = 1 << 20
-
-
-def _fetched(module: AnsibleModule, url: str) -> bytes:
-    if not url.startswith("https://"):
-        module.fail_json(msg=f"{url} is not encrypted; give an https:// address")
-    response, info = fetch_url(module, url, timeout=30)
-    if info["status"] != 200 or response is None:
-        module.fail_json(msg=f"the key cannot be fetched from {url}: {info['msg']}")
-    return bytes(response.read(_MAX))
 
 
 def _key(module: AnsibleModule, held: bytes, fingerprint: str) -> bytes:
@@ -75,11 +81,28 @@ def _key(module: AnsibleModule, held: bytes, fingerprint: str) -> bytes:
         return extract(held, fingerprint)
     except KeyFileError:
         url = module.params["url"]
+        login = key_login(url, module.params["repository"], module.params["login"])
         try:
-            return extract(_fetched(module, url), fingerprint)
+            return extract(fetch_key(module, url, login), fingerprint)
         except KeyFileError as error:
             module.fail_json(msg=f"{url}: {error}")
             raise
+
+
+def _import_into_rpm(module: AnsibleModule, dest: Path, fingerprint: str) -> bool:
+    """Return whether rpm lacked the key.
+
+    Before ansible-core 2.20.4 the module rpm_key passes all keys of rpm to gpg, which cannot read
+    those of version 6 that EL 10 has (issue 86246 of Ansible).
+    """
+    rpm = module.get_bin_path("rpm", required=True)
+    # The version is the end of the fingerprint, or all of it.
+    _, versions, _ = module.run_command([rpm, "-q", "--qf", "%{VERSION}\\n", "gpg-pubkey"])
+    if any(fingerprint.endswith(version.upper()) for version in versions.split()):
+        return False
+    if not module.check_mode:
+        module.run_command([rpm, "--import", str(dest)], check_rc=True)
+    return True
 
 
 def main() -> None:
@@ -89,10 +112,14 @@ def main() -> None:
             "url": {"type": "str", "required": True},
             "fingerprint": {"type": "str", "required": True},
             "dest": {"type": "path", "required": True},
+            "rpm": {"type": "bool", "default": False},
+            "repository": {"type": "str", "default": ""},
+            "login": {"type": "str", "default": "", "no_log": True},
         },
         add_file_common_args=True,
         supports_check_mode=True,
     )
+    hide_logins(module, module.params["url"], module.params["repository"])
     fingerprint = module.params["fingerprint"].replace(" ", "").upper()
     dest = Path(module.params["dest"])
     if module.get_bin_path("gpg") is None:
@@ -111,6 +138,8 @@ def main() -> None:
     if dest.exists():
         arguments = module.load_file_common_arguments(module.params)
         changed = module.set_fs_attributes_if_different(arguments, changed)
+    if module.params["rpm"]:
+        changed |= _import_into_rpm(module, dest, fingerprint)
     module.exit_json(changed=changed, fingerprint=fingerprint)
 
 

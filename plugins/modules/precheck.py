@@ -38,10 +38,14 @@ options:
     elements: str
     default: []
   repositories:
-    description: URLs of package repositories that the node must reach.
+    description: Index files of package repositories; each URL must answer with HTTP 200.
     type: list
     elements: str
     default: []
+  logins:
+    description: C(user:password) by URL, for those of O(repositories) that need one.
+    type: dict
+    default: {}
   mounts:
     description: Folders on which a volume must be mounted.
     type: list
@@ -154,11 +158,12 @@ import re
 import socket
 import stat
 import urllib.error
-import urllib.request
 from collections.abc import Callable, Iterable, Iterator
+from http.client import HTTPException
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import open_address
 
 #: State of a listening socket in /proc/net; for UDP it is that of an unconnected one.
 _LISTENS = {"tcp": "0A", "udp": "07"}
@@ -205,17 +210,18 @@ def resolve(name: str) -> str:
     return ""
 
 
-def fetch(url: str, timeout: float) -> str:
-    """Return why a repository cannot be reached; empty if it answers."""
+def fetch(url: str, timeout: float, login: str = "") -> str:
+    """Return why the index of a repository cannot be read; empty if it can."""
     try:
-        urllib.request.urlopen(url, timeout=timeout).close()  # noqa: S310 - the site's own
+        with open_address(url, login, timeout) as response:
+            status = response.status
     except urllib.error.HTTPError as error:
-        # The server answers, although it does not list the folder.
-        fine = error.code in (401, 403, 404, 405)
-        return "" if fine else f"it answers with HTTP {error.code}"
-    except (OSError, ValueError) as error:
+        status = error.code
+    except (OSError, ValueError, HTTPException) as error:
         return str(getattr(error, "reason", None) or error)
-    return ""
+    if status != 200 and url.endswith("/Release"):  # apt needs only one of the two
+        return fetch(url.removesuffix("Release") + "InRelease", timeout, login)
+    return "" if status == 200 else f"it answers with HTTP {status}"
 
 
 def taken(ports: Iterable[str], root: Path = Path("/proc")) -> dict[str, list[str]]:
@@ -320,6 +326,7 @@ ARGUMENTS = {
     "ansible_before": {"type": "str", "default": ""},
     "names": {"type": "list", "elements": "str", "default": []},
     "repositories": {"type": "list", "elements": "str", "default": []},
+    "logins": {"type": "dict", "default": {}, "no_log": True},
     "mounts": {"type": "list", "elements": "str", "default": []},
     "devices": {"type": "list", "elements": "str", "default": []},
     "ports": {
@@ -354,14 +361,16 @@ def main() -> None:
     """Return the node's properties; the controller checks them (module_utils/precheck.py)."""
     module = AnsibleModule(argument_spec=ARGUMENTS, supports_check_mode=True)
     params = module.params
-    timeout = params["timeout"]
+    timeout, logins = params["timeout"], params["logins"]
     module.exit_json(
         changed=False,
         seen={
             "release": release(),
             "unresolved": in_parallel(params["names"], resolve, timeout),
             "silent": in_parallel(
-                params["repositories"], lambda url: fetch(url, timeout), timeout + 2
+                params["repositories"],
+                lambda url: fetch(url, timeout, logins.get(url) or ""),
+                timeout + 2,
             ),
             "not_mounted": [path for path in params["mounts"] if not os.path.ismount(path)],
             "no_device": [path for path in params["devices"] if not is_block_device(path)],

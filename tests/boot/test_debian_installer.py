@@ -62,6 +62,7 @@ install:
   mirrors: {{{RELEASE}: {{url: "{{mirror}}"}}}}
   menu_timeout: 1
   serial_console: ttyS0,115200n8
+opennebula: {{version: "7.4"}}
 nodes:
   boot1:
     roles: [hypervisor]

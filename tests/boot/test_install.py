@@ -68,6 +68,7 @@ install:
   mirrors: {{{RELEASE}: {{url: "{{mirror}}", security: "{{mirror}}-security"}}}}
   menu_timeout: 1
   serial_console: ttyS0,115200n8
+opennebula: {{version: "7.4"}}
 nodes:
   server1:
     roles: [control]

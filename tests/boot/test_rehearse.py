@@ -91,7 +91,7 @@ nodes:
 #: The beginning of the section ``opennebula``.
 _OPENNEBULA = """\
 opennebula:
-  version: "7.0"
+  version: "7.4"
   repository: {packages}
   gpg_key: {packages}/repo2.key
   gpg_fingerprint: {fingerprint}

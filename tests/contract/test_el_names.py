@@ -13,7 +13,7 @@ import yaml
 from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar, trust_as_template
 
-from b2ct.check import monitoring, releases, san
+from b2ct.check import monitoring, san, sources
 from b2ct.check.el import MAJORS, facts, repository
 from b2ct.check.rules import RULES
 from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS
@@ -46,7 +46,7 @@ IDS = {"highavailability": "HighAvailability", "resilientstorage": "ResilientSto
 TOLD = {
     "dlm": san.driver,
     "gfs2-utils": san.driver,
-    "opennebula-sunstone": releases.opennebula,
+    "opennebula-sunstone": sources.published,
     "/usr/bin/prometheus": monitoring.packages,
     "/usr/bin/promtool": monitoring.packages,
 }

@@ -49,7 +49,8 @@ def derive(
         del site["networks"]["public"][side]["gateway"]
     site["nodes"]["node1"]["macs"] |= _MACS
     if RELEASES[release].major == 8:
-        site["opennebula"]["version"] = "6.10"  # the last that its vendor certifies there
+        site["opennebula"]["version"] = "6.10"  # the last that its vendor publishes there
+        site["nodes"]["node3"]["release"] = "debian-12"
     if RELEASES[release].major == 10:
         del site["san"]  # its GFS2 is not in EL 10
     return site

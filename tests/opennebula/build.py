@@ -6,8 +6,8 @@ Usage: python -m tests.opennebula.build      (it prints the folder)
 
     repo2.key                               the signing key, a throw-away one of this machine
     fingerprint, ca.pem, server.pem         for those who use the repository, and for its server
-    repo/7.0/Debian/12/dists/stable/…       apt
-    repo/7.0/AlmaLinux/9/repodata/…         dnf
+    repo/7.4/Debian/13/dists/stable/…       apt
+    repo/7.4/AlmaLinux/9/x86_64/repodata/…  dnf
 """
 
 from __future__ import annotations
@@ -22,8 +22,17 @@ from tests.containers.places import CACHE
 from tests.opennebula.content import packages
 
 FOLDER = CACHE / "opennebula"
-VERSIONS = ("6.10", "7.0")
-DEBIAN, EL = ("12", "13"), ("9",)
+#: The vendor's folders below each line, never taken from b2ct: ``SUPPORTED`` and
+#: ``configure_repos`` in its installer minione, and the page "OpenNebula Repositories" of its
+#: documentation.
+PUBLISHED = {
+    "6.10": ("Debian/12", "AlmaLinux/8/x86_64", "AlmaLinux/9/x86_64"),
+    "7.0": ("Debian/12", "AlmaLinux/9/x86_64", "AlmaLinux/10/x86_64"),
+    "7.2": ("Debian/12", "Debian/13", "AlmaLinux/9/x86_64", "AlmaLinux/10/x86_64"),
+    "7.4": ("Debian/12", "Debian/13", "AlmaLinux/9/x86_64", "AlmaLinux/10/x86_64"),
+}
+#: The lines that are built.
+VERSIONS = ("6.10", "7.0", "7.4")
 #: Under this name containers know the server.
 SERVER = "packages.scenario.example.org"
 VENDOR = vendor.Vendor("b2ct tests (not OpenNebula)", FOLDER, SERVER, key_file="repo2.key")
@@ -33,6 +42,21 @@ def _mark() -> str:
     said = [repr(packages(version)) for version in VERSIONS]
     said += [Path(file).read_text() for file in (__file__, vendor.__file__)]
     return hashlib.sha256("".join([*said, VENDOR.fingerprint]).encode()).hexdigest()
+
+
+def _line(version: str, base: Path) -> None:
+    """Make the repositories of a line; the releases of a system get the same packages."""
+    content, full = packages(version), f"{version}.0"
+    made: dict[str, Path] = {}
+    for folder in PUBLISHED[version]:
+        system = folder.partition("/")[0]
+        if system in made:
+            shutil.copytree(made[system], base / folder)
+        elif system == "Debian":
+            VENDOR.apt_repository(content, full, base / folder, component="opennebula")
+        else:
+            VENDOR.dnf_repository(content, full, base / folder)
+        made[system] = base / folder
 
 
 def build() -> Path:
@@ -46,13 +70,7 @@ def build() -> Path:
             return FOLDER
         shutil.rmtree(FOLDER / "repo", ignore_errors=True)
         for version in VERSIONS:
-            content, base, full = packages(version), FOLDER / "repo" / version, f"{version}.0"
-            for major in DEBIAN:
-                VENDOR.apt_repository(
-                    content, full, base / "Debian" / major, component="opennebula"
-                )
-            for major in EL:
-                VENDOR.dnf_repository(content, full, base / "AlmaLinux" / major)
+            _line(version, FOLDER / "repo" / version)
         shutil.copy(FOLDER / "repo2.key", FOLDER / "repo" / "repo2.key")
         vendor.run(
             "tar", "--create", "--file", "repo.tar", "--sort=name", "--mtime=@0", "repo",

@@ -16,6 +16,22 @@ DOUBLE = ROOT / "tests" / "oned"
 _HERE = Path(__file__).parent / "files"
 _LIB = "/usr/lib/one/double"
 
+_OF_7_0 = {
+    "oned.conf": "",
+    "oneflow-server.conf": ":host: 127.0.0.1\n:port: 2474\n",
+    "onegate-server.conf": ":host: 127.0.0.1\n:port: 5030\n",
+    "fireedge-server.conf": "host: '0.0.0.0'\nport: 2616\n"
+    "one_xmlrpc: 'http://localhost:2633/RPC2'\nguacd:\n  port: 4822\n  host: 'localhost'\n",
+}
+_OF_7_2 = _OF_7_0 | {"oned.conf": 'GRPC_PORT = 2634\nGRPC_LISTEN_ADDRESS = "0.0.0.0"\n'}
+#: Keys and values for addresses, as in src/*/etc and share/etc of the vendor's tags
+#: release-6.10.0.1, -7.0.1, -7.2.0 and -7.4.0. The text of oned.conf is added to files/oned.conf.
+CONFIGURATIONS = {
+    "6.10": _OF_7_0 | {"sunstone-server.conf": ":host: 0.0.0.0\n:port: 9869\n"},
+    "7.0": _OF_7_0,
+    "7.2": _OF_7_2,
+    "7.4": _OF_7_2 | {"onegate-server.conf": ":server:\n  :bind: 127.0.0.1\n  :port: 5030\n"},
+}
 
 _ACCOUNT = """\
 getent group oneadmin >/dev/null || groupadd --system --gid 9869 oneadmin
@@ -59,13 +75,13 @@ def _unit(description: str, command: str, kind: str, after: str = "") -> str:
     )
 
 
-def _service(name: str, title: str, file: str, text: str, *needs: str) -> Package:
+def _service(name: str, title: str, file: str, files: dict[str, str], *needs: str) -> Package:
     """Give a web service: its configuration, its unit, and the stand-in that reads the former."""
     command = f"/usr/bin/python3 {_LIB}/service.py {title} /etc/one/{file}"
     return Package(
         f"opennebula-{name}",
         files={
-            f"/etc/one/{file}": File(text, 0o640, "oneadmin"),
+            f"/etc/one/{file}": File(files[file], 0o640, "oneadmin"),
             f"/usr/lib/systemd/system/opennebula-{name}.service": File(
                 _unit(f"{title} (a stand-in of the tests)", command, "simple", "opennebula.service")
             ),
@@ -76,8 +92,9 @@ def _service(name: str, title: str, file: str, text: str, *needs: str) -> Packag
 
 
 def packages(version: str) -> tuple[Package, ...]:
-    """Give the packages of a release line, 6.10 or 7.x."""
-    classic = version.startswith("6.")
+    """Give the packages of a release line."""
+    files = CONFIGURATIONS[version]
+    classic = "sunstone-server.conf" in files
     double = {
         f"{_LIB}/oned/{path.name}": File(path.read_text()) for path in sorted(DOUBLE.glob("*.py"))
     }
@@ -107,7 +124,9 @@ def packages(version: str) -> tuple[Package, ...]:
     server = Package(
         "opennebula",
         files={
-            "/etc/one/oned.conf": File((_HERE / "oned.conf").read_text(), 0o640, "oneadmin"),
+            "/etc/one/oned.conf": File(
+                (_HERE / "oned.conf").read_text() + files["oned.conf"], 0o640, "oneadmin"
+            ),
             "/etc/one/monitord.conf": File(
                 (_HERE / "monitord.conf").read_text(), 0o640, "oneadmin"
             ),
@@ -122,19 +141,17 @@ def packages(version: str) -> tuple[Package, ...]:
         post=_FIRST,
         units=tuple(path.rpartition("/")[2] for path in units),
     )
-    gui = "host: 0.0.0.0\nport: 2616\none_xmlrpc: 'http://localhost:2633/RPC2'\n"
     found = [
         common,
         server,
-        _service("flow", "OneFlow", "oneflow-server.conf", "---\n:host: 0.0.0.0\n:port: 2474\n"),
-        _service("gate", "OneGate", "onegate-server.conf", "---\n:host: 0.0.0.0\n:port: 5030\n"),
-        _service("fireedge", "FireEdge", "fireedge-server.conf", gui, "opennebula-guacd"),
+        _service("flow", "OneFlow", "oneflow-server.conf", files),
+        _service("gate", "OneGate", "onegate-server.conf", files),
+        _service("fireedge", "FireEdge", "fireedge-server.conf", files, "opennebula-guacd"),
         _guacd(),
         node(),
     ]
     if classic:
-        text = "---\n:host: 0.0.0.0\n:port: 9869\n"
-        found.append(_service("sunstone", "Sunstone", "sunstone-server.conf", text))
+        found.append(_service("sunstone", "Sunstone", "sunstone-server.conf", files))
     return tuple(found)
 
 

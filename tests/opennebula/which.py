@@ -67,7 +67,7 @@ def answer(question: str) -> str:
         case "folder":
             return str(folder() or "")
         case "version":
-            return os.environ.get("B2CT_TEST_OPENNEBULA_VERSION") or "7.0"
+            return os.environ.get("B2CT_TEST_OPENNEBULA_VERSION") or "7.4"
     raise SystemExit(f"{question}: ask for address, key, fingerprint, folder or version")
 
 

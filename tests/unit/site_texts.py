@@ -108,7 +108,11 @@ def told(path: Path, text: str) -> list[str]:
 
 
 def notes(path: Path, text: str) -> list[str]:
-    """Write a good text and give the advice about it, without the path."""
+    """Write a good text and give the advice about it, without the path.
+
+    Left out is that about a missing ``opennebula.version``: many tests add that section to BASE.
+    """
     file = path / "site.yml"
     file.write_text(text)
-    return [str(note).removeprefix(f"{file}:") for note in read_site(file).notes]
+    found = [str(note).removeprefix(f"{file}:") for note in read_site(file).notes]
+    return [note for note in found if "opennebula.version: it is not set" not in note]

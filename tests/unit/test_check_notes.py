@@ -39,13 +39,6 @@ NOTES = [
         "install.mirrors.debian-12: no node installs Debian 12; remove this mirror",
     ),
     Apple(
-        "opennebula_release",
-        "release: almalinux-9",
-        "release: rocky-8\nopennebula:\n  version: '7.0' #!",
-        "opennebula.version: OpenNebula 7.0 is not certified for Rocky Linux 8 by its vendor;"
-        " version '6.10' is, or choose EL 9",
-    ),
-    Apple(
         "lacp",
         "      bond0: {members: [ens1f0, ens1f1], mode: active-backup}",
         "      bond0: {members: [ens1f0, ens1f1], mode: 802.3ad} #!",
@@ -121,7 +114,7 @@ NOTES = [
     ),
 ]
 BESIDES = {
-    "kept_on_a_disk_that_stays": [("release: almalinux-9", "release: debian-13")],
+    "kept_on_a_disk_that_stays": [("release: almalinux-9", "release: debian-12")],
     "replicas_of_different_size": [
         ("serial: SN0001", "serial: SN0001\n    volumes: {r0: {purpose: drbd, size: 8GiB}}")
     ],

@@ -362,6 +362,8 @@ def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
 )
 def test_advice(old: str, new: str, advice: str, tmp_path: Path) -> None:
     text = altered(old, new, GOOD)[0].replace("transport: attached", "transport: fc")
+    if "almalinux-8" in new:
+        text = text.replace("opennebula:\n", "opennebula:\n  version: '6.10'\n")
     found = notes(tmp_path, text)
     assert advice in [note.partition(" note: ")[2] for note in found]
 

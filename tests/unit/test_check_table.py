@@ -38,8 +38,8 @@ PLACES = [
         "opennebula_without_packages",
         "  release: almalinux-9",
         "  release: rocky-10\nopennebula:\n  version: '6.10' #!",
-        "opennebula.version: OpenNebula 6.10 is not packaged for Rocky Linux 10; write version:"
-        " '7.0' or a later one, or choose EL 9",
+        "opennebula.version: OpenNebula 6.10 has no public packages for Rocky Linux 10, the release"
+        ' of control1 and node1; write version: "7.4", or choose another release',
     ),
     Apple(
         "keyboard",

@@ -77,7 +77,8 @@ def test_facts_are_plain_data() -> None:
 
 def test_ansible_takes_the_newer_python_of_el_8(tmp_path: Path) -> None:
     for release, python in (("rocky-8", "/usr/bin/python3.12"), ("almalinux-9", None)):
-        (tmp_path / "site.yml").write_text(BASE.replace("almalinux-9", release, 1))
+        text = BASE.replace("almalinux-9", release, 1) + "opennebula: {version: '6.10'}\n"
+        (tmp_path / "site.yml").write_text(text)
         for node in load_site(tmp_path).resolved.values():
             assert host_facts(node).get("ansible_python_interpreter") == python
 
@@ -153,7 +154,8 @@ def test_ansible_lists_the_example_with_its_vault(tmp_path: Path) -> None:
         cwd=tmp_path,
     )
     assert (done.returncode, done.stderr) == (0, "")
-    listed = json.loads(done.stdout)
+    # Texts with braces, such as the address of a repository, are marked as no templates.
+    listed = json.loads(done.stdout, object_hook=lambda one: one.get("__ansible_unsafe", one))
     described = inventory(load_site(EXAMPLE))
     hosts = listed["_meta"]["hostvars"]
     assert sorted(hosts) == sorted(described.host_variables)

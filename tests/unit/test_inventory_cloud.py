@@ -40,8 +40,8 @@ def test_the_names_of_a_front() -> None:
 @pytest.mark.parametrize(
     ("node", "role", "address"),
     [
-        ("control1", "frontend", "https://downloads.opennebula.io/repo/7.0/AlmaLinux/9"),
-        ("node3", "node", "https://downloads.opennebula.io/repo/7.0/Debian/13"),
+        ("control1", "frontend", "https://downloads.opennebula.io/repo/7.4/AlmaLinux/9/x86_64"),
+        ("node3", "node", "https://downloads.opennebula.io/repo/7.4/Debian/13"),
     ],
 )
 def test_the_repository_fits_the_release(node: str, role: str, address: str) -> None:

@@ -18,7 +18,7 @@ def clean(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_the_tests_own_are_served_by_a_container() -> None:
     assert which.answer("address") == which.SERVED
     assert which.answer("key") == f"{which.SERVED}/repo2.key"
-    assert which.answer("version") == "7.0"
+    assert which.answer("version") == "7.4"
     assert "double" in which.told()
 
 

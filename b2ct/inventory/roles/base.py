@@ -8,10 +8,13 @@ from typing import Any, Final
 
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.model import Family, Link, ResolvedNode, Role, Site
+from b2ct.model.sources import OPENNEBULA, needs_opennebula, own_sources
 
 #: Time windows for updates in one night. Members of a larger cluster share a window, but never
 #: a majority of them.
 _WINDOWS: Final = 4
+#: Other roles write the repositories with these names.
+_OF_OTHER_ROLES: Final = (OPENNEBULA, "cernvm")
 
 
 def site_variables(site: Site) -> dict[str, Any]:
@@ -35,11 +38,32 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     variables: dict[str, Any] = {
         "base_hostname": node.name if short else node.fqdn,
         "base_fqdn": node.fqdn,
+        **_repositories(site, node),
     }
     if Role.HYPERVISOR in node.roles:
         variables["base_firewall_bridges"] = True
     turn = _turns(site).get(node.name, 0) % _WINDOWS
     return variables | ({"base_updates_turn": turn} if turn else {})
+
+
+def _repositories(site: Site, node: ResolvedNode) -> dict[str, Any]:
+    """Return the site's own repositories, and whether the node needs none of OpenNebula."""
+    sources = [one for one in own_sources(site, node.release) if one.name not in _OF_OTHER_ROLES]
+    return {
+        "base_repositories": [
+            {
+                "name": one.name,
+                "url": one.url,
+                "gpg_key": one.gpg_key,
+                "suite": one.suite,
+                "components": list(one.components),
+                "signed_metadata": one.signed_metadata,
+            }
+            for one in sources
+        ],
+        "base_repository_logins": {one.name: one.login for one in sources if one.login},
+        "base_remove_opennebula_repository": not needs_opennebula(node.roles),
+    }
 
 
 def _turns(site: Site) -> dict[str, int]:

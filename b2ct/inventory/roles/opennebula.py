@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.model import Family, OpenNebulaDatabase, ResolvedNode, Role, Site
+from b2ct.model import OpenNebulaDatabase, ResolvedNode, Role, Site
 from b2ct.model.datastore_folders import folders
 from b2ct.model.pair import front_end_pair, front_url
 from b2ct.model.paths import DATASTORES, TLS_FOLDER
@@ -16,6 +16,7 @@ from b2ct.model.ports import (
     ONE_MONITOR_PORT,
 )
 from b2ct.model.service import Ports, Secret
+from b2ct.model.sources import opennebula_source
 
 #: The certificate of the front-end, and of what else a control node serves over TLS.
 CERTIFICATE = "opennebula"
@@ -46,14 +47,13 @@ def front_names(site: Site, node: ResolvedNode) -> list[str]:
 def _repository(site: Site, node: ResolvedNode, role: str) -> dict[str, Any]:
     """Return the variables of a role for OpenNebula's package repository."""
     cloud = site.opennebula
-    base = f"{cloud.repository}/{cloud.version}"
-    distribution = "Debian" if node.release.family is Family.DEBIAN else "AlmaLinux"
+    source = opennebula_source(site, node.release)
     return {
         f"{role}_version": cloud.version,
-        f"{role}_repository": f"{base}/{distribution}/{node.release.major}",
+        f"{role}_repository": source.url,
         f"{role}_gpg_key": cloud.gpg_key,
         f"{role}_gpg_fingerprint": cloud.gpg_fingerprint,
-    }
+    } | ({"opennebula_repository_login": source.login} if source.login else {})
 
 
 def _peers(site: Site) -> list[str]:

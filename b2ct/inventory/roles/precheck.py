@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -9,6 +10,8 @@ from urllib.parse import urlsplit
 from b2ct.model import ResolvedNode, Role, Site, VolumePurpose
 from b2ct.model import ports as numbers
 from b2ct.model.paths import VOLUME_GROUP
+from b2ct.model.service import Secret
+from b2ct.model.sources import indexes
 
 _NGINX: Final = ("nginx", "httpd", "apache2")
 #: Ports of the services of each role, and the programs that they are for.
@@ -34,7 +37,7 @@ _MEMORY_MB: Final = {Role.CONTROL: 3500, Role.HYPERVISOR: 3500, Role.CACHE: 900}
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the conditions that a node must meet for its roles."""
-    repositories = _repositories(site, node)
+    repositories = indexes(site, node)
     hosts = [urlsplit(url).hostname or "" for url in repositories]
     names = [name for name in (*site.site.time_servers, *hosts) if name and not _is_address(name)]
     return {
@@ -42,7 +45,13 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "precheck_major": node.release.major,
         "precheck_ansible_before": node.release.ansible_before,
         "precheck_names": list(dict.fromkeys(names)),
-        "precheck_repositories": repositories,
+        "precheck_repositories": list(repositories),
+        "precheck_logins": {
+            # A login that the vault lacks is reported with the other secrets.
+            url: replace(login, optional=True) if isinstance(login, Secret) else login
+            for url, login in repositories.items()
+            if login
+        },
         "precheck_mounts": [
             str(volume.mount) for volume in node.volumes.values() if volume.mount is not None
         ],
@@ -59,18 +68,6 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "precheck_virtualization": Role.HYPERVISOR in node.roles,
         "precheck_memory_mb": max(_MEMORY_MB[role] for role in node.roles),
     }
-
-
-def _repositories(site: Site, node: ResolvedNode) -> list[str]:
-    found = [node.mirror]
-    if {Role.CONTROL, Role.HYPERVISOR} & set(node.roles):
-        found.append(site.opennebula.repository)
-    major = str(node.release.major)
-    found += [
-        repository.url.replace("{major}", major).replace("{arch}", "x86_64")
-        for repository in site.install.repositories
-    ]
-    return list(dict.fromkeys(found))
 
 
 def _is_address(name: str) -> bool:

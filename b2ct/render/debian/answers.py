@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from b2ct.model import Release, Site
+from b2ct.model.sources import security_mirror
 from b2ct.render.debian.facts import (
     COMPONENTS,
     installer_keyboard,
     language,
     mirror_answers,
-    security_mirror,
 )
 
 _Answer = tuple[str, str, str]

@@ -57,7 +57,6 @@ SSHD = (
 )
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 COMPONENTS = "main non-free-firmware"
-_SECURITY = "https://deb.debian.org/debian-security"
 
 #: Layouts that keyboard-configuration/xkb-keymap offers under their own name, in both
 #: releases (console-setup-udeb.templates); any other one is set up in the installed system.
@@ -91,12 +90,6 @@ def installer_keyboard(site: Site) -> str:
     if layout == "fr":
         return "fr(latin9)"
     return layout if layout in _INSTALLER_KEYBOARDS.split() else "us"
-
-
-def security_mirror(site: Site, release: Release) -> str:
-    """Return the address of the release's security updates."""
-    mirror = site.install.mirrors.get(release.id)
-    return (mirror.security if mirror else None) or _SECURITY
 
 
 def mirror_answers(address: str, release: Release) -> tuple[tuple[str, str, str], ...]:

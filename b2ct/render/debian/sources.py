@@ -3,24 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from b2ct.model import Release, Site
-from b2ct.render.debian.facts import COMPONENTS, KEYRING, security_mirror
+from b2ct.model.sources import Source, security_mirror
+from b2ct.render.debian.facts import COMPONENTS, KEYRING
 from b2ct.render.parts import TargetFile
 
 _FOLDER = "/etc/apt/sources.list.d"
-
-
-@dataclass(frozen=True)
-class AptRepository:
-    """A further repository; its key is fetched from ``gpg_key`` when the system is set up."""
-
-    name: str
-    url: str
-    suite: str
-    components: tuple[str, ...]
-    gpg_key: str
 
 
 def debian_source(site: Site, mirror: str, release: Release) -> TargetFile:
@@ -44,25 +33,7 @@ def _paragraph(url: str, suites: str) -> tuple[str, ...]:
     )
 
 
-def repositories(site: Site, release: Release) -> tuple[AptRepository, ...]:
-    """Return the repositories of OpenNebula and of the site."""
-    cloud = site.opennebula
-    base = f"{cloud.repository}/{cloud.version}/Debian/{release.major}"
-    found = [AptRepository("opennebula", base, "stable", ("opennebula",), cloud.gpg_key)]
-    for own in site.install.repositories:
-        found.append(
-            AptRepository(
-                own.name,
-                _fill(own.url, release),
-                _fill(own.suite, release),
-                own.components,
-                _fill(own.gpg_key, release),
-            )
-        )
-    return tuple(found)
-
-
-def repository_file(repository: AptRepository) -> TargetFile:
+def repository_file(repository: Source) -> TargetFile:
     """Return the source file of a further repository."""
     lines = (
         "Enabled: yes",
@@ -76,10 +47,6 @@ def repository_file(repository: AptRepository) -> TargetFile:
     return TargetFile(f"{_FOLDER}/{repository.name}.sources", "0644", lines)
 
 
-def key_addresses(found: tuple[AptRepository, ...]) -> Mapping[str, str]:
+def key_addresses(found: tuple[Source, ...]) -> Mapping[str, str]:
     """Return the address of each repository's key by the repository's name."""
     return {repository.name: repository.gpg_key for repository in found}
-
-
-def _fill(text: str, release: Release) -> str:
-    return text.replace("{major}", str(release.major)).replace("{arch}", "amd64")

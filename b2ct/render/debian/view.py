@@ -8,14 +8,13 @@ from functools import partial
 
 from b2ct.model import Release, ResolvedNode, Role, Site, Volume
 from b2ct.model.interfaces import interfaces
+from b2ct.model.sources import Source, media_sources
 from b2ct.render.debian import network
 from b2ct.render.debian.answers import answers, consoles
 from b2ct.render.debian.facts import SERVICES, SSHD, keyboard, packages
 from b2ct.render.debian.sources import (
-    AptRepository,
     debian_source,
     key_addresses,
-    repositories,
     repository_file,
 )
 from b2ct.render.debian.storage import needed_mib, raw_volumes, storage_lines, volume_lines
@@ -86,7 +85,7 @@ def preseed(site: Site, release: Release, node: ResolvedNode | None, hashes: Has
     passwords = [("root", hashes.hashed("root"))]
     passwords += [(admin.name, admin.hashed) for admin in common.admins]
     mirror = site.install.address(release)
-    further = repositories(site, release)
+    further = media_sources(site, release, node)
     return PreseedView(
         **vars(common),
         answers=answers(site, release, mirror),
@@ -134,7 +133,7 @@ def _common_files(
     release: Release,
     mirror: str,
     admins: tuple[Account, ...],
-    further: tuple[AptRepository, ...],
+    further: tuple[Source, ...],
 ) -> tuple[TargetFile, ...]:
     layout, variant = keyboard(site)
     servers = tuple(f"server {server} iburst" for server in site.site.time_servers)

@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from b2ct.model.releases import trees
+
 
 class TimeStyle(StrEnum):
     """How a kickstart names time servers."""
@@ -85,7 +87,6 @@ class Facts:
     sshd_include: bool = True
     sshd: tuple[str, ...] = _SSHD
     root_locked: str = "rootpw --lock"
-    opennebula: bool = True
 
 
 #: Packages with the same name in every release.
@@ -104,10 +105,6 @@ _COMMON = (
 _MODERN = ("chrony", "ethtool", "firewalld", "nvme-cli", "python3-libselinux")
 _LIBVIRT = ("libvirt-client", "libvirt-daemon-kvm", "qemu-kvm")
 _SERVICES = ("chronyd", "firewalld", "sshd")
-_SPLIT_TREES = (
-    ("BaseOS", "BaseOS/x86_64/os/"),
-    ("AppStream", "AppStream/x86_64/os/"),
-)
 
 
 def _packages(*names: str) -> tuple[str, ...]:
@@ -122,7 +119,7 @@ def _modern(major: int, python: str, *, boot_mib: int, time_style: TimeStyle) ->
         keyboard="--vckeymap=",
         time_style=time_style,
         network_files=NetworkFiles.KEYFILE,
-        trees=_SPLIT_TREES,
+        trees=trees(major),
         control=Packages("minimal-environment", (), _packages(*own)),
         hypervisor=Packages("virtualization-host-environment", (), _packages(*own, *_LIBVIRT)),
         services=_SERVICES,
@@ -151,7 +148,7 @@ FACTS: dict[int, Facts] = {
         keyboard="--vckeymap=",
         time_style=TimeStyle.TIMEZONE,
         network_files=NetworkFiles.IFCFG,
-        trees=(("os", "os/x86_64/"), ("updates", "updates/x86_64/")),
+        trees=trees(7),
         control=Packages("minimal", (), _packages(*_EL7)),
         hypervisor=Packages(
             "virtualization-host-environment", (), _packages(*_EL7, "libvirt-client", "qemu-kvm")
@@ -165,7 +162,6 @@ FACTS: dict[int, Facts] = {
         sshkey=False,
         sshd_include=False,
         sshd=_SSHD_OLD,
-        opennebula=False,
     ),
     6: Facts(
         major=6,
@@ -173,7 +169,7 @@ FACTS: dict[int, Facts] = {
         keyboard="",
         time_style=TimeStyle.SCRIPT,
         network_files=NetworkFiles.IFCFG,
-        trees=(("os", "os/x86_64/"), ("updates", "updates/x86_64/")),
+        trees=trees(6),
         control=Packages("", ("core", "base"), _packages(*_EL6)),
         hypervisor=Packages(
             "",
@@ -196,7 +192,6 @@ FACTS: dict[int, Facts] = {
         sshd_include=False,
         sshd=_SSHD_OLD,
         root_locked='rootpw --iscrypted --lock "*"',
-        opennebula=False,
     ),
 }
 

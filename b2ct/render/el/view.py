@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from b2ct.model import Release, ResolvedNode, Site
+from b2ct.model.sources import Source, media_sources
 from b2ct.render.el.facts import FACTS, Facts, TimeStyle
 from b2ct.render.el.installation import installation, package_lines
 from b2ct.render.el.network_files import UNUSED_CARDS_DOWN
@@ -14,20 +15,6 @@ from b2ct.render.parts import TargetFile
 from b2ct.render.quoting import kickstart_quote as q
 from b2ct.render.rendered import Hashes
 from b2ct.render.views import Account, InstallView, install_view
-
-
-@dataclass(frozen=True)
-class YumRepository:
-    """A package repository of the installed system; its packages are always verified.
-
-    ``signed_metadata``: the repository's metadata is verified, too; not every vendor signs it.
-    """
-
-    name: str
-    title: str
-    url: str
-    gpg_key: str
-    signed_metadata: bool
 
 
 @dataclass(frozen=True)
@@ -48,7 +35,7 @@ class KickstartView(InstallView):
     facts: Facts
     image: LiveImage | None
     commands: Mapping[str, tuple[str, ...]]
-    repositories: tuple[YumRepository, ...]
+    repositories: tuple[Source, ...]
     time_servers: tuple[str, ...]
     unused_cards_down: TargetFile = UNUSED_CARDS_DOWN
 
@@ -82,7 +69,7 @@ def kickstart(
             if node
             else ("%include /tmp/b2ct/packages.ks",),
         },
-        repositories=_repositories(facts, site, release),
+        repositories=media_sources(site, release, node),
         time_servers=site.site.time_servers,
     )
 
@@ -137,29 +124,3 @@ def _accounts(facts: Facts, admins: tuple[Account, ...], root: str | None) -> tu
             for key in admin.ssh_keys
         ]
     return tuple(lines)
-
-
-def _repositories(facts: Facts, site: Site, release: Release) -> tuple[YumRepository, ...]:
-    found = []
-    if facts.opennebula:
-        # The vendor builds for AlmaLinux and for Red Hat; the other rebuilds take the latter's.
-        system = "AlmaLinux" if release.vendor == "almalinux" else "RedHat"
-        cloud = site.opennebula
-        base = f"{cloud.repository}/{cloud.version}/{system}/{release.major}/x86_64"
-        title = f"OpenNebula {cloud.version}"
-        found.append(YumRepository("opennebula", title, base, cloud.gpg_key, True))
-    for repository in site.install.repositories:
-        found.append(
-            YumRepository(
-                repository.name,
-                repository.name,
-                _fill(repository.url, release),
-                _fill(repository.gpg_key, release),
-                repository.signed_metadata,
-            )
-        )
-    return tuple(found)
-
-
-def _fill(url: str, release: Release) -> str:
-    return url.replace("{major}", str(release.major)).replace("{arch}", "x86_64")

@@ -1,5 +1,5 @@
 ---
-# Roles opennebula_frontend and opennebula_node with OpenNebula 7.0: active on Debian 12, standby EL-shaped, a node of each.
+# Roles opennebula_frontend and opennebula_node with OpenNebula 7.4: active on Debian 12, standby EL-shaped, a node of each.
 driver:
   name: default
 ansible:

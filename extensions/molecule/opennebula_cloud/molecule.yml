@@ -1,5 +1,5 @@
 ---
-# A small cloud with everything inside it from site.yml, on Debian 12: the line is B2CT_TEST_OPENNEBULA_VERSION's, 7.0 if unset.
+# A small cloud with everything inside it from site.yml, on Debian 12: the line is B2CT_TEST_OPENNEBULA_VERSION's, 7.4 if unset.
 # With the packages of a real OpenNebula a machine runs in it, on the drivers that pretend.
 driver:
   name: default

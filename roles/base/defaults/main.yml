@@ -3,6 +3,9 @@ base_hostname: ""
 base_fqdn: ""
 base_hosts: []
 base_hosts_extra: []
+base_repositories: []
+base_repository_logins: {}
+base_remove_opennebula_repository: false
 base_time_servers: []
 base_admins: []
 base_former_admins: []

@@ -34,6 +34,41 @@ argument_specs:
         elements: dict
         description: Additional lines of C(/etc/hosts), set by the admin.
         options: *hosts
+      base_repositories:
+        type: list
+        elements: dict
+        description: Package repositories besides the distribution's. They are written before any package is installed.
+        options:
+          name:
+            type: str
+            required: true
+            description: Name of the repository's file.
+          url:
+            type: str
+            required: true
+            description: Its address; https only.
+          gpg_key:
+            type: str
+            required: true
+            description: Address of its signing key; https only.
+          suite:
+            type: str
+            description: The suite, on Debian; stable if absent.
+          components:
+            type: list
+            elements: str
+            description: The components, on Debian; main if absent.
+          signed_metadata:
+            type: bool
+            description: Whether its metadata are signed, too, on EL.
+      base_repository_logins:
+        type: dict
+        description: C(user:password) by name, for the repositories that need one. Only root can read it on the node.
+      base_remove_opennebula_repository:
+        type: bool
+        description:
+          - Whether to remove OpenNebula's repository, which install media may have configured, from a node that does not need it.
+          - On front-ends and hypervisors it is removed only if its address or login is outdated; their roles write it again.
       base_time_servers:
         type: list
         elements: str

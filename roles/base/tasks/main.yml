@@ -8,6 +8,9 @@
         - "{{ ansible_facts['os_family'] }}.yml"
       paths: ["{{ role_path }}/vars"]
 
+- name: Correct the package repositories
+  ansible.builtin.import_tasks: repositories.yml
+
 - name: Install packages
   ansible.builtin.include_tasks: packages.yml
 

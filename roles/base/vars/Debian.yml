@@ -1,5 +1,6 @@
 ---
 __base_packages: [chrony, nftables, openssh-server, sudo]
+__base_source_file: /etc/apt/sources.list.d/%s.sources
 __base_chrony_file: /etc/chrony/chrony.conf
 __base_chrony_unit: chrony.service
 __base_chrony_drift: /var/lib/chrony/chrony.drift

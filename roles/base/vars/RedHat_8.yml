@@ -1,5 +1,6 @@
 ---
 __base_packages: [chrony, firewalld, openssh-server, sudo]
+__base_source_file: /etc/yum.repos.d/%s.repo
 __base_chrony_file: /etc/chrony.conf
 __base_chrony_unit: chronyd.service
 __base_chrony_drift: /var/lib/chrony/drift

@@ -17,10 +17,10 @@
     owner: root
     group: root
     mode: "0644"
-  register: __drbd_module
 
+# With Secure Boot this fails until the module's key is enrolled; the next run must try again.
 - name: Load the module now
   ansible.builtin.command:
     argv: [modprobe, drbd]
-  when: __drbd_module is changed and not ansible_check_mode
-  changed_when: true  # the machine was not set up before
+    creates: /sys/module/drbd
+  when: not ansible_check_mode

@@ -9,6 +9,9 @@ argument_specs:
       opennebula_repository_url:
         type: str
         description: URL of the repository for this distribution; https only.
+      opennebula_repository_login:
+        type: str
+        description: C(user:password), such as the token of a subscription. Only root can read it on the node.
       opennebula_repository_gpg_key:
         type: str
         description: URL of the repository's signing key; https only.

@@ -4,6 +4,7 @@ precheck_major: 0
 precheck_ansible_before: ""
 precheck_names: []
 precheck_repositories: []
+precheck_logins: {}
 precheck_mounts: []
 precheck_devices: []
 precheck_ports: []

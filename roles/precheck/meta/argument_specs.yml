@@ -24,7 +24,10 @@ argument_specs:
       precheck_repositories:
         type: list
         elements: str
-        description: URLs of package repositories that the node must reach.
+        description: Index files of package repositories, such as C(repodata/repomd.xml); each URL must answer with HTTP 200.
+      precheck_logins:
+        type: dict
+        description: C(user:password) by URL, for the repositories that need one.
       precheck_mounts:
         type: list
         elements: str

@@ -6,6 +6,7 @@
     ansible_before: "{{ precheck_ansible_before }}"
     names: "{{ precheck_names }}"
     repositories: "{{ precheck_repositories }}"
+    logins: "{{ precheck_logins }}"
     mounts: "{{ precheck_mounts }}"
     devices: "{{ precheck_devices }}"
     ports: "{{ precheck_ports }}"

@@ -951,8 +951,8 @@ fail() {
 
 write 0644 /etc/yum.repos.d/opennebula.repo \
     '[opennebula]' \
-    'name=OpenNebula 7.0' \
-    'baseurl=https://downloads.opennebula.io/repo/7.0/AlmaLinux/9/x86_64' \
+    'name=OpenNebula 7.4' \
+    'baseurl=https://downloads.opennebula.io/repo/7.4/AlmaLinux/9/x86_64' \
     enabled=1 gpgcheck=1 repo_gpgcheck=1 sslverify=1 \
     'gpgkey=https://downloads.opennebula.io/repo/repo2.key'
 write 0644 /etc/yum.repos.d/epel.repo \

@@ -12,6 +12,7 @@ from b2ct.model import RELEASES, ReleaseId, Role
 from tests.contract.test_roles import tasks
 
 DEBIAN = RELEASES[ReleaseId.DEBIAN_13]
+LINE = "opennebula: {version: '7.4'}\n"
 SITE = Path(__file__).resolve().parents[2] / "lab/sites/pair/site.yml"
 
 
@@ -19,7 +20,7 @@ def packages(folder: Path, roles: str, more: str = "") -> dict[Role, tuple[str, 
     """Return them for a site whose node2 has these roles."""
     first, second = SITE.read_text().replace("debian-12", "debian-13").split("  node2:\n")
     second = second.replace("roles: [hypervisor]", f"roles: [{roles}]")
-    (folder / "site.yml").write_text(f"{first}  node2:\n{second}\n{more}")
+    (folder / "site.yml").write_text(f"{first}  node2:\n{second}\n{more}{LINE}")
     return service_packages(load_site(folder), DEBIAN)
 
 

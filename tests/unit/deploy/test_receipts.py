@@ -126,12 +126,16 @@ LINES = {
     ),
     "mariadb": (("keep: 14", "keep: 15"), {"database/mariadb": PAIR}),
     "opennebula_frontend": (
-        ('version: "7.0"', 'version: "7.0"\n  settings: {MANAGER_TIMER: 20}'),
+        ('version: "7.4"', 'version: "7.4"\n  settings: {MANAGER_TIMER: 20}'),
         {"opennebula/opennebula_frontend": PAIR},
     ),
     "opennebula_node": (
-        ('version: "7.0"', 'version: "7.0"\n  repository: https://mirror.example.org/one'),
-        {"opennebula/opennebula_frontend": PAIR, "opennebula/opennebula_node": "node1 node2 node3"},
+        ('version: "7.4"', 'version: "7.4"\n  repository: https://mirror.example.org/one'),
+        {
+            "base/base": f"{PAIR} node1 node2 node3",
+            "opennebula/opennebula_frontend": PAIR,
+            "opennebula/opennebula_node": "node1 node2 node3",
+        },
     ),
     "opennebula_objects": (("number: 50", "number: 51"), {"opennebula/opennebula_objects": PAIR}),
     "squid": (("size: 70GiB", "size: 60GiB"), {"cache/squid": "cache1"}),

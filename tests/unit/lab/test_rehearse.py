@@ -38,6 +38,7 @@ site:
 networks:
   service: {{purpose: service, ipv4: {{subnet: 192.0.2.0/28, gateway: 192.0.2.1}}}}
 install: {{release: debian-13}}
+opennebula: {{version: "7.4"}}
 squid: {{}}
 hardware:
   server:

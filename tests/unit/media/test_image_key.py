@@ -77,7 +77,8 @@ def test_one_key_installs_all_releases_of_debian(tmp_path: Path) -> None:
         preseed = files[f"/b2ct/example-{release}.preseed"]
         assert f"NODES={node}\n".encode() in preseed, other
         archive = files[f"/b2ct/example-{release}.img"]
-        assert preseed in archive and KEY in archive
+        assert preseed in archive
+        assert (KEY in archive) == (node == "node3"), "a cache needs no packages of OpenNebula"
         assert f"IMAGE=/run/b2ct/key/b2ct/{release}/system.squashfs\n".encode() in archive
         assert b"USUAL_RELEASE=debian-13\n" in archive, "install.release is not on the key"
     report = inspect_key(out)

@@ -351,7 +351,18 @@ def test_the_example_site_says_what_its_nodes_need() -> None:
     assert control["precheck_devices"] == ["/dev/b2ct/database"]
     assert control["precheck_mounts"] == ["/", "/var", "/var/lib/one"]
     assert control["precheck_names"][:2] == ["ntp1.example.org", "ntp2.example.org"]
-    assert "https://downloads.opennebula.io/repo" in control["precheck_repositories"]
+    assert control["precheck_repositories"] == [
+        "https://repo.almalinux.org/almalinux/9/BaseOS/x86_64/os/repodata/repomd.xml",
+        "https://repo.almalinux.org/almalinux/9/AppStream/x86_64/os/repodata/repomd.xml",
+        "https://downloads.opennebula.io/repo/7.4/AlmaLinux/9/x86_64/repodata/repomd.xml",
+        "https://elrepo.org/linux/elrepo/el9/x86_64/repodata/repomd.xml",
+    ]
+    assert cache["precheck_repositories"] == [
+        "https://deb.debian.org/debian/dists/bookworm/Release",
+        "https://deb.debian.org/debian-security/dists/bookworm-security/Release",
+    ]
+    index = "https://downloads.opennebula.io/repo/7.4/Debian/13/dists/stable/Release"
+    assert index in hosts["node3"]["precheck_repositories"]
     assert cache["precheck_ports"][0] == {"port": 3128, "protocol": "tcp", "programs": ["squid"]}
     assert hosts["node1"]["precheck_virtualization"] is True
     assert cache["precheck_virtualization"] is False

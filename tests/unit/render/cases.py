@@ -52,6 +52,8 @@ def case_site(release: str) -> Site:
             "gpg_key": "https://epel.example.org/KEY-{major}",
         }
     ]
+    if release.endswith("-8"):
+        raw["opennebula"]["version"] = "6.10"
     if release == "centos-6":
         # Its installer opens the network by itself for http:// only.
         raw["install"]["mirrors"] = {release: {"url": "http://mirror.example.org/6.7"}}

@@ -21,7 +21,7 @@ install:
   release: almalinux-9
 
 opennebula:
-  version: "7.0"
+  version: "7.4"
   database: sqlite
   repository: https://packages.scenario.example.org/repo
   gpg_key: https://packages.scenario.example.org/repo/repo2.key

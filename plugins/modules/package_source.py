@@ -1,0 +1,243 @@
+"""The module ``b2ct.cloud.package_source``."""
+
+# ruff: noqa: E402 - Ansible expects the documentation before the imports
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+module: package_source
+short_description: Configures a package repository for apt or dnf
+version_added: "0.1.0"
+description:
+  - Writes the file of a repository whose signatures are always verified. It calls neither apt nor
+    dnf, so it also works while a wrong repository makes them fail.
+  - Only root can read a login. For apt it is in C(/etc/apt/auth.conf.d/b2ct-NAME.conf), for dnf in
+    the repository's file.
+options:
+  dest:
+    description:
+      - The file, C(/etc/apt/sources.list.d/NAME.sources) or C(/etc/yum.repos.d/NAME.repo).
+    type: path
+  url:
+    description: Address of the repository; https only.
+    type: str
+    required: true
+  login:
+    description: C(user:password), if the repository needs it. A login in O(url) works, too.
+    type: str
+    default: ""
+  gpg_key:
+    description:
+      - Path of the signing key on the node, or its https address.
+      - For apt, a key with an address is fetched when it is missing or its address has changed.
+    type: str
+    default: ""
+  suite:
+    description: The suite, for apt.
+    type: str
+    default: stable
+  components:
+    description: The components, for apt.
+    type: list
+    elements: str
+    default: [main]
+  signed_metadata:
+    description: Whether dnf verifies the signature of the metadata, too.
+    type: bool
+    default: false
+  remove_outdated:
+    description:
+      - In place of O(dest), the file of a repository that a later task writes. It is removed if it
+        has another address or login, or if O(url) is empty.
+    type: path
+extends_documentation_fragment: [b2ct.cloud.attributes]
+author:
+  - The b2ct maintainers
+"""
+
+EXAMPLES = r"""
+- name: Add a repository that needs a login
+  b2ct.cloud.package_source:
+    dest: /etc/yum.repos.d/tools.repo
+    url: https://packages.example.org/el9/x86_64
+    gpg_key: https://packages.example.org/signing.key
+    login: "{{ vault_tools_login }}"
+"""
+
+RETURN = ""
+
+import re
+import stat
+from pathlib import Path
+from typing import Any, Optional
+
+from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import (
+    fetch_key,
+    hide_logins,
+    key_login,
+    split_login,
+)
+
+_HEAD = "# Ansible managed"
+#: Content and mode by file; None for a file that must not exist. EL 9 has Python 3.9.
+Files = dict[Path, Optional[tuple[bytes, int]]]  # noqa: UP045
+
+
+def _read(path: Path) -> str:
+    return path.read_text("utf-8", "replace") if path.exists() else ""
+
+
+def _text(*lines: str, private: bool = False) -> tuple[bytes, int]:
+    return "".join(f"{line}\n" for line in (_HEAD, *lines)).encode(), 0o600 if private else 0o644
+
+
+def _login_file(dest: Path) -> Path:
+    return dest.parents[1] / "auth.conf.d" / f"b2ct-{dest.stem}.conf"
+
+
+def _login_lines(dest: Path, url: str, login: str) -> list[str]:
+    """Return a login as apt_auth.conf(5) or dnf.conf(5) has it."""
+    if not login:
+        return []
+    user, _, password = login.partition(":")
+    if dest.suffix == ".repo":
+        return [f"username={user}", f"password={password}"]
+    lines = [f"machine {url.removeprefix('https://')}/", f"login {user}"]
+    return [*lines, f"password {password}"] if password else lines
+
+
+def _is_right(dest: Path, url: str, login: str) -> bool:
+    """Return whether the repository has this address and this login."""
+    text = _read(dest) + ("" if dest.suffix == ".repo" else _read(_login_file(dest)))
+    addresses = re.findall(r"^(?:URIs:|baseurl *=) *(\S+?)/*$", text, re.M)
+    logins = re.findall(r"^(?:machine|login|username|password)\b.*", text, re.M)
+    return addresses == [url] and logins == _login_lines(dest, url, login)
+
+
+def _dnf_files(params: dict[str, Any], dest: Path, url: str, login: str) -> Files:
+    key = params["gpg_key"]
+    lines = (
+        f"[{dest.stem}]",
+        f"name={dest.stem}",
+        f"baseurl={url}",
+        *_login_lines(dest, url, login),
+        "enabled=1",
+        "gpgcheck=1",
+        f"repo_gpgcheck={int(params['signed_metadata'])}",
+        "sslverify=1",
+        f"gpgkey={'file://' if key.startswith('/') else ''}{key}",
+    )
+    return {dest: _text(*lines, private=bool(login or split_login(key)[1]))}
+
+
+def _apt_key(module: AnsibleModule, dest: Path, url: str, login: str) -> tuple[Path, Files]:
+    """Return the path of the key, and the key itself if it had to be fetched."""
+    given = module.params["gpg_key"]
+    if given.startswith("/"):
+        return Path(given), {}
+    # apt chooses the format by the suffix.
+    armoured, binary = (dest.parents[1] / "keyrings" / f"{dest.stem}.{s}" for s in ("asc", "gpg"))
+    before = re.findall(r"^# Key: (\S+)", _read(dest), re.M)
+    held = [path for path in (armoured, binary) if path.exists()]
+    if held and before in ([], [split_login(given)[0]]):
+        return held[0], {}
+    if module.check_mode:
+        return armoured, {armoured: (b"", 0o644)}
+    key = fetch_key(module, given, key_login(given, url, login))
+    path = armoured if b"BEGIN PGP PUBLIC KEY" in key else binary
+    return path, {armoured: None, binary: None} | {path: (key, 0o644)}
+
+
+def _apt_files(module: AnsibleModule, dest: Path, url: str, login: str) -> Files:
+    params = module.params
+    key, files = _apt_key(module, dest, url, login)
+    files[_login_file(dest)] = (
+        _text(*_login_lines(dest, url, login), private=True) if login else None
+    )
+    files[dest] = _text(
+        f"# Key: {split_login(params['gpg_key'])[0]}",
+        "Enabled: yes",
+        "Types: deb",
+        f"URIs: {url}",
+        f"Suites: {params['suite']}",
+        f"Components: {' '.join(params['components'])}",
+        "Architectures: amd64",
+        f"Signed-By: {key}",
+    )
+    return files
+
+
+def _apply(module: AnsibleModule, files: Files) -> bool:
+    """Write and remove files; return whether one was different."""
+    changed = False
+    for path, wanted in files.items():
+        held = (path.read_bytes(), stat.S_IMODE(path.stat().st_mode)) if path.exists() else None
+        changed |= held != wanted
+        if held == wanted or module.check_mode:
+            continue
+        if wanted is None:
+            path.unlink()
+            continue
+        path.parent.mkdir(mode=0o755, exist_ok=True)
+        # The new file has its mode before it has a login. apt and dnf ignore its name.
+        temporary = path.with_name(f".{path.name}~")
+        temporary.unlink(missing_ok=True)
+        temporary.touch(mode=0o600)
+        temporary.write_bytes(wanted[0])
+        temporary.chmod(wanted[1])
+        temporary.replace(path)
+    return changed
+
+
+def _without_logins(text: str) -> str:
+    text = re.sub(r"://[^/\s]*@", "://********@", text)
+    return re.sub(r"^((?:username|password) *=).*", r"\1********", text, flags=re.M)
+
+
+def main() -> None:
+    """Run the module."""
+    module = AnsibleModule(
+        argument_spec={
+            "dest": {"type": "path"},
+            "url": {"type": "str", "required": True},
+            "login": {"type": "str", "default": "", "no_log": True},
+            "gpg_key": {"type": "str", "default": "", "no_log": False},
+            "suite": {"type": "str", "default": "stable"},
+            "components": {"type": "list", "elements": "str", "default": ["main"]},
+            "signed_metadata": {"type": "bool", "default": False},
+            "remove_outdated": {"type": "path"},
+        },
+        mutually_exclusive=[("dest", "remove_outdated")],
+        required_one_of=[("dest", "remove_outdated")],
+        supports_check_mode=True,
+    )
+    params = module.params
+    hide_logins(module, params["url"], params["gpg_key"])
+    dest = Path(params["dest"] or params["remove_outdated"])
+    url, login = split_login(params["url"].rstrip("/"))
+    login = params["login"].strip() or login
+    files: Files
+    if dest.suffix not in (".repo", ".sources"):
+        module.fail_json(msg=f"{dest} is no file of a repository; give NAME.sources or NAME.repo")
+    if params["remove_outdated"]:
+        wrong = dest.exists() and not _is_right(dest, url, login)
+        files = dict.fromkeys((dest, _login_file(dest)) if wrong else ())
+    else:
+        if not url.startswith("https://") or not params["gpg_key"].startswith(("https://", "/")):
+            module.fail_json(msg=f"{url} and its gpg_key must be https:// addresses")
+        if re.search(r"\s", login):
+            module.fail_json(msg=f"the login of {url} has a blank; give it as user:password")
+        if dest.suffix == ".repo":
+            files = _dnf_files(params, dest, url, login)
+        else:
+            files = _apt_files(module, dest, url, login)
+    before = _read(dest)
+    after = (files[dest] or (b"", 0))[0].decode() if dest in files else before
+    diff = {"before_header": str(dest), "before": _without_logins(before)}
+    diff |= {"after_header": str(dest), "after": _without_logins(after)}
+    module.exit_json(changed=_apply(module, files), diff=diff)
+
+
+if __name__ == "__main__":
+    main()

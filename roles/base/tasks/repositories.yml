@@ -1,0 +1,23 @@
+---
+# One wrong repository makes every use of apt and dnf fail. The role opennebula_repository writes this one again.
+- name: Remove OpenNebula's repository if it is outdated, or not needed here
+  b2ct.cloud.package_source:
+    remove_outdated: "{{ __base_source_file | format('opennebula') }}"
+    url: "{{ __base_opennebula_repository }}"
+    login: "{{ opennebula_repository_login | default('') }}"
+  when: base_remove_opennebula_repository or __base_opennebula_repository | length > 0
+  register: __base_source_removed
+
+- name: Add the site's repositories
+  b2ct.cloud.package_source:
+    dest: "{{ __base_source_file | format(item.name) }}"
+    url: "{{ item.url }}"
+    login: "{{ base_repository_logins[item.name] | default('') }}"
+    gpg_key: "{{ item.gpg_key }}"
+    suite: "{{ item.suite | default(omit) }}"
+    components: "{{ item.components | default(omit) }}"
+    signed_metadata: "{{ item.signed_metadata | default(omit) }}"
+  loop: "{{ base_repositories }}"
+  loop_control:
+    label: "{{ item.name }}"
+  register: __base_sources_added

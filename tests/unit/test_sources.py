@@ -1,0 +1,199 @@
+"""Package repositories: the same on media and in roles, as the vendor lays them out."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+
+from b2ct.errors import ProblemsError
+from b2ct.inventory import Secret, inventory, needed_secrets
+from b2ct.load import load_site, read_site
+from b2ct.model import RELEASES, Release, Site
+from b2ct.model.lines import LINES
+from b2ct.redact import Redactor
+from b2ct.render import NoHashes, render_node, render_site
+from tests.opennebula.build import PUBLISHED
+from tests.opennebula.content import CONFIGURATIONS, packages
+from tests.unit.site_texts import BASE, notes, told
+
+CURRENT = [release for release in RELEASES.values() if not release.legacy]
+EXAMPLE = Path(__file__).parents[2] / "inventories/example/site.yml"
+TOKEN = "not-a-real-token"
+CACHE = """\
+  cache1:
+    roles: [cache]
+    hardware: box
+    release: debian-13
+    macs: {eno1: "52:54:00:20:02:11", ens1f0: "52:54:00:20:02:12", ens1f1: "52:54:00:20:02:13"}
+    addresses: {service: 10.20.0.31}
+"""
+
+
+def text(release: str, cloud: str, install: str = "", nodes: str = "") -> str:
+    changed = BASE.replace("release: almalinux-9", f"release: {release}\n  {install}")
+    return f"{changed}{nodes}opennebula: {{{cloud}}}\n"
+
+
+def load(folder: Path, content: str) -> Site:
+    (folder / "site.yml").write_text(content)
+    return load_site(folder)
+
+
+def about(found: list[str], subject: str = "opennebula.version") -> list[str]:
+    return [one.partition(f"{subject}: ")[2] for one in found if f" {subject}: " in one]
+
+
+def media(site: Site, name: str) -> list[str]:
+    node = site.resolved[name]
+    own, common = render_node(site, node, NoHashes()), render_site(site, node.release, NoHashes())
+    return [own.text, common.text]
+
+
+def vendors_folder(release: Release) -> str:
+    major = release.major
+    return f"Debian/{major}" if release.suite else f"AlmaLinux/{major}/x86_64"
+
+
+@pytest.mark.parametrize("version", PUBLISHED)
+@pytest.mark.parametrize("release", CURRENT, ids=lambda release: release.id.value)
+def test_media_roles_and_precheck_use_what_the_vendor_publishes(
+    release: Release, version: str, tmp_path: Path
+) -> None:
+    content = text(release.id, f"version: '{version}'")
+    if vendors_folder(release) not in PUBLISHED[version]:
+        (problem,) = told(tmp_path, content)
+        assert f"OpenNebula {version} has no public packages for {release.title}," in problem
+        better = re.search(r'write version: "(.*?)"', problem)[1]
+        assert vendors_folder(release) in PUBLISHED[better]
+        return
+    assert about(notes(tmp_path, content)) == []
+    site = load_site(tmp_path)
+    address = f"https://downloads.opennebula.io/repo/{version}/{vendors_folder(release)}"
+    index = "dists/stable/Release" if release.suite else "repodata/repomd.xml"
+    hosts = inventory(site).host_variables
+    for name, role in (("control1", "frontend"), ("node1", "node")):
+        assert hosts[name][f"opennebula_{role}_repository"] == address
+        assert f"{address}/{index}" in hosts[name]["precheck_repositories"]
+    for medium in media(site, "node1"):
+        assert re.findall(r"(?:URIs: |baseurl=)(\S*opennebula[^\s']*)", medium) == [address]
+
+
+@pytest.mark.parametrize("version", LINES)
+def test_the_table_fits_the_vendors_packages(version: str) -> None:
+    line, files = LINES[version], CONFIGURATIONS[version]
+    for service in line.services:
+        content = yaml.safe_load(files[service.file])
+        section = content[service.section] if service.section else content
+        assert service.key in section
+        assert service.port == section.get(":port", section.get("port"))
+    assert ("GRPC_LISTEN_ADDRESS" in line.listen_settings) == ("GRPC" in files["oned.conf"])
+    made = {package.name: package for package in packages(version)}
+    units = {unit for name in line.frontend_packages for unit in made[name].units}
+    assert {f"{unit}.service" for unit in (*line.units, "opennebula-hem")} == units
+    assert set(line.node_packages) <= set(made)
+
+
+def test_a_site_without_version_keeps_7_0(tmp_path: Path) -> None:
+    assert load(tmp_path, BASE).opennebula.version == "7.0"
+    (note,) = read_site(tmp_path).notes
+    assert note.message == "opennebula.version: it is not set, so the site gets OpenNebula 7.0"
+    with pytest.raises(ProblemsError):
+        load(tmp_path, text("debian-13", ""))
+
+
+@pytest.mark.parametrize(
+    ("cloud", "note"),
+    [
+        ("version: '7.6'", "b2ct does not know OpenNebula 7.6, and sets it up like 7.4"),
+        ("version: '7.10'", "b2ct does not know OpenNebula 7.10"),
+        ("version: '7.0', repository: 'https://m.example.org'", "check that your repository has"),
+        ("version: '7.3', repository: 'https://m.example.org'", "has no release line 7.3"),
+    ],
+)
+def test_what_may_exist_gets_a_note(cloud: str, note: str, tmp_path: Path) -> None:
+    (found,) = about(notes(tmp_path, text("debian-13", cloud)))
+    assert note in found
+
+
+@pytest.mark.parametrize(
+    ("cloud", "problem"),
+    [
+        ("version: '7.1'", 'the number of previews; write version: "7.2"'),
+        ("version: '7.0', repository: 'https://downloads.opennebula.io/repo/'", "no public"),
+    ],
+)
+def test_what_does_not_exist_is_a_problem(cloud: str, problem: str, tmp_path: Path) -> None:
+    (found,) = about(told(tmp_path, text("debian-13", cloud)))
+    assert problem in found
+
+
+def test_one_of_several_hypervisors_without_packages(tmp_path: Path) -> None:
+    node = CACHE.replace("[cache]", "[hypervisor]")
+    assert about(notes(tmp_path, text("debian-12", "version: '7.0'", nodes=node)))
+    assert about(told(tmp_path, text("debian-12", "version: '6.10'", nodes=node)))
+
+
+def test_a_cache_needs_no_packages_of_opennebula(tmp_path: Path) -> None:
+    for version in ("7.0", "7.4"):
+        assert about(notes(tmp_path, text("debian-12", f"version: '{version}'", nodes=CACHE))) == []
+        site = load_site(tmp_path)
+        assert not any("opennebula.io" in medium for medium in media(site, "cache1"))
+        hosts = inventory(site).host_variables
+        assert "opennebula" not in str(hosts["cache1"]["precheck_repositories"])
+        assert [name for name in hosts if hosts[name]["base_remove_opennebula_repository"]] == [
+            "cache1"
+        ]
+
+
+@pytest.mark.parametrize("release", ["debian-12", "almalinux-9"])
+@pytest.mark.parametrize("in_vault", [False, True])
+def test_a_login_reaches_no_medium(release: str, in_vault: bool, tmp_path: Path) -> None:
+    user = "" if in_vault else f"ada%40lab:{TOKEN}@"
+    cloud = f"version: '7.4', repository: 'https://{user}ee.example.org/repo'"
+    own = f"name: own, url: 'https://{user}own.example.org', gpg_key: 'https://own.example.org/k'"
+    if in_vault:
+        cloud, own = f"{cloud}, repository_login: vault_one", f"{own}, login: vault_own"
+    found = notes(tmp_path, text(release, cloud, f"repositories: [{{{own}}}]"))
+    assert sum("contains a password or token" in note for note in found) == (0 if in_vault else 2)
+    assert TOKEN not in str(found)
+    site = load_site(tmp_path)
+    for medium in media(site, "node1"):
+        assert not re.search(f"{TOKEN}|ee.example.org|own.example.org", medium)
+    node = inventory(site).host_variables["node1"]
+    one, other = (
+        (Secret("vault_one"), Secret("vault_own")) if in_vault else [f"ada@lab:{TOKEN}"] * 2
+    )
+    assert node["opennebula_repository_login"] == one
+    assert node["base_repository_logins"] == {"own": other}
+    assert len(node["precheck_logins"]) == 2
+    assert TOKEN not in json.dumps({k: v for k, v in node.items() if "login" not in k}, default=str)
+    assert ({"vault_one", "vault_own"} <= {need.name for need in needed_secrets(site)}) == in_vault
+
+
+def test_the_password_of_a_login_is_hidden_in_logs() -> None:
+    assert Redactor([f"ada:{TOKEN}"])(f"password={TOKEN}") == "password=[secret]"
+
+
+def test_a_login_of_a_mirror_gets_a_note(tmp_path: Path) -> None:
+    mirror = f"mirrors: {{debian-12: {{url: 'https://ada:{TOKEN}@m.example.org'}}}}"
+    found = notes(tmp_path, text("debian-12", "", mirror))
+    assert "is copied to media" in about(found, "install.mirrors.debian-12.url")[0]
+    node = inventory(load_site(tmp_path)).host_variables["node1"]
+    assert TOKEN not in str(node["precheck_repositories"])
+
+
+def test_a_pair_on_el_is_told_the_lines_for_elrepo(tmp_path: Path) -> None:
+    raw = yaml.safe_load(EXAMPLE.read_text())
+    repositories = raw["install"].pop("repositories")
+    (note,) = about(notes(tmp_path, yaml.safe_dump(raw, sort_keys=False)), "ha.volumes")
+    assert [yaml.safe_load(re.search(r"add (\{.*\});", note)[1])] == repositories
+    assert about(notes(tmp_path, EXAMPLE.read_text()), "ha.volumes") == []
+    hosts = inventory(load_site(tmp_path)).host_variables
+    assert [one["name"] for one in hosts["control1"]["base_repositories"]] == ["elrepo"]
+    assert hosts["node3"]["base_repositories"] == [], "apt cannot read it"
+    found = notes(tmp_path, EXAMPLE.read_text().replace("      family: el\n", ""))
+    assert any("both apt and dnf will read 'elrepo'" in one for one in found)
