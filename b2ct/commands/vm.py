@@ -54,7 +54,8 @@ def try_(
 
     The report shows how long each step took: placed by the scheduler, image copied, started by the
     hypervisor, booted, and the ssh key accepted. If a step fails, it shows OpenNebula's reason and
-    what to look at.
+    what to look at. Then it tries a port that the machine's security groups do not open: the
+    request must be dropped.
 
     The ssh key is new and exists only while the command runs. The machine is also removed after
     Ctrl-C, and if the connection is lost.

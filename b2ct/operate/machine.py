@@ -3,7 +3,7 @@
 Two programs do the work on the hosts: ``machine_oned.py`` on the front-end, which has OpenNebula's
 login, and ``machine_ssh.py`` on a host that reaches the machine. That is the front-end if it is in
 the machine's network. Else it is the hypervisor: it has the network's bridge, though often no
-address there.
+address there. The same host then tries a port that the machine's security groups do not open.
 """
 
 from __future__ import annotations
@@ -18,7 +18,10 @@ from xml.etree import ElementTree
 
 from b2ct.console import human_time
 from b2ct.errors import B2ctError
+from b2ct.model import Role
+from b2ct.model.cloud import FILTERING
 from b2ct.operate.frontend import Frontend
+from b2ct.operate.machine_oned import address_of
 from b2ct.operate.machine_report import MachineReport, Step
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
@@ -35,6 +38,12 @@ _PAUSE_S: Final = 0.3
 #: How often a running machine's state is read while ssh is tried.
 _WATCH_S: Final = 3.0
 _SSH_PORT: Final = 22
+#: More than the ssh program needs to try two ports.
+_PROBE_S: Final = 60.0
+_OPEN_HINT: Final = (
+    "Look at {host}: sysctl net.bridge.bridge-nf-call-iptables must be 1, and iptables -S must show"
+    " the chains of a running machine; b2ct verify --only security_groups tests the hypervisors"
+)
 
 #: The steps: what a report calls each, what it says when it fails, and what to look at then.
 STEPS: Final = (
@@ -58,7 +67,7 @@ STEPS: Final = (
         "booted, ssh answers",
         "it does not answer to ssh",
         "its console in the web front-end, after b2ct vm try --keep: does it boot, and has it its"
-        " address? Do the security groups of its network allow port 22?",
+        " address? A machine that is kept needs security groups that allow port 22",
     ),
     (
         "ssh accepts the key",
@@ -129,7 +138,7 @@ def try_machine(
     """Start a machine from a template, wait until ssh lets a new key in, and remove the machine.
 
     :param hosts: connections to the front-end and to the hypervisors.
-    :param keep: leave the machine there, also if a step fails.
+    :param keep: leave the machine there, also if a step fails; its security groups stay unchanged.
     :raises B2ctError: OpenNebula does not answer, or refuses to make the machine.
     """
     key = new_key("b2ct-test-machine")
@@ -140,7 +149,9 @@ def try_machine(
         leftovers = tuple(cloud("remove_leftovers"))
         lifetime = 0 if keep else int(limit_s + _GRACE_S)
         begun = time.monotonic()
-        made = cloud("start", template, owner, key.public.strip(), lifetime)
+        here = frontend.name in hosts.site.with_role(Role.HYPERVISOR)
+        probe = {"port": port, "drivers": FILTERING, "here": here}
+        made = cloud("start", template, owner, key.public.strip(), lifetime, probe)
         trial = _Trial(
             hosts, frontend, cloud, made, begun=begun, limit_s=limit_s, progress=progress
         )
@@ -167,6 +178,8 @@ def try_machine(
         log=log,
         kept=keep,
         leftovers=leftovers,
+        closed_port=trial.closed_port,
+        filtering=trial.filtering,
     )
 
 
@@ -195,7 +208,12 @@ class _Trial:
         self._progress = progress
         self._times: list[float] = []
         self.number: int = made["number"]
-        self.host = self.address = self.client = ""
+        self.host = self.address = self.client = self.filtering = ""
+        self.closed_port = 0
+        self._driver: str = made["driver"]
+        #: A port that the security groups close, and one that they open; 0 without one.
+        self._ports = {key: int(made[key]) for key in ("closed", "control")}
+        self._probed: dict[str, str] = {}
 
     @property
     def steps(self) -> tuple[Step, ...]:
@@ -215,7 +233,30 @@ class _Trial:
             _, words, hint = STEPS[len(self._times)]
             hint = hint.format(number=self.number, host=self.host)
             return f"{words}: {error}", f"Look at {hint}", self._cloud("log")
-        return "", "", ""
+        problem = self._judge_ports()
+        return problem, _OPEN_HINT.format(host=self.host) if problem else "", ""
+
+    def _judge_ports(self) -> str:
+        """Note what the security groups were seen to do; return a problem, or an empty text."""
+        port = self._ports["closed"]
+        if self._driver not in FILTERING:
+            driver = f"the driver {self._driver}" if self._driver else "an unknown driver"
+            self.filtering = f"not tested, because its network has {driver}"
+        elif not port:
+            self.filtering = "not tested, because they leave no port closed"
+        elif "closed" not in self._probed:
+            return f"port {port} could not be tried: {self._probed['reason']}"
+        elif self._probed["closed"] != "silent":
+            return (
+                f"its security groups do not filter: no rule opens port {port}, but a request from"
+                f" {self.client} reached the machine"
+            )
+        elif self._probed["control"] == "silent":
+            self.filtering = "not tested, because the machine's own firewall drops requests, too"
+        else:
+            self.closed_port = port
+            self.filtering = f"port {port} is dropped, as no rule opens it"
+        return ""
 
     def _reach(self, count: int) -> None:
         """Note that so many steps are done."""
@@ -262,7 +303,7 @@ class _Trial:
 
     def _wait_for_ssh(self, key: KeyPair, port: int) -> None:
         machine = self._read()
-        self.address = _address(machine, "NIC")
+        self.address = address_of(machine, "NIC")
         self.client = self.host if self._bridged else self._frontend.name
         if not self.address:
             raise _StepError("OpenNebula gave it no address")
@@ -276,16 +317,27 @@ class _Trial:
             "user": self._user,
             "address": self.address,
             "port": port,
-            "own": _address(machine, "NIC_ALIAS[last()]") if self._bridged else "",
+            "own": address_of(machine, "NIC_ALIAS[last()]") if self._bridged else "",
             "bridge": machine.findtext("TEMPLATE/NIC/BRIDGE") if self._bridged else "",
             "limit_s": max(self._end - time.monotonic(), 1),
+            **self._ports,
         }
         backend = NodeBackend(self._hosts.connections[self.client], self._hosts.sockets, _ANSWER_S)
         with contextlib.closing(LineProgram(backend, _source("machine_ssh"))) as program:
             program.write(json.dumps(wanted))
             reason = self._follow(program)
+            if not reason and self._ports["closed"]:
+                self._progress("trying a closed port", 0, 0)
+                self._probed = self._await_probe(program)
         if reason:
             raise _StepError(f"{reason} ({self.address}, tried from {self.client})")
+
+    def _await_probe(self, program: LineProgram) -> dict[str, str]:
+        for event in _events(program, time.monotonic() + _PROBE_S):
+            if event.get("event") == "probed":
+                return event
+            self._cloud("info")  # the program on the front-end ends without requests
+        return {"reason": program.error or "no answer"}
 
     def _follow(self, program: LineProgram) -> str:
         """Follow the ssh program until the key is accepted; return the reason if it is not."""
@@ -303,11 +355,6 @@ class _Trial:
 
 def _source(name: str) -> str:
     return Path(__file__).with_name(f"{name}.py").read_text("utf-8")
-
-
-def _address(machine: ElementTree.Element, card: str) -> str:
-    found = (machine.findtext(f"TEMPLATE/{card}/{key}") for key in ("IP", "IP6_GLOBAL", "IP6"))
-    return next(filter(None, found), "")
 
 
 def _events(program: LineProgram, end: float) -> Iterator[dict[str, str]]:

@@ -2,7 +2,8 @@
 
 A request is a line of JSON: the name of a method of :class:`Machine`, and its arguments. So is
 the answer: ``{"value": …}`` or ``{"error": "…"}``. When the requests end, for whatever reason, the
-machine is removed. If this program is killed, too, the next one finds the machine by an attribute.
+machine is removed, and so is its security group. If this program is killed, too, the next one finds
+both by an attribute.
 
 Arguments: endpoint, login file, CA file. Requires only Python 3.6.
 """
@@ -35,6 +36,8 @@ REMOVAL_S = 240.0
 _PAUSE_S = 0.5
 _LOG_LINES = 12
 _DONE = "6"
+#: The ports that show whether security groups filter are the first free ones from here downwards.
+_FIRST_PORT = 65000
 #: LCM states of a machine that is being removed: EPILOG, SHUTDOWN and CLEANUP_DELETE.
 _ENDING = ("11", "12", "23")
 
@@ -78,10 +81,16 @@ class Machine:
     def _ask(self, method: str, *arguments: Any) -> ElementTree.Element:  # noqa: ANN401
         return ElementTree.fromstring(self._call(method, *arguments))  # noqa: S314 - from oned
 
-    def start(self, name: str, owner: str, key: str, lifetime_s: int) -> "dict[str, Any]":
+    def start(
+        self, name: str, owner: str, key: str, lifetime_s: int, probe: "dict[str, Any]"
+    ) -> "dict[str, Any]":
         """Start the machine from a template, and let an ssh key in.
 
-        OpenNebula itself removes it after its lifetime, unless that is 0.
+        OpenNebula itself removes it after its lifetime. With a lifetime of 0 it stays, and has the
+        security groups of its template and network only.
+
+        :param probe: the ``port`` of ssh, the network ``drivers`` that filter, and whether the
+            machine may run ``here``.
         """
         pool = self._ask("one.templatepool.info", -2, -1, -1)
         found = [one for one in pool.findall("VMTEMPLATE") if one.findtext("NAME") == name]
@@ -104,7 +113,11 @@ class Machine:
             keys = _add(context, "SSH_PUBLIC_KEY", "")
         keys.text = f"{key}\n{keys.text or ''}".strip()
         more.append(context)
-        bridged = self._is_bridged(card)
+        net = self._network(card)
+        driver = net.findtext("VN_MAD", "") if net is not None else ""
+        filters = driver in probe["drivers"]
+        # Security groups filter only what crosses a bridge, and not what its host sends.
+        bridged = net is not None and _is_bridged(net, always=filters and probe["here"])
         if bridged:
             more.extend(copy.deepcopy(source.findall("TEMPLATE/NIC_ALIAS")))
             more.append(_second_address(card))
@@ -113,38 +126,63 @@ class Machine:
             _add(end, "ACTION", "terminate-hard")
             _add(end, "TIME", f"+{lifetime_s}")
         self._mine = True
+        hold = filters and lifetime_s > 0
         text = ElementTree.tostring(more, "unicode")
         self._number = self._call(
             "one.template.instantiate",
-            *(int(source.findtext("ID", "")), "b2ct-test-machine", False, text, False),
+            *(int(source.findtext("ID", "")), "b2ct-test-machine", hold, text, False),
         )
+        closed = control = 0
+        if hold:
+            closed, control = self._admit(probe["port"], bridged=bridged)
+            self._call("one.vm.action", "release", self._number)
+        elif filters:
+            closed = _closed_port(self._ask("one.vm.info", self._number), (probe["port"],))
         return {
             "number": self._number,
             "user": context.findtext("USERNAME") or "root",
             "bridged": bridged,
+            "driver": driver,
+            "closed": closed,
+            "control": control,
         }
 
-    def _is_bridged(self, card: ElementTree.Element) -> bool:
-        """Whether ssh must come from the machine's bridge: this host is not in its network."""
+    def _network(self, card: ElementTree.Element) -> "ElementTree.Element | None":
         if card.findtext("NETWORK_ID"):
-            net = self._ask("one.vn.info", int(card.findtext("NETWORK_ID", "")))
-        else:
-            owner = card.findtext("NETWORK_UNAME") or "oneadmin"
-            pool = self._ask("one.vnpool.info", -2, -1, -1).findall("VNET")
-            named = [one for one in pool if one.findtext("NAME") == card.findtext("NETWORK")]
-            if not named:
-                return False
-            net = min(named, key=lambda one: one.findtext("UNAME") != owner)
-        address = net.findtext("AR_POOL/AR/IP") or net.findtext("AR_POOL/AR/IP6")
-        if not address or net.findtext("BRIDGE_TYPE") != "linux":
-            return False
-        route = subprocess.run(
-            ["ip", "route", "get", address],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            check=False,
-        )
-        return route.returncode != 0 or b" via " in route.stdout
+            return self._ask("one.vn.info", int(card.findtext("NETWORK_ID", "")))
+        owner = card.findtext("NETWORK_UNAME") or "oneadmin"
+        pool = self._ask("one.vnpool.info", -2, -1, -1).findall("VNET")
+        named = [one for one in pool if one.findtext("NAME") == card.findtext("NETWORK")]
+        return min(named, key=lambda one: one.findtext("UNAME") != owner, default=None)
+
+    def _admit(self, ssh_port: int, *, bridged: bool) -> "tuple[int, int]":
+        """Give the held machine a security group that lets the ssh client in, and nobody else.
+
+        Return a port that stays closed, and one that is open although nothing listens there. Groups
+        that leave no port closed are taken from the machine.
+        """
+        machine = self._ask("one.vm.info", self._number)
+        address = address_of(machine, "NIC")
+        client = address_of(machine, "NIC_ALIAS[last()]") if bridged else _sender(address)
+        if not client:
+            return 0, 0
+        closed = _closed_port(machine, (ssh_port,))
+        rules = []
+        replaced = [] if closed else _groups(machine)
+        if not closed:
+            closed = _FIRST_PORT - (ssh_port == _FIRST_PORT)
+            rules.append('PROTOCOL="ALL",RULE_TYPE="OUTBOUND"')
+        control = closed + 1 + (ssh_port == closed + 1)
+        ports = f'RANGE="{ssh_port},{control}"'
+        rules.append(f'PROTOCOL="TCP",RULE_TYPE="INBOUND",{ports},IP="{client}",SIZE="1"')
+        lines = [f'NAME="b2ct-test-machine-{self._number}"', f'{MARK}="{self._mark}"']
+        lines += [f"RULE=[{rule}]" for rule in rules]
+        group = self._call("one.secgroup.allocate", "\n".join(lines))
+        card = int(machine.findtext("TEMPLATE/NIC/NIC_ID", ""))
+        self._call("one.vm.attachsg", self._number, card, group)
+        for other in replaced:
+            self._call("one.vm.detachsg", self._number, card, int(other))
+        return closed, control
 
     def info(self) -> str:
         """Return OpenNebula's description of the machine, as XML."""
@@ -184,6 +222,9 @@ class Machine:
         ]
         for number in numbers:
             self._remove_one(number)
+        for group in self._ask("one.secgrouppool.info", -3, -1, -1).findall("SECURITY_GROUP"):
+            if wanted(group.findtext(f"TEMPLATE/{MARK}") or ""):
+                self._call("one.secgroup.delete", int(group.findtext("ID", "")))
         return numbers
 
     def _remove_one(self, number: int) -> None:
@@ -210,6 +251,56 @@ def _add(parent: ElementTree.Element, tag: str, text: str) -> ElementTree.Elemen
     child = ElementTree.SubElement(parent, tag)
     child.text = text
     return child
+
+
+def _is_bridged(net: ElementTree.Element, *, always: bool) -> bool:
+    """Whether ssh must come from the machine's bridge, as when this host is not in its network."""
+    address = net.findtext("AR_POOL/AR/IP") or net.findtext("AR_POOL/AR/IP6")
+    if not address or net.findtext("BRIDGE_TYPE") != "linux":
+        return False
+    route = subprocess.run(
+        ["ip", "route", "get", address],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        check=False,
+    )
+    return always or route.returncode != 0 or b" via " in route.stdout
+
+
+def address_of(machine: ElementTree.Element, card: str) -> str:
+    """Return the address of a machine's card; an empty text if it has none."""
+    found = (machine.findtext(f"TEMPLATE/{card}/{key}") for key in ("IP", "IP6_GLOBAL", "IP6"))
+    return next(filter(None, found), "")
+
+
+def _sender(address: str) -> str:
+    """Return the address from which this host connects to another; empty if it has no route."""
+    with socket.socket(
+        socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM
+    ) as one:
+        return "" if not address or one.connect_ex((address, 9)) else str(one.getsockname()[0])
+
+
+def _groups(machine: ElementTree.Element) -> "list[str]":
+    return list(filter(None, (machine.findtext("TEMPLATE/NIC/SECURITY_GROUPS") or "").split(",")))
+
+
+def _closed_port(machine: ElementTree.Element, others: "tuple[int, ...]") -> int:
+    """Return a TCP port that the groups of the first card open to nobody; 0 if there is none."""
+    groups = _groups(machine)
+    if not groups:
+        return 0  # the driver then allows everything
+    opened = set(others)
+    for rule in machine.findall("TEMPLATE/SECURITY_GROUP_RULE"):
+        if (
+            rule.findtext("SECURITY_GROUP_ID") in groups
+            and rule.findtext("RULE_TYPE", "").upper() == "INBOUND"
+            and rule.findtext("PROTOCOL", "").upper() in ("TCP", "ALL")
+        ):
+            for part in (rule.findtext("RANGE") or "0:65535").split(","):
+                ends = part.split(":")
+                opened.update(range(int(ends[0]), int(ends[-1]) + 1))
+    return next((port for port in range(_FIRST_PORT, 0, -1) if port not in opened), 0)
 
 
 def _second_address(card: ElementTree.Element) -> ElementTree.Element:

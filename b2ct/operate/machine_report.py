@@ -25,7 +25,8 @@ class MachineReport:
     """The result. ``problem`` says which step failed, ``hint`` what to look at.
 
     ``client`` is the node from which ssh was tried; ``leftovers`` are machines of killed runs that
-    were removed.
+    were removed. ``closed_port`` is the port that the security groups were seen to drop;
+    ``filtering`` says so, or why it was not seen.
     """
 
     template: str
@@ -39,10 +40,12 @@ class MachineReport:
     log: str = ""
     kept: bool = False
     leftovers: tuple[int, ...] = ()
+    closed_port: int = 0
+    filtering: str = ""
 
     @property
     def good(self) -> bool:
-        """Whether ssh accepted the key."""
+        """Whether ssh accepted the key, and no port is open that should be closed."""
         return not self.problem
 
     @property
@@ -61,6 +64,7 @@ class MachineReport:
         lines += [f"  {line}" for line in step_lines(self.steps)]
         if self.good:
             lines.append(f"Reachable over ssh at {self.address} after {human_time(self.seconds)}.")
+            lines += [f"Security groups: {self.filtering}."] if self.filtering else []
         else:
             lines.append(f"FAILED: {self.explanation}")
         if self.kept:

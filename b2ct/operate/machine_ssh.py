@@ -1,9 +1,10 @@
 """Wait until a virtual machine lets an ssh key in. This program runs on a host that reaches it.
 
 It reads one line of JSON, and writes one for each event: ``waiting``; ``answers``, once an ssh
-server does; ``refused`` with the reason; and ``in``. With ``bridge``, the program first gets a
-network namespace of its own on that bridge, with the address ``own``. The kernel removes it when
-the program ends, however it ends.
+server does; ``refused`` with the reason; ``in``; and, if it is given a ``closed`` port, ``probed``
+with what that and the port ``control`` do. With ``bridge``, the program first gets a network
+namespace of its own on that bridge, with the address ``own``. The kernel removes it when the
+program ends, however it ends.
 
 Requires only Python 3.6.
 """
@@ -11,6 +12,7 @@ Requires only Python 3.6.
 import ctypes
 import json
 import os
+import select
 import signal
 import socket
 import subprocess
@@ -23,6 +25,9 @@ _CLONE_NEWNET = 0x40000000
 _PAUSE_S = 0.5
 _CONNECT_S = 2.0
 _LOGIN_S = 20.0
+_PROBE_S = 10.0
+#: Time for one repetition of a lost request.
+_SILENCE_S = 1.5
 _WORD = "b2ct-is-in"
 
 
@@ -37,12 +42,15 @@ def join(bridge: str, own: str, address: str) -> None:
     if ctypes.CDLL(None, use_errno=True).unshare(_CLONE_NEWNET):
         raise SystemExit(f"cannot make a network namespace: {os.strerror(ctypes.get_errno())}")
     port = f"b2ct{os.getpid()}"
+    mac = ":".join(f"{byte:02x}" for byte in b"\xfe\xff" + os.urandom(4))
     outside = ["nsenter", f"--net=/proc/{parent}/ns/net"]
     version = ["-6"] if ":" in own else ["-4"]
     length = "128" if ":" in own else "32"
     nodad = ["nodad"] if ":" in own else []
     for command in (
         ["ip", "link", "add", "eth0", "type", "veth", "peer", "name", port, "netns", str(parent)],
+        # A bridge takes the lowest address and MTU of its ports, which must not be this one's.
+        [*outside, "ip", "link", "set", port, "address", mac, "mtu", "65535"],
         [*outside, "ip", "link", "set", port, "master", bridge, "up"],
         ["ip", "address", "add", f"{own}/{length}", "dev", "eth0", *nodad],
         ["ip", "link", "set", "eth0", "up"],
@@ -98,6 +106,37 @@ def log_in(address: str, port: int, user: str, key: str) -> str:
         client.wait()
 
 
+def _knock(address: str, port: int) -> socket.socket:
+    link = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
+    link.setblocking(False)
+    link.connect_ex((address, port))
+    return link
+
+
+def _reaction(link: socket.socket, seconds: float) -> str:
+    """Return ``answers`` for a connection, a reset or an ICMP error; else ``silent``."""
+    return "answers" if select.select([], [link], [], seconds)[1] else "silent"
+
+
+def probe(address: str, port: int, closed: int, control: int) -> "dict[str, str]":
+    """Return what a port does that security groups close, and one that they open.
+
+    Nothing listens on either, so the machine refuses a request that reaches it. The closed port is
+    asked first: its answer would be there before those of the other port and of ssh.
+    """
+    with _knock(address, closed) as first:
+        other = ""
+        if control:
+            with _knock(address, control) as second:
+                other = _reaction(second, _PROBE_S)
+        end = time.monotonic() + _LOGIN_S
+        while not answers(address, port):
+            if time.monotonic() > end:
+                raise SystemExit("ssh no longer answers")
+            time.sleep(_PAUSE_S)
+        return {"closed": _reaction(first, _SILENCE_S), "control": other}
+
+
 def _on_alarm(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
     raise TimeoutError
 
@@ -129,6 +168,8 @@ def main() -> None:
             reason = log_in(address, port, wanted["user"], key)
             if not reason:
                 tell("in")
+                if wanted.get("closed"):
+                    tell("probed", **probe(address, port, wanted["closed"], wanted["control"]))
                 return
             tell("refused", reason=reason)
             time.sleep(_PAUSE_S)

@@ -15,6 +15,7 @@ from .images import image_state
 from .lifecycle import begin, schedule
 from .networks import lease
 from .people import quota_problem
+from .security_groups import rules_xml
 
 #: Attributes of a template that belong to the machine; the others are its user's.
 _MACHINE = {
@@ -343,6 +344,7 @@ def vm_xml(world: World, one: Any, extended: bool = True, listed: bool = False) 
     # One that is done has lost them, and kept their numbers.
     kept = one["scheduled"] if one["state"] != 6 and not listed else ()
     actions = "".join(_action_xml(one, action) for action in kept)
+    actions += rules_xml(world, one)
     template = at.to_xml(one["machine"]).replace("</TEMPLATE>", f"{actions}</TEMPLATE>")
     records = "".join(_record(one, record, True) for record in one["history"])
     lock = f"<LOCK><LOCKED>{one['lock']}</LOCKED></LOCK>" if one.get("lock") else ""

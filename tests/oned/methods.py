@@ -11,7 +11,17 @@ from collections.abc import Callable
 from typing import Any
 
 from . import attributes as at
-from . import datastores, images, lifecycle, machines, networks, people, texts, things
+from . import (
+    datastores,
+    images,
+    lifecycle,
+    machines,
+    networks,
+    people,
+    security_groups,
+    texts,
+    things,
+)
 from .core import API, INTERNAL, RefusalError, World, sha256
 
 Method = tuple[str, Callable[..., Any]]
@@ -287,6 +297,8 @@ METHODS: dict[str, Method] = {
     "one.vm.allocate": ("s?b", machines.vm_allocate),
     "one.vm.action": ("si", lifecycle.vm_action),
     "one.vm.recover": ("ii", lifecycle.vm_recover),
+    "one.vm.attachsg": ("iii", security_groups.vm_attachsg),
+    "one.vm.detachsg": ("iii", security_groups.vm_detachsg),
     "one.vm.lock": ("ii?b", machines.vm_lock),
     "one.vm.unlock": ("i", machines.vm_unlock),
     "one.zonepool.info": (

@@ -7,6 +7,7 @@ from typing import Any
 
 from . import attributes as at
 from .core import ACTION, INTERNAL, RefusalError, World, check_name
+from .security_groups import users_of
 
 
 def template_allocate(oned: Any, user: Any, text: str) -> int:
@@ -84,6 +85,10 @@ def secgroup_delete(oned: Any, user: Any, oid: int) -> int:
         raise RefusalError(
             ACTION,
             "Cannot delete security group. The default security group (ID 0) cannot be deleted.",
+        )
+    if users_of(oned.world, oid):
+        raise RefusalError(
+            ACTION, "Cannot delete security group. The security group has VMs using it"
         )
     oned.world.drop("secgroup", oid)
     return oid

@@ -1,4 +1,4 @@
-"""Whether the cloud does its work: a virtual machine starts, and ssh works."""
+"""Whether the cloud does its work: a virtual machine starts, ssh works, and ports close."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from testinfra.host import Host
 
 from b2ct.model import Role
 from b2ct.operate.frontend import Frontend, is_active
-from b2ct.operate.machine import try_machine
+from b2ct.operate.machine import STEPS, try_machine
+from b2ct.operate.machine_report import MachineReport
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import STEP, Job
 
@@ -20,13 +21,9 @@ UNITS = ("opennebula",)
 ROLES = ()
 
 
-def test_machine_starts(
-    host: Host,
-    variables: Mapping[str, Any],
-    job: Job,
-    record_property: Callable[[str, object], None],
-) -> None:
-    """A virtual machine starts, and ssh works"""
+@pytest.fixture(scope="module")
+def report(host: Host, variables: Mapping[str, Any], job: Job) -> MachineReport:
+    """Return what became of a test machine."""
     template = job.site.opennebula.test_template
     if template is None:
         pytest.skip("opennebula.test_template is not set in site.yml")
@@ -34,7 +31,24 @@ def test_machine_starts(
         pytest.skip("this front-end is a standby")
     names = (job.target.name, *job.site.with_role(Role.HYPERVISOR))
     with job.open(RemoteHosts, names) as hosts:
-        report = try_machine(hosts, Frontend.of(job.target.name, variables), template)
+        return try_machine(hosts, Frontend.of(job.target.name, variables), template)
+
+
+def test_machine_starts(
+    report: MachineReport, record_property: Callable[[str, object], None]
+) -> None:
+    """A virtual machine starts, and ssh works"""
     for step in report.steps:
         record_property(STEP, step)
-    assert report.good, report.explanation
+    assert report.good or _only_the_filter_failed(report), report.explanation
+
+
+def test_closed_port(report: MachineReport) -> None:
+    """Security groups drop a request for a port that they do not open"""
+    assert not _only_the_filter_failed(report), report.explanation
+    if not report.closed_port:
+        pytest.skip(report.filtering or "no machine answered")
+
+
+def _only_the_filter_failed(report: MachineReport) -> bool:
+    return len(report.steps) == len(STEPS) and not report.filtering

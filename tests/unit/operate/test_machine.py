@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import ast
+import contextlib
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -155,6 +157,85 @@ def test_two_admins_at_once(cloud: Cloud) -> None:
     assert cloud.machines == []
 
 
+@contextlib.contextmanager
+def dropped(*ports: int) -> Iterator[None]:
+    """Let the kernel drop requests for ports of the first machine: their queues are full."""
+    with contextlib.ExitStack() as stack:
+        for port in ports:
+            stack.enter_context(socket.create_server(("127.0.7.1", port), backlog=0))
+            stack.enter_context(socket.create_connection(("127.0.7.1", port)))
+        yield
+
+
+def filtered(cloud: Cloud, rule: str = "") -> list[list[dict[str, str]]]:
+    """Give the network a driver that filters; return the rules with which each machine runs."""
+    groups = 0
+    if rule:
+        cloud.call("one.secgroup.allocate", f'NAME="site"\nRULE=[RULE_TYPE="inbound",{rule}]')
+        groups = 100
+    cloud.call("one.vn.update", 0, f'VN_MAD="fw"\nSECURITY_GROUPS="{groups}"', 1)
+    seen = []
+
+    def entered(one: dict[str, Any]) -> None:
+        if (one["state"], one["lcm"]) == (3, 3):
+            numbers = at.get(one["machine"], "NIC")["SECURITY_GROUPS"].split(",")
+            found = [cloud.oned.world.get("secgroup", int(number)) for number in numbers]
+            seen.append([rule for group in found for rule in at.every(group["template"], "RULE")])
+        cloud.ssh.entered(one)
+
+    cloud.oned.entered = entered
+    return seen
+
+
+def group_names(cloud: Cloud) -> list[str]:
+    return [one["name"] for one in cloud.oned.world.pool("secgroup").values()]
+
+
+def test_groups_that_open_everything_are_replaced_for_the_trial(cloud: Cloud) -> None:
+    seen = filtered(cloud)
+    with dropped(65000):
+        report = try_small(cloud)
+    assert (report.good, report.closed_port) == (True, 65000), report.explanation
+    assert "Security groups: port 65000 is dropped" in report.as_text()
+    [[outbound, inbound]] = seen
+    assert (outbound["PROTOCOL"], outbound["RULE_TYPE"]) == ("ALL", "OUTBOUND")
+    assert (inbound["RANGE"], inbound["SIZE"]) == (f"{cloud.ssh.port},65001", "1")
+    assert inbound["IP"].startswith("127.")
+    assert group_names(cloud) == ["default"]
+
+
+def test_the_groups_of_the_site_stay_and_ssh_is_let_in(cloud: Cloud) -> None:
+    seen = filtered(cloud, 'PROTOCOL="tcp",RANGE="80,64991:65535"')
+    with dropped(64990):
+        assert try_small(cloud).closed_port == 64990
+    assert [rule["RANGE"] for rule in seen[0]] == ["80,64991:65535", f"{cloud.ssh.port},64991"]
+    assert group_names(cloud) == ["default", "site"]
+
+
+def test_a_port_where_nothing_listens_is_not_closed(cloud: Cloud) -> None:
+    filtered(cloud)
+    report = try_small(cloud)
+    assert (report.good, report.closed_port) == (False, 0)
+    assert "its security groups do not filter: no rule opens port 65000" in report.problem
+    assert (cloud.machines, group_names(cloud)) == ([], ["default"])
+
+
+def test_the_firewall_of_the_machine_proves_nothing(cloud: Cloud) -> None:
+    filtered(cloud)
+    with dropped(65000, 65001):
+        report = try_small(cloud)
+    assert (report.good, report.closed_port) == (True, 0)
+    assert "the machine's own firewall" in report.filtering
+
+
+def test_a_machine_that_is_kept_has_only_its_own_groups(cloud: Cloud) -> None:
+    filtered(cloud)
+    report = try_small(cloud, keep=True)
+    assert report.good
+    assert "they leave no port closed" in report.filtering
+    assert at.get(cloud.machines[0]["machine"], "NIC")["SECURITY_GROUPS"] == "0"
+
+
 # A program in the background, as in CI, begins with SIGINT ignored.
 RUN = """
 import signal
@@ -196,15 +277,19 @@ def test_a_run_that_ends_in_the_middle(
 
 
 def test_the_next_run_removes_what_a_killed_front_end_left(cloud: Cloud, tmp_path: Path) -> None:
+    filtered(cloud)
     run = _in_the_middle(cloud, tmp_path)
     [kept] = cloud.machines
     _, pid, _ = at.get(kept["template"], "B2CT_TEST_MACHINE").split()
     os.kill(int(pid), signal.SIGKILL)
     run.communicate()
     assert [one["id"] for one in cloud.machines] == [kept["id"]]
+    assert len(group_names(cloud)) == 2
     cloud.oned.fate = lambda _: Fate()
+    cloud.call("one.vn.update", 0, 'VN_MAD="bridge"', 1)
     report = try_small(cloud)
     assert report.good
+    assert group_names(cloud) == ["default"]
     assert report.leftovers == (kept["id"],)
     assert cloud.machines == []
 

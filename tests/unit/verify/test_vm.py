@@ -49,7 +49,9 @@ def report(
 def test_the_reports_show_the_steps(cloud: Cloud) -> None:
     found, site = report(cloud, "small")
     assert found.good, verify.text(found)
-    (check,) = (check for check in found.checks if check.area == "vm")
+    check, closed = (check for check in found.checks if check.area == "vm")
+    assert closed.outcome is verify.Outcome.SKIPPED
+    assert "its network has the driver bridge" in verify.json_text(found)
     assert [step.title for step in check.steps] == [title for title, _, _ in STEPS]
     page = verify.html(found, site)
     for title, _, _ in STEPS:
@@ -68,11 +70,19 @@ def test_a_machine_that_fails_is_a_failed_check(cloud: Cloud) -> None:
     assert "no KVM here" in verify.html(found, site)
 
 
+def test_a_port_that_should_be_closed_is_a_failed_check(cloud: Cloud) -> None:
+    cloud.call("one.vn.update", 0, 'VN_MAD="fw"', 1)
+    found, _ = report(cloud, "small")
+    outcomes = [check.outcome for check in found.checks if check.area == "vm"]
+    assert sorted(outcomes) == sorted([verify.Outcome.PASSED, verify.Outcome.FAILED])
+    assert "its security groups do not filter" in verify.text(found)
+
+
 def test_nothing_is_started_unasked(cloud: Cloud) -> None:
     """Without a template, and on a front-end that stands by, the check is left out."""
     for template, active in ((None, True), ("small", False)):
         found, _ = report(cloud, template, opennebula_frontend_active=active)
-        assert found.count(verify.Outcome.SKIPPED) == 1
+        assert found.count(verify.Outcome.SKIPPED) == 2
     assert not cloud.oned.world.pool("vm")
 
 
