@@ -13,9 +13,10 @@ from b2ct.image.archive import Vendor
 from b2ct.inventory.roles.cache import site_variables
 from b2ct.model import Release, Site
 from b2ct.render.parts import TargetFile
-from b2ct.render.role import role_file
+from b2ct.render.role import role_file, role_value
 
 _ROLE: Final = "cvmfs_client"
+_KEYS: Final = "__cvmfs_client_signing_keys"
 PACKAGES: Final = tuple(role_variables(_ROLE, "vars/main")["__cvmfs_client_packages"])
 #: The size of a worker's disk is known only when it runs. CVMFS has a shell read its settings.
 _QUOTA: Final = """\
@@ -34,33 +35,36 @@ def read_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
     address = f"{variables['cvmfs_client_package_repository']}/apt"
     suite = f"{release.suite}-prod"
     state = client.get_small_file(f"{address}/dists/{suite}/InRelease")
-    key = client.get_small_file(variables["cvmfs_client_key_url"])
-    return Vendor("cernvm", address, suite, _checked_key(key, variables)), state
+    url, fingerprint = variables["cvmfs_client_key_url"], variables["cvmfs_client_key_fingerprint"]
+    key = extract_key(client.get_small_file(url), fingerprint, url)
+    return Vendor("cernvm", address, suite, key), state
 
 
 def yum_files(site: Site, release: Release) -> Iterator[TargetFile]:
-    """Return the same repository as files of a system with Enterprise Linux, with its key.
+    """Return the same repository as files of a system with Enterprise Linux, with its keys.
 
     :raises B2ctError: the key cannot be downloaded, or has another fingerprint.
     """
-    variables = _variables(site) | role_variables(_ROLE, "vars/RedHat")
-    try:
-        key = Client(Retries(attempts=2)).get_small_file(variables["cvmfs_client_key_url"])
-    except B2ctError as error:
-        raise B2ctError(
-            f"the key of the CVMFS client's packages is missing: {error.message}",
-            "name a mirror in site.yml: cvmfs.package_repository and cvmfs.gpg_key",
-        ) from error
-    text = _checked_key(key, variables, armoured=True).decode()
-    yield _file(variables["__cvmfs_client_key"], text)
-    facts = {"distribution_major_version": release.major, "architecture": "x86_64"}
-    text = role_file(_ROLE, "etc/yum.repos.d/cernvm.repo", {**variables, "ansible_facts": facts})
+    facts = {
+        "os_family": "RedHat",
+        "distribution_major_version": release.major,
+        "architecture": "x86_64",
+    }
+    variables = _variables(site) | {"ansible_facts": facts}
+    variables |= role_variables(_ROLE, "vars/main") | role_variables(_ROLE, "vars/RedHat")
+    variables[_KEYS] = role_value(variables[_KEYS], variables)
+    for key in variables[_KEYS]:
+        try:
+            data = Client(Retries(attempts=2)).get_small_file(key["url"])
+        except B2ctError as error:
+            raise B2ctError(
+                f"the key of the CVMFS client's packages is missing: {error.message}",
+                "name a mirror in site.yml: cvmfs.package_repository and cvmfs.gpg_key",
+            ) from error
+        text = extract_key(data, key["fingerprint"], key["url"], armoured=True).decode()
+        yield _file(key["dest"], text)
+    text = role_file(_ROLE, "etc/yum.repos.d/cernvm.repo", variables)
     yield _file(variables["__cvmfs_client_source"], text)
-
-
-def _checked_key(key: bytes, variables: dict[str, Any], *, armoured: bool = False) -> bytes:
-    fingerprint = variables["cvmfs_client_key_fingerprint"]
-    return extract_key(key, fingerprint, variables["cvmfs_client_key_url"], armoured=armoured)
 
 
 def files(site: Site) -> Iterator[TargetFile]:

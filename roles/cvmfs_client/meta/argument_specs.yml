@@ -30,7 +30,9 @@ argument_specs:
         description: URL of the vendor's packages, or of a mirror with the same folders (apt and yum).
       cvmfs_client_key_url:
         type: str
-        description: URL of the key that signs the packages.
+        description:
+          - URL of the key that signs the packages.
+          - If that is the vendor's, EL 8 and 9 also get its older key, C(RPM-GPG-KEY-CernVM) in the same folder.
       cvmfs_client_key_fingerprint:
         type: str
         description: Expected fingerprint of the signing key; any other key is refused.

@@ -12,23 +12,19 @@
     group: root
     mode: "0755"
 
-- name: Install the vendor's key after checking its fingerprint
+- name: Install the vendor's keys after checking their fingerprints
   b2ct.cloud.openpgp_key:
-    url: "{{ cvmfs_client_key_url }}"
-    fingerprint: "{{ cvmfs_client_key_fingerprint }}"
-    dest: "{{ __cvmfs_client_key }}"
+    url: "{{ item.url }}"
+    fingerprint: "{{ item.fingerprint }}"
+    dest: "{{ item.dest }}"
+    # dnf imports the older key from its file when a package needs it.
+    rpm: "{{ ansible_facts['os_family'] == 'RedHat' and item.dest == __cvmfs_client_key }}"
     owner: root
     group: root
     mode: "0644"
-
-- name: Import the key into rpm
-  ansible.builtin.rpm_key:
-    key: "{{ __cvmfs_client_key }}"
-    fingerprint: "{{ cvmfs_client_key_fingerprint }}"
-    state: present
-  when:
-    - ansible_facts['os_family'] == 'RedHat'
-    - not ansible_check_mode
+  loop: "{{ __cvmfs_client_signing_keys }}"
+  loop_control:
+    label: "{{ item.dest }}"
 
 - name: Add the repository, and read its package lists
   block:

@@ -11,6 +11,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
+from b2ct.image import cvmfs
+from b2ct.load import load_site
+from b2ct.model import RELEASES, ReleaseId
 from tests.keys import Key
 from tests.media import fattools
 from tests.unit.image.test_worker import EXAMPLE, site
@@ -61,6 +64,23 @@ def test_a_medium(tmp_path: Path, tls_web, vendor: Key, stranger: Key) -> None:
     manifest = json.loads(Path(f"{out}.manifest.json").read_text())
     assert manifest["release"] == "rocky-9"
     assert manifest["kickstarts"] == {"/ks.cfg": hashlib.sha256(text.encode()).hexdigest()}
+
+
+@pytest.mark.parametrize(("release", "both"), [("almalinux-9", True), ("almalinux-10", False)])
+def test_below_el_10_the_vendors_older_key_is_trusted_too(
+    release: str, both: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The keys are those of packaging/rpm in CVMFS's source."""
+    folder = "https://cvmrepo.s3.cern.ch/cvmrepo/yum"
+    keys = [f"{folder}/RPM-GPG-KEY-CernVM-2048 FD80468D49B3B24C341741FC8CE0A76C497EA957"]
+    keys += [f"{folder}/RPM-GPG-KEY-CernVM 70B9890488208E315ED45208230D389D8AE45CE7"] * both
+    monkeypatch.setattr(cvmfs.Client, "get_small_file", lambda _, url: url.encode())
+    monkeypatch.setattr(
+        cvmfs, "extract_key", lambda data, fingerprint, *_, **__: data + f" {fingerprint}".encode()
+    )
+    *written, source = cvmfs.yum_files(load_site(EXAMPLE), RELEASES[ReleaseId(release)])
+    assert [file.lines[0] for file in written] == keys
+    assert "gpgkey=" + " ".join(f"file://{file.path}" for file in written) in source.lines
 
 
 @pytest.mark.parametrize(

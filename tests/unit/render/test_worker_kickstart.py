@@ -154,7 +154,8 @@ class TestPost:
         assert new.read("etc/machine-id") == ""
         assert new.read("etc/pki/rpm-gpg/RPM-GPG-KEY-CernVM") == KEY.decode()
         repository = new.read("etc/yum.repos.d/cernvm.repo")
-        assert "gpgcheck=1\ngpgkey=file:///etc/pki/rpm-gpg/RPM-GPG-KEY-CernVM\n" in repository
+        key = "file:///etc/pki/rpm-gpg/RPM-GPG-KEY-CernVM"
+        assert f"gpgcheck=1\ngpgkey={key} {key}-1024\n" in repository
         assert "CVMFS_HTTP_PROXY='http://10.20.0.31:3128'\n" in new.read("etc/cvmfs/default.local")
         assert new.read("etc/cloud/cloud.cfg.d/90_b2ct.cfg").startswith("datasource_list: [OpenN")
         link = new.path("usr/local/bin/apptainer").readlink()
