@@ -62,7 +62,7 @@ class Machine:
     def __init__(self, endpoint: str, auth_file: str, ca_file: str) -> None:
         with Path(auth_file).open() as file:
             self._login = file.readline().strip()
-        options: dict[str, Any] = {}
+        options: dict[str, Any] = {}  # Python does not evaluate it # novermin
         if endpoint.startswith("https"):
             options["context"] = ssl.create_default_context(cafile=ca_file or None)
         # A new connection for each call: nginx closes one that is idle while the machine boots, and

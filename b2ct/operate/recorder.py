@@ -34,7 +34,7 @@ held = os.open(folder, os.O_RDONLY)
 os.fsync(held)
 os.close(held)
 print("ready", flush=True)
-while line := sys.stdin.readline():
+for line in iter(sys.stdin.readline, ""):
     os.write(file, line.encode())
     os.fsync(file)
     print(line.strip(), flush=True)

@@ -281,7 +281,7 @@ class Change:
 
     def stage(self) -> str:
         """Write all files that the transaction needs, and return its ID."""
-        ident = datetime.datetime.now(tz=datetime.UTC).strftime("%Y%m%dT%H%M%S%fZ")
+        ident = datetime.datetime.now(tz=datetime.timezone.utc).strftime("%Y%m%dT%H%M%S%fZ")
         shutil.rmtree(PENDING, ignore_errors=True)
         ROOT.mkdir(mode=0o700, parents=True, exist_ok=True)
         ROOT.chmod(0o700)

@@ -80,8 +80,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import
 )
 
 _HEAD = "# Ansible managed"
-#: Content and mode by file; None for a file that must not exist. EL 9 has Python 3.9.
-Files = dict[Path, Optional[tuple[bytes, int]]]  # noqa: UP045
+#: Content and mode by file; None for a file that must not exist.
+Files = dict[Path, Optional[tuple[bytes, int]]]
 
 
 def _read(path: Path) -> str:

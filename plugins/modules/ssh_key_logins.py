@@ -3,7 +3,7 @@
 
 # Ansible expects the imports below the documentation. The code must run with Python 3.7, the
 # oldest version that ansible-core 2.17 supports on a node.
-# ruff: noqa: E402, UP006, UP035, UP045, RUF007, B905
+# ruff: noqa: E402, UP006, UP035, UP045
 
 from __future__ import annotations
 
