@@ -15,6 +15,7 @@ from b2ct.inventory import needed_secrets
 from b2ct.inventory.secrets import ADMINS, ROOT
 from b2ct.load import SITE_FILE, VaultOptions, load_site
 from b2ct.load.vault_passwords import Vault
+from b2ct.model import RELEASES, Family
 from b2ct.new import (
     FIELDS,
     FIRST_ANSWERS,
@@ -52,7 +53,7 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
 
     \b
     Example:
-      b2ct new torino
+      b2ct new torino --release debian-13
       b2ct new torino --domain example.org --ssh-key ~/.ssh/id_rsa.pub --disk 'ssd 480GB' --yes
     """
     file = site if site.suffix in (".yml", ".yaml") else site / SITE_FILE
@@ -103,7 +104,7 @@ def _answer(field: Field, suggestion: str, before: Mapping[str, str]) -> str:
 
 
 def _next_steps(written: tuple[Path, ...], shown: str) -> None:
-    folder = written[0].parent
+    folder, site = written[0].parent, load_site(written[0])
     click.echo("\nNext steps:")
     click.echo(f"  1. Add the MAC addresses or serial numbers: $EDITOR {written[0]}")
     if len(written) > 1:
@@ -113,10 +114,18 @@ def _next_steps(written: tuple[Path, ...], shown: str) -> None:
         click.echo(f"       ansible-vault create {folder}/vault.yml")
         click.echo(f"       {ROOT}: …")
         click.echo(f"       {ADMINS}: {{NAME: …}}")
-        for need in needed_secrets(load_site(written[0])):
+        for need in needed_secrets(site):
             click.echo(f"       {need.name}: …")
     click.echo(f"  3. Check the site:    b2ct check {shown}")
     click.echo(f"  4. Look at it:        b2ct show {shown}")
     image = f"{folder.name}.img"
-    click.echo(f"  5. Make a USB key:    b2ct usb image {shown} --all -o {image}")
+    make = [f"b2ct usb image {shown} --all -o {image}"]
+    # A key for Debian carries a system image, which b2ct builds itself.
+    if RELEASES[site.install.release].family is Family.EL:
+        make.insert(0, f"b2ct base fetch {site.install.release}")
+    click.echo("  5. Make a USB key:    " + f"\n{' ' * 24}".join(make))
+    click.echo(f"                        b2ct usb write {image} /dev/disk/by-id/usb-…")
+    click.echo("  6. Boot each server from it.")
     click.echo(f"     It notes servers whose MAC address is missing: b2ct discover KEY {shown}")
+    click.echo(f"  7. Set up the cloud:  b2ct deploy {shown}")
+    click.echo(f"  8. Check it:          b2ct verify {shown}")

@@ -62,6 +62,24 @@ def test_what_it_writes_is_sound(more: tuple[str, ...]) -> None:
     assert checked.exit_code == 0, checked.output
 
 
+@pytest.mark.parametrize(
+    ("release", "more", "version"),
+    [
+        ("debian-13", (), "7.4"),
+        ("debian-13", ("--hypervisors", "0"), "7.4"),
+        ("almalinux-9", (), "7.4"),
+        ("rocky-8", (), "6.10"),
+    ],
+)
+def test_the_newest_line_of_the_release_is_written(
+    release: str, more: tuple[str, ...], version: str
+) -> None:
+    done = new("torino", *NEEDED, "--release", release, *more)
+    assert load_site(Path("inventories/torino")).opennebula.version == version
+    assert (f"b2ct base fetch {release}" in done.output) == (release != "debian-13")
+    assert done.output.index("b2ct usb write") < done.output.index("b2ct deploy torino")
+
+
 def test_a_virtual_machine_can_start_at_once() -> None:
     """The range is free, the hypervisors have a bridge, and the admin's key opens the machine."""
     assert new("torino", *NEEDED, "--controls", "2", "--hypervisors", "190").exit_code == 0

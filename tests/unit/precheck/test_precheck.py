@@ -21,6 +21,7 @@ from ansible_collections.b2ct.cloud.plugins.modules import precheck as module
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
+from tests.unit.base.server import serve
 
 pytestmark = pytest.mark.slow
 
@@ -343,6 +344,27 @@ def test_a_name_that_never_answers_does_not_hold_up_the_rest() -> None:
     finally:
         never.set()
     assert found == {"x": "no answer within 0 s"}
+
+
+def test_an_index_that_is_missing_stops_the_deployment(tmp_path: Path) -> None:
+    """The vault lacks the repository's login, too."""
+    with serve() as server:
+        index = f"{server.url}/7.0/Debian/13/dists/stable/Release"
+        host = {
+            "ansible_connection": "local",
+            "ansible_python_interpreter": sys.executable,
+            "flag": str(tmp_path / "flag"),
+            "precheck_repositories": [index],
+            "precheck_logins": {index: "{{ vault_repository_login | default({}) }}"},
+            "precheck_secrets": [{"name": "vault_repository_login"}],
+        }
+        done = play(tmp_path, {"h_old": host})
+    assert f"h_old: the repository {index} cannot be reached: it answers with HTTP 404" in told(
+        done
+    )
+    assert "opennebula.version" in done.stdout
+    assert "vault_repository_login is missing" in done.stdout
+    assert not (tmp_path / "flag").exists()
 
 
 def test_the_example_site_says_what_its_nodes_need() -> None:
