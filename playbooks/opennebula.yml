@@ -51,4 +51,5 @@
   tags: [opennebula]
   roles:
     - role: b2ct.cloud.opennebula_objects
+      opennebula_objects_fenced_hosts: "{{ opennebula_frontend_fenced_hosts | default([]) }}"
       tags: [opennebula_objects]

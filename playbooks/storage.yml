@@ -1,4 +1,23 @@
 ---
+# For all nodes, because Ansible ends the whole run when every node of a play fails.
+- name: Check that all members of the cluster answer
+  hosts: all
+  become: true
+  gather_facts: false
+  tags: [storage, cluster, san]
+  tasks:
+    - name: Look for members that do not answer
+      ansible.builtin.include_role:
+        name: b2ct.cloud.cluster
+        tasks_from: members.yml
+      when: "'cluster' in group_names"
+
+    - name: Check whether the other members can go on
+      ansible.builtin.include_role:
+        name: b2ct.cloud.san
+        tasks_from: mounted.yml
+      when: "'san' in group_names and cluster_silent | length > 0"
+
 # SBD reads its disks before the cluster starts; those of the SAN come after it.
 - name: Connect the disks of SBD
   hosts: sbd:&san
@@ -11,6 +30,7 @@
       ansible.builtin.import_role:
         name: b2ct.cloud.san
         tasks_from: connect.yml
+      when: cluster_silent | default([]) | length == 0
       tags: [cluster]
 
 - name: Set up the cluster and its fencing
@@ -23,6 +43,7 @@
   tags: [storage]
   roles:
     - role: b2ct.cloud.cluster
+      when: cluster_silent | default([]) | length == 0
       tags: [cluster]
 
 - name: Share the disks of the SAN
@@ -35,4 +56,5 @@
   tags: [storage]
   roles:
     - role: b2ct.cloud.san
+      when: cluster_silent | default([]) | length == 0
       tags: [san]

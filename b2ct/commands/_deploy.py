@@ -68,6 +68,8 @@ class Prepared:
         """Find out which roles of some stages must run, say so, and return what runs them."""
         facts = click.get_current_context().with_resource(TemporaryDirectory(prefix="b2ct-facts-"))
         runner = Runner(replace(self.call, facts=Path(facts)), log, self.redact, view)
+        runner.hosts = self.selected.hosts
+        runner.optional = frozenset(runner.hosts) - set(self.loaded.site.with_role(Role.CONTROL))
         if set(stages) == {PRECHECK} or (full and self.call.check):
             yield runner
             return

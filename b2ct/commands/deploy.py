@@ -41,13 +41,14 @@ def command(
     This does the same as ansible-playbook -i SITE/site.yml playbooks/site.yml, and shows the
     progress of each stage and host. It skips roles for which nothing has changed since they last
     ran, unless you give --full or their stage. If a stage fails on any host, the run ends. Fix the
-    cause and run the command again: it continues there.
+    cause and run the command again: it continues there. If a node other than a control node does
+    not answer, the others are deployed without it, and the run ends by naming it.
 
     Cloud images that the site needs and that are not on this machine yet are downloaded first.
 
     Ansible's complete output is written to a log that only you can read, without the secrets of the
-    vault. The exit code is 0 if every stage succeeded, 1 if one failed, 2 for bad input and 130
-    after Ctrl-C.
+    vault. The exit code is 0 if every stage succeeded, 1 if one failed or a node is not finished, 2
+    for bad input and 130 after Ctrl-C.
 
     \b
     Example:
@@ -69,15 +70,23 @@ def command(
         click.echo(f"Log: {path}", err=True)
         with ready.runner(chosen, log, shown, full=full or bool(names)) as runner:
             ends = deploy(runner, chosen)
+    unfinished = [one for end in ends for one in end.unfinished]
+    for one in unfinished:
+        click.echo(f"Not done: {one.host}: {one.message.strip()}", err=True)
     if not ends[-1].good:
         failure = f"The stage {ends[-1].stage} failed, and the stages after it were not started."
         left = chosen[len(ends) - 1 :] if names else ()
         click.echo(f"{failure}\n{_again(site, left, limit)}\nLog: {path}", err=True)
         click.get_current_context().exit(EXIT_FAILED)
-    count = human_count(len(ready.selected.hosts), "host")
+    behind = [name for name in ready.selected.hosts if name in {one.host for one in unfinished}]
+    count = human_count(len(ready.selected.hosts) - len(behind), "host")
     done = ", ".join(end.stage for end in ends if not end.skipped)
     took = human_time(time.monotonic() - begun)
     click.echo(f"{ready.name}: {done or 'nothing'} done on {count} in {took}.", err=True)
+    if behind:
+        again = _again(site, names, limit)
+        click.echo(f"Not finished: {', '.join(behind)}.\n{again}\nLog: {path}", err=True)
+        click.get_current_context().exit(EXIT_FAILED)
 
 
 _STAGES = "\n".join(f"  {name:<11} {purpose}" for name, purpose in STAGES.items())

@@ -40,9 +40,9 @@ def command(
     Each change has a risk: none, restart (a service restarts), network (connections may be cut)
     or data (data may be lost). The plan comes from Ansible's check mode, which cannot predict
     tasks that depend on earlier changes, above all on a new node; the plan lists these tasks.
-    Like a deployment, the plan ends if the precheck finds a problem or a node does not answer, and
-    skips roles for which nothing has changed, unless you give --full or their stage. To leave out a
-    node that is switched off, use --limit 'all:!NODE'.
+    Like a deployment, the plan ends if the precheck finds a problem or a control node does not
+    answer, goes on without other nodes that do not answer, and skips roles for which nothing has
+    changed, unless you give --full or their stage.
 
     The exit code is 0 with and without changes; with --exit-code it is 3 if there are changes. It
     is 1 if the plan of a host is incomplete, 2 for bad input and 130 after Ctrl-C.

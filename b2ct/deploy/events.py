@@ -93,6 +93,10 @@ class Result:
     hidden: bool = False
     #: The paths among the task's arguments.
     paths: tuple[str, ...] = ()
+    #: The task ran on another host: if it is unreachable, that one is.
+    delegated: bool = False
+    #: The task went on without another host, which did not answer.
+    missed: bool = False
 
 
 Event = PlayBegun | TaskBegun | Notified | Result
@@ -121,6 +125,8 @@ def parse(line: str) -> Event | None:
             items=tuple(_item(item) for item in data.get("items", ())),
             hidden=bool(data["hidden"]),
             paths=tuple(data.get("paths", ())),
+            delegated=bool(data.get("delegated")),
+            missed=bool(data.get("missed")),
         )
     return None
 

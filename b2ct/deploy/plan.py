@@ -73,6 +73,8 @@ class Plan:
     changes: tuple[Change, ...]
     unknown: tuple[Unknown, ...]
     stopped: str = ""
+    #: What a deployment would go on without; also in ``unknown`` if it is about one of ``hosts``.
+    unfinished: tuple[Unknown, ...] = ()
 
     def of(self, host: str) -> tuple[Change, ...]:
         """Return the changes of one host."""
@@ -93,9 +95,11 @@ class Planner(View):
     _results: list[tuple[str, Result]] = field(default_factory=list)
     _handlers: list[Task] = field(default_factory=list)
     _unknown: list[Unknown] = field(default_factory=list)
+    _unfinished: list[Unknown] = field(default_factory=list)
 
     def stage(self, stage: str) -> None:
-        """Begin a stage."""
+        """Begin a stage, or begin it again."""
+        self._results = [one for one in self._results if one[0] != stage]
         self._stage = stage
         self.view.stage(stage)
 
@@ -112,6 +116,9 @@ class Planner(View):
         self._unknown += [
             Unknown(failed.host, end.stage, failed.task, failed.message) for failed in end.failures
         ]
+        self._unfinished += [
+            Unknown(one.host, end.stage, one.task, one.message) for one in end.unfinished
+        ]
         self.view.ended(end)
 
     def plan(self, hosts: Iterable[str], stopped: str = "") -> Plan:
@@ -119,7 +126,9 @@ class Planner(View):
         changes = [
             change for stage, result in self._results for change in self._changes(stage, result)
         ]
-        return Plan(tuple(hosts), tuple(changes), tuple(self._unknown), stopped)
+        names = tuple(hosts)
+        unknown = (*self._unknown, *(one for one in self._unfinished if one.host in names))
+        return Plan(names, tuple(changes), unknown, stopped, tuple(self._unfinished))
 
     def _changes(self, stage: str, result: Result) -> Iterator[Change]:
         task = result.task

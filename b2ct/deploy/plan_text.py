@@ -30,6 +30,7 @@ def text(plan: Plan, *, diffs: bool = False) -> str:
     # After an early end, a host without changes may still have some: leave it out.
     hosts = [host for host in plan.hosts if plan.of(host) or not plan.stopped]
     lines = [line for host in hosts for line in _host(plan, host, diffs=diffs)]
+    lines += [f"Not planned: {one.host}: {one.message.strip()}" for one in plan.unfinished]
     if plan.stopped:
         return "\n".join([*lines, *_stopped(plan)]) + "\n"
     for unknown in plan.unknown:
@@ -65,7 +66,7 @@ def _stopped(plan: Plan) -> Iterator[str]:
     """Iterate over the lines that explain why the plan ended early, and what to do."""
     yield f"The plan ends at the stage {plan.stopped}, as a deployment would:"
     for found in plan.unknown:
-        if found.stage == plan.stopped:
+        if found.stage == plan.stopped and found not in plan.unfinished:
             # The precheck's report names the nodes itself.
             where = f"{found.host}: " if found.host and found.stage != PRECHECK else ""
             yield indent(f"{where}{found.message.strip()}", "  ")
@@ -102,6 +103,9 @@ def _host(plan: Plan, host: str, *, diffs: bool) -> Iterator[str]:
     unknown = [found for found in plan.unknown if found.host == host]
     if not changes and not unknown:
         yield f"{host}: nothing to change"
+        return
+    unknown = [found for found in unknown if found not in plan.unfinished]
+    if not changes and not unknown:
         return
     risk = plan.risk(host)
     sure = sum(change.certain for change in changes)

@@ -161,6 +161,10 @@ class Receipts:
             }
         )
 
+    def miss_a_host(self) -> None:
+        """Write no more receipts of roles that depend on other hosts: one of them is missing."""
+        self._others = ""
+
     def _members(self, role: StageRole) -> list[str]:
         return [name for name in self._fleet.matching(role.pattern) if name in self._targets]
 

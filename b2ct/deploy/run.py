@@ -1,4 +1,8 @@
-"""Run the stages of a site one after the other, until one fails."""
+"""Run the stages of a site one after the other, until one fails.
+
+A node that the others do not need is left out when it does not answer. Tasks can also say, by a
+tag, that the run is to go on although something is not done.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +15,17 @@ from pathlib import Path
 from typing import IO, Final, Protocol
 
 from b2ct.deploy import playbook, stages
-from b2ct.deploy.events import Event, Result, Status
+from b2ct.deploy.events import Event, PlayBegun, Result, Status
 from b2ct.deploy.receipts import Due, Receipts
 from b2ct.deploy.stages import PRECHECK
 from b2ct.redact import Redactor
 
 #: Ansible's code for a run that a Ctrl-C ended.
 _INTERRUPTED: Final = 99
+#: The tag of a task whose failure leaves its node out of the rest of the run.
+_LEAVES_OUT: Final = "leaves_out"
+#: The tag of a task that reports what remains to be done, in lines such as ``NODE: why``.
+_UNFINISHED: Final = "unfinished"
 #: The modules that write the files that they name; others only look at them.
 _WRITING: Final = frozenset(
     {
@@ -37,6 +45,8 @@ class Failure:
     message: str
     #: The host did not answer: later stages could not reach it either.
     unreachable: bool = False
+    #: It concerns this host alone: the others can go on.
+    alone: bool = False
 
 
 @dataclass(frozen=True)
@@ -47,6 +57,8 @@ class StageEnd:
     seconds: float
     failures: tuple[Failure, ...] = ()
     skipped: bool = False
+    #: What the stage went on without: nodes that are left out from now on, and parts of its work.
+    unfinished: tuple[Failure, ...] = ()
 
     @property
     def good(self) -> bool:
@@ -71,7 +83,8 @@ class View(Protocol):
 class Runner:
     """Runs stages with the same call of Ansible.
 
-    With ``receipts`` only the roles run that are ``due``.
+    With ``receipts`` only the roles run that are ``due``. ``hosts`` are those that the call
+    selects; it goes on without the ``optional`` ones among them that do not answer.
     """
 
     call: playbook.Call
@@ -80,6 +93,9 @@ class Runner:
     view: View
     receipts: Receipts | None = None
     due: Due = field(default_factory=dict)
+    hosts: tuple[str, ...] = ()
+    optional: frozenset[str] = frozenset()
+    _left_out: frozenset[str] = frozenset()
     _waiting: playbook.Ansible | None = None
 
     def prepare(self) -> None:
@@ -93,40 +109,68 @@ class Runner:
 
     def stage(self, stage: str) -> StageEnd:
         """Run one stage, and report its progress to the view."""
-        due = {role: hosts for role, hosts in self.due.items() if role.stage == stage}
-        if due and not any(due.values()):
+        if self._nothing_due(stage):
             end = StageEnd(stage, 0.0, skipped=True)
             self.view.ended(end)
             return end
-        self.view.stage(stage)
         begun = time.monotonic()
         receipts = None if self.call.check else self.receipts
-        files = _Files(frozenset(role.name for role in due))
-        failed = [
-            Failure(stage, host, "Remove the receipts", why, unreachable=True)
-            for host, why in (receipts.begin(due) if receipts else {}).items()
-        ] or self._play(stage, due, files)
+        files = _Files(frozenset(role.name for role in self._due(stage)))
+        unfinished: list[Failure] = []
+        while True:
+            self.view.stage(stage)
+            silent = receipts.begin(self._due(stage)) if receipts else {}
+            failed = [
+                Failure(stage, host, "Remove the receipts", why, unreachable=True, alone=True)
+                for host, why in silent.items()
+            ]
+            played = _Played(stage, failed) if failed else self._play(stage, files)
+            left = self._leave_out(played.failed)
+            unfinished += [*left, *played.unfinished]
+            failed = [one for one in played.failed if one not in left]
+            if receipts and (unfinished or played.missed):
+                receipts.miss_a_host()
+            # If the loss of a node has ended the playbook for the others, they need it again.
+            if failed or not left or played.whole or self._nothing_due(stage):
+                break
         if receipts and not failed:
-            receipts.finish(due, files.paths)
-        end = StageEnd(stage, time.monotonic() - begun, tuple(failed))
+            receipts.finish(self._due(stage), files.paths)
+        seconds, once = time.monotonic() - begun, tuple(dict.fromkeys(unfinished))
+        end = StageEnd(stage, seconds, tuple(failed), unfinished=once)
         self.view.ended(end)
         return end
 
-    def _play(self, stage: str, due: Due, files: _Files) -> list[Failure]:
-        """Run the playbook of a stage, and return what failed."""
-        failed: list[Failure] = []
+    def _due(self, stage: str) -> Due:
+        return {
+            role: {name: why for name, why in hosts.items() if name not in self._left_out}
+            for role, hosts in self.due.items()
+            if role.stage == stage
+        }
+
+    def _nothing_due(self, stage: str) -> bool:
+        due = self._due(stage)
+        return bool(due) and not any(due.values())
+
+    def _leave_out(self, failed: list[Failure]) -> list[Failure]:
+        """Leave out the nodes that the run can go on without, and return their failures."""
+        left = [one for one in failed if one.alone and one.host in self.optional]
+        names = self._left_out | {one.host for one in left}
+        if names.issuperset(self.hosts):
+            return []
+        self._left_out = names
+        return left
+
+    def _play(self, stage: str, files: _Files) -> _Played:
+        """Run the playbook of a stage."""
+        played = _Played(stage)
 
         def on_event(event: Event) -> None:
             if isinstance(event, Result):
                 files.add(event)
-                if event.status.bad:
-                    message = event.message if not event.hidden else "its output is hidden (no_log)"
-                    unreachable = event.status is Status.UNREACHABLE
-                    task = event.task.name
-                    failed.append(Failure(stage, event.host, task, message, unreachable))
+            played.add(event)
             self.view.event(event)
 
-        plays, limit = self._reduced(stage, due)
+        plays, limit = self._reduced(stage, self._due(stage))
         with closing(self._waiting or playbook.Ansible(self.call)) as ansible:
             self._waiting = None
             stages_due = [role.stage for role, hosts in self.due.items() if hosts]
@@ -135,21 +179,59 @@ class Runner:
             ended = ansible.run(plays, limit, self.log, self.redact, on_event)
         if ended.code == _INTERRUPTED:
             raise KeyboardInterrupt
-        if ended.code and not failed:
+        if not ended.code:
+            # Ansible handled the failures in a rescue block: the stage did not fail.
+            played.failed.clear()
+        elif not played.failed:
             output = "\n".join(ended.last[-6:])
             message = output or f"ansible-playbook ended with code {ended.code}"
-            return [Failure(stage, "", "", message)]
-        # After code 0 Ansible handled the failures in a rescue block: the stage did not fail.
-        return failed if ended.code else []
+            played.failed.append(Failure(stage, "", "", message))
+        played.whole = stage == PRECHECK or stages.ran_to_its_end(plays, played.plays)
+        return played
 
     def _reduced(self, stage: str, due: Due) -> tuple[Path | str, str | None]:
         """Return the playbook of a stage and its limit, or those for the roles that are due."""
         every = self.receipts.every([stage]) if self.receipts else {}
-        if all(due[role].keys() == hosts.keys() for role, hosts in every.items()):
-            return stages.playbook(stage), self.call.limit
+        if all(due[role].keys() == hosts.keys() - self._left_out for role, hosts in every.items()):
+            rest = ",".join(name for name in self.hosts if name not in self._left_out)
+            return stages.playbook(stage), rest if self._left_out else self.call.limit
         limit = ",".join(sorted({name for hosts in due.values() for name in hosts}))
         plays = stages.plays_for(stage, {role.name: tuple(due[role]) for role in due})
         return plays, limit
+
+
+@dataclass
+class _Played:
+    """What happened in one run of a stage's playbook."""
+
+    stage: str
+    failed: list[Failure] = field(default_factory=list)
+    unfinished: list[Failure] = field(default_factory=list)
+    #: How many plays began.
+    plays: int = 0
+    #: A task went on without a host that it asked.
+    missed: bool = False
+    #: Every task ran on the hosts that did not fail.
+    whole: bool = False
+
+    def add(self, event: Event) -> None:
+        """Take note of an event."""
+        self.plays += isinstance(event, PlayBegun)
+        if not isinstance(event, Result):
+            return
+        task = event.task
+        self.missed |= event.missed
+        if event.status.bad:
+            message = event.message if not event.hidden else "its output is hidden (no_log)"
+            unreachable = event.status is Status.UNREACHABLE
+            alone = not event.delegated if unreachable else _LEAVES_OUT in task.tags
+            self.failed.append(
+                Failure(self.stage, event.host, task.name, message, unreachable, alone)
+            )
+        elif _UNFINISHED in task.tags and event.status is Status.OK:
+            for line in event.message.splitlines():
+                host, _, why = line.partition(": ")
+                self.unfinished.append(Failure(self.stage, host, task.name, why))
 
 
 @dataclass
@@ -172,7 +254,7 @@ def run_check_mode(runner: Runner, names: Iterable[str]) -> StageEnd | None:
     """Run stages in check mode; return the end of the one that ended the run, if one did.
 
     A task that fails in check mode may succeed in a real run, so the next stage follows. A failed
-    precheck or a host that does not answer would end a deployment, and ends this run, too.
+    precheck or a needed host that does not answer would end a deployment, and ends this run, too.
     """
     for stage in names:
         end = runner.stage(stage)

@@ -70,6 +70,16 @@ def plays_for(stage: str, hosts: Mapping[str, Collection[str]]) -> str:
     return yaml.safe_dump(list(_reduced(stage, hosts)), sort_keys=False)
 
 
+def ran_to_its_end(plays: Path | str, begun: int) -> bool:
+    """Whether the failure of a host has surely not ended a playbook for the other hosts.
+
+    :param plays: its file, or its text.
+    :param begun: how many of its plays began.
+    """
+    found = yaml.safe_load(plays if isinstance(plays, str) else plays.read_text(encoding="utf-8"))
+    return begun == len(found) and not any(play.get("any_errors_fatal") for play in found)
+
+
 def _reduced(stage: str, hosts: Mapping[str, Collection[str]]) -> Iterator[dict[str, Any]]:
     for play in _plays(stage):
         if "roles" not in play:

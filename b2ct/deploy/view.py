@@ -227,6 +227,10 @@ class Json(View):
                 {"host": failed.host, "task": failed.task, "message": failed.message}
                 for failed in end.failures
             ],
+            unfinished=[
+                {"host": one.host, "task": one.task, "message": one.message}
+                for one in end.unfinished
+            ],
         )
 
     def close(self) -> None:
@@ -255,6 +259,8 @@ def end_lines(end: StageEnd, hosts: dict[str, _Host]) -> list[str]:
     for failed in end.failures:
         where = f"{failed.host}: {failed.task}" if failed.host else "Ansible"
         lines += [f"  FAILED  {where}", indent(failed.message.strip(), "          ")]
+    for one in end.unfinished:
+        lines += [f"  NOT DONE  {one.host}", indent(one.message.strip(), "          ")]
     return lines
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
+from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
 from ansible.release import __version__
 from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
@@ -31,10 +32,12 @@ class ActionModule(ActionBase):
         result |= {"changed": False, "problems": []}
         self._options = dict(self._task.args)
         secrets = self._options.pop("secrets", None) or ()
+        optional = boolean(self._options.pop("optional", False))
         result["secrets"] = list(_unfit(secrets, task_vars or {}))
         try:
             result["problems"] = list(self._problems(result, task_vars or {}))
         except AnsibleConnectionFailure as error:
+            result["left_out"] = optional
             message = _one_line(error)
             address = (task_vars or {}).get("ansible_host") or str(
                 (task_vars or {}).get("inventory_hostname")

@@ -19,7 +19,12 @@ class ActionModule(ActionBase):
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
         """Fail if there is a problem."""
         result: dict[str, Any] = super().run(tmp, task_vars)
+        if part := self._task.args.get("leave_out"):
+            # Ansible runs no later play on an unreachable node, and ends with code 4.
+            lines = [f"{problem['what']}; {problem['remedy']}" for problem in part["problems"]]
+            return result | {"changed": False, "unreachable": True, "msg": "\n".join(lines)}
         found = self._task.args["found"]
+        left_out = {host for host, part in found.items() if part.get("left_out")}
         limit = float(self._task.args.get("clock_limit", 2.0))
         measured = {host: part["clock"] for host, part in found.items() if "clock" in part}
         wrong_clocks = clocks(measured, limit)
@@ -37,7 +42,7 @@ class ActionModule(ActionBase):
         hosts = len({problem["host"] for problem in problems})
         problems = [*unfit, *problems]
         result |= {"changed": False, "problems": problems}
-        if problems:
+        if left_out == set(found) or any(one["host"] not in left_out for one in problems):
             lines = [
                 f"{problem['host']}: {problem['what']}; {problem['remedy']}" for problem in problems
             ]
@@ -47,7 +52,7 @@ class ActionModule(ActionBase):
             result["failed"] = True
             result["msg"] = "\n".join([f"{counts}; nothing was changed.", *lines])
         else:
-            result["msg"] = f"no problem on {_count(len(found), 'node')}"
+            result["msg"] = f"no problem on {_count(len(found) - len(left_out), 'node')}"
         return result
 
 

@@ -112,6 +112,8 @@ class CallbackModule(CallbackBase):
             "seconds": round(time.monotonic() - begun, 3) if begun is not None else 0.0,
             "hidden": hidden,
             "paths": self._paths.pop(key, None) or _paths(result),
+            "delegated": bool(task.delegate_to),
+            "missed": any(part.get("answers") is False for part in _parts(found)),
             **_described(task),
         }
         if not hidden:

@@ -40,6 +40,12 @@ options:
         either). Not changed when omitted.
     type: str
     choices: [enabled, disabled, offline]
+  fail_on_error:
+    description:
+      - Whether to fail as soon as the host is in the state ERROR. By default a changed host has
+        until O(wait_timeout) to recover, and an unchanged one causes a warning.
+    type: bool
+    default: false
 """
 
 EXAMPLES = r"""
@@ -78,6 +84,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
     Step,
     run,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of, text_of
 
 _STATUS = {"enabled": 0, "disabled": 1, "offline": 2}
@@ -136,7 +143,10 @@ class Host(Kind):
     def failed(self, element: Element) -> str | None:
         if number_of(element, "STATE") != _ERROR:
             return None
-        return text_of(element, "TEMPLATE/ERROR") or "oned cannot monitor it, and gives no reason"
+        why = text_of(element, "TEMPLATE/ERROR") or "oned cannot monitor it, and gives no reason"
+        if self.params["fail_on_error"]:
+            raise OneError(f"{self.label} has failed: {why}", self.failure_hint)
+        return why
 
 
 def main() -> None:
@@ -146,6 +156,7 @@ def main() -> None:
         {
             **WAITING,
             "cluster": {"type": "str"},
+            "fail_on_error": {"type": "bool", "default": False},
             "im_mad": {"type": "str"},
             "vm_mad": {"type": "str"},
             "status": {"type": "str", "choices": list(_STATUS)},

@@ -76,6 +76,10 @@ options:
         type: list
         elements: str
         default: []
+  optional:
+    description: Whether the other nodes can be deployed without this one, if it does not answer.
+    type: bool
+    default: false
   virtualization:
     description: Whether the node's CPU must support virtualization.
     type: bool

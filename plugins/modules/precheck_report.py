@@ -9,6 +9,7 @@ short_description: Fails with all problems that the precheck found
 description:
   - Reports the problems of all nodes at once, and fails if there is any. Runs on the controller
     only.
+  - Optional nodes that do not answer are no reason to fail, unless no other node is left.
 version_added: "0.1.0"
 author:
   - The b2ct maintainers
@@ -16,7 +17,11 @@ options:
   found:
     description: The results of M(b2ct.cloud.precheck), by host.
     type: dict
-    required: true
+  leave_out:
+    description:
+      - Instead of O(found), the result of an optional node that does not answer. The task then ends
+        as unreachable, so that Ansible goes on without the node.
+    type: dict
   clock_limit:
     description: Maximum difference between clocks in seconds.
     type: float

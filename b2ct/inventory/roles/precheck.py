@@ -65,6 +65,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             for role in node.roles
             for port, protocol, programs in _PORTS[role]
         ],
+        "precheck_optional": Role.CONTROL not in node.roles,
         "precheck_virtualization": Role.HYPERVISOR in node.roles,
         "precheck_memory_mb": max(_MEMORY_MB[role] for role in node.roles),
     }

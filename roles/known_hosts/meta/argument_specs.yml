@@ -5,6 +5,7 @@ argument_specs:
     description:
       - Writes the public host keys of other machines into a marked block of C(/etc/ssh/ssh_known_hosts). The keys are read
         over Ansible's connection to each machine, never over an unverified one.
+      - A machine that does not answer keeps the keys that the file has for it.
     options:
       known_hosts_peers:
         type: list

@@ -10,6 +10,7 @@ opennebula_objects_image_timeout: 3600
 opennebula_objects_secure_logging: true
 opennebula_objects_clusters: []
 opennebula_objects_hosts: []
+opennebula_objects_fenced_hosts: []
 opennebula_objects_datastores: []
 opennebula_objects_security_groups: []
 opennebula_objects_networks: []

@@ -21,6 +21,10 @@ argument_specs:
       opennebula_objects_ca_file:
         type: path
         description: File with the CA certificates for an https endpoint; the system's trust store if empty.
+      opennebula_objects_fenced_hosts:
+        type: list
+        elements: str
+        description: Hosts that the front-end switches off if it cannot monitor them. They are added only once they accept oneadmin's key.
       opennebula_objects_host_timeout:
         type: int
         description: Seconds within which a new host must be monitored.

@@ -44,8 +44,11 @@
     - name: Manage OpenNebula's objects
       when: __opennebula_objects_login.stat.exists or not ansible_check_mode
       block:
-        - name: Manage clusters and hosts
+        - name: Manage clusters
           ansible.builtin.include_tasks: clusters.yml
+
+        - name: Manage hosts
+          ansible.builtin.include_tasks: hosts.yml
 
         - name: Manage groups and users
           ansible.builtin.include_tasks: users.yml

@@ -16,3 +16,4 @@ precheck_free_mb:
 precheck_clock_limit: 2.0
 precheck_timeout: 15
 precheck_secrets: []
+precheck_optional: false

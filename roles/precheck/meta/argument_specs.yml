@@ -89,3 +89,6 @@ argument_specs:
             elements: str
             default: []
             description: Keys that a mapping of passwords must have.
+      precheck_optional:
+        type: bool
+        description: Whether the run goes on without the node if it does not answer. It then counts as unreachable.

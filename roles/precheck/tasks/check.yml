@@ -14,6 +14,7 @@
     memory_mb: "{{ precheck_memory_mb }}"
     free_mb: "{{ precheck_free_mb }}"
     timeout: "{{ precheck_timeout }}"
+    optional: "{{ precheck_optional }}"
     secrets: "{{ precheck_secrets }}"
   become: true
   register: __precheck_results
@@ -24,3 +25,9 @@
     found: "{{ dict(ansible_play_hosts_all | zip(ansible_play_hosts_all | map('extract', hostvars, '__precheck_results'))) }}"
     clock_limit: "{{ precheck_clock_limit }}"
   run_once: true
+
+- name: Go on without a node that does not answer
+  b2ct.cloud.precheck_report:
+    leave_out: "{{ __precheck_results }}"
+  when: __precheck_results.left_out | default(false)
+  any_errors_fatal: false

@@ -57,9 +57,9 @@ def test_what_cannot_be_foreseen_is_said(b2ct: Run) -> None:
 
 @pytest.fixture
 def silent(site: Path) -> None:
-    """Let node1 not answer: nothing listens on that port."""
+    """Let the control node not answer: nothing listens on that port."""
     (site / "host_vars").mkdir()
-    (site / "host_vars" / "node1.yml").write_text(
+    (site / "host_vars" / "control1.yml").write_text(
         "ansible_connection: ssh\nansible_host: 127.0.0.1\nansible_port: 9\n"
     )
 
@@ -70,7 +70,7 @@ def test_a_plan_ends_after_a_precheck_with_problems(b2ct: Run, stages: Path, sil
     assert done.exit_code == 1, done.output
     told = done.stdout.splitlines()
     assert told[0] == "The plan ends at the stage precheck, as a deployment would:"
-    (line,) = (line for line in told if line.startswith("  node1: "))
+    (line,) = (line for line in told if line.startswith("  control1: "))
     assert "it does not answer: " in line
     assert line.endswith("; switch it on, look at its console, and try: ssh 127.0.0.1")
     assert told[-1] == "Fix this and run the plan again, or leave out a node: --limit 'all:!NODE'"
@@ -80,15 +80,17 @@ def test_a_plan_ends_after_a_precheck_with_problems(b2ct: Run, stages: Path, sil
     assert (as_json["stopped"], as_json["risk"]) == ("precheck", None)
 
 
-def test_a_node_that_does_not_answer_ends_a_plan_without_precheck(b2ct: Run, silent: None) -> None:
+def test_a_control_node_that_does_not_answer_ends_a_plan_without_precheck(
+    b2ct: Run, silent: None
+) -> None:
     done = b2ct("plan", *TWO)
     assert done.exit_code == 1, done.output
     told = done.stdout.splitlines()
-    assert told[0].startswith("control1: 2 changes, risk data")
+    assert told[0].startswith("node1: 2 changes, risk data")
     assert "The plan ends at the stage base, as a deployment would:" in told
-    assert any(line.startswith("  node1: ") and "onnect" in line for line in told)
+    assert any(line.startswith("  control1: ") and "onnect" in line for line in told)
     assert "network" not in done.stderr
-    rest = b2ct("plan", *TWO, "--limit", "all:!node1")
+    rest = b2ct("plan", "--stage", "base", "--limit", "all:!control1")
     assert rest.exit_code == 0, rest.output
 
 

@@ -303,6 +303,7 @@ def test_a_failed_check_runs_its_role_and_those_that_depend_on_it(
     assert shown(due) == {
         "opennebula/opennebula_frontend": PAIR,
         "opennebula/pair_pacemaker": PAIR,
+        "opennebula/opennebula_objects": PAIR,
         "opennebula/opennebula_node": "node1 node2 node3",
         "cache/squid": "cache1",
     }

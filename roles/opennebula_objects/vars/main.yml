@@ -1,0 +1,9 @@
+---
+# The hosts that oned logs in to, and that Ansible knows.
+__opennebula_objects_dummies: "{{ opennebula_objects_hosts | selectattr('drivers', 'defined') | selectattr('drivers', 'eq', 'dummy') | list }}"
+__opennebula_objects_machines: >-
+  {{ opennebula_objects_hosts | reject('in', __opennebula_objects_dummies) | map(attribute='name') | select('in', groups['all']) | list }}
+# Those that are not ready, and those of them that are no hosts yet.
+__opennebula_objects_away: "{{ __opennebula_objects_asked.results | rejectattr('exists') | map(attribute='item') | list }}"
+__opennebula_objects_later: "{{ __opennebula_objects_known.results | selectattr('id', 'none') | map(attribute='item') | list }}"
+__opennebula_objects_broken: "{{ __opennebula_objects_waited.results | default([]) | selectattr('msg', 'defined') | list }}"
