@@ -171,7 +171,8 @@ for path in sorted({"/vm", url.path + "/vm"}):
 
 #: A shell script for oneadmin, with its ssh agent; its arguments are the name that oned gives the
 #: front-end, and the hypervisors. The transfer drivers log in to both, and copy an image from one
-#: to the other with the forwarded agent. Prints a line for each login that fails.
+#: to the other with the forwarded agent. So does a migration between hypervisors: each logs in to
+#: the one before it. Prints a line for each login that fails.
 TRANSFER: Final = r"""
 ssh="ssh -n -o BatchMode=yes -o ConnectTimeout=10 -o ControlPath=none -o StrictHostKeyChecking=yes"
 front=$1
@@ -182,11 +183,15 @@ attempt() {
     said=$("$@" 2>&1) || { echo "$way: $(echo "$said" | tail -n 1)"; return 1; }
 }
 attempt "from the front-end to itself" $ssh "$front" true
+for other; do :; done
 for host; do
     {
         attempt "to $host" $ssh "$host" true &&
-            attempt "from $host to $front" $ssh -o ForwardAgent=yes "$host" "$ssh $front true"
+            attempt "from $host to $front" $ssh -o ForwardAgent=yes "$host" "$ssh $front true" &&
+            [ "$other" != "$host" ] && $ssh "$other" true 2>/dev/null &&
+            attempt "from $host to $other" $ssh -o ForwardAgent=yes "$host" "$ssh $other true"
     } &
+    other=$host
 done
 wait
 """

@@ -159,7 +159,7 @@ def test_onegate(host: Host, variables: Mapping[str, Any], active: None) -> None
 
 
 def test_drivers_log_in(host: Host, job: Job, active: None) -> None:
-    """oneadmin logs in over ssh to the front-end, to each hypervisor, and from there back"""
+    """oneadmin logs in over ssh to the front-end, to each hypervisor, and from there on"""
     simulated = {n for n, one in job.site.opennebula.hosts.items() if one.drivers == "dummy"}
     hypervisors = [name for name in job.site.with_role(Role.HYPERVISOR) if name not in simulated]
     front = _setting(host, "HOSTNAME") or host.check_output("hostname --fqdn")

@@ -66,3 +66,13 @@ def test_each_way_of_an_image_is_tried(folder: Path) -> None:
     assert failed(folder, "off", "kvm1") == ["to off"]
     (folder / "front.keys").write_text("")
     assert failed(folder, "kvm1") == ["from kvm1 to front", "from the front-end to itself"]
+
+
+def test_the_way_of_a_migration_is_tried(folder: Path) -> None:
+    config = folder / "config"
+    config.write_text(config.read_text().replace("Host kvm1", "Host kvm1 kvm2"))
+    assert failed(folder, "kvm1", "kvm2") == []
+    # Only the front-end knows the host key of kvm2.
+    remote = 'Match originalhost kvm2 exec "printenv SSH_CONNECTION"\nHostKeyAlias unknown\n'
+    config.write_text(f"{remote}Match all\n{config.read_text()}")
+    assert failed(folder, "kvm1", "kvm2") == ["from kvm1 to kvm2"]

@@ -1,0 +1,98 @@
+"""Whether the machines of a datastore share its folder: each has a mount namespace of its own."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+
+import pytest
+
+from b2ct.operate.shared_datastores import DATASTORES, SharedDatastore, problems, shared
+from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
+from tests.unit.opennebula.conftest import Cloud, cloud  # noqa: F401 - a fixture
+
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="other accounts need root")
+STORE = SharedDatastore("nas", "/mnt/100", ("front", "kvm1", "kvm2", "foreign"), on_demand=False)
+
+
+class Machines(RemoteHosts):
+    """Machines that have the folder of their name at /mnt, and oneadmin's ID from ``ids``."""
+
+    def __init__(self, folder: Path, **ids: int) -> None:
+        super().__init__(None, dict.fromkeys(STORE.machines[:3]), folder)  # type: ignore[arg-type]
+        for name in self.connections:
+            account = f"root:x:0:0::/:/bin/sh\noneadmin:x:{ids.get(name, 9869)}:9869::/:/bin/sh\n"
+            (folder / f"{name}.passwd").write_text(account)
+
+    def run_each(
+        self, commands: Mapping[str, str], timeout_s: float = ANSWER_S
+    ) -> dict[str, CommandResult]:
+        results = {}
+        for name, command in commands.items():
+            script = f"mount --bind {name} /mnt && mount --bind {name}.passwd /etc/passwd && cd /"
+            argv = ["unshare", "--mount", "sh", "-c", f"{script} && {command}"]
+            done = subprocess.run(
+                argv, cwd=self.sockets, capture_output=True, text=True, check=False
+            )
+            results[name] = CommandResult(done.returncode, (done.stdout + done.stderr).strip())
+        return results
+
+
+@pytest.fixture
+def disks(tmp_path: Path) -> Path:
+    """Let front and kvm1 share a disk; kvm2 has its own."""
+    for name in ("front", "kvm2"):
+        (tmp_path / name).mkdir(mode=0o755)
+        os.chown(tmp_path / name, 9869, 9869)
+    (tmp_path / "kvm1").symlink_to("front")
+    return tmp_path
+
+
+@needs_root
+def test_a_host_with_its_own_disk_is_named(disks: Path) -> None:
+    assert problems(Machines(disks), STORE) == [
+        "nas (/mnt/100): kvm2 does not see a file that front wrote there"
+    ]
+    assert list((disks / "front").iterdir()) == []
+
+
+@needs_root
+def test_a_shared_folder_passes_if_oneadmin_is_the_same_everywhere(disks: Path) -> None:
+    (disks / "kvm2").rmdir()
+    (disks / "kvm2").symlink_to("front")
+    assert problems(Machines(disks), STORE) == []
+    (line,) = problems(Machines(disks, kvm2=1234), STORE)
+    assert "kvm2 sees oneadmin's file as one of UNKNOWN (9869)" in line
+    (disks / "front/100").mkdir()
+    (line,) = problems(Machines(disks), STORE)
+    assert "oneadmin cannot write there on front: " in line
+
+
+@needs_root
+def test_a_folder_that_opennebula_has_not_mounted_yet_is_no_problem(disks: Path) -> None:
+    store = SharedDatastore("nas", "/mnt/100", STORE.machines, on_demand=True)
+    assert problems(Machines(disks), store) == []
+
+
+def test_the_machines_of_each_shared_datastore_come_from_oned(cloud: Cloud) -> None:  # noqa: F811
+    cloud.done("cluster", name="san")
+    for name, more in {"kvm1": {}, "kvm2": {}, "off": {"status": "offline"}}.items():
+        cloud.done("host", name=name, cluster="san", **more)
+    cloud.done("host", name="other")
+    images = {"type": "image", "ds_mad": "fs", "clusters": ["san"]}
+    cloud.done("datastore", name="copied", tm_mad="ssh", **images)
+    cloud.done("datastore", name="nas", tm_mad="shared", **images)
+    cloud.done("datastore", name="gfs", tm_mad="qcow2", template={"BRIDGE_LIST": "kvm2"}, **images)
+    cloud.done("datastore", name="running", type="system", tm_mad="qcow2", clusters=["san"])
+    argv = [sys.executable, "-c", DATASTORES, cloud.oned.endpoint, str(cloud.auth_file), ""]
+    found = list(shared(json.loads(subprocess.check_output(argv)), "front"))
+    assert {store.name: store.machines for store in found} == {
+        "nas": ("front", "kvm1", "kvm2"),
+        "gfs": ("kvm2", "kvm1"),
+        "running": ("kvm1", "kvm2"),
+    }
+    assert found[0].folder == "/var/lib/one/datastores/101"
