@@ -95,4 +95,4 @@ def test_the_machines_of_each_shared_datastore_come_from_oned(cloud: Cloud) -> N
         "gfs": ("kvm2", "kvm1"),
         "running": ("kvm1", "kvm2"),
     }
-    assert found[0].folder == "/var/lib/one/datastores/101"
+    assert {store.name: store.folder for store in found}["nas"] == "/var/lib/one/datastores/101"
