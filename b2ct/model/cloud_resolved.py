@@ -97,7 +97,8 @@ def guest_mtu(site: Site, network: Network) -> int:
     """Return the MTU of the virtual machines on a network."""
     if not network.nat or site.service_network is None:
         return network.mtu
-    return min(network.mtu, site.networks[site.service_network].mtu - VXLAN_BYTES)
+    # The devices of the role vm_network have the usual MTU.
+    return min(network.mtu, 1500, site.networks[site.service_network].mtu - VXLAN_BYTES)
 
 
 def default_tm_mad(site: Site) -> str:

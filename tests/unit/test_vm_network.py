@@ -6,6 +6,7 @@ each, and a server outside.
 
 from __future__ import annotations
 
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -20,7 +21,9 @@ import yaml
 from b2ct.inventory import inventory
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
+from b2ct.verify.checks.test_vm_network import WHO_HAS
 from tests.unit.site_texts import BASE, Apple, altered, told
+from tests.waiting import until
 
 ROLE = Path(__file__).parents[2] / "roles/vm_network"
 NETWORK = """\
@@ -299,11 +302,41 @@ def test_virtual_machines_do_not_reach_the_nodes(site: Namespaces) -> None:
     # Nor with the address of a node as sender.
     site.run("vm1", "ip address add 10.20.0.21/32 dev eth0")
     assert ping(site, "vm1", "10.213.0.1")
-    site.run("control1", "ip route add 10.20.0.21 dev br-vms")
+    site.run("control1", "ip route add 10.20.0.21 dev b2ct-gateway")
     assert not ping(site, "vm1", "-I 10.20.0.21 10.213.0.1")
     # And nobody outside reaches them through the control node.
     site.run("outside", "ip route add 10.213.0.0/22 via 10.20.0.11")
     assert not ping(site, "outside", "10.213.0.12")
+
+
+def test_security_groups_see_a_machine_beside_the_gateway(site: Namespaces) -> None:
+    """They see only what crosses a bridge, which passes connection tracking before NAT does."""
+    site.add("beside")
+    site.plug("beside", "eth0", "control1", "br-vms", "10.213.0.13/22")
+    site.run("beside", "ip route add default via 10.213.0.1")
+    bridged = "iptables -A FORWARD -m physdev --physdev-is-bridged"
+    site.run("control1", f"{bridged} --physdev-in beside-eth0 -p icmp -j DROP")
+    site.run("control1", f"{bridged} --physdev-out beside-eth0 -m state --state NEW -j DROP")
+    assert not ping(site, "beside", "198.51.100.1")
+    with server(site, "198.51.100.1"):
+        assert ask(site, "beside", "198.51.100.1") == "10.20.0.11:5000"
+    # Nor is there a way around them, to the bridge's own address.
+    mac = site.run("control1", "ip -brief link show br-vms").split()[2]
+    site.run("beside", f"ip neighbour replace 10.213.0.1 lladdr {mac} dev eth0")
+    site.run(
+        "outside", "nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }'"
+    )
+    site.run("outside", "nft add rule ip t c icmp type echo-request counter")
+    assert not ping(site, "beside", "198.51.100.1")
+    assert "packets 0 " in site.run("outside", "nft list table ip t")
+
+
+def test_machines_follow_the_gateway_to_a_new_device(site: Namespaces, tmp_path: Path) -> None:
+    site.run("vm1", "ip neighbour replace 10.213.0.1 lladdr 02:00:00:00:00:01 dev eth0 nud stale")
+    site.run("control1", "ip address add 10.213.0.1/22 dev br-vms")
+    start_gateway(site, tmp_path, variables(tmp_path)["control1"])
+    until("it is told", lambda: "02:00:0a:d5:00:01" in site.run("vm1", "ip neighbour"))
+    assert ping(site, "vm1", "198.51.100.1")
 
 
 def test_a_second_run_keeps_the_machines_connected(site: Namespaces, tmp_path: Path) -> None:
@@ -312,7 +345,10 @@ def test_a_second_run_keeps_the_machines_connected(site: Namespaces, tmp_path: P
     start_gateway(site, tmp_path, hosts["control1"])
     assert ping(site, "vm1", "10.213.0.12")
     assert ping(site, "vm1", "198.51.100.1")
+    who_has = f"{sys.executable} -c {shlex.quote(WHO_HAS)} br-vms 10.213.0.1 2>&1 && echo answer"
+    assert [site.run(name, who_has) for name in ("node1", "control1")] == ["answer"] * 2
     unit = rendered("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
     site.run("control1", unit_commands(unit, "ExecStop"))
     assert not ping(site, "vm1", "10.213.0.1")
+    assert site.run("node1", who_has, check=False) == "no answer"
     assert "b2ct_vms" not in site.run("control1", "nft list tables")

@@ -8,10 +8,30 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.model.cloud_resolved import nat_network
+from b2ct.model.ports import VXLAN_PORT
 from b2ct.operate.frontend import is_active
+from b2ct.verify.job import Job
 
 GROUPS = ("vm_network",)
 UNITS = ("b2ct-vm-network", "b2ct-vm-gateway")
+
+#: Asks on a bridge who has an address, without having one itself (ARP probe, RFC 5227).
+WHO_HAS = r"""
+import select, socket, sys, time
+link = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x806))
+link.bind((sys.argv[1], 0x806))
+mac, wanted = link.getsockname()[4], socket.inet_aton(sys.argv[2])
+head = bytes.fromhex("0806 0001 0800 06 04 0001")
+for _ in range(5):
+    link.send(b"\xff" * 6 + mac + head + mac + bytes(10) + wanted)
+    end = time.monotonic() + 1
+    while select.select([link], [], [], max(end - time.monotonic(), 0))[0]:
+        frame = link.recv(64)
+        if frame[21] == 2 and frame[28:32] == wanted:
+            sys.exit(0)
+sys.exit("no answer")
+"""
 
 
 def test_bridge_is_connected(host: Host, variables: Mapping[str, Any]) -> None:
@@ -25,6 +45,18 @@ def test_bridge_is_connected(host: Host, variables: Mapping[str, Any]) -> None:
     assert not missing, f"no packets go to {', '.join(missing)}: run the stage opennebula again"
 
 
+def test_gateway_answers(host: Host, variables: Mapping[str, Any], job: Job) -> None:
+    """The gateway answers on the bridge of virtual machines"""
+    network = job.site.networks[nat_network(job.site) or ""].ipv4
+    assert network is not None
+    bridge = variables["vm_network_bridge"]
+    done = host.run("python3 -c %s %s %s", WHO_HAS, bridge, str(network.gateway))
+    assert done.rc == 0, (
+        f"{network.gateway} on {bridge}: {done.stderr.strip()}. Does b2ct-vm-gateway run on the"
+        f" control node, and does UDP port {VXLAN_PORT} get there?"
+    )
+
+
 def test_gateway(host: Host, variables: Mapping[str, Any]) -> None:
     """The gateway of virtual machines has its address, and forwards packets"""
     gateway = variables["vm_network_gateway"]
@@ -32,10 +64,9 @@ def test_gateway(host: Host, variables: Mapping[str, Any]) -> None:
         pytest.skip("another node is the gateway")
     if not variables["vm_network_start_gateway"] and not is_active(host.check_output, variables):
         pytest.skip("the other node of the pair is the gateway")
-    bridge = variables["vm_network_bridge"]
     again = "systemctl restart b2ct-vm-gateway"
-    assert gateway in host.check_output("ip -4 -o address show dev %s", bridge), (
-        f"{bridge} does not have {gateway}: {again}"
+    assert gateway in host.run("ip -4 -o address show dev b2ct-gateway").stdout, (
+        f"b2ct-gateway does not have {gateway}: {again}"
     )
     forwarding = host.file("/proc/sys/net/ipv4/ip_forward").content_string.strip()
     assert forwarding == "1", f"net.ipv4.ip_forward is {forwarding}: {again}"

@@ -4,3 +4,5 @@ __opennebula_node_nfs_packages: [nfs-common]
 # abstractions/libvirt-qemu includes this file in Debian 12 (libvirt 9.0) and 13 (11.3); only 13 also reads libvirt-qemu.d.
 __opennebula_node_apparmor_file: /etc/apparmor.d/local/abstractions/libvirt-qemu
 __opennebula_node_arguments_file: ""
+# What OpenNebula's network drivers apply security groups with.
+__opennebula_node_filter: [ipset, iptables]

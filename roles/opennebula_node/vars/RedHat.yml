@@ -4,3 +4,13 @@ __opennebula_node_nfs_packages: [nfs-utils]
 __opennebula_node_apparmor_file: ""
 # EL 8 sets libvirtd's timeout here, which overrides the unit and its drop-ins.
 __opennebula_node_arguments_file: /etc/sysconfig/libvirtd
+# What OpenNebula's network drivers apply security groups with.
+__opennebula_node_filter: >-
+  {{ __opennebula_node_filter_packages['RedHat ' ~ ansible_facts['distribution_major_version']] + __opennebula_node_kernel_packages }}
+__opennebula_node_filter_packages:
+  RedHat 8: [ipset, iptables]
+  RedHat 9: [ipset, iptables-nft]
+  RedHat 10: [ipset, iptables-nft]
+# EL 10 has br_netfilter, ip_set and the matches of iptables in this package. It must be that of the running kernel.
+__opennebula_node_kernel_packages: >-
+  {{ [['kernel-modules-extra', ansible_facts.kernel] | join("-")] if ".el10" in ansible_facts.kernel else [] }}

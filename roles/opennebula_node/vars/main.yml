@@ -1,7 +1,8 @@
 ---
 __opennebula_node_line: "{{ opennebula_node_version | b2ct.cloud.opennebula_line }}"
 __opennebula_node_packages: >-
-  {{ __opennebula_node_line.node_packages + __opennebula_node_selinux_packages + (__opennebula_node_nfs_packages if opennebula_node_nfs else []) }}
+  {{ __opennebula_node_line.node_packages + __opennebula_node_filter + __opennebula_node_selinux_packages
+     + (__opennebula_node_nfs_packages if opennebula_node_nfs else []) }}
 __opennebula_node_groups: [libvirt, kvm]
 __opennebula_node_units: [libvirtd]
 # libvirt's modular daemons. virtlogd and virtlockd serve libvirtd, too.

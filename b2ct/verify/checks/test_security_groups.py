@@ -1,0 +1,45 @@
+"""Whether a hypervisor can apply security groups, with the programs that OpenNebula calls."""
+
+from __future__ import annotations
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.model.cloud import FILTERING
+from b2ct.model.cloud_resolved import virtual_networks
+from b2ct.verify.job import Job
+
+GROUPS = ("hypervisor",)
+ROLES = ("opennebula_node",)
+
+#: Each kind of rule that the driver makes, in a network namespace that ends with the script. The
+#: kernel loads its modules for them, and br_netfilter for the match physdev.
+RULES = """
+ipset create addresses hash:ip
+for program in iptables ip6tables; do
+    $program -w 3 -A FORWARD -m physdev --physdev-is-bridged -m mac ! --mac-source 02:00:00:00:00:01
+    $program -w 3 -A FORWARD -p tcp -m multiport --dports 22,80 -m state --state ESTABLISHED
+done
+iptables -w 3 -A FORWARD -m set ! --match-set addresses src
+"""
+
+
+@pytest.fixture(autouse=True)
+def _is_needed(job: Job) -> None:
+    if not any(one.vn_mad in FILTERING for one in virtual_networks(job.site).values()):
+        pytest.skip("no virtual network of site.yml has a driver that filters")
+
+
+def test_bridges_are_filtered(host: Host) -> None:
+    """The kernel takes the rules of security groups, and applies them on bridges"""
+    done = host.run("unshare --net sh -euc %s", RULES)
+    assert done.rc == 0, (
+        f"{done.stderr.strip()}: run the stage opennebula again; if the kernel was updated, restart"
+    )
+    for name in ("iptables", "ip6tables"):
+        key = f"net.bridge.bridge-nf-call-{name}"
+        value = host.run("sysctl -n %s", key).stdout.strip()
+        assert value == "1", (
+            f"{key} is {value or 'missing'}, so every port of virtual machines is open: load"
+            " br_netfilter, and set it to 1 (see /etc/sysctl.d)"
+        )

@@ -1,0 +1,117 @@
+"""Whether virtual networks, and the machines on them, are filtered as site.yml says."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.model.cloud import FILTERING
+from b2ct.operate.frontend import ASK_ONED, Frontend, is_active
+
+GROUPS = ("control",)
+UNITS = ("opennebula",)
+ROLES = ("opennebula_objects",)
+
+PROBE = (
+    ASK_ONED
+    + r"""
+pool = ask("one.secgrouppool.info", -2, -1, -1)
+groups = {one.findtext("ID"): one.findtext("NAME") for one in pool}
+networks = [
+    {
+        **{key: one.findtext(key) for key in ("ID", "NAME", "UNAME", "VN_MAD")},
+        "attributes": {part.tag: part.text for part in one.find("TEMPLATE")},
+        "groups": [
+            groups.get(number, number)
+            for number in (one.findtext("TEMPLATE/SECURITY_GROUPS") or "").split(",") if number
+        ],
+    }
+    for one in ask("one.vnpool.info", -2, -1, -1)
+]
+cards = [
+    [one.findtext("ID"), card.findtext("NETWORK_ID"), card.findtext("VN_MAD")]
+    for one in ask("one.vmpool.infoextended", -2, -1, -1, -1)
+    for card in one.findall("TEMPLATE/NIC")
+]
+print(json.dumps({"networks": networks, "cards": cards}))
+"""
+)
+
+Record = Mapping[str, Any]
+
+
+@pytest.fixture(scope="module")
+def wanted(variables: Record) -> list[Record]:
+    """Return the virtual networks of the site that have a driver that filters."""
+    every = variables.get("opennebula_objects_networks") or ()
+    found = [one for one in every if one.get("vn_mad") in FILTERING]
+    if not found:
+        pytest.skip("no virtual network of site.yml has a driver that filters")
+    return found
+
+
+@pytest.fixture(scope="module")
+def cloud(host: Host, variables: Record, wanted: list[Record]) -> Record:
+    """Return oned's networks of these, by name, and the cards of all machines."""
+    if not is_active(host.check_output, variables):
+        pytest.skip("this front-end is a standby")
+    front = Frontend.of("", variables)
+    done = host.run("python3 -c %s %s %s %s", PROBE, front.endpoint, front.auth_file, front.ca_file)
+    assert done.rc == 0, f"oned does not answer: {done.stderr.strip()[-300:]}"
+    answer = json.loads(done.stdout)
+    networks = {}
+    for one in wanted:
+        # Names are unique only among the networks of one user.
+        owner = one.get("owner") or "oneadmin"
+        named = [found for found in answer["networks"] if found["NAME"] == one["name"]]
+        named.sort(key=lambda found: found["UNAME"] != owner)
+        networks[one["name"]] = next(iter(named), None)
+    return {"networks": networks, "cards": answer["cards"]}
+
+
+def test_networks_filter(cloud: Record, wanted: list[Record]) -> None:
+    """Virtual networks have a driver that filters, and their security groups and no others"""
+    problems = []
+    for one in wanted:
+        name, found = one["name"], cloud["networks"][one["name"]]
+        if found is None:
+            problems.append(f"{name} does not exist")
+            continue
+        if found["VN_MAD"] != one["vn_mad"]:
+            problems.append(f"{name} has the driver {found['VN_MAD']}, not {one['vn_mad']}")
+        if set(found["groups"]) != set(one.get("security_groups", found["groups"])):
+            problems.append(
+                f"{name} has the security groups {', '.join(found['groups']) or 'none'}"
+            )
+        problems += [
+            f"{name} lacks {key}"
+            for key in ("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING")
+            if _is_yes(one.get("attributes", {}).get(key))
+            and not _is_yes(found["attributes"].get(key))
+        ]
+    assert not problems, f"{'; '.join(problems)}: run the stage opennebula again"
+
+
+def test_machines_are_filtered(cloud: Record) -> None:
+    """No virtual machine has a card from the time when its network did not filter"""
+    filtering = {
+        one["ID"] for one in cloud["networks"].values() if one and one["VN_MAD"] in FILTERING
+    }
+    machines = dict.fromkeys(
+        machine
+        for machine, network, driver in cloud["cards"]
+        if network in filtering and driver not in FILTERING
+    )
+    assert not machines, (
+        f"security groups do not apply to the machines {', '.join(machines)}: a card keeps the"
+        " driver with which it was made. Replace the machines, or their cards with onevm nic-detach"
+        " and onevm nic-attach --ip"
+    )
+
+
+def _is_yes(value: object) -> bool:
+    return value is True or str(value).upper() == "YES"
