@@ -43,6 +43,26 @@ def bonds(report: Report) -> None:
                 )
 
 
+def unused_bonds(report: Report) -> None:
+    """A bond is set up only if a network or a virtual network uses it."""
+    site = report.site
+    described: dict[YamlPath, bool] = {}
+    for setup in setups(site):
+        nodes = [site.resolved[name] for name in setup.nodes]
+        used = {attachment.device for attachment in setup.hardware.attach.values()}
+        used |= {trunk for node in nodes for trunk in node.trunks}
+        for name in setup.hardware.bonds if nodes else ():
+            path = setup.path("bonds", name)
+            described[path] = described.get(path, False) or name in used
+    for path in (path for path, is_used in described.items() if not is_used):
+        report.note(
+            path,
+            "nothing uses it, so it is not set up",
+            "attach a network to it, name it as PHYDEV of a virtual network, or remove it",
+            depends_on=[("nodes",), ("hardware",), ("opennebula", "virtual_networks")],
+        )
+
+
 def cards(report: Report) -> None:
     """Every device that is named is a card of the machine, or a bond."""
     for setup in setups(report.site):

@@ -66,6 +66,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     sources.drbd,
     releases.ansible,
     devices.bonds,
+    devices.unused_bonds,
     devices.cards,
     devices.addresses_of_cards,
     devices.attachments,

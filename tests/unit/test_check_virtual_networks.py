@@ -84,7 +84,7 @@ def text(networks: str, edit: Edit = NO_EDIT) -> str:
 
 def loaded(folder: Path, networks: str, edit: Edit = NO_EDIT) -> Site:
     """Return a site about whose virtual networks `b2ct check` says nothing."""
-    assert not [note for note in notes(folder, text(networks, edit)) if "virtual_net" in note]
+    assert not [note for note in notes(folder, text(networks, edit)) if "virtual_networks" in note]
     return load_site(folder / "site.yml")
 
 
@@ -181,6 +181,14 @@ def test_vxlan_is_open_between_hypervisors(more: str, port: str, tmp_path: Path)
 
     assert opened("kvm1") == [("udp", [port], ["192.0.2.22"]), ("igmp", [], [])]
     assert opened("front") == []
+
+
+def test_a_bond_that_nothing_uses_gets_a_note(tmp_path: Path) -> None:
+    def said(networks: str) -> int:
+        found = notes(tmp_path, text(networks))
+        return sum("hardware.server.bonds.bond1: nothing uses it" in one for one in found)
+
+    assert (said(OVERLAY), said(vlan("PHYDEV: bond1, VLAN_ID: 9"))) == (1, 0)
 
 
 def test_which_hypervisors_carry_a_network(tmp_path: Path) -> None:

@@ -1,0 +1,53 @@
+"""`b2ct verify` finds virtual networks and machines that security groups do not filter."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from b2ct import verify
+from tests.ssh_machines import Cloud, small_cloud, ssh_server
+from tests.unit.verify.test_vm import report
+
+pytestmark = pytest.mark.slow
+
+NETWORK = {
+    "name": "vms",
+    "vn_mad": "fw",
+    "security_groups": ["ssh"],
+    "attributes": {"FILTER_IP_SPOOFING": "YES", "FILTER_MAC_SPOOFING": "NO"},
+}
+
+
+@pytest.fixture
+def cloud(tmp_path: Path) -> Iterator[Cloud]:
+    with small_cloud(ssh_server(tmp_path), tmp_path) as one:
+        yield one
+
+
+def checked(cloud: Cloud) -> verify.Report:
+    return report(cloud, None, "virtual_networks", opennebula_objects_networks=[NETWORK])[0]
+
+
+def test_from_a_network_that_does_not_filter_to_one_that_does(cloud: Cloud) -> None:
+    def said() -> str:
+        return " ".join(verify.text(checked(cloud)).split())
+
+    cloud.call("one.template.instantiate", 0, "old", True, "", False)
+    before = said()
+    for words in ("the driver bridge, not fw", "the security groups default", "lacks FILTER_IP"):
+        assert words in before
+    assert "FILTER_MAC" not in before
+    cloud.call("one.secgroup.allocate", 'NAME="ssh"')
+    cloud.call(
+        "one.vn.update", 0, 'VN_MAD="fw"\nSECURITY_GROUPS="100"\nFILTER_IP_SPOOFING="YES"', 1
+    )
+    cloud.call("one.template.instantiate", 0, "new", True, "", False)
+    assert "security groups do not apply to the machines 0: " in said()
+    cloud.call("one.vm.action", "terminate-hard", 0)
+    found = checked(cloud)
+    assert [one.outcome for one in found.checks if one.area == "virtual_networks"] == [
+        verify.Outcome.PASSED
+    ] * 2
