@@ -85,6 +85,10 @@ class _Rules:
     def own_bridges(self) -> bool:
         """The driver leaves the bridges of b2ct as they are."""
         one, section = self._one, self._one.section
+        for key in ("PHYDEV", "BRIDGE", "CONF", "IP_LINK_CONF"):
+            if "{{" in (section.text(key) or ""):
+                message = "cannot come from the vault: the hypervisors are set up for it"
+                return self._say(key, message, "write the value here")
         if self._network and self._network.nat and (one.is_tagged or one.phydev):
             return self._say(
                 "vn_mad" if one.is_tagged else "PHYDEV",

@@ -249,6 +249,7 @@ PROBLEMS: list[tuple[str, Edit, str]] = [
     ("service: {attributes: {PHYDEV: eno5}}", NO_EDIT, "join 'eno5' with the network"),
     ("t: {attributes: {PHYDEV: eno1}}", NO_EDIT, "take 'eno1' out of the bridge 'br0'"),
     ("service: {attributes: {CONF: keep_empty_bridge=false}}", NO_EDIT, "would delete a device"),
+    ("service: {attributes: {CONF: '{{ vault_conf }}'}}", NO_EDIT, "cannot come from the vault"),
     ("service: {vn_mad: vxlan}", NO_EDIT, "with the network of the bridge 'br0'"),
     ("external: {bridge: br0}", NO_EDIT, "'br0' is the bridge of 'service', not of 'external'"),
     (vxlan("PHYDEV: eno1"), NO_EDIT, "'eno1' has no IPv4 address"),
