@@ -49,6 +49,8 @@ def open_address(url: str, login: str, timeout: float) -> HTTPResponse:
         server = urlunsplit((*urlsplit(address)[:2], "/", "", ""))
         passwords.add_password(None, server, user, password, is_authenticated=True)
     opener = urllib.request.build_opener(_Login(passwords))
+    # As Ansible's modules: some content delivery networks refuse urllib's own name.
+    opener.addheaders = [("User-Agent", "ansible-httpget")]
     response: HTTPResponse = opener.open(address, timeout=timeout)
     return response
 
