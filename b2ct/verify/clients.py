@@ -1,6 +1,6 @@
-"""Programs that use the front-end's services as their real clients do.
+"""Programs that use a site's services as their real clients do.
 
-They run on the front-end, also with Python 3.6, and read passwords there: none is in an argument.
+They run on a node, also with Python 3.6, and read passwords there: none is in an argument.
 Each ends with a message if an answer is not the one that the real client needs.
 """
 
@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from typing import Final
 
-#: The beginning of each program. Its arguments: a URL, the address to connect to instead of the
-#: URL's host, and oneadmin's home.
+from testinfra.host import Host
+
+#: The beginning of a client of the front-end. Its arguments: a URL, the address to connect to
+#: instead of the URL's host, and oneadmin's home.
 _START: Final = r"""
 import base64, http.client, json, os, re, socket, ssl, sys, time, xmlrpc.client
 from urllib.parse import urlsplit
@@ -195,3 +197,56 @@ for host; do
 done
 wait
 """
+
+#: A client of a cache. The arguments are the proxy as HOST:PORT, a method and URLs. Prints a line
+#: for each: the status or "-", "squid" if the answer is Squid's own error and else "server", and
+#: the reason.
+THROUGH_PROXY: Final = r"""
+import concurrent.futures, http.client, sys
+proxy, method = sys.argv[1:3]
+def ask(url):
+    try:
+        line = http.client.HTTPConnection(proxy, timeout=20)
+        line.request(method, url, headers={"Cache-Control": "no-cache"})
+        answer = line.getresponse()
+    except (OSError, http.client.HTTPException) as error:
+        return "- squid %s" % error
+    own = answer.getheader("X-Squid-Error")
+    return "%d %s %s" % (answer.status, "squid" if own else "server", own or answer.reason)
+with concurrent.futures.ThreadPoolExecutor(len(sys.argv)) as pool:
+    print("\n".join(pool.map(ask, sys.argv[3:])))
+"""
+
+#: A client of rOCCI-server; the fourth argument is its socket, or empty to go through nginx.
+OCCI: Final = (
+    _START
+    + r"""
+if login.count(":") > 1:
+    print("rOCCI-server takes no password with a colon, which oneadmin has")
+    sys.exit()
+headers = dict(basic, Accept="text/plain")
+if sys.argv[4]:
+    def local(*_):
+        line = socket.socket(socket.AF_UNIX)
+        line.settimeout(40)
+        line.connect(sys.argv[4])
+        return line
+    http.client.HTTPConnection.connect = lambda line: setattr(line, "sock", local())
+    url = url._replace(scheme="http")
+    headers.update({"X-Auth-Token": headers.pop("Authorization")[6:], "X-Forwarded-Proto": "https"})
+answer = ask("GET", "/-/", headers=headers)
+if "Category: compute" not in answer.text:
+    refuse(answer)
+"""
+)
+
+
+def run(host: Host, program: str, *arguments: str) -> str:
+    """Run one of the Python programs on a host, and return what it prints.
+
+    :raises AssertionError: with its message, if it fails.
+    """
+    done = host.run("python3 -c %s" + " %s" * len(arguments), program, *arguments)
+    if done.rc != 0:
+        raise AssertionError((done.stderr.strip().splitlines() or ["no answer"])[-1])
+    return str(done.stdout).strip()

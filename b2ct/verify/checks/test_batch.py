@@ -29,6 +29,19 @@ def test_partitions_have_their_nodes(host: Host, variables: Mapping[str, Any]) -
     assert {name: lines.count(name) for name in {*lines, *expected}} == expected
 
 
+def test_partitions_take_jobs(host: Host) -> None:
+    """Each partition is up, and has a node that is neither down nor drained"""
+    lines = host.check_output("sinfo --noheader --Node --format='%R %a %T'").splitlines()
+    rows = [line.split() for line in lines]
+    usable = {
+        name
+        for name, available, state in rows
+        if available == "up" and not state.startswith(("down", "drain", "fail", "inval"))
+    }
+    stuck = sorted({row[0] for row in rows} - usable)
+    assert not stuck, f"no job can start in {', '.join(stuck)}; see: sinfo --list-reasons"
+
+
 def test_machines_can_be_started(host: Host) -> None:
     """The workers' users can log in to OpenNebula, and use their template and image"""
     assert host.service("b2ct-batch.timer").is_running, "b2ct-batch.timer does not run"
@@ -48,6 +61,8 @@ def test_homes_are_exported(host: Host, variables: Mapping[str, Any]) -> None:
     """The workers can mount the homes of the queue's users"""
     if not variables["batch_serve_homes"]:
         pytest.skip("batch_serve_homes is off")
+    # exportfs lists its table also while the server is stopped.
+    assert host.service("nfs-server").is_running, "start it: systemctl start nfs-server"
     exported = host.check_output("exportfs -s")
     missing = [
         one for one in variables["batch_networks"] if f"{BATCH_HOMES}  {one}(" not in exported

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 from testinfra.host import Host
+
+from b2ct.verify import clients
 
 GROUPS = ("cvmfs",)
 UNITS = ("autofs",)
@@ -30,15 +34,21 @@ def test_configuration(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def test_caches_answer(host: Host, variables: Mapping[str, Any]) -> None:
-    """This node can connect to every cache of the site."""
-    silent = [
-        proxy
-        for proxy in variables["cvmfs_client_proxies"]
-        if not host.addr(proxy.split("//")[1].rpartition(":")[0].strip("[]"))
-        .port(int(proxy.rpartition(":")[2]))
-        .is_reachable
-    ]
-    assert silent == [], f"no connection to {', '.join(silent)}"
+    """Every cache of the site gives this node the whitelist of a repository."""
+    proxies, names = variables["cvmfs_client_proxies"], variables["cvmfs_client_repositories"]
+    if not proxies or not names:
+        pytest.skip("this node uses no cache")
+    shown = host.check_output("cvmfs_config showconfig %s", names[0])
+    servers = re.search(r"(?m)^CVMFS_SERVER_URL=['\"]?([^'\"\s]+)", shown)
+    assert servers, f"CVMFS knows no server of {names[0]}"
+    text = servers[1].replace("@fqrn@", names[0]).replace("@org@", names[0].partition(".")[0])
+    urls = [f"{server}/.cvmfswhitelist" for server in re.split("[;,]", text)]
+    failed = []
+    for proxy in proxies:
+        told = clients.run(host, clients.THROUGH_PROXY, urlsplit(proxy).netloc, "GET", *urls)
+        if not any(line.startswith("200 ") for line in told.splitlines()):
+            failed.append(f"{proxy} ({told.splitlines()[0]})")
+    assert failed == [], f"{urls[0]} does not come through {', '.join(failed)}"
 
 
 def test_repositories(host: Host, variables: Mapping[str, Any]) -> None:

@@ -11,11 +11,31 @@ from testinfra.host import Host
 
 from b2ct.model.paths import MARIADB_DATA
 from b2ct.model.ports import GALERA_PORTS
+from b2ct.verify import clients
 
 GROUPS = ("database",)
 UNITS = ("mariadb", "garb", "garbd", "b2ct-database-backup")
 #: The last dump must be younger than this: a day, and two hours of grace.
 OLDEST_S = 26 * 3600
+ONED_CONF = "/etc/one/oned.conf"
+#: Runs MariaDB's client with the login of oned.conf. The password is in no list of arguments.
+AS_ONED = r"""
+import os, re, sys
+with open(sys.argv[1]) as file:
+    text = re.sub(r"(?m)^\s*#.*", "", file.read())
+quoted = r'"(?:\\"|[^"])*"'
+block = re.search(r"(?m)^\s*DB\s*=\s*\[((?:%s|[^]\"])*)" % quoted, text).group(1)
+db = {
+    key: value[1:-1].replace('\\"', '"') if value[0] == '"' else value
+    for key, value in re.findall(r"(\w+)\s*=\s*(%s|[^\s,]+)" % quoted, block)
+}
+if db["BACKEND"] != "mysql":
+    sys.exit()
+os.environ["MYSQL_PWD"] = db["PASSWD"]
+os.execvp("mariadb", [
+    "mariadb", "--no-defaults", "--skip-column-names", "--host", db["SERVER"], "--user", db["USER"],
+    "--execute", "SELECT 'logged in'", db["DB_NAME"]])
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -105,6 +125,13 @@ def test_account_of_opennebula(host: Host, variables: Mapping[str, Any]) -> None
     grants = _ask(host, f"SHOW GRANTS FOR '{variables['mariadb_user']}'@'localhost'")
     everywhere = [row[0] for row in grants if " ON *.* " in row[0]]
     assert all(grant.startswith("GRANT USAGE ") for grant in everywhere), "it has global privileges"
+
+
+@pytest.mark.usefixtures("running")
+def test_oned_logs_in(host: Host) -> None:
+    """The login that oned has opens OpenNebula's database."""
+    if not host.file(ONED_CONF).exists or not clients.run(host, AS_ONED, ONED_CONF):
+        pytest.skip("no oned of this node uses MariaDB")
 
 
 def test_dumps_are_private(host: Host, variables: Mapping[str, Any]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -14,6 +15,7 @@ from b2ct.model.paths import CONFIGURATION
 GROUPS = ("all",)
 UNITS = ("prometheus-node-exporter", "b2ct-metrics", "prometheus", "b2ct-status")
 METRICS = "/var/lib/b2ct/metrics/b2ct.prom"
+NRPE = "/etc/nagios/b2ct-nrpe.cfg"
 PROMETHEUS = "http://127.0.0.1:9090"
 #: Prints an address' answer; the certificate is checked against the system's trust.
 GET = (
@@ -146,10 +148,24 @@ def test_nrpe_listens_on_the_service_network_only(host: Host, variables: Mapping
         assert not found, f"something listens on port {port}, but no Nagios server is configured"
         return
     assert found == {variables["monitoring_address"]}, f"it listens on {', '.join(sorted(found))}"
-    configuration = host.file("/etc/nagios/b2ct-nrpe.cfg").content_string
+    configuration = host.file(NRPE).content_string
     hosts = ",".join(variables["monitoring_nrpe_hosts"])
     assert f"\nallowed_hosts={hosts}\n" in configuration
     assert "\ndont_blame_nrpe=0\n" in configuration
     users = set(host.check_output("ps -C nrpe -o user=").split())
     assert users
     assert "root" not in users, "NRPE runs as root"
+
+
+def test_nrpe_commands_give_a_state(host: Host, variables: Mapping[str, Any]) -> None:
+    """Each command of NRPE gives a state that Nagios knows"""
+    if not variables.get("monitoring_nrpe_hosts"):
+        pytest.skip("the site has no Nagios server")
+    # NRPE answers only those servers, so its commands run here as it runs them.
+    configuration = host.file(NRPE).content_string
+    (user,) = re.findall(r"(?m)^nrpe_user=(.+)$", configuration)
+    for name, command in re.findall(r"(?m)^command\[(\w+)\]=(.+)$", configuration):
+        done = host.run("runuser -u %s -- sh -c %s", user, command)
+        told = (done.stdout + done.stderr).strip()[-200:]
+        assert done.rc in (0, 1, 2), f"{name} ends with {done.rc}: {told}"
+        assert done.stdout.strip(), f"{name} prints nothing: {told}"

@@ -53,11 +53,8 @@ def active(host: Host, variables: Mapping[str, Any]) -> None:
 
 def _client(host: Host, program: str, url: str, address: str, *more: str) -> None:
     """Run a program of :mod:`b2ct.verify.clients`; what it prints is a reason to skip."""
-    words = (program, url, address, ONEADMIN_HOME, *more)
-    done = host.run("python3 -c" + " %s" * len(words), *words)
-    assert done.rc == 0, (done.stderr.strip().splitlines() or ["no answer"])[-1]
-    if done.stdout.strip():
-        pytest.skip(done.stdout.strip())
+    if reason := clients.run(host, program, url, address, ONEADMIN_HOME, *more):
+        pytest.skip(reason)
 
 
 def _by_name(host: Host, variables: Mapping[str, Any], program: str) -> None:
@@ -118,9 +115,9 @@ def test_inner_ports(host: Host, variables: Mapping[str, Any]) -> None:
     open_ = [
         f"{what} on port {port}"
         for port, what in inner.items()
-        if re.search(rf"(?m)\s(?:0\.0\.0\.0|\*|\[::\]):{port}\s", found)
+        if re.search(rf"\s(?!127\.|\[::1\]|\[::ffff:127\.)\S+:{port}\s", found)
     ]
-    assert not open_, f"reachable from everywhere: {', '.join(open_)}; run the stage opennebula"
+    assert not open_, f"reachable without nginx: {', '.join(open_)}; run the stage opennebula"
 
 
 def test_xmlrpc(host: Host, variables: Mapping[str, Any], active: None) -> None:

@@ -8,15 +8,20 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.model.paths import ONEADMIN_HOME
+from b2ct.operate.frontend import is_active
+from b2ct.verify import clients
+
 GROUPS = ("control",)
 UNITS = ("rocci", "nginx")
+SOCKET = "/run/rocci/puma.sock"
 
 #: Asks at the socket that nginx uses, and prints the status.
 ASK = r"""
-import socket
+import socket, sys
 connection = socket.socket(socket.AF_UNIX)
 connection.settimeout(20)
-connection.connect("/run/rocci/puma.sock")
+connection.connect(sys.argv[1])
 connection.sendall(b"GET / HTTP/1.0\r\nX-Forwarded-Proto: https\r\n\r\n")
 print(connection.recv(12).decode().partition(" ")[2])
 """
@@ -27,5 +32,20 @@ def test_asks_for_a_login(host: Host, variables: Mapping[str, Any]) -> None:
     if not variables["rocci_enabled"]:
         pytest.skip("the site has no rOCCI-server here")
     assert host.service("rocci").is_running, "start it: systemctl start rocci"
-    status = host.check_output("python3 -c %s", ASK)
+    status = host.check_output("python3 -c %s %s", ASK, SOCKET)
     assert status == "401", f"it answers with status {status}"
+
+
+def test_user_logs_in(host: Host, variables: Mapping[str, Any]) -> None:
+    """oneadmin logs in to rOCCI-server, and gets the list of what it offers."""
+    if not variables["rocci_enabled"]:
+        pytest.skip("the site has no rOCCI-server here")
+    has_login = host.file(f"{ONEADMIN_HOME}/.one/one_auth").exists
+    if not has_login or not is_active(host.check_output, variables):
+        pytest.skip("OpenNebula does not run on this node")
+    url = f"https://{variables['rocci_names'][0]}:{variables['rocci_port']}"
+    address = variables["rocci_address"] or variables["opennebula_frontend_address"]
+    # With client authorities nginx demands a user's certificate, which the node does not have.
+    socket = SOCKET if variables["rocci_client_authorities"] else ""
+    if reason := clients.run(host, clients.OCCI, url, address, ONEADMIN_HOME, socket):
+        pytest.skip(reason)

@@ -10,6 +10,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.ports import SQUID_SNMP_PORT
+from b2ct.verify import clients
 
 GROUPS = ("cache",)
 UNITS = ("squid", "frontier-squid")
@@ -99,6 +100,27 @@ def test_refuses_other_hosts(host: Host, variables: Mapping[str, Any]) -> None:
         "python3 -c %s %s %s", ASK, str(variables["squid_port"]), "http://not-listed.invalid/"
     )
     assert status.strip() == "403", f"it answers {status.strip()} instead of 403"
+
+
+def test_fetches(host: Host, variables: Mapping[str, Any]) -> None:
+    """Squid gets an answer from a host on its lists."""
+    kinds = ("stratum_ones", "conditions_servers", "package_hosts", "image_hosts", "further_hosts")
+    # An entry with a dot at its beginning is a domain.
+    lists = ([one for one in variables[f"squid_{kind}"] if one[0] != "."] for kind in kinds)
+    names = [name for listed in lists for name in listed[:2]]
+    if not names:
+        pytest.skip("its lists have only domains")
+    ports = variables["squid_destination_ports"][:2]
+    urls = [f"http://{name}:{port}/" for name in names for port in ports]
+    proxy = f"127.0.0.1:{variables['squid_port']}"
+    answers = clients.run(host, clients.THROUGH_PROXY, proxy, "HEAD", *urls).splitlines()
+    if any(answer.split()[1] == "server" for answer in answers):
+        return
+    denied = all("ERR_ACCESS_DENIED" in answer for answer in answers)
+    offline = variables.get("b2ct_lab") or host.run("timeout 20 getent hosts %s", names[0]).rc != 0
+    if offline and not denied:
+        pytest.skip(f"this machine does not reach {names[0]}, so it cannot be tried")
+    pytest.fail(f"{urls[0]}: {answers[0]}; does a firewall block the cache's connections?")
 
 
 def test_cache_fits_its_disk(host: Host, settings: list[tuple[str, str]]) -> None:

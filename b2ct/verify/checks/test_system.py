@@ -47,8 +47,6 @@ def test_file_systems_have_room(host: Host, what: str, name: str) -> None:
 def test_nothing_went_read_only(host: Host) -> None:
     """No file system of the system has become read-only"""
     for folder in ("/etc", "/var", "/var/log"):
-        output = host.run(
-            "test -w %s && findmnt --noheadings --output OPTIONS -T %s", folder, folder
-        )
-        options = output.stdout.strip().split(",")
-        assert "ro" not in options, f"{folder} is mounted read-only: look for faults of its disk"
+        # For root, this fails only on a read-only file system.
+        writable = host.run("test -w %s", folder).rc == 0
+        assert writable, f"{folder} is mounted read-only: look for faults of its disk"

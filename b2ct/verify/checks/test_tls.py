@@ -164,6 +164,19 @@ def test_certificates_are_renewed_in_time(host: Host, services: tuple[Service, .
         )
 
 
+def test_certificates_are_in_use(host: Host, services: tuple[Service, ...]) -> None:
+    """The front-end shows its present certificate"""
+    front = [service for service in services if service["name"] == "opennebula"]
+    places = _speaking(host) if front else []
+    if not places:
+        pytest.skip("no front-end on this machine speaks TLS")
+    present = host.check_output("openssl x509 -in %s", f"{front[0]['folder']}/cert.pem")
+    for address, port in places:
+        place = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+        shown = host.run("openssl s_client -connect %s </dev/null | openssl x509", place).stdout
+        assert shown.strip() == present, f"{place} shows another one: systemctl reload nginx"
+
+
 def test_keys_are_private(host: Host) -> None:
     """No key of a certificate is readable by everyone"""
     readable = host.run(f"find {CONFIGURATION} -name '*key*.pem' -perm /0007").stdout.split()

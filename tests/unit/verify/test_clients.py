@@ -1,0 +1,236 @@
+"""Checks that must fail while a service runs but is of no use to its clients."""
+
+from __future__ import annotations
+
+import contextlib
+import getpass
+import socketserver
+import ssl
+import threading
+from collections.abc import Callable, Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+import pytest
+import testinfra
+import trustme
+
+from b2ct.verify.checks import (
+    test_batch,
+    test_cvmfs_client,
+    test_mariadb,
+    test_monitoring,
+    test_opennebula_frontend,
+    test_rocci,
+    test_squid,
+    test_system,
+    test_tls,
+)
+from tests.unit.test_lvs import alone
+
+HOST = testinfra.get_host("local://")
+Program = Callable[[str, str], None]
+Answer = tuple[int, dict[str, str], str]
+DENIED: Answer = (403, {"X-Squid-Error": "ERR_ACCESS_DENIED 0"}, "")
+BLOCKED: Answer = (503, {"X-Squid-Error": "ERR_CONNECT_FAIL 111"}, "")
+
+
+@pytest.fixture
+def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Program:
+    """Put a shell script in the place of a program."""
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+
+    def write(name: str, script: str) -> None:
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o755)
+
+    return write
+
+
+@contextlib.contextmanager
+def server(
+    answer: Callable[[Any], Answer], tls: trustme.LeafCert | None = None, socket: str = ""
+) -> Iterator[int]:
+    """Serve HTTP on loopback or on a Unix socket, and return the port."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            status, headers, body = answer(self)
+            self.send_response(status)
+            for name, value in headers.items():
+                self.send_header(name, value)
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+        do_HEAD = do_GET  # noqa: N815
+
+        def log_message(self, format: str, *args: object) -> None:
+            """Say nothing."""
+
+    one: Any = (
+        socketserver.UnixStreamServer(socket, Handler)
+        if socket
+        else ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    )
+    if tls:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.configure_cert(context)
+        one.socket = context.wrap_socket(one.socket, server_side=True)
+    threading.Thread(target=one.serve_forever, args=(0.01,), daemon=True).start()
+    try:
+        yield 0 if socket else one.server_port
+    finally:
+        one.shutdown()
+        one.server_close()
+
+
+@pytest.mark.parametrize(
+    ("answer", "resolves", "outcome"),
+    [
+        ((404, {}, ""), True, None),
+        (DENIED, False, pytest.fail.Exception),
+        (BLOCKED, True, pytest.fail.Exception),
+        (BLOCKED, False, pytest.skip.Exception),
+    ],
+)
+def test_a_cache_that_fetches_nothing(
+    program: Program, answer: Answer, resolves: bool, outcome: Any
+) -> None:
+    program("getent", "true" if resolves else "false")
+    kinds = ("conditions_servers", "package_hosts", "image_hosts", "further_hosts")
+    variables: dict[str, Any] = {f"squid_{kind}": [] for kind in kinds}
+    variables |= {
+        "squid_stratum_ones": [".a.example", "b.example"],
+        "squid_destination_ports": [80],
+    }
+    with (
+        server(lambda asked: answer if asked.path == "http://b.example:80/" else DENIED) as port,
+        pytest.raises(outcome) if outcome else contextlib.nullcontext(),
+    ):
+        test_squid.test_fetches(HOST, variables | {"squid_port": port})
+
+
+def test_a_cache_that_refuses_a_client_of_cvmfs(program: Program) -> None:
+    servers = "http://a.example/cvmfs/@fqrn@;http://b.example/cvmfs/@fqrn@"
+    program("cvmfs_config", f"echo \"CVMFS_SERVER_URL='{servers}'    # from /etc/cvmfs/x\"")
+    wanted = "http://b.example/cvmfs/x.example/.cvmfswhitelist"
+    with (
+        server(lambda asked: (200, {}, "") if asked.path == wanted else BLOCKED) as good,
+        server(lambda _: DENIED) as bad,
+    ):
+        proxies = [f"http://127.0.0.1:{good}"]
+        variables = {"cvmfs_client_proxies": proxies, "cvmfs_client_repositories": ["x.example"]}
+        test_cvmfs_client.test_caches_answer(HOST, variables)
+        proxies.append(f"http://127.0.0.1:{bad}")
+        with pytest.raises(AssertionError, match=rf"through http://127.0.0.1:{bad} \(403 squid"):
+            test_cvmfs_client.test_caches_answer(HOST, variables)
+
+
+def test_a_queue_whose_nodes_are_down(program: Program) -> None:
+    program("sinfo", "echo a up down~; echo a up idle~")
+    test_batch.test_partitions_take_jobs(HOST)
+    program("sinfo", "echo a up drained~; echo b down idle~; echo c up allocated")
+    with pytest.raises(AssertionError, match="no job can start in a, b;"):
+        test_batch.test_partitions_take_jobs(HOST)
+
+
+def test_a_database_that_refuses_oned(
+    program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "oned.conf"
+    monkeypatch.setattr(test_mariadb, "ONED_CONF", str(file))
+    refuse = 'echo "ERROR 1045 (28000): Access denied" >&2; exit 1'
+    program("mariadb", f"""[ "$MYSQL_PWD" = 'a"], b' ] || {{ {refuse}; }}; echo "$@" | grep -v ]""")
+    text = '# DB = [ BACKEND = "x" ]\nDB = [\n BACKEND = "mysql", SERVER = "localhost", PORT = 0,\n'
+    text += ' USER = "oneadmin", PASSWD = "a\\"], b", DB_NAME = "opennebula" ]\n'
+    file.write_text(text)
+    test_mariadb.test_oned_logs_in(HOST)
+    file.write_text(text.replace(", b", ""))
+    with pytest.raises(AssertionError, match="Access denied"):
+        test_mariadb.test_oned_logs_in(HOST)
+
+
+def test_nrpe_without_its_plugin(
+    program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    program("runuser", 'shift 3; exec "$@"')
+    file = tmp_path / "nrpe.cfg"
+    monkeypatch.setattr(test_monitoring, "NRPE", str(file))
+    text = f"nrpe_user={getpass.getuser()}\ncommand[check_load]=echo WARNING 5%; exit 1\n"
+    file.write_text(text)
+    test_monitoring.test_nrpe_commands_give_a_state(HOST, {"monitoring_nrpe_hosts": ["a"]})
+    file.write_text(f"{text}command[check_disk]={tmp_path}/check_disk\n")
+    with pytest.raises(AssertionError, match="check_disk ends with 127"):
+        test_monitoring.test_nrpe_commands_give_a_state(HOST, {"monitoring_nrpe_hosts": ["a"]})
+
+
+def test_a_renewed_certificate_that_is_not_in_use(
+    program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old, new = (trustme.CA().issue_cert("localhost") for _ in range(2))
+    services = ({"name": "opennebula", "folder": str(tmp_path)},)
+    with server(lambda _: (200, {}, ""), old) as port:
+        monkeypatch.setattr(test_tls, "PORTS", (port,))
+        program("ss", f"echo LISTEN 0 5 127.0.0.1:{port} 0.0.0.0:*")
+        old.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
+        test_tls.test_certificates_are_in_use(HOST, services)
+        new.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
+        with pytest.raises(AssertionError, match="shows another one"):
+            test_tls.test_certificates_are_in_use(HOST, services)
+
+
+@pytest.mark.parametrize("authorities", ["", "/etc/users.pem"])
+def test_rocci_that_lets_nobody_in(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, authorities: str
+) -> None:
+    authority = trustme.CA()
+    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(test_rocci, "ONEADMIN_HOME", str(tmp_path))
+    monkeypatch.setattr(test_rocci, "SOCKET", "socket")
+    (tmp_path / ".one").mkdir()
+    header = ("X-Auth-Token", "YTpi") if authorities else ("Authorization", "Basic YTpi")
+
+    def answer(asked: Any) -> Answer:
+        return (200, {}, "Category: compute;") if header in asked.headers.items() else (401, {}, "")
+
+    tls = None if authorities else authority.issue_cert("cloud.example.org")
+    with server(answer, tls, "socket" if authorities else "") as port:
+        variables = {
+            "rocci_enabled": True,
+            "rocci_names": ["cloud.example.org"],
+            "rocci_port": port,
+            "rocci_address": "127.0.0.1",
+            "rocci_client_authorities": authorities,
+            "opennebula_frontend_failover_address": "",
+            "opennebula_frontend_active": True,
+        }
+        (tmp_path / ".one/one_auth").write_text("a:b\n")
+        test_rocci.test_user_logs_in(HOST, variables)
+        (tmp_path / ".one/one_auth").write_text("a:c\n")
+        with pytest.raises(AssertionError, match="GET /-/ answers 401"):
+            test_rocci.test_user_logs_in(HOST, variables)
+
+
+def test_an_inner_port_on_the_service_network(program: Program) -> None:
+    program("ss", "echo 'LISTEN 0 5 127.0.0.1:2633 0.0.0.0:*'; echo 'LISTEN 0 5 [::1]:2616 *:*'")
+    test_opennebula_frontend.test_inner_ports(HOST, {})
+    program("ss", "echo 'LISTEN 0 5 192.0.2.10:5030 0.0.0.0:*'")
+    with pytest.raises(AssertionError, match="OneGate on port 5030"):
+        test_opennebula_frontend.test_inner_ports(HOST, {})
+
+
+@pytest.mark.parametrize("option", ["rw", "ro"])
+def test_a_file_system_that_is_read_only(option: str) -> None:
+    class Mounted:
+        """Runs commands where /var/log is a file system of its own."""
+
+        def run(self, command: str, folder: str) -> Any:
+            script = f"mount -t tmpfs -o {option} none /var/log && {command % '/var/log'}"
+            done = alone(f"unshare --mount sh -c '{script}'")
+            return type("Done", (), {"rc": done.returncode})
+
+    with pytest.raises(AssertionError) if option == "ro" else contextlib.nullcontext():
+        test_system.test_nothing_went_read_only(Mounted())  # type: ignore[arg-type]
