@@ -16,10 +16,12 @@ DOUBLE = ROOT / "tests" / "oned"
 _HERE = Path(__file__).parent / "files"
 _LIB = "/usr/lib/one/double"
 
+_GATE = ":restricted_actions:\n  #- deploy\n"
+_SUNSTONE = ":host: 0.0.0.0\n:port: 9869\n:public_fireedge_endpoint: http://localhost:2616\n"
 _OF_7_0 = {
     "oned.conf": "",
     "oneflow-server.conf": ":host: 127.0.0.1\n:port: 2474\n",
-    "onegate-server.conf": ":host: 127.0.0.1\n:port: 5030\n",
+    "onegate-server.conf": f":host: 127.0.0.1\n:port: 5030\n{_GATE}",
     "fireedge-server.conf": "host: '0.0.0.0'\nport: 2616\n"
     "one_xmlrpc: 'http://localhost:2633/RPC2'\nguacd:\n  port: 4822\n  host: 'localhost'\n",
 }
@@ -27,10 +29,11 @@ _OF_7_2 = _OF_7_0 | {"oned.conf": 'GRPC_PORT = 2634\nGRPC_LISTEN_ADDRESS = "0.0.
 #: Keys and values for addresses, as in src/*/etc and share/etc of the vendor's tags
 #: release-6.10.0.1, -7.0.1, -7.2.0 and -7.4.0. The text of oned.conf is added to files/oned.conf.
 CONFIGURATIONS = {
-    "6.10": _OF_7_0 | {"sunstone-server.conf": ":host: 0.0.0.0\n:port: 9869\n"},
+    "6.10": _OF_7_0 | {"sunstone-server.conf": _SUNSTONE},
     "7.0": _OF_7_0,
     "7.2": _OF_7_2,
-    "7.4": _OF_7_2 | {"onegate-server.conf": ":server:\n  :bind: 127.0.0.1\n  :port: 5030\n"},
+    "7.4": _OF_7_2
+    | {"onegate-server.conf": f":server:\n  :bind: 127.0.0.1\n  :port: 5030\n{_GATE}"},
 }
 
 _ACCOUNT = """\
