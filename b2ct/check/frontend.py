@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Iterator, Mapping
 from importlib import resources
 from typing import Any, Final
@@ -57,7 +58,7 @@ def settings(report: Report) -> None:
             continue
         names = set()
         for where, one in _each(path, value):
-            _backslashes(report, where, one)
+            _texts(report, where, one)
             if _has_form(report, where, name, read.get(name), one):
                 _effect(report, where, name, one)
             if isinstance(one, dict) and "NAME" in one:
@@ -74,11 +75,18 @@ def _each(path: YamlPath, value: object) -> Iterator[tuple[YamlPath, Any]]:
         yield path, value
 
 
-def _backslashes(report: Report, path: YamlPath, value: object) -> None:
+def _texts(report: Report, path: YamlPath, value: object) -> None:
     for key, text in (value if isinstance(value, dict) else {"": value}).items():
+        where = (*path, *([key] if key else []))
+        if re.search(r"\{\{.*\}\}", str(text)):
+            report.note(
+                where,
+                "is written to oned.conf with its braces: settings take no variables",
+                "write the value itself, or edit oned.conf on the control nodes for a secret",
+            )
         if isinstance(text, str) and text.endswith("\\"):
             report.problem(
-                (*path, *([key] if key else [])),
+                where,
                 "ends in a backslash, which oned.conf does not support",
                 "leave the backslash out",
             )

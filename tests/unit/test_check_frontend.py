@@ -53,6 +53,7 @@ def test_a_setting_that_cannot_be_written(tmp_path: Path, setting: str, problem:
         ("DEFAULT_AUTH: ldap", "b2ct configures no server for ldap"),
         ("DATASTORE_LOCATION: /srv/one", "b2ct prepares only /var/lib/one/datastores"),
         ("VNC_PORTS: {START: 40000}", "opens only the ports 5900-32767"),
+        ("ONE_KEY: '{{ vault_key }}'", "settings take no variables"),
         ("RAFT: {LIMIT_PURGE: 1}", "has no effect"),
         ("IM_MAD: {NAME: kvm}", "edit /etc/one/monitord.conf"),
         ("ONEGATE_ENDPOINT: 'http://10.20.0.11:5030'", "remove it to use https://10.20.0.11,"),
