@@ -52,6 +52,14 @@ class Note(Problem):
         return _one_line(text)
 
 
+class Fault(Note):
+    """A part of a cloud that cannot work as the site describes it.
+
+    `b2ct check` reports it as a problem. Other commands accept the site, because the rest of the
+    cloud works, and a running one may have been corrected by hand.
+    """
+
+
 class ProblemsError(B2ctError):
     """All problems of an input, found in one run, sorted by file and line."""
 

@@ -9,21 +9,21 @@ from b2ct.check.report import Report
 from b2ct.errors import B2ctError
 from b2ct.model import Role
 from b2ct.model.cloud import (
+    DIRECTORY_DRIVERS,
     OWN_GROUPS,
     OWN_USERS,
     WORKER_IMAGE,
     CloudAcl,
-    DatastoreType,
     is_published,
 )
-from b2ct.model.cloud_resolved import default_tm_mad, virtual_networks
+from b2ct.model.cloud_resolved import virtual_networks
+from b2ct.model.datastores import BUILT_IN, DEFAULT_CLUSTER
 from b2ct.model.workers_resolved import with_workers
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
 
 #: What a fresh OpenNebula holds.
-_CLUSTERS = ("default",)
-_DATASTORES = ("default", "files", "system")
+_CLUSTERS = (DEFAULT_CLUSTER,)
 _CLOUD = "opennebula"
 
 
@@ -78,29 +78,6 @@ def clusters(report: Report) -> None:
         for name, one in getattr(cloud, section).items():
             path: YamlPath = (_CLOUD, section, name, "clusters")
             _all_known(report, path, "cluster", one.clusters, known)
-
-
-def datastores(report: Report) -> None:
-    """A datastore's drivers are of its kind and of the site's release."""
-    cloud = report.site.opennebula
-    for name, store in cloud.datastores.items():
-        path: YamlPath = (_CLOUD, "datastores", name)
-        if store.type is DatastoreType.SYSTEM and store.ds_mad is not None:
-            report.problem((*path, "ds_mad"), "a system datastore has no such driver", "remove it")
-        elif store.type is not DatastoreType.SYSTEM and store.ds_mad is None:
-            report.problem(path, "ds_mad is missing", "write for example ds_mad: fs")
-        other = {"ssh": "local", "local": "ssh"}.get(store.tm_mad or "")
-        if other == default_tm_mad(report.site):
-            report.problem(
-                (*path, "tm_mad"),
-                f"OpenNebula {cloud.version} calls it {other!r}",
-                f"write tm_mad: {other}, or remove the line",
-                depends_on=[(_CLOUD, "version")],
-            )
-    for name, image in cloud.images.items():
-        known = (*_DATASTORES, *cloud.datastores)
-        where: YamlPath = (_CLOUD, "images", name)
-        _known(report, (*where, "datastore"), "datastore", image.datastore, known)
 
 
 def images(report: Report) -> None:
@@ -167,6 +144,13 @@ def people(report: Report) -> None:
     for name, user in cloud.users.items():
         path: YamlPath = (_CLOUD, "users", name)
         _all_known(report, (*path, "groups"), "group", user.groups, groups)
+        if user.auth_driver in DIRECTORY_DRIVERS and "groups" in user.model_fields_set:
+            report.note(
+                (*path, "groups"),
+                f"counts only until the first login: then the driver {user.auth_driver} sets them",
+                "remove it, and map the directory's groups to those of OpenNebula",
+                depends_on=[(*path, "auth_driver")],
+            )
     for name, group in cloud.groups.items():
         for position, admin in enumerate(group.admins or ()):
             path = (_CLOUD, "groups", name, "admins", position)
@@ -190,7 +174,7 @@ def quotas(report: Report) -> None:
     """Each object that a quota limits exists."""
     cloud = report.site.opennebula
     known = {
-        "datastores": (*_DATASTORES, *cloud.datastores),
+        "datastores": (*BUILT_IN, *cloud.datastores),
         "networks": tuple(virtual_networks(report.site)),
         "images": tuple(cloud.images),
     }

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 from b2ct.check.report import Report, short_list
 from b2ct.model import OWN_SETTINGS, Role, Site
+from b2ct.model.cloud import DIRECTORY_DRIVERS
 from b2ct.model.lines import LINES, is_newer_than_table, line_of
 from b2ct.model.pair import front_end_pair, front_url
 from b2ct.model.paths import DATASTORES
@@ -20,8 +21,6 @@ from b2ct.yaml_path import YamlPath
 
 _SETTINGS: Final = ("opennebula", "settings")
 _PAGE: Final = "docs/reference/opennebula.md"
-#: Drivers that ask another server, whose address is in a file of /etc/one/auth.
-_DIRECTORIES: Final = ("ldap", "saml")
 #: What the role sets in the VM_MAD of hosts with the drivers dummy.
 _DUMMY_KEYS: Final = {"SUNSTONE_NAME": "Testing", "EXECUTABLE": "one_vmm_dummy", "TYPE": "xml"}
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
@@ -180,7 +179,7 @@ def logins(report: Report) -> None:
             for name, user in cloud.users.items()
         ),
     ]
-    for driver in _DIRECTORIES:
+    for driver in DIRECTORY_DRIVERS:
         if path := next((path for path, one in chosen if one == driver), None):
             report.note(
                 path,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Protocol
 
-from b2ct.errors import Note, Problem
+from b2ct.errors import Fault, Note, Problem
 from b2ct.model import Site
 from b2ct.yaml_path import YamlPath, dotted
 
@@ -71,6 +71,14 @@ class Report:
         if not self._is_moot(path, depends_on):
             text = f"{dotted(path)}: {message}"
             self._notes.append(Note(self._file, self.line(path), text, hint))
+
+    def fault(
+        self, path: YamlPath, message: str, hint: str = "", *, depends_on: Iterable[YamlPath] = ()
+    ) -> None:
+        """Report a problem for which only `b2ct check` refuses the site."""
+        if not self._is_moot(path, depends_on):
+            text = f"{dotted(path)}: {message}"
+            self._notes.append(Fault(self._file, self.line(path), text, hint))
 
     def line(self, path: YamlPath) -> int:
         """Return the line of a path, for messages about another path."""

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 
+from b2ct.check.datastores import ON_SAN
 from b2ct.check.el import lacks
 from b2ct.check.report import Report, short_list
 from b2ct.model import Lun, San, SanDriver, SanTransport, format_size
+from b2ct.model.datastores import datastores as all_datastores
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
@@ -15,7 +17,6 @@ _LVM_GROUP = re.compile(r"vg-one-[0-9]+")
 #: What gfs2_jadd(8) of gfs2-utils 3 takes; mkfs.gfs2 would take less.
 _LEAST_JOURNAL, _MOST_JOURNAL = 32 << 20, 1 << 30
 #: Transfer drivers of OpenNebula for a file system that all hosts share.
-_SHARED = ("shared", "qcow2")
 
 
 def disks(report: Report) -> None:
@@ -207,8 +208,8 @@ def datastores(report: Report) -> None:
     san = site.san
     if san is None:
         return
-    used = {one.tm_mad for one in site.opennebula.datastores.values()}
-    drivers = _SHARED if san.driver is SanDriver.GFS2 else ("fs_lvm", "fs_lvm_ssh", "lvm")
+    used = {one.tm_mad for one in all_datastores(site).values()}
+    drivers = ON_SAN[san.driver]
     if not used & set(drivers):
         report.note(
             ("san", "driver"),

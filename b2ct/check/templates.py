@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from b2ct.check.report import Report
 from b2ct.model.cloud_resolved import virtual_networks
+from b2ct.model.vault_values import vault_variable
 from b2ct.suggest import nearest
 from b2ct.yaml_path import YamlPath
 
@@ -23,7 +24,7 @@ def numbers(report: Report) -> None:
         for disk, values in _parts(path, template.attributes, "DISK"):
             sizes.append((disk, "SIZE", values.get("SIZE"), _IN_MB))
         for where, key, value, hint in sizes:
-            if value is not None and not _is_number(value):
+            if value is not None and not _is_number(value) and not vault_variable(value):
                 report.problem((*where, key), f"{value!r} is not a number", hint)
 
 
@@ -39,7 +40,11 @@ def references(report: Report) -> None:
             ("NIC", "NETWORK", networks),
         ):
             for where, values in _parts(path, template.attributes, part):
-                if key in values and str(values[key]) not in known:
+                if (
+                    key in values
+                    and str(values[key]) not in known
+                    and not vault_variable(values[key])
+                ):
                     near = nearest(str(values[key]), known)
                     report.note(
                         (*where, key),

@@ -8,7 +8,9 @@ from b2ct.check.report import Report, short_list
 from b2ct.model import Role, Site, format_size
 from b2ct.model.cloud import OWN_GROUPS, OWN_USERS, WORKER_IMAGE, CloudImage, DatastoreType
 from b2ct.model.cloud_resolved import address_ranges, virtual_networks
+from b2ct.model.datastores import datastores
 from b2ct.model.paths import DATASTORES
+from b2ct.model.vault_values import vault_variable
 from b2ct.model.workers import ORGANISATIONS, StartedBy
 from b2ct.model.workers_resolved import with_workers
 from b2ct.suggest import did_you_mean, nearest
@@ -149,8 +151,8 @@ def _disks(report: Report) -> None:
 
 def _disk_room(site: Site) -> int | None:
     """Return the room for virtual machines on the hypervisors' own disks; None if unknown."""
-    stores = site.opennebula.datastores.values()
-    if any(store.type is DatastoreType.SYSTEM for store in stores):
+    stores = datastores(site)
+    if any(stores[name].type is DatastoreType.SYSTEM for name in site.opennebula.datastores):
         return None  # on a SAN or another server, whose size the site file does not say
     total = 0
     for node in site.resolved.values():
@@ -185,7 +187,7 @@ def readable(report: Report) -> None:
         seen = int(mode[2]) & 4 or (template.group in served and int(mode[1]) & 4)
         for key in ("CPU", "MEMORY"):
             value = template.attributes.get(key)
-            if seen and value is not None and not str(value).isdigit():
+            if seen and value is not None and not (str(value).isdigit() or vault_variable(value)):
                 hide = "or hide the template from other groups: mode: '640'"
                 report.problem(
                     (*path, "attributes", key),

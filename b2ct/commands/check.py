@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import astuple, dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +12,7 @@ import click
 
 from b2ct.commands._options import site_argument, vault_options
 from b2ct.console import human_count
-from b2ct.errors import Note, Problem, ProblemsError
+from b2ct.errors import Fault, Note, Problem, ProblemsError
 from b2ct.image.age import age_notes
 from b2ct.load import LoadedSite, VaultOptions, check_vault, read_site, site_file
 
@@ -38,6 +38,8 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
     Each problem is reported with its file and line, what is wrong and what to do. Notes are advice,
     for example about an old system image; they do not make the check fail. The secrets in vault.yml
     are checked if a vault password is given.
+
+    A template or worker that no hypervisor can run is a problem here, but stops no other command.
 
     The exit code is 0 if the site has no problems, else 2.
 
@@ -70,7 +72,11 @@ def _check(site: Path, vault: VaultOptions) -> _Findings:
     path = site_file(site)
     try:
         findings.loaded = read_site(path)
-        findings.notes += findings.loaded.notes
+        for note in findings.loaded.notes:
+            if isinstance(note, Fault):
+                findings.problems.append(Problem(*astuple(note)))
+            else:
+                findings.notes.append(note)
         findings.notes += age_notes(findings.loaded.site)
     except ProblemsError as error:
         findings.problems += error.problems

@@ -43,4 +43,5 @@ def inventory(site: Site) -> Inventory:
 
 def needed_secrets(site: Site) -> tuple[NeededSecret, ...]:
     """Return the secrets of vault.yml that the roles of a site need."""
-    return needed_by_hosts(inventory(site).host_variables.values())
+    found = inventory(site)
+    return needed_by_hosts([*found.host_variables.values(), found.site_variables])

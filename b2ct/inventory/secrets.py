@@ -90,12 +90,13 @@ class NeededSecret:
     """A secret of the vault that roles need.
 
     ``variables`` are the role variables that take it; ``group_vars`` may set them instead. If the
-    secret is a mapping, it must have the ``keys``.
+    secret is a mapping, it must have the ``keys``. ``lines``: it may have several lines.
     """
 
     name: str
     variables: tuple[str, ...]
     keys: tuple[str, ...]
+    lines: bool = False
 
 
 def needed_by_hosts(hosts: Iterable[Mapping[str, Any]]) -> tuple[NeededSecret, ...]:
@@ -104,12 +105,13 @@ def needed_by_hosts(hosts: Iterable[Mapping[str, Any]]) -> tuple[NeededSecret, .
     for variable, value in (item for variables in hosts for item in variables.items()):
         for leaf in leaves(value):
             if isinstance(leaf, Secret) and leaf.needed:
-                before = found.get(leaf.name, NeededSecret(leaf.name, (), ()))
+                before = found.get(leaf.name, NeededSecret(leaf.name, (), (), lines=True))
                 own = (variable,) if leaf is value else ()
                 found[leaf.name] = NeededSecret(
                     leaf.name,
                     tuple(dict.fromkeys((*before.variables, *own))),
                     tuple(dict.fromkeys((*before.keys, *leaf.keys))),
+                    before.lines and leaf.lines,
                 )
     return tuple(found.values())
 
@@ -125,12 +127,17 @@ def check_needed(
     value: Any,  # noqa: ANN401 - raw YAML
     file: str,
     keys: tuple[str, ...] = (),
+    *,
+    lines: bool = False,
 ) -> Iterator[SecretProblem]:
     """Check a secret that must be there.
 
     :param file: the vault, for the hint.
     :param keys: the keys that a mapping of secrets must have.
+    :param lines: whether it may have several lines.
     """
+    if lines and isinstance(value, str) and value.strip():
+        value = re.sub(r"[\t\n]", " ", value)
     if not keys:
         yield from _check_needed((name,), value, file)
         return

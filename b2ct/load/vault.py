@@ -138,7 +138,9 @@ def _unfit(site: Site, document: Document, file: Path) -> list[Problem]:
         )
         for need in needed_secrets(site)
         if need.name in data or not _may_stand_elsewhere(need, file.parent)
-        for fault in check_needed(need.name, data.get(need.name), str(file), need.keys)
+        for fault in check_needed(
+            need.name, data.get(need.name), str(file), need.keys, lines=need.lines
+        )
     ]
 
 
@@ -285,7 +287,11 @@ def _secrets(document: Document, site: Site) -> Secrets:
     admins = _admin_passwords(data.get(ADMINS, {}), site, reader)
     for name in data:
         near = None if name in SECRET_RULES else nearest(name, SECRET_RULES)
-        if near is not None and _is_typo(name, near):
+        if (
+            near is not None
+            and _is_typo(name, near)
+            and all(need.name != name for need in needed_secrets(site))
+        ):
             reader.report((name,), f"unknown variable {name!r}", f"did you mean {near!r}?")
     if reader.problems:
         raise ProblemsError(reader.problems)

@@ -30,6 +30,8 @@ VXLAN: Final = "vxlan"
 BRIDGING: Final = ("fw", "bridge")
 #: The drivers that apply security groups; the others accept them, and filter nothing.
 FILTERING: Final = ("fw", VLAN, VXLAN, "elastic", "nodeport", "ebtables")
+#: Authentication drivers that set the groups of their users (DRIVER_MANAGED_GROUPS in oned.conf).
+DIRECTORY_DRIVERS: Final = ("ldap", "saml")
 #: The names under which `b2ct image publish` publishes images.
 _PUBLISHED: Final = re.compile(r"[a-z0-9-]+-\d{8}-[0-9a-f]{12}")
 #: What oned takes for a name (its PoolObjectSQL, releases 6.10 and 7.4).
@@ -67,7 +69,8 @@ def is_published(cloud_image: str) -> bool:
 class _Object(Model):
     attributes: Attributes = Field(
         default_factory=dict,
-        description="Further attributes, as OpenNebula names them; others stay as they are",
+        description="Further attributes, as OpenNebula names them; others stay as they are. The"
+        ' value "{{ vault_name }}" comes from the vault',
     )
 
 
@@ -111,12 +114,18 @@ class DatastoreType(StrEnum):
 
 
 class CloudDatastore(_Owned):
-    """A datastore."""
+    """A datastore. ``system``, ``default`` and ``files`` exist already, and need no key."""
 
-    type: DatastoreType = Field(DatastoreType.IMAGE, description="What it holds")
+    type: DatastoreType | None = Field(
+        None,
+        description="What it holds; if absent, a built-in one keeps its type, one with restic or"
+        " rsync holds backups, and any other images",
+    )
     ds_mad: str | None = Field(None, description="Datastore driver, such as fs; none for system")
     tm_mad: str | None = Field(
-        None, description="Transfer driver; if absent ssh with 6.10 and local with 7.x"
+        None,
+        description="Transfer driver; if absent that of ds_mad, such as ceph. With fs and for"
+        " system it is left as it is, and a new one has ssh with 6.10 and local with 7.x",
     )
     clusters: tuple[CloudName, ...] | None = Field(
         None, description="All clusters that use it; left as they are if absent"

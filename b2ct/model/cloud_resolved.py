@@ -101,10 +101,5 @@ def guest_mtu(site: Site, network: Network) -> int:
     return min(network.mtu, 1500, site.networks[site.service_network].mtu - VXLAN_BYTES)
 
 
-def default_tm_mad(site: Site) -> str:
-    """Return the transfer driver that copies over ssh: its name depends on the release."""
-    return site.opennebula.line.default_tm_mad
-
-
 def _has_vm_ranges(network: Network) -> bool:
     return any(side is not None and side.vm_ranges for side in (network.ipv4, network.ipv6))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -43,6 +44,8 @@ class Line:
     services: tuple[WebService, ...]
     listen_settings: tuple[str, ...]
     ruby_sunstone: bool
+    ds_mads: Mapping[str, str]
+    tm_mads: Mapping[str, str]
     default_tm_mad: str
 
     @property

@@ -33,12 +33,13 @@ class Secret:
 
     ``name`` is the variable of vault.yml, such as ``vault_mariadb_password``. ``optional``: the
     site works without it, and the value is then an empty mapping. ``keys`` are the keys that a
-    mapping of secrets must have.
+    mapping of secrets must have. ``lines``: it may be a text of several lines.
     """
 
     name: str
     optional: bool = False
     keys: tuple[str, ...] = ()
+    lines: bool = False
 
     @property
     def needed(self) -> bool:

@@ -93,6 +93,7 @@ opennebula:
         - {protocol: all, direction: outbound}
   # b2ct adds each network with vm_ranges as a virtual network; these are additional settings.
   virtual_networks:
+    private: {clusters: [default, production]}
     public: {clusters: [default, production], security_groups: [ssh]}
   images:
     scratch: {datastore: shared_images, type: datablock, size: 20GiB, format: qcow2, mode: "644"}

@@ -44,9 +44,9 @@ APPLES = [
     ),
     apple(
         "driver_of_another_release",
-        "datastores: {fast: {ds_mad: fs, tm_mad: ssh}} #!",
-        "datastores.fast.tm_mad: OpenNebula 7.0 calls it 'local';"
-        " write tm_mad: local, or remove the line",
+        "version: '6.10'\ndatastores: {fast: {ds_mad: fs, tm_mad: local}} #!",
+        "datastores.fast.tm_mad: OpenNebula 6.10 calls it 'ssh';"
+        " write tm_mad: ssh, or remove the line",
     ),
     apple(
         "test_template_that_is_none",

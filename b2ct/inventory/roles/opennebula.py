@@ -17,6 +17,7 @@ from b2ct.model.ports import (
 )
 from b2ct.model.service import Ports, Secret
 from b2ct.model.sources import opennebula_source
+from b2ct.model.vault_values import secret_keys, with_secrets
 
 #: The certificate of the front-end, and of what else a control node serves over TLS.
 CERTIFICATE = "opennebula"
@@ -115,9 +116,7 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "opennebula_frontend_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",
         "opennebula_frontend_address": node.address,
         "opennebula_frontend_password": Secret("vault_oneadmin_password"),
-        "opennebula_frontend_settings": cloud.model_dump(mode="json", include={"settings"})[
-            "settings"
-        ],
+        "opennebula_frontend_settings": with_secrets(cloud.settings),
         "opennebula_frontend_dummy_drivers": any(
             host.drivers == "dummy" for host in cloud.hosts.values()
         ),
@@ -131,6 +130,8 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
     ]
     if fenced:
         variables["opennebula_frontend_fenced_hosts"] = fenced
+    if secret_keys(cloud.settings):
+        variables["opennebula_frontend_secret_settings"] = True
     if site.workers:
         variables["opennebula_frontend_workers"] = True
     found = front_end_pair(site)

@@ -11,8 +11,10 @@ from b2ct.errors import B2ctError
 from b2ct.inventory.virtual_networks import group_rules, network_variable
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.cloud import (
+    DIRECTORY_DRIVERS,
     OWN_USERS,
     WORKER_IMAGE,
+    CloudAccount,
     CloudHost,
     CloudImage,
     CloudObjects,
@@ -20,11 +22,12 @@ from b2ct.model.cloud import (
     is_published,
 )
 from b2ct.model.cloud_resolved import (
-    default_tm_mad,
     virtual_networks,
 )
+from b2ct.model.datastores import BUILT_IN, datastores
 from b2ct.model.pair import front_end_pair
 from b2ct.model.service import Secret
+from b2ct.model.vault_values import secret_keys, with_secrets
 from b2ct.model.workers_resolved import with_workers
 
 #: The variable of the vault that maps users to their passwords.
@@ -40,10 +43,7 @@ def site_variables(site: Site) -> dict[str, Any]:
     variables: dict[str, Any] = {
         "opennebula_objects_clusters": _named(cloud.clusters.items()),
         "opennebula_objects_hosts": _hosts(site),
-        "opennebula_objects_datastores": [
-            {**one, "tm_mad": one.get("tm_mad", default_tm_mad(site))}
-            for one in _named(cloud.datastores.items())
-        ],
+        "opennebula_objects_datastores": _datastores(site),
         "opennebula_objects_networks": [
             network_variable(site, _plain(name, network, _OWNED), network)
             for name, network in virtual_networks(site).items()
@@ -59,15 +59,14 @@ def site_variables(site: Site) -> dict[str, Any]:
         "opennebula_objects_groups": [
             _plain(name, group, {"admins", "attributes"}) for name, group in cloud.groups.items()
         ],
-        "opennebula_objects_users": [
-            _plain(name, user, {"groups", "auth_driver", "enabled", "attributes"})
-            for name, user in cloud.users.items()
-        ],
+        "opennebula_objects_users": [_user(name, user) for name, user in cloud.users.items()],
         "opennebula_objects_quotas": _quotas(cloud),
         "opennebula_objects_acls": [rule.model_dump(mode="json") for rule in cloud.acls],
         "opennebula_objects_hooks": _named(cloud.hooks.items()),
     }
-    return {name: value for name, value in variables.items() if value}
+    return {
+        name: [_with_secrets(one) for one in listed] for name, listed in variables.items() if listed
+    }
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
@@ -82,6 +81,9 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     )
     if with_password:
         variables["opennebula_objects_user_passwords"] = Secret(PASSWORDS, keys=with_password)
+    elif site.opennebula.users.keys() - set(OWN_USERS):
+        # Such as the subjects of certificates, which only a new user needs.
+        variables["opennebula_objects_user_passwords"] = Secret(PASSWORDS, optional=True)
     found = front_end_pair(site)
     if found is not None:
         return variables | {"opennebula_objects_failover_address": str(found.address.ip)}
@@ -97,6 +99,42 @@ def _plain(name: str, one: Any, only: set[str] | None = None) -> dict[str, Any]:
     """Return an object as the role expects it: its settings in site.yml, and its name."""
     settings = one.model_dump(mode="json", exclude_none=True, include=only)
     return {"name": name, **{key: value for key, value in settings.items() if value != {}}}
+
+
+def _with_secrets(one: dict[str, Any]) -> dict[str, Any]:
+    """Return an object with its attributes from the vault, and their keys for the modules."""
+    keys = secret_keys(one.get("attributes"))
+    if not keys:
+        return one
+    return one | {"attributes": with_secrets(one["attributes"]), "secret_attributes": keys}
+
+
+def _datastores(site: Site) -> list[dict[str, Any]]:
+    stores, found = datastores(site), []
+    for name, section in site.opennebula.datastores.items():
+        store = stores[name]
+        one = _plain(name, section, _OWNED | {"clusters"})
+        for key in ("TYPE", "DS_MAD", "TM_MAD"):
+            one.get("attributes", {}).pop(key, None)
+        one["type"] = store.type.value
+        if section.ds_mad is not None and store.ds_mad is not None:
+            one["ds_mad"] = store.ds_mad
+        if not store.keeps_tm_mad:
+            one["tm_mad"] = store.tm_mad
+        elif name not in BUILT_IN:
+            one |= {"tm_mad": store.tm_mad, "update_tm_mad": "on_create"}
+        found.append(one)
+    return found
+
+
+def _user(name: str, user: CloudAccount) -> dict[str, Any]:
+    """Return a user, without the defaults for what OpenNebula or a directory decides."""
+    keys = {"groups", "auth_driver", "enabled", "attributes"}
+    if name in OWN_USERS:
+        keys &= user.model_fields_set
+    elif user.auth_driver in DIRECTORY_DRIVERS:
+        keys -= {"groups"} - user.model_fields_set
+    return _plain(name, user, keys)
 
 
 def _hosts(site: Site) -> list[dict[str, Any]]:

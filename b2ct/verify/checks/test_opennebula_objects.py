@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any
+from xml.etree.ElementTree import Element, fromstring
 
 import pytest
 from testinfra.host import Host
 
+from b2ct.model.cloud import DIRECTORY_DRIVERS
 from b2ct.operate.frontend import ASK_ONED, is_active
 
 GROUPS = ("control",)
@@ -16,34 +18,25 @@ UNITS = ("opennebula",)
 # The first of them also lets those of the hypervisors run again.
 ROLES = ("opennebula_frontend", "opennebula_objects")
 
-#: Asks oned, on its own machine, for its pools; prints name, state and the last error as JSON.
+#: Asks oned, on its own machine, for its pools, and prints them without what may be secret.
 PROBE = (
     ASK_ONED
     + r"""
+import re
+kept = re.compile("(ERROR|DISK|NIC|TM_MAD_SYSTEM|SECURITY_GROUPS|CLONE_TARGET_.*|SHARED|COMMAND)$")
 every = (-2, -1, -1)
-pools = {
-    "cluster": ("one.clusterpool.info", (), "CLUSTER"),
-    "host": ("one.hostpool.info", (), "HOST"),
-    "datastore": ("one.datastorepool.info", (), "DATASTORE"),
-    "network": ("one.vnpool.info", every, "VNET"),
-    "image": ("one.imagepool.info", every, "IMAGE"),
-    "template": ("one.templatepool.info", every, "VMTEMPLATE"),
-    "security group": ("one.secgrouppool.info", every, "SECURITY_GROUP"),
-    "group": ("one.grouppool.info", (), "GROUP"),
-    "user": ("one.userpool.info", (), "USER"),
-    "hook": ("one.hookpool.info", every, "HOOK"),
-}
-found = {}
-for kind, (method, arguments, tag) in pools.items():
-    found[kind] = {
-        one.findtext("NAME"): {
-            "state": one.findtext("STATE"),
-            "error": one.findtext("TEMPLATE/ERROR"),
-            "cluster": one.findtext("CLUSTER"),
-        }
-        for one in ask(method, *arguments).findall(tag)
-    }
-print(json.dumps(found))
+pools = ElementTree.Element("POOLS")
+for kind, arguments in (
+    ("cluster", ()), ("host", ()), ("datastore", ()), ("vn", every), ("image", every),
+    ("template", every), ("secgroup", every), ("group", ()), ("user", ()), ("hook", every),
+):
+    for one in ask("one." + kind + "pool.info", *arguments):
+        for password in one.findall("PASSWORD"):
+            one.remove(password)
+        for template in one.findall("TEMPLATE"):
+            template[:] = [part for part in template if kept.match(part.tag)]
+        pools.append(one)
+print(json.dumps(ElementTree.tostring(pools).decode()))
 """
 )
 HOST_STATES = {
@@ -53,12 +46,59 @@ HOST_STATES = {
     "8": "is offline",
 }
 ON, DISABLED, OFFLINE = "2", "4", "8"
+#: The types of datastores, in the order of their numbers.
+TYPES = ("image", "system", "file", "backup")
+#: The role's lists, and the tags of their objects.
+TAGS = {
+    "clusters": "CLUSTER",
+    "hosts": "HOST",
+    "datastores": "DATASTORE",
+    "networks": "VNET",
+    "security_groups": "SECURITY_GROUP",
+    "images": "IMAGE",
+    "templates": "VMTEMPLATE",
+    "groups": "GROUP",
+    "users": "USER",
+    "hooks": "HOOK",
+}
+AGAIN = "run the stage opennebula again"
 
-Pools = Mapping[str, Mapping[str, Mapping[str, str | None]]]
+
+class Cloud:
+    """The objects that oned has, and those that the site wants."""
+
+    def __init__(self, pools: Element, variables: Mapping[str, Any]) -> None:
+        self.pools = pools
+        self._variables = variables
+
+    def find(self, kind: str, name: str | None, owner: str | None = None) -> Element | None:
+        """Return an object. Names are unique only for each owner; the usual one is oneadmin."""
+        found = [one for one in self.pools.findall(TAGS[kind]) if one.findtext("NAME") == name]
+        own = [one for one in found if one.findtext("UNAME") == (owner or "oneadmin")]
+        return next(iter(own or found), None)
+
+    def names(self, kind: str, numbers: Iterable[str | None]) -> list[str]:
+        """Return the sorted names of objects."""
+        known = {one.findtext("ID"): one.findtext("NAME") for one in self.pools.findall(TAGS[kind])}
+        return sorted(str(known.get(number, number)) for number in numbers)
+
+    def wanted(self, kind: str) -> list[tuple[Mapping[str, Any], Element]]:
+        """Return the site's objects of a kind, each with that of oned; fail if one is missing."""
+        listed = self._variables.get(f"opennebula_objects_{kind}")
+        assert listed is not None, (
+            f"the site's {kind} have attributes from the vault: give its password, and check the"
+            " vault with b2ct check"
+        )
+        found = [(one, self.find(kind, one["name"], one.get("owner"))) for one in listed]
+        missing = [one["name"] for one, there in found if there is None]
+        assert not missing, (
+            f"{kind.replace('_', ' ')} missing in OpenNebula: {', '.join(missing)}; {AGAIN}"
+        )
+        return [(one, there) for one, there in found if there is not None]
 
 
 @pytest.fixture(scope="module")
-def pools(host: Host, variables: Mapping[str, Any]) -> Pools:
+def cloud(host: Host, variables: Mapping[str, Any]) -> Cloud:
     """Return the objects of each kind that oned has."""
     if not variables.get("opennebula_objects_here", True):
         pytest.skip("only the first control node checks this")
@@ -73,78 +113,205 @@ def pools(host: Host, variables: Mapping[str, Any]) -> Pools:
     )
     reason = done.stderr.strip().rpartition("\n")[2]
     assert done.rc == 0, f"oned gives no answer: {reason}"
-    found: Pools = json.loads(done.stdout)
-    return found
+    return Cloud(fromstring(json.loads(done.stdout)), variables)  # noqa: S314 - the probe wrote it
 
 
-def _names(variables: Mapping[str, Any], kind: str) -> list[str]:
-    return [one["name"] for one in variables.get(f"opennebula_objects_{kind}") or ()]
+def _ids(there: Element, path: str) -> list[str | None]:
+    return [part.text for part in there.findall(f"{path}/ID")]
 
 
-def _assert_there(names: Iterable[str], found: Mapping[str, Any], what: str) -> None:
-    missing = [name for name in names if name not in found]
-    assert not missing, (
-        f"{what} missing in OpenNebula: {', '.join(missing)}; run the stage opennebula again"
-    )
+def _differences(one: Mapping[str, Any], there: Element, **present: object) -> list[str]:
+    """Return where oned's values differ from those that the site has, owner and rights included."""
+    bits = [int(part.text or 0) for part in there.findall("PERMISSIONS/*")]
+    present |= {
+        "owner": there.findtext("UNAME"),
+        "group": there.findtext("GNAME"),
+        "mode": "".join(
+            str(bits[at] * 4 + bits[at + 1] * 2 + bits[at + 2]) for at in range(0, len(bits), 3)
+        ),
+    }
+    wanted = {
+        key: sorted(set(value)) if isinstance(value, list) else value
+        for key, value in one.items()
+        if key in present
+    }
+    return [
+        f"{one['name']} has {key} {present[key]!r} instead of {value!r}"
+        for key, value in wanted.items()
+        if present[key] != value
+    ]
 
 
-def test_hosts_are_on(variables: Mapping[str, Any], pools: Pools) -> None:
+def _state(one: Mapping[str, Any], there: Element, *good: str) -> list[str]:
+    state, error = there.findtext("STATE"), there.findtext("TEMPLATE/ERROR")
+    return [] if state in good else [f"{one['name']} is in state {state}: {error}"]
+
+
+def test_hosts_are_on(cloud: Cloud) -> None:
     """Every hypervisor is a host of OpenNebula and monitored"""
-    _assert_there(_names(variables, "hosts"), pools["host"], "hosts")
     allowed = {None: ON, "enabled": ON, "disabled": DISABLED, "offline": OFFLINE}
     wrong = []
-    for one in variables.get("opennebula_objects_hosts") or ():
-        host = pools["host"][one["name"]]
-        if host["state"] != allowed[one.get("status")]:
-            words = HOST_STATES.get(str(host["state"]), f"is in state {host['state']}")
-            wrong.append(f"{one['name']} {words}" + (f": {host['error']}" if host["error"] else ""))
+    for one, there in cloud.wanted("hosts"):
+        state, error = there.findtext("STATE", ""), there.findtext("TEMPLATE/ERROR")
+        sizes = [int(there.findtext(f"HOST_SHARE/{key}") or 0) for key in ("MAX_CPU", "MAX_MEM")]
+        if state != allowed[one.get("status")]:
+            words = HOST_STATES.get(state, f"is in state {state}")
+            wrong.append(f"{one['name']} {words}" + (f": {error}" if error else ""))
+        elif state == ON and min(sizes) <= 0:
+            wrong.append(f"{one['name']} offers no processors or no memory to virtual machines")
+        wrong += _differences(one, there, drivers=there.findtext("VM_MAD"))
     assert not wrong, "; ".join(wrong)
 
 
-def test_hosts_are_in_their_clusters(variables: Mapping[str, Any], pools: Pools) -> None:
+def test_hosts_are_in_their_clusters(cloud: Cloud) -> None:
     """The site's clusters are there, and each host is in its own"""
-    _assert_there(_names(variables, "clusters"), pools["cluster"], "clusters")
+    cloud.wanted("clusters")
     wrong = [
-        f"{one['name']} is in cluster {pools['host'][one['name']]['cluster']!r}"
-        for one in variables.get("opennebula_objects_hosts") or ()
-        if one.get("cluster")
-        and one["name"] in pools["host"]
-        and pools["host"][one["name"]]["cluster"] != one["cluster"]
+        f"{one['name']} is in cluster {there.findtext('CLUSTER')!r}"
+        for one, there in cloud.wanted("hosts")
+        if one.get("cluster") not in (None, there.findtext("CLUSTER"))
     ]
     assert not wrong, "; ".join(wrong)
 
 
-def test_datastores_are_there(variables: Mapping[str, Any], pools: Pools) -> None:
-    """The site's datastores are there"""
-    _assert_there(_names(variables, "datastores"), pools["datastore"], "datastores")
-
-
-def test_networks_are_ready(variables: Mapping[str, Any], pools: Pools) -> None:
-    """The site's virtual networks and security groups are there and ready"""
-    _assert_there(_names(variables, "networks"), pools["network"], "networks")
-    _assert_there(_names(variables, "security_groups"), pools["security group"], "security groups")
-    wrong = [
-        f"{name} is in state {pools['network'][name]['state']}: {pools['network'][name]['error']}"
-        for name in _names(variables, "networks")
-        if pools["network"][name]["state"] != "1"
-    ]
+def test_datastores_are_there(cloud: Cloud) -> None:
+    """The site's datastores have their types, drivers and clusters, and are enabled"""
+    wrong = []
+    for one, there in cloud.wanted("datastores"):
+        kept = one.get("update_tm_mad") == "on_create"
+        wrong += _differences(
+            one,
+            there,
+            type=TYPES[int(there.findtext("TYPE", "0"))],
+            ds_mad=there.findtext("DS_MAD"),
+            tm_mad=one.get("tm_mad") if kept else there.findtext("TM_MAD"),
+            clusters=cloud.names("clusters", _ids(there, "CLUSTERS")),
+        )
+        if there.findtext("STATE") != "0":
+            wrong.append(f"{one['name']} is disabled")
     assert not wrong, "; ".join(wrong)
 
 
-def test_images_are_ready(variables: Mapping[str, Any], pools: Pools) -> None:
+def test_datastores_have_room(cloud: Cloud) -> None:
+    """OpenNebula reaches the storage of the site's datastores, and finds free room"""
+    # The hosts, not oned, measure a system datastore that they do not share.
+    stores = {
+        one["name"]: there
+        for one, there in cloud.wanted("datastores")
+        if there.findtext("TEMPLATE/SHARED") != "NO"
+    }
+    unknown = [name for name, there in stores.items() if there.findtext("TOTAL_MB") == "0"]
+    full = [
+        name
+        for name, there in stores.items()
+        if name not in unknown and there.findtext("FREE_MB") == "0"
+    ]
+    assert not full, f"no free room in {', '.join(full)}"
+    if unknown:
+        pytest.skip(
+            f"oned has not measured {', '.join(unknown)}. It tries every five minutes; if this"
+            " stays, its driver fails: read /var/log/one/oned.log"
+        )
+
+
+def test_networks_are_ready(cloud: Cloud) -> None:
+    """The site's virtual networks are ready, with their drivers, addresses and security groups"""
+    wrong = []
+    for one, there in cloud.wanted("security_groups"):
+        wrong += _differences(one, there)
+    for one, there in cloud.wanted("networks"):
+        groups = filter(None, there.findtext("TEMPLATE/SECURITY_GROUPS", "").split(","))
+        wrong += _state(one, there, "1") + _differences(
+            one,
+            there,
+            vn_mad=there.findtext("VN_MAD"),
+            bridge=there.findtext("BRIDGE"),
+            clusters=cloud.names("clusters", _ids(there, "CLUSTERS")),
+            security_groups=cloud.names("security_groups", groups),
+        )
+        sizes = {(ar.findtext("IP"), ar.findtext("SIZE")) for ar in there.findall("AR_POOL/AR")}
+        wrong += [
+            f"{one['name']} lacks its range of {part['size']} addresses"
+            for part in one.get("ranges", ())
+            if (part.get("ip"), str(part["size"])) not in sizes
+        ]
+    assert not wrong, "; ".join(wrong)
+
+
+def test_images_are_ready(cloud: Cloud) -> None:
     """The site's images have their data, and its templates are there"""
-    _assert_there(_names(variables, "images"), pools["image"], "images")
-    _assert_there(_names(variables, "templates"), pools["template"], "templates")
+    wrong = []
+    for one, there in cloud.wanted("images"):
+        wrong += _state(one, there, "1", "2", "8")  # ready, used, used as persistent
+        wrong += _differences(
+            one,
+            there,
+            datastore=there.findtext("DATASTORE"),
+            persistent=there.findtext("PERSISTENT") == "1",
+        )
+    for one, there in cloud.wanted("templates"):
+        wrong += _differences(one, there)
+    assert not wrong, "; ".join(wrong)
+
+
+def _unplaced(cloud: Cloud, template: Element) -> str:
+    """Return why oned and its scheduler would place no machine of a template; empty if they do."""
+    stores, networks = [], []
+    for part, key, kind in (("DISK", "IMAGE", "images"), ("NIC", "NETWORK", "networks")):
+        for one in template.findall(f"TEMPLATE/{part}[{key}]"):
+            there = cloud.find(kind, one.findtext(key), one.findtext(f"{key}_UNAME"))
+            if there is None:
+                return f"OpenNebula has no {key.lower()} {one.findtext(key)!r}"
+            if kind == "networks":
+                networks.append(there)
+            elif (store := cloud.find("datastores", there.findtext("DATASTORE"))) is not None:
+                stores.append(store)
+    clusters = {one.findtext("ID") for one in cloud.pools.findall("CLUSTER")}
+    clusters = clusters.intersection(*(_ids(one, "CLUSTERS") for one in stores + networks))
+    if not clusters:
+        return "its datastores and networks have no common cluster"
+    clusters &= {one.findtext("CLUSTER_ID") for one in cloud.pools.findall(f"HOST[STATE='{ON}']")}
+    if not clusters:
+        return "no monitored host is in a cluster with its datastores and networks"
+    asked = template.findtext("TEMPLATE/TM_MAD_SYSTEM")
+    for system in cloud.pools.findall("DATASTORE[TYPE='1'][STATE='0']"):
+        driver = system.findtext("TM_MAD", "")
+        fits = all(
+            store.findtext("TM_MAD") == driver
+            or store.findtext(f"TEMPLATE/CLONE_TARGET_{driver.upper()}")
+            for store in stores
+        )
+        if (driver == asked if asked else fits) and clusters & set(_ids(system, "CLUSTERS")):
+            return ""
+    return "its hosts have no system datastore whose transfer driver takes its images"
+
+
+def test_templates_can_be_placed(cloud: Cloud) -> None:
+    """Each template has a host with its images, networks and a fitting system datastore"""
+    templates = cloud.wanted("templates")
+    if templates and not cloud.wanted("hosts"):
+        pytest.skip("the site has no hypervisor")
     wrong = [
-        f"{name} is in state {pools['image'][name]['state']}: {pools['image'][name]['error']}"
-        for name in _names(variables, "images")
-        if pools["image"][name]["state"] not in ("1", "2", "8")  # ready, used, used as persistent
+        f"{one['name']}: {why}" for one, there in templates if (why := _unplaced(cloud, there))
     ]
     assert not wrong, "; ".join(wrong)
 
 
-def test_people_are_there(variables: Mapping[str, Any], pools: Pools) -> None:
-    """The site's users, groups and hooks are there"""
-    _assert_there(_names(variables, "groups"), pools["group"], "groups")
-    _assert_there(_names(variables, "users"), pools["user"], "users")
-    _assert_there(_names(variables, "hooks"), pools["hook"], "hooks")
+def test_people_are_there(cloud: Cloud) -> None:
+    """The site's users are in their groups and have their drivers, and its hooks are there"""
+    wrong = []
+    for one, there in cloud.wanted("groups"):
+        wrong += _differences(one, there, admins=cloud.names("users", _ids(there, "ADMINS")))
+    for one, there in cloud.wanted("users"):
+        driver = there.findtext("AUTH_DRIVER")
+        present: dict[str, object] = {
+            "auth_driver": driver,
+            "enabled": there.findtext("ENABLED") == "1",
+        }
+        if driver not in DIRECTORY_DRIVERS:
+            present["groups"] = cloud.names("groups", _ids(there, "GROUPS"))
+        wrong += _differences(one, there, **present)
+    for one, there in cloud.wanted("hooks"):
+        command = there.findtext("TEMPLATE/COMMAND")
+        wrong += _differences(one, there, type=there.findtext("TYPE"), command=command)
+    assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"

@@ -28,6 +28,7 @@ opennebula_frontend_db_password: ""
 opennebula_frontend_db_name: opennebula
 
 opennebula_frontend_settings: {}
+opennebula_frontend_secret_settings: false
 opennebula_frontend_dummy_drivers: false
 opennebula_frontend_peers: []
 

@@ -96,6 +96,9 @@ argument_specs:
       opennebula_frontend_db_name:
         type: str
         description: Name of the database.
+      opennebula_frontend_secret_settings:
+        type: bool
+        description: Whether the settings hold secrets. The changes of oned.conf are then not shown.
       opennebula_frontend_settings:
         type: dict
         description: >-

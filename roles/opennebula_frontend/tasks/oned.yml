@@ -24,6 +24,7 @@
     group: oneadmin
     mode: "0640"
   when: __opennebula_frontend_installed.stat.exists
+  no_log: "{{ opennebula_frontend_secure_logging and opennebula_frontend_secret_settings }}"
   notify: Restart oned
 
 - name: Enable the dummy drivers for trials
@@ -39,6 +40,7 @@
   when:
     - __opennebula_frontend_installed.stat.exists
     - opennebula_frontend_dummy_drivers
+  no_log: "{{ opennebula_frontend_secure_logging and opennebula_frontend_secret_settings }}"
   notify: Restart oned
 
 - name: Set the address that hypervisors send monitoring data to

@@ -5,6 +5,7 @@ argument_specs:
     description:
       - Creates and changes clusters, hosts, datastores, networks, images, templates, users, groups, quotas, ACL rules, security groups and hooks.
       - Changes only the objects and attributes that are listed here, and never removes an object.
+      - Beside its attributes, an object may list in secret_attributes the keys whose values the output must not show.
     options:
       opennebula_objects_here:
         type: bool
@@ -45,7 +46,9 @@ argument_specs:
       opennebula_objects_datastores:
         type: list
         elements: dict
-        description: Datastores, each with name, type, ds_mad, tm_mad, clusters, owner, group, mode and attributes.
+        description:
+          - Datastores, each with name, type, ds_mad, tm_mad, clusters, owner, group, mode and attributes.
+          - With update_tm_mad set to on_create, an existing datastore keeps its transfer driver.
       opennebula_objects_security_groups:
         type: list
         elements: dict

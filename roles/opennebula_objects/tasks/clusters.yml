@@ -5,7 +5,9 @@
     auth_file: "{{ opennebula_objects_auth_file }}"
     ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
-    template: "{{ item.attributes | default(omit) }}"
-  loop: "{{ opennebula_objects_clusters }}"
+    template: "{{ opennebula_objects_clusters[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  loop: "{{ opennebula_objects_clusters | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
+    index_var: __opennebula_objects_index
     label: "{{ item.name }}"

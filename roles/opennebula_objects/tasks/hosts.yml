@@ -30,9 +30,10 @@
     status: "{{ item.status | default(omit) }}"
     im_mad: "{{ item.drivers | default('kvm') }}"
     vm_mad: "{{ item.drivers | default('kvm') }}"
-    template: "{{ item.attributes | default(omit) }}"
+    template: "{{ (opennebula_objects_hosts | selectattr('name', 'eq', item.name) | first).attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
     wait: false
-  loop: "{{ opennebula_objects_hosts | rejectattr('name', 'in', __opennebula_objects_later) }}"
+  loop: "{{ opennebula_objects_hosts | rejectattr('name', 'in', __opennebula_objects_later) | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
     label: "{{ item.name }}"
   register: __opennebula_objects_managed

@@ -9,7 +9,7 @@
     owner: "{{ item.owner | default(omit) }}"
   check_mode: true  # it only looks
   changed_when: false
-  loop: "{{ opennebula_objects_images | rejectattr('path', 'defined') | rejectattr('size', 'defined') }}"
+  loop: "{{ opennebula_objects_images | rejectattr('path', 'defined') | rejectattr('size', 'defined') | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
     label: "{{ item.name }}"
   register: __opennebula_objects_found

@@ -8,13 +8,16 @@
     type: "{{ item.type | default(omit) }}"
     ds_mad: "{{ item.ds_mad | default(omit) }}"
     tm_mad: "{{ item.tm_mad | default(omit) }}"
+    update_tm_mad: "{{ item.update_tm_mad | default(omit) }}"
     clusters: "{{ item.clusters | default(omit) }}"
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
     mode: "{{ item.mode | default(omit) }}"
-    template: "{{ item.attributes | default(omit) }}"
-  loop: "{{ opennebula_objects_datastores }}"
+    template: "{{ opennebula_objects_datastores[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  loop: "{{ opennebula_objects_datastores | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
+    index_var: __opennebula_objects_index
     label: "{{ item.name }}"
 
 - name: Manage the security groups
@@ -28,9 +31,11 @@
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
     mode: "{{ item.mode | default(omit) }}"
-    template: "{{ item.attributes | default(omit) }}"
-  loop: "{{ opennebula_objects_security_groups }}"
+    template: "{{ opennebula_objects_security_groups[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  loop: "{{ opennebula_objects_security_groups | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
+    index_var: __opennebula_objects_index
     label: "{{ item.name }}"
 
 - name: Manage the virtual networks
@@ -47,9 +52,11 @@
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
     mode: "{{ item.mode | default(omit) }}"
-    template: "{{ item.attributes | default(omit) }}"
-  loop: "{{ opennebula_objects_networks }}"
+    template: "{{ opennebula_objects_networks[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  loop: "{{ opennebula_objects_networks | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
+    index_var: __opennebula_objects_index
     label: "{{ item.name }}"
 
 - name: Import the images whose files are on the workstation
@@ -71,10 +78,12 @@
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
     mode: "{{ item.mode | default(omit) }}"
-    template: "{{ item.attributes | default(omit) }}"
+    template: "{{ opennebula_objects_images[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
     wait_timeout: "{{ opennebula_objects_image_timeout }}"
-  loop: "{{ opennebula_objects_images }}"
+  loop: "{{ opennebula_objects_images | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
+    index_var: __opennebula_objects_index
     label: "{{ item.name }}"
 
 - name: Manage the templates of virtual machines
@@ -86,7 +95,9 @@
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
     mode: "{{ item.mode | default(omit) }}"
-    template: "{{ item.attributes | default(omit) }}"
-  loop: "{{ opennebula_objects_templates }}"
+    template: "{{ opennebula_objects_templates[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  loop: "{{ opennebula_objects_templates | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
+    index_var: __opennebula_objects_index
     label: "{{ item.name }}"

@@ -43,7 +43,9 @@
     arguments: "{{ item.arguments | default(omit) }}"
     arguments_stdin: "{{ item.arguments_stdin | default(omit) }}"
     remote: "{{ item.remote | default(omit) }}"
-    template: "{{ item.attributes | default(omit) }}"
-  loop: "{{ opennebula_objects_hooks }}"
+    template: "{{ opennebula_objects_hooks[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  loop: "{{ opennebula_objects_hooks | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
+    index_var: __opennebula_objects_index
     label: "{{ item.name }}"

@@ -5,9 +5,11 @@
     auth_file: "{{ opennebula_objects_auth_file }}"
     ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
-    template: "{{ item.attributes | default(omit) }}"
-  loop: "{{ opennebula_objects_groups }}"
+    template: "{{ opennebula_objects_groups[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  loop: "{{ opennebula_objects_groups | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
+    index_var: __opennebula_objects_index
     label: "{{ item.name }}"
 
 - name: Manage the users
@@ -20,9 +22,11 @@
     groups: "{{ item.groups | default(omit) }}"
     auth_driver: "{{ item.auth_driver | default(omit) }}"
     enabled: "{{ item.enabled | default(omit) }}"
-    template: "{{ item.attributes | default(omit) }}"
-  loop: "{{ opennebula_objects_users }}"
+    template: "{{ opennebula_objects_users[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  loop: "{{ opennebula_objects_users | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
+    index_var: __opennebula_objects_index
     label: "{{ item.name }}"
   no_log: "{{ opennebula_objects_secure_logging }}"
 
@@ -33,6 +37,6 @@
     ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     admins: "{{ item.admins | default(omit) }}"
-  loop: "{{ opennebula_objects_groups }}"
+  loop: "{{ opennebula_objects_groups | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
     label: "{{ item.name }}"

@@ -7,3 +7,5 @@ __opennebula_objects_machines: >-
 __opennebula_objects_away: "{{ __opennebula_objects_asked.results | rejectattr('exists') | map(attribute='item') | list }}"
 __opennebula_objects_later: "{{ __opennebula_objects_known.results | selectattr('id', 'none') | map(attribute='item') | list }}"
 __opennebula_objects_broken: "{{ __opennebula_objects_waited.results | default([]) | selectattr('msg', 'defined') | list }}"
+# Ansible prints the item of a loop with its result, and attributes may hold secrets. So the items of the loops lack them.
+__opennebula_objects_no_attributes: {attributes: {}}

@@ -41,6 +41,7 @@ def played(
     more: dict[str, str] = NO_PAIR,
     site: Path = EXAMPLE,
     strategy: Mapping[str, str] = FAST,
+    hidden: tuple[str, ...] = (),
 ) -> dict[str, Any]:
     """Run the role on this machine in the name of the control nodes; give the statistics."""
     play = folder / "play.yml"
@@ -75,7 +76,7 @@ def played(
         check=False,
     )
     assert done.returncode == 0, done.stdout[-5000:] + done.stderr[-2000:]
-    for secret in (BELLE, PASSWORD):
+    for secret in (BELLE, PASSWORD, *hidden):
         assert secret not in done.stdout + done.stderr, "a password is in the output"
     recap = done.stdout.rpartition("PLAY RECAP")[2]
     found = {}

@@ -1,0 +1,38 @@
+"""Attributes whose values are in the vault: site.yml has ``"{{ vault_name }}"`` in their place."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from b2ct.model.service import Secret
+
+_REFERENCE: Final = re.compile(r"\s*\{\{\s*(vault_\w+)\s*\}\}\s*", re.ASCII)
+
+
+def vault_variable(value: object) -> str | None:
+    """Return the variable of the vault that a whole value names; None for any other value."""
+    found = _REFERENCE.fullmatch(value) if isinstance(value, str) else None
+    return found[1] if found else None
+
+
+def with_secrets(value: Any) -> Any:  # noqa: ANN401 - attributes and their parts
+    """Return attributes with a ``Secret`` in place of each value from the vault."""
+    if isinstance(value, Mapping):
+        return {key: with_secrets(part) for key, part in value.items()}
+    if isinstance(value, list | tuple):
+        return [with_secrets(part) for part in value]
+    name = vault_variable(value)
+    return value if name is None else Secret(name, lines=True)
+
+
+def secret_keys(value: Any, key: str = "") -> list[str]:  # noqa: ANN401 - as above
+    """Return the keys of all levels whose values are from the vault."""
+    if isinstance(value, Mapping):
+        found = [name for inner, part in value.items() for name in secret_keys(part, inner)]
+    elif isinstance(value, list | tuple):
+        found = [name for part in value for name in secret_keys(part, key)]
+    else:
+        found = [key] if vault_variable(value) else []
+    return list(dict.fromkeys(found))

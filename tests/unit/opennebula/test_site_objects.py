@@ -1,0 +1,237 @@
+"""From a site to oned and back: its datastores, its secrets, and the checks of `b2ct verify`."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+from xml.etree.ElementTree import fromstring
+
+import pytest
+from ansible.parsing.vault import VaultLib, VaultSecret
+
+from b2ct.inventory import Secret, inventory, needed_secrets
+from b2ct.load import load_site
+from b2ct.verify.checks import test_opennebula_objects as checks
+from tests.oned import Oned
+from tests.unit.cloud_sites import IMAGE, SMALL, checked, write_site
+from tests.unit.opennebula.conftest import Cloud
+from tests.unit.opennebula.test_role import EXAMPLE, played
+from tests.unit.test_check_placement import CLOUDS, PRODUCTION
+from tests.waiting import until
+
+PASSWORD_FILE = EXAMPLE / "vault-password.example"
+KINDS = ("cluster", "host", "group", "user", "datastore", "network", "image", "template", "hook")
+RESTIC = "datastores: {safe: {ds_mad: restic, attributes: {RESTIC_PASSWORD: '{{ vault_a }}'}}}"
+
+
+def variables_of(file: Path) -> dict[str, Any]:
+    empty = {f"opennebula_objects_{kind}": [] for kind in checks.TAGS}
+    return empty | dict(inventory(load_site(file)).site_variables)
+
+
+def deploy(cloud: Any, file: Path) -> list[str]:
+    """Give a site's objects to the modules, as the role does; return the changes."""
+    names = {"attributes": "template", "ranges": "address_ranges"}
+    variables, changes = variables_of(file), []
+    for kind in KINDS:
+        for one in variables[f"opennebula_objects_{kind}s"]:
+            task = {names.get(key, key): value for key, value in one.items()}
+            if kind == "host":
+                task["im_mad"] = task["vm_mad"] = task.pop("drivers")
+            answer = cloud.done(kind, **task)
+            assert not answer["warnings"]
+            changes += answer["changes"]
+    return changes
+
+
+def drivers(cloud: Cloud, name: str) -> tuple[Any, ...]:
+    attributes = cloud.attributes("datastore", name)
+    return attributes["TYPE"], attributes.get("DS_MAD"), attributes["TM_MAD"]
+
+
+@pytest.mark.parametrize("section", ["{tm_mad: shared}", "{ds_mad: fs, tm_mad: shared}"])
+def test_built_in_datastores_keep_their_types(cloud: Cloud, tmp_path: Path, section: str) -> None:
+    names = ("system", "default", "files")
+    file = write_site(tmp_path, *(f"datastores: {{{name}: {section}}}" for name in names))
+    assert deploy(cloud, file)
+    assert [drivers(cloud, name) for name in names] == [
+        ("SYSTEM_DS", None, "shared"),
+        ("IMAGE_DS", "fs", "shared"),
+        ("FILE_DS", "fs", "shared"),
+    ]
+    assert deploy(cloud, file) == []
+
+
+def test_transfer_driver_follows_the_datastore_driver(cloud: Cloud, tmp_path: Path) -> None:
+    file = write_site(
+        tmp_path,
+        "datastores: {a: {ds_mad: ceph, attributes: {DISK_TYPE: RBD, BRIDGE_LIST: node1}}}",
+        "datastores: {b: {ds_mad: lvm}, c: {ds_mad: dev, attributes: {DISK_TYPE: BLOCK}}}",
+        "datastores: {d: {ds_mad: restic, attributes: {RESTIC_PASSWORD: secret-word}}}",
+        "datastores: {e: {ds_mad: fs}}",
+    )
+    deploy(cloud, file)
+    assert [drivers(cloud, name)[2] for name in "abcde"] == ["ceph", "lvm", "dev", "-", "local"]
+    assert drivers(cloud, "d")[0] == "BACKUP_DS"
+    assert deploy(cloud, file) == []
+
+
+def test_datastores_of_6_10_keep_ssh(make_oned: Callable[..., Oned], tmp_path: Path) -> None:
+    stores = "datastores: {a: {ds_mad: fs}, b: {type: system}, default: {mode: '644'}}"
+    for version in ("6.10", "7.4"):
+        with make_oned(version=f"{version}.0", state=tmp_path / "state") as oned:
+            cloud = Cloud(oned, tmp_path / "one_auth")
+            changes = deploy(cloud, write_site(tmp_path, f"version: '{version}'", stores))
+            assert bool(changes) == (version == "6.10")
+            assert {drivers(cloud, name)[2] for name in ("a", "b", "default")} == {"ssh"}
+
+
+def test_opennebulas_own_users_keep_driver_and_groups(cloud: Cloud, tmp_path: Path) -> None:
+    users = "users: {oneadmin: {attributes: {A: b}}, serveradmin: {}, ada: {auth_driver: ldap}}"
+    file = write_site(tmp_path, users)
+    deploy(cloud, file)
+    assert cloud.one("user", "serveradmin")["driver"] == "server_cipher"
+    assert cloud.one("user", "oneadmin")["groups"] == [0]
+    cloud.one("user", "ada").update(gid=0, groups=[0])  # as the driver does at a login
+    assert deploy(cloud, file) == []
+
+
+# -- the vault
+
+
+def write_vault(folder: Path, **variables: Any) -> None:
+    secrets = {
+        "vault_oneadmin_password": "oneadmins-own-word",
+        "vault_opennebula_db_password": "the-databases-word",
+        **variables,
+    }
+    vault = VaultLib([("default", VaultSecret(PASSWORD_FILE.read_bytes().strip()))])
+    (folder / "vault.yml").write_bytes(vault.encrypt(json.dumps(secrets)))
+
+
+def test_attributes_of_every_kind_come_from_the_vault(tmp_path: Path) -> None:
+    own = "attributes: {A: '{{ vault_a }}', B: [{C: '{{vault_b}}', D: '{{ vault_a }}!'}]}"
+    rule = "rules: [{protocol: all, direction: inbound}]"
+    file = write_site(
+        tmp_path,
+        *(f"{kind}: {{a: {{{own}}}}}" for kind in ("clusters", "templates", "groups", "users")),
+        f"hosts: {{node1: {{{own}}}}}\ndatastores: {{files: {{{own}}}}}",
+        f"virtual_networks: {{private: {{{own}}}}}\nimages: {{a: {{size: 1GiB, {own}}}}}",
+        f"security_groups: {{a: {{{rule}, {own}}}}}",
+        f"hooks: {{a: {{command: a, type: api, call: one.vm.allocate, {own}}}}}",
+        "settings: {LOG: {SYSTEM: '{{ vault_c }}'}}",
+    )
+    found = inventory(load_site(file))
+    for kind in checks.TAGS:
+        one = found.site_variables[f"opennebula_objects_{kind}"][0]
+        assert one["attributes"]["A"] == Secret("vault_a", lines=True)
+        assert one["attributes"]["B"] == [
+            {"C": Secret("vault_b", lines=True), "D": "{{ vault_a }}!"}
+        ]
+        assert one["secret_attributes"] == ["A", "C"]
+    front = found.host_variables["control1"]
+    assert front["opennebula_frontend_settings"]["LOG"] == {"SYSTEM": Secret("vault_c", lines=True)}
+    assert front["opennebula_frontend_secret_settings"]
+    assert {"vault_a", "vault_b", "vault_c"} <= {
+        need.name for need in needed_secrets(load_site(file))
+    }
+
+
+def test_check_reports_a_missing_variable(tmp_path: Path) -> None:
+    # Its name is one letter away from that of root's password.
+    file = write_site(tmp_path, RESTIC.replace("vault_a", "vault_boot_password"))
+    options = ("--vault-password-file", str(PASSWORD_FILE))
+    write_vault(tmp_path)
+    (problem,), _ = checked(file, *options)
+    assert problem.startswith("vault_boot_password is missing")
+    write_vault(tmp_path, vault_boot_password="two\nlines\n")
+    assert checked(file, *options)[0] == []
+
+
+@pytest.mark.slow
+def test_secrets_reach_oned_and_no_output(cloud: Cloud, tmp_path: Path) -> None:
+    context = "{CONTEXT: {KEY: '{{ vault_b }}', TEXT: '{{ 1 + 1 }}'}}"
+    write_site(tmp_path, RESTIC, f"templates: {{a: {{attributes: {context}}}}}")
+    hidden = ("first-word", "second-word")
+    for word, changes in zip((*hidden, hidden[1]), (True, True, False), strict=True):
+        write_vault(tmp_path, vault_a=word, vault_b=f"{{{{ x }}}}\n{word}\n")
+        told = played(cloud, tmp_path, site=tmp_path, more={}, hidden=hidden)
+        assert bool(told["control1"]["changed"]) is changes
+        assert cloud.attributes("datastore", "safe")["RESTIC_PASSWORD"] == word
+        assert cloud.attributes("template", "a")["CONTEXT"] == {
+            "KEY": f"{{{{ x }}}}\n{word}",
+            "TEXT": "{{ 1 + 1 }}",
+        }
+
+
+# -- b2ct verify
+
+
+def failures(endpoint: str, auth_file: Path, variables: dict[str, Any]) -> dict[str, str]:
+    """Run the role's checks against an oned; return the messages of those that fail."""
+    probe = [sys.executable, "-c", checks.PROBE, endpoint, str(auth_file), ""]
+    answer = subprocess.run(probe, capture_output=True, text=True, check=True).stdout
+    assert "PASSWORD" not in answer
+    cloud, found = checks.Cloud(fromstring(json.loads(answer)), variables), {}
+    for name, check in vars(checks).items():
+        try:
+            if name.startswith("test_"):
+                check(cloud)
+        except (AssertionError, pytest.skip.Exception) as error:
+            found[name.removeprefix("test_")] = str(error)
+    return found
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("all_in_one_cluster", "network_elsewhere", "no_host_there", "no_system_datastore"),
+        *("hosts_out_of_service", "shared_images_on_local", "shared_images_on_ssh"),
+    ],
+)
+def test_check_verify_and_oned_agree_on_placement(cloud: Cloud, tmp_path: Path, name: str) -> None:
+    parts, reason = CLOUDS[name]
+    file = write_site(tmp_path, PRODUCTION, IMAGE, SMALL, *parts)
+    deploy(cloud, file)
+    failed = failures(cloud.oned.endpoint, cloud.auth_file, variables_of(file))
+    assert list(failed) == ([] if reason is None else ["templates_can_be_placed"])
+    login = cloud.auth_file.read_text().strip()
+    answer = cloud.oned.call("one.template.instantiate", [login, 0, "a"])
+    if name == "network_elsewhere":
+        assert "Incompatible clusters in NIC" in answer
+        return
+    machine = cloud.one("vm", "a")
+    until("the scheduler decides", lambda: bool(machine["history"] or machine["template"]))
+    assert bool(machine["history"]) == (reason is None)
+
+
+def test_verify_finds_what_was_changed_by_hand(cloud: Cloud, tmp_path: Path) -> None:
+    parts = (
+        "datastores: {a: {ds_mad: fs, tm_mad: ssh, clusters: [default]}}",
+        "users: {ada: {auth_driver: ldap, enabled: true}}",
+        "templates: {small: {mode: '644'}}",
+    )
+    file = write_site(tmp_path, IMAGE, SMALL, *parts)
+    deploy(cloud, file)
+    asked = (cloud.oned.endpoint, cloud.auth_file, variables_of(file))
+    assert failures(*asked) == {}
+    cloud.done("datastore", name="a", tm_mad="local")
+    cloud.done("network", name="private", vn_mad="bridge")
+    cloud.done("template", name="small", mode="600")
+    cloud.done("user", name="ada", enabled=False)
+    cloud.done("host", name="node1", vm_mad="qemu")
+    found = "\n".join(failures(*asked).values())
+    for words in (
+        "a has tm_mad 'local' instead of 'ssh'",
+        "private has vn_mad 'bridge' instead of 'fw'",
+        "small has mode '600' instead of '644'",
+        "ada has enabled False instead of True",
+        "node1 has drivers 'qemu' instead of 'kvm'",
+    ):
+        assert words in found
+    del asked[2]["opennebula_objects_users"]  # as with a locked vault
+    assert "attributes from the vault" in failures(*asked)["people_are_there"]
