@@ -201,6 +201,9 @@ def test_datastores_have_room(cloud: Cloud) -> None:
         if there.findtext("TEMPLATE/SHARED") != "NO"
     }
     unknown = [name for name, there in stores.items() if there.findtext("TOTAL_MB") == "0"]
+    # oned measures a new datastore at once, and a system datastore with a new driver later.
+    failed = [name for name in unknown if stores[name].findtext("TYPE") != "1"]
+    assert not failed, f"oned cannot measure {', '.join(failed)}: read /var/log/one/oned.log"
     full = [
         name
         for name, there in stores.items()
@@ -208,10 +211,7 @@ def test_datastores_have_room(cloud: Cloud) -> None:
     ]
     assert not full, f"no free room in {', '.join(full)}"
     if unknown:
-        pytest.skip(
-            f"oned has not measured {', '.join(unknown)}. It tries every five minutes; if this"
-            " stays, its driver fails: read /var/log/one/oned.log"
-        )
+        pytest.skip(f"oned has not measured {', '.join(unknown)} yet; it tries every five minutes")
 
 
 def test_networks_are_ready(cloud: Cloud) -> None:

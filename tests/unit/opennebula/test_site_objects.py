@@ -224,8 +224,10 @@ def test_verify_finds_what_was_changed_by_hand(cloud: Cloud, tmp_path: Path) -> 
     cloud.done("template", name="small", mode="600")
     cloud.done("user", name="ada", enabled=False)
     cloud.done("host", name="node1", vm_mad="qemu")
+    cloud.one("datastore", "a")["monitored"] = float("inf")
     found = "\n".join(failures(*asked).values())
     for words in (
+        "oned cannot measure a:",
         "a has tm_mad 'local' instead of 'ssh'",
         "private has vn_mad 'bridge' instead of 'fw'",
         "small has mode '600' instead of '644'",
