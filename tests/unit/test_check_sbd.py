@@ -243,7 +243,7 @@ def test_paths_need_the_part_that_joins_them(tmp_path: Path) -> None:
         f"{line}: cluster.sbd.disks.sbd1: 2 paths need multipath, which b2ct sets up with the"
         " section san only; add a section san, or write paths: 1"
     ]
-    one = text.replace(_WWID, f"{_WWID}, paths: 1")
+    one = text.replace(_WWID, f"{_WWID}, paths: 1").replace("tm_mad: qcow2", "tm_mad: local")
     assert [note.partition(": ")[2] for note in notes(tmp_path, one)] == [
         "note: cluster: the site has no section san, so the cluster shares no storage; add the"
         " section san, or remove this one"

@@ -16,6 +16,7 @@ from ansible.parsing.vault import VaultLib, VaultSecret
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site
 from b2ct.verify.checks import test_opennebula_objects as checks
+from b2ct.verify.objects import TAGS
 from tests.oned import Oned
 from tests.unit.cloud_sites import IMAGE, SMALL, checked, write_site
 from tests.unit.opennebula.conftest import Cloud
@@ -29,7 +30,7 @@ RESTIC = "datastores: {safe: {ds_mad: restic, attributes: {RESTIC_PASSWORD: '{{ 
 
 
 def variables_of(file: Path) -> dict[str, Any]:
-    empty = {f"opennebula_objects_{kind}": [] for kind in checks.TAGS}
+    empty = {f"opennebula_objects_{kind}": [] for kind in TAGS}
     return empty | dict(inventory(load_site(file)).site_variables)
 
 
@@ -126,7 +127,7 @@ def test_attributes_of_every_kind_come_from_the_vault(tmp_path: Path) -> None:
         "settings: {LOG: {SYSTEM: '{{ vault_c }}'}}",
     )
     found = inventory(load_site(file))
-    for kind in checks.TAGS:
+    for kind in TAGS:
         one = found.site_variables[f"opennebula_objects_{kind}"][0]
         assert one["attributes"]["A"] == Secret("vault_a", lines=True)
         assert one["attributes"]["B"] == [

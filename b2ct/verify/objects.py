@@ -1,0 +1,55 @@
+"""The objects of a running OpenNebula beside those of the site, for the checks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+from xml.etree.ElementTree import Element
+
+#: The role's lists, and the tags of their objects.
+TAGS = {
+    "clusters": "CLUSTER",
+    "hosts": "HOST",
+    "datastores": "DATASTORE",
+    "networks": "VNET",
+    "security_groups": "SECURITY_GROUP",
+    "images": "IMAGE",
+    "templates": "VMTEMPLATE",
+    "groups": "GROUP",
+    "users": "USER",
+    "hooks": "HOOK",
+}
+AGAIN = "run the stage opennebula again"
+
+
+class Cloud:
+    """The objects that oned has, and those that the site wants."""
+
+    def __init__(self, pools: Element, variables: Mapping[str, Any]) -> None:
+        self.pools = pools
+        self._variables = variables
+
+    def find(self, kind: str, name: str | None, owner: str | None = None) -> Element | None:
+        """Return an object. Names are unique only for each owner; the usual one is oneadmin."""
+        found = [one for one in self.pools.findall(TAGS[kind]) if one.findtext("NAME") == name]
+        own = [one for one in found if one.findtext("UNAME") == (owner or "oneadmin")]
+        return next(iter(own or found), None)
+
+    def names(self, kind: str, numbers: Iterable[str | None]) -> list[str]:
+        """Return the sorted names of objects."""
+        known = {one.findtext("ID"): one.findtext("NAME") for one in self.pools.findall(TAGS[kind])}
+        return sorted(str(known.get(number, number)) for number in numbers)
+
+    def wanted(self, kind: str) -> list[tuple[Mapping[str, Any], Element]]:
+        """Return the site's objects of a kind, each with that of oned; fail if one is missing."""
+        listed = self._variables.get(f"opennebula_objects_{kind}")
+        assert listed is not None, (
+            f"the site's {kind} have attributes from the vault: give its password, and check the"
+            " vault with b2ct check"
+        )
+        found = [(one, self.find(kind, one["name"], one.get("owner"))) for one in listed]
+        missing = [one["name"] for one, there in found if there is None]
+        assert not missing, (
+            f"{kind.replace('_', ' ')} missing in OpenNebula: {', '.join(missing)}; {AGAIN}"
+        )
+        return [(one, there) for one, there in found if there is not None]
