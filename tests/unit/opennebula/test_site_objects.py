@@ -156,13 +156,16 @@ def test_check_reports_a_missing_variable(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_secrets_reach_oned_and_no_output(cloud: Cloud, tmp_path: Path) -> None:
     context = "{CONTEXT: {KEY: '{{ vault_b }}', TEXT: '{{ 1 + 1 }}'}}"
-    write_site(tmp_path, RESTIC, f"templates: {{a: {{attributes: {context}}}}}")
+    own = "attributes: {A: '{{ vault_a }}'}"
+    others = f"{{hosts: {{node2: {{{own}}}}}, groups: {{a: {{{own}}}}}}}"
+    write_site(tmp_path, RESTIC, f"templates: {{a: {{attributes: {context}}}}}", others)
     hidden = ("first-word", "second-word")
     for word, changes in zip((*hidden, hidden[1]), (True, True, False), strict=True):
         write_vault(tmp_path, vault_a=word, vault_b=f"{{{{ x }}}}\n{word}\n")
         told = played(cloud, tmp_path, site=tmp_path, more={}, hidden=hidden)
         assert bool(told["control1"]["changed"]) is changes
         assert cloud.attributes("datastore", "safe")["RESTIC_PASSWORD"] == word
+        assert cloud.attributes("host", "node2")["A"] == cloud.attributes("group", "a")["A"] == word
         assert cloud.attributes("template", "a")["CONTEXT"] == {
             "KEY": f"{{{{ x }}}}\n{word}",
             "TEXT": "{{ 1 + 1 }}",
