@@ -119,10 +119,10 @@ def unplugged(lab: Lab, node: str, *cards: str) -> Iterator[None]:
 
 
 def changed(words: str) -> dict[str, int]:
-    """Give how many changes each host had, from Ansible's words."""
+    """Give how many changes each host had on which a task ran, from Ansible's words."""
     return {
         name: int(count)
-        for name, count in re.findall(r"^(\S+)\s+: ok=.*?changed=(\d+)", words, re.M)
+        for name, count in re.findall(r"^(\S+)\s+: ok=[1-9].*?changed=(\d+)", words, re.M)
     }
 
 
