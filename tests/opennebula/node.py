@@ -38,7 +38,8 @@ def node() -> Package:
     return Package(
         "opennebula-node-kvm",
         requires=("opennebula-common",),
-        requires_debian=("libvirt-daemon-system",),
+        # Without QEMU, `virsh version` fails. The images of the lab and the installer have both.
+        requires_debian=("libvirt-daemon-system", "qemu-system-x86"),
         files_el={
             "/etc/libvirt/qemu.conf": File('#user = "root"\n#migration_port_min = 49152\n', 0o600),
             "/usr/bin/virsh": File(STAND_IN.read_text(), 0o755),
