@@ -24,9 +24,12 @@ from tests.containers import el, images
 from tests.containers.places import CACHE, ROOT, SCENARIOS
 from tests.containers.session import Session, SessionError, admin_public_key, remove_dead
 from tests.containers.verify import roles
+from tests.opennebula import which
 
 _EL = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
 _LOGS = ROOT / "build" / "molecule"
+#: It needs the real OpenNebula, so it runs only when it is named: `make real-test`.
+_REAL = "first_cloud"
 
 
 @dataclass
@@ -179,7 +182,7 @@ def _row(outcome: Outcome) -> str:
 # --- the command line -------------------------------------------------------------------------
 
 _USAGE = """\
-tools/molecule test [SCENARIO …]        run scenarios from nothing to nothing (all of them)
+tools/molecule test [SCENARIO …]        run scenarios from nothing to nothing (all but first_cloud)
 tools/molecule up SCENARIO              make a session that stays, with the scenario's containers
 tools/molecule converge SCENARIO [ARG…] run any molecule command in it: converge, idempotence,
                                         side-effect (the check mode run), verify, …
@@ -208,7 +211,10 @@ def main(arguments: Sequence[str]) -> int:
     _check_machine()
     remove_dead()
     if options.command == "test":
-        names = [options.scenario, *options.rest] if options.scenario else scenarios()
+        every = [name for name in scenarios() if name != _REAL]
+        names = [options.scenario, *options.rest] if options.scenario else every
+        if _REAL in names:
+            which.guest_image()  # says at once what is missing
         workers = int(os.environ.get("WORKERS") or os.cpu_count() or 1)
         return run(_known(names), workers, whole=not options.scenario)
     if options.command == "images":

@@ -53,6 +53,17 @@ def fingerprint() -> str:
     return (build() / "fingerprint").read_text()
 
 
+def guest_image() -> Path:
+    """Return the disk of a guest that has the vendor's contextualisation package."""
+    path = Path(os.environ.get("B2CT_TEST_OPENNEBULA_IMAGE", ""))
+    if not (is_real() and path.is_file()):
+        raise SystemExit(
+            f"set {VARIABLE}, and B2CT_TEST_OPENNEBULA_IMAGE to a file;"
+            " see tests/opennebula/README.md"
+        )
+    return path.resolve()
+
+
 def answer(question: str) -> str:
     """Answer an inventory of the scenarios."""
     named = os.environ.get(VARIABLE, "")

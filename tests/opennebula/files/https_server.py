@@ -18,6 +18,8 @@ context.load_cert_chain(FOLDER + "/server.pem")
 os.makedirs(FOLDER + "/public", exist_ok=True)
 if not os.path.islink(FOLDER + "/public/repo"):
     os.symlink("../repo", FOLDER + "/public/repo")
+# With HTTP/1.0, Python ends the connection without the message of TLS, and apt 3 refuses that.
+http.server.SimpleHTTPRequestHandler.protocol_version = "HTTP/1.1"
 handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=FOLDER + "/public")
 server = http.server.ThreadingHTTPServer(("", 443), handler)
 server.socket = context.wrap_socket(server.socket, server_side=True)

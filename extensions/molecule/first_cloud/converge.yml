@@ -1,0 +1,3 @@
+---
+# tests/test_first_cloud.py deploys, because it writes the site first.
+[]

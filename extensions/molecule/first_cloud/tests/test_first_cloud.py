@@ -1,0 +1,184 @@
+"""The tutorial with the real OpenNebula, from an empty folder to a virtual machine.
+
+The tests run in their order. The site is as `b2ct new` writes it, except for its repository.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import secrets
+import shlex
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+import yaml
+
+from tests.browser import chromium
+from tests.containers.session import ADMIN, admin_public_key
+from tests.opennebula import which
+from tests.waiting import until
+
+FOLDER = Path(os.environ["B2CT_SESSION_FOLDER"]) / "workstation"
+SITE = FOLDER / "inventories/first"
+FRONT = "10.89.0.11"
+#: "none" tries the private network behind the control node.
+VM_RANGE = os.environ.get("B2CT_TEST_VM_RANGE") or "10.89.0.200-10.89.0.249"
+SETTINGS = {
+    "B2CT_VAULT_PASSWORD_FILE": str(FOLDER / "vault-password"),
+    "ANSIBLE_VAULT_PASSWORD_FILE": str(FOLDER / "vault-password"),
+    "B2CT_BASE_DIR": str(FOLDER / "base"),
+    "XDG_STATE_HOME": str(FOLDER / "state"),
+}
+#: Exits with 0 if a port answers, 1 if it refuses, and 2 if it is silent.
+KNOCK = """
+import socket, sys
+try: socket.create_connection(sys.argv[1:], 5)
+except TimeoutError: sys.exit(2)
+"""
+ONLY_SSH = """
+NAME = only_ssh
+RULE = [PROTOCOL = TCP, RULE_TYPE = inbound, RANGE = 22]
+RULE = [PROTOCOL = ALL, RULE_TYPE = outbound]
+"""
+
+
+def attempt(*argv: str | Path) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        argv, cwd=FOLDER, env=os.environ | SETTINGS, capture_output=True, text=True, check=False
+    )
+
+
+def run(*argv: str | Path) -> str:
+    done = attempt(*argv)
+    assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-6000:]
+    return done.stdout
+
+
+def oneadmin(command: str) -> str:
+    return run("podman", "exec", "control1", "runuser", "-l", "oneadmin", "-c", command)
+
+
+def from_control1(*argv: str) -> subprocess.CompletedProcess[str]:
+    """Run a program of the workstation in the network of the control node."""
+    pid = run("podman", "inspect", "--format={{.State.Pid}}", "control1").strip()
+    return attempt("nsenter", "--net", f"--target={pid}", *argv)
+
+
+class Guest:
+    """A virtual machine, started as in the tutorial."""
+
+    def __init__(self) -> None:
+        self.id = oneadmin("onetemplate instantiate debian-13 --name hello").split()[-1]
+        self.address = self.shown("TEMPLATE/NIC/IP")
+
+    def shown(self, path: str) -> str:
+        machine = ElementTree.fromstring(oneadmin(f"onevm show --xml {self.id}"))
+        assert not machine.findtext("USER_TEMPLATE/ERROR"), machine.findtext("USER_TEMPLATE/ERROR")
+        return machine.findtext(path, "")
+
+    def ssh(self, command: str) -> subprocess.CompletedProcess[str]:
+        options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes",
+                   "ConnectTimeout=30", "IdentitiesOnly=yes")  # fmt: skip
+        key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
+        words = [f"-o{option}" for option in options]
+        return from_control1("ssh", "-i", key, *words, f"root@{self.address}", command)
+
+    def port(self, number: int) -> str:
+        done = from_control1("python3", "-c", KNOCK, self.address, str(number))
+        return ("open", "refused", "dropped")[done.returncode]
+
+
+@pytest.fixture(scope="module")
+def guest() -> Iterator[Guest]:
+    started = Guest()
+    yield started
+    oneadmin(f"onevm terminate --hard {started.id}")
+
+
+def test_a_new_site_has_no_problems() -> None:
+    FOLDER.mkdir()
+    (FOLDER / "vault-password").write_text(secrets.token_hex(16))
+    options = (
+        "--release debian-13 --controls 1 --hypervisors 1 --disk only --card eth0 --yes"
+        " --domain scenario.example.org --subnet 10.89.0.0/24 --dns 10.89.0.1 --ntp 10.89.0.5"
+        f" --admin {ADMIN} --vm-range {VM_RANGE}"
+    )
+    run("b2ct", "new", "first", *options.split(), "--ssh-key", admin_public_key())
+    repository = (
+        f"\nopennebula:\n  repository: {which.answer('address')}\n"
+        f"  gpg_key: {which.answer('key')}\n  gpg_fingerprint: '{which.fingerprint()}'\n"
+    )
+    file = SITE / "site.yml"
+    file.write_text(file.read_text().replace("\nopennebula:\n", repository))
+    run("b2ct", "check", "first")
+
+
+def test_it_is_deployed() -> None:
+    image = which.guest_image()
+    with image.open("rb") as file:
+        sha256 = hashlib.file_digest(file, "sha256").hexdigest()
+    run("b2ct", "base", "add", image, "--id", "debian-13-cloud", "--sha256", sha256)
+    run("b2ct", "deploy", "first")
+    version = yaml.safe_load((SITE / "site.yml").read_text())["opennebula"]["version"]
+    assert f"OpenNebula {version}." in oneadmin("oned --version")
+
+
+def test_it_is_accepted() -> None:
+    lines = attempt("b2ct", "verify", "first").stdout.splitlines()
+    assert "first: accepted" in lines[-1], [line for line in lines if "  ok  " not in line]
+    print(lines[-1])
+    # Skipped checks would be accepted, too.
+    assert len([line for line in lines if line.split()[:2] == ["ok", "vm:"]]) == 2
+
+
+def test_a_browser_logs_in_and_sees_the_hypervisor(tmp_path: Path) -> None:
+    vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
+    authority = tmp_path / "ca.pem"
+    run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", authority)
+    with chromium(tmp_path, authority) as browser:
+        browser.open(f"https://{FRONT}/")
+        browser.type("[data-cy=login-user]", "oneadmin")
+        browser.type("[data-cy=login-token]", vault["vault_oneadmin_password"])
+        browser.click("[data-cy=login-button]")
+        until("the dashboard", lambda: "Dashboard" in browser.text, 120, pause_s=1)
+        browser.open(f"https://{FRONT}/fireedge/sunstone/host")
+        until("the list of hosts", lambda: "node1" in browser.text, 120, pause_s=1)
+        assert "MONITORED" in browser.text.upper()
+
+
+def test_a_machine_takes_the_ssh_key(guest: Guest) -> None:
+    until("it runs", lambda: guest.shown("LCM_STATE") == "3", pause_s=2)
+    until("ssh takes the key", lambda: guest.ssh("true").returncode == 0, pause_s=2)
+
+
+def test_the_vendor_s_client_reports_ready(guest: Guest) -> None:
+    until("it is ready", lambda: guest.shown("USER_TEMPLATE/READY") == "YES", pause_s=2)
+    done = guest.ssh("onegate vm show --json")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert json.loads(done.stdout)["VM"]["NAME"] == "hello"
+
+
+def test_a_security_group_closes_a_port(guest: Guest) -> None:
+    serve = "systemd-socket-activate --listen=8000 --accept --inetd true"
+    assert guest.ssh(f"systemd-run {serve}").returncode == 0
+    until("the port is open", lambda: guest.port(8000) == "open", pause_s=1)
+    created = oneadmin(f"echo {shlex.quote(ONLY_SSH)} >only_ssh && onesecgroup create only_ssh")
+    # The group 0 opens everything.
+    for verb, group in (("sg-attach", created.split()[-1]), ("sg-detach", "0")):
+        oneadmin(f"onevm {verb} {guest.id} 0 {group}")
+        until("it runs", lambda: guest.shown("LCM_STATE") == "3", pause_s=1)
+    until("the port is closed", lambda: guest.port(8000) == "dropped", 120)
+    assert guest.ssh("true").returncode == 0
+
+
+def test_a_second_deploy_changes_nothing(guest: Guest) -> None:
+    rows = map(json.loads, run("b2ct", "deploy", "first", "--full", "--json").splitlines())
+    results = [row for row in rows if row["event"] == "result"]
+    assert {"opennebula_frontend", "opennebula_node"} <= {row["role"] for row in results}
+    assert [(row["host"], row["task"]) for row in results if row["status"] == "changed"] == []
+    assert (guest.port(22), guest.port(8000)) == ("open", "dropped")
