@@ -75,7 +75,7 @@ def published(report: Report) -> None:
         if common:
             hint = f'write version: "{common[-1]}", or choose another release'
         # Subscribers have these packages. If only some hypervisors need them, the rest of the cloud
-        # works, and the precheck names the others.
+        # works, so other commands still take the site.
         partly = (
             release.group in cloud.line.subscriber_systems
             and set(names).isdisjoint(site.with_role(Role.CONTROL))
@@ -83,8 +83,8 @@ def published(report: Report) -> None:
         )
         if cloud.has_own_repository:
             hint = f"check that your repository has them; if not, {hint}"
-        possible = partly or cloud.has_own_repository or is_newer_than_table(cloud.version)
-        say = report.note if possible else report.problem
+        possible = cloud.has_own_repository or is_newer_than_table(cloud.version)
+        say = report.note if possible else report.fault if partly else report.problem
         say(_VERSION, message, hint, depends_on=[*_RELEASES, ("opennebula", "repository")])
 
 

@@ -18,6 +18,7 @@ from b2ct.redact import Redactor
 from b2ct.render import NoHashes, render_node, render_site
 from tests.opennebula.build import PUBLISHED
 from tests.opennebula.content import CONFIGURATIONS, packages
+from tests.unit.cloud_sites import checked, write_site
 from tests.unit.site_texts import BASE, notes, told
 
 CURRENT = [release for release in RELEASES.values() if not release.legacy]
@@ -197,3 +198,10 @@ def test_a_pair_on_el_is_told_the_lines_for_elrepo(tmp_path: Path) -> None:
     assert hosts["node3"]["base_repositories"] == [], "apt cannot read it"
     found = notes(tmp_path, EXAMPLE.read_text().replace("      family: el\n", ""))
     assert any("both apt and dnf will read 'elrepo'" in one for one in found)
+
+
+def test_one_hypervisor_without_packages_stops_only_check(tmp_path: Path) -> None:
+    file = write_site(tmp_path, "version: '7.0'", nodes="node2: {release: debian-13}")
+    (problem,), _ = checked(file)
+    assert "7.0 has no public packages for Debian 13, the release of node2" in problem
+    assert "node2" in load_site(file).resolved
