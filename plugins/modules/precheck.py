@@ -225,7 +225,9 @@ def fetch(url: str, timeout: float, login: str = "") -> str:
         return str(getattr(error, "reason", None) or error)
     if status != 200 and url.endswith("/Release"):  # apt needs only one of the two
         return fetch(url.removesuffix("Release") + "InRelease", timeout, login)
-    return "" if status == 200 else f"it answers with HTTP {status}"
+    # A role's variable may still name a folder, which many servers refuse to list.
+    unlisted = status in (403, 405) and not url.endswith(("Release", "repomd.xml"))
+    return "" if status == 200 or unlisted else f"it answers with HTTP {status}"
 
 
 def taken(ports: Iterable[str], root: Path = Path("/proc")) -> dict[str, list[str]]:

@@ -170,6 +170,10 @@ def test_the_precheck_demands_the_index(node: Node) -> None:
     with serve() as server:
         server.put("/dists/stable/InRelease", RELEASE)
         assert precheck.fetch(f"{server.url}/dists/stable/Release", 60) == ""
+        for path in ("/folder/", "/repodata/repomd.xml"):
+            server.put(path, b"", statuses=[403])
+        assert precheck.fetch(f"{server.url}/folder/", 60) == ""
+        assert precheck.fetch(f"{server.url}/repodata/repomd.xml", 60).endswith("HTTP 403")
 
 
 def test_another_server_gets_no_login(node: Node) -> None:
