@@ -32,9 +32,10 @@
     - __opennebula_frontend_installed.stat.exists
     - not ansible_check_mode
 
+# A key with a passphrase, which the admin gives to the agent, has only its public file to tell.
 - name: Read oneadmin's public key
   ansible.builtin.command:
-    argv: [ssh-keygen, -y, -f, /var/lib/one/.ssh/id_rsa]
+    argv: [sh, -c, 'ssh-keygen -y -P "" -f "$0" || cat "$0.pub"', /var/lib/one/.ssh/id_rsa]
   register: __opennebula_frontend_key
   changed_when: false  # it only looks
   check_mode: false

@@ -160,3 +160,7 @@ def test_a_new_key_of_oneadmin_replaces_the_old_one(tmp_path: Path) -> None:
         assert [line.split()[1] for line in own] == [(ssh / "id_rsa.pub").read_text().split()[1]]
     assert ssh.parent.stat().st_mode & 0o777 == 0o755
     assert not played(tmp_path, "ssh")
+    subprocess.run(
+        ["ssh-keygen", "-q", "-p", "-N", "a passphrase", "-f", ssh / "id_rsa"], check=True
+    )
+    assert not played(tmp_path, "ssh")
