@@ -1,3 +1,5 @@
 ---
-# tests/test_first_cloud.py deploys, because it writes the site first.
-[]
+- name: Leave the deployment to tests/test_first_cloud.py, which writes the site first
+  hosts: localhost
+  gather_facts: false
+  tasks: []
