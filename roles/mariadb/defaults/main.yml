@@ -23,4 +23,5 @@ mariadb_backup_time: "02:30"
 mariadb_backup_keep: 14
 mariadb_restore_file: ""
 mariadb_restore_consent: false
+mariadb_restore_discard: false
 mariadb_secure_logging: true

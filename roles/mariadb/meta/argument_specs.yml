@@ -84,6 +84,9 @@ argument_specs:
       mariadb_restore_consent:
         type: bool
         description: Consent to replace the whole database with that dump.
+      mariadb_restore_discard:
+        type: bool
+        description: Consent to go on if the current database cannot be dumped first. What is in it is then lost.
       mariadb_secure_logging:
         type: bool
         description: Whether to hide the password in Ansible's output.

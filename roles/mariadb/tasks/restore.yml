@@ -11,7 +11,7 @@
 - name: Restore the dump
   ansible.builtin.command:
     argv: >-
-      {{ [__mariadb_restore_program, '--replace-database']
+      {{ [__mariadb_restore_program, '--replace-database'] + (['--discard-current'] if mariadb_restore_discard | bool else [])
          + ([mariadb_restore_file] if mariadb_restore_file else []) }}
   register: __mariadb_restored
   changed_when: true  # it replaces everything
