@@ -229,6 +229,15 @@ def _are_apart(one: Wiring, two: Wiring) -> bool:
     return not shared and (one.vlan_id is None or one.vlan_id != two.vlan_id)
 
 
+def held_addresses(site: Site) -> set[IPv4Address | IPv6Address]:
+    """Return the IP addresses of all nodes, boards and other servers that the site file names."""
+    found = set()
+    for holder in (*_nodes(site), *_services(site)):
+        with contextlib.suppress(ValueError):  # a name, or a MAC address
+            found.add(ip_address(holder.address))
+    return found
+
+
 def _nodes(site: Site) -> Iterator[_Holder]:
     for name, node in site.nodes.items():
         path: YamlPath = ("nodes", name)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import difflib
 import json
+import os
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -142,8 +144,7 @@ def command(
             "add --yes to write it, or --dry-run",
         )
     if writes:
-        with atomic_output(file, mode=file.stat().st_mode & 0o777) as part:
-            part.write_bytes(raw[: len(raw) - len(text.encode())] + after.encode())
+        _replace(file, raw, raw[: len(raw) - len(text.encode())] + after.encode())
     if as_json:
         rows = [_as_json(finding, plan) for finding in findings]
         click.echo(json.dumps({"written": writes, "servers": rows}, indent=2))
@@ -151,6 +152,21 @@ def command(
         click.echo("\n".join(_next_steps(file, before, new)))
     elif not dry_run:
         click.echo(f"\n{file} stays as it is.")
+
+
+def _replace(file: Path, before: bytes, after: bytes) -> None:
+    """Write the site file, unless somebody has changed it; its owner and mode stay."""
+    held = file.stat()
+    with atomic_output(file, mode=held.st_mode & 0o777) as part:
+        part.write_bytes(after)
+        # Reading a key needs sudo. Others can keep only a group that they are in.
+        with contextlib.suppress(PermissionError):
+            os.chown(part, held.st_uid if os.geteuid() == 0 else -1, held.st_gid)
+        if file.read_bytes() != before:
+            raise B2ctError(
+                f"{file} has changed since b2ct read it, so nothing was written",
+                "run the command again",
+            )
 
 
 def _check_numbers(nodes: Mapping[int, str], findings: Sequence[Finding]) -> None:

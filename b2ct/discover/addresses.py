@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from b2ct.check.leases import held_addresses
 from b2ct.check.networks import Address, Side, sides
 from b2ct.errors import B2ctError
 from b2ct.model import Site, as_addresses
@@ -14,12 +15,7 @@ class FreeAddresses:
 
     def __init__(self, site: Site) -> None:
         self._site = site
-        self._taken: set[Address] = set(site.site.dns.servers)
-        for network in site.networks.values():
-            self._taken.update(network.service_addresses.values())
-        for node in site.nodes.values():
-            for value in node.addresses.values():
-                self._taken.update(as_addresses(value).fixed.values())
+        self._taken: set[Address] = held_addresses(site)
 
     def after(self, nodes: Iterable[str], network: str, version: int) -> Address:
         """Return the next free address after those of ``nodes`` on a network.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import sys
 from pathlib import Path
@@ -13,6 +14,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
+from b2ct.discover import plan_nodes
 from b2ct.load import load_site
 from iso_builder.oemdrv import build_oemdrv
 from tests.unit.site_texts import BASE
@@ -361,3 +363,31 @@ def test_too_few_cards(site: Path, noted) -> None:
     )
     assert done.exit_code == 2
     assert "server 1: it has 1 network card, and node1 needs 3: eno1, ens1f0, ens1f1" in done.stderr
+
+
+def test_a_file_that_is_saved_meanwhile_is_not_overwritten(site: Path, noted, monkeypatch) -> None:
+    file = site / "site.yml"
+    saved = file.read_text() + "# saved while b2ct waits for an answer\n"
+
+    def plan_slowly(*arguments):
+        file.write_text(saved)
+        return plan_nodes(*arguments)
+
+    monkeypatch.setattr("b2ct.discover.plan_nodes", plan_slowly)
+    done = discover(noted(record(1)), site, "--yes")
+    assert (done.exit_code, file.read_text()) == (2, saved)
+    assert "has changed since b2ct read it" in " ".join(done.output.split())
+
+
+def test_the_file_keeps_its_owner(site: Path, noted) -> None:
+    file = site / "site.yml"
+    owner = (1234, 5678) if os.geteuid() == 0 else (os.geteuid(), os.getgroups()[-1])
+    os.chown(file, *owner)
+    assert discover(noted(record(1)), site, "--yes").exit_code == 0
+    assert (file.stat().st_uid, file.stat().st_gid) == owner
+
+
+def test_the_address_of_another_server_is_not_given_out(site: Path, noted) -> None:
+    file = site / "site.yml"
+    file.write_text(file.read_text().replace("ntp2.example.org", "10.20.0.24"))
+    assert "new: node4, 10.20.0.25" in discover(noted(record(1)), site, "--yes").output
