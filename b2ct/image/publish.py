@@ -25,8 +25,16 @@ from b2ct.errors import B2ctError
 from b2ct.image.marketplace import LIST as MARKETPLACE
 from b2ct.image.marketplace import marketplace
 from b2ct.image.minisign import public_key, sign, verify
-from b2ct.image.published import LIST, SIGNATURE, Folder, SignedList, read_images, read_list
-from b2ct.image.publishers import revocation
+from b2ct.image.published import (
+    LIST,
+    SIGNATURE,
+    Folder,
+    SignedList,
+    read_images,
+    read_list,
+    system_sha256,
+)
+from b2ct.image.publishers import Publisher, remember, revocation
 from b2ct.image.store import DISK, Image, Manifest, manifest_text
 from b2ct.suggest import did_you_mean
 from iso_builder.atomic import atomic_output, remove_litter
@@ -91,6 +99,9 @@ def revoke(name: str, target: Path, key: Path, reason: str) -> None:
         draft.drop(name)
         draft.files[f"{name}.revoked.json"] = hashlib.sha256(text).hexdigest()
         draft.sign()
+        # First, so that this machine never makes a key from an image that its owner has revoked.
+        revoked = {system_sha256(images[name]): reason}
+        remember(public_key(key), Publisher(datetime.min.replace(tzinfo=UTC), revoked))
         _write(target / f"{name}.revoked.json", text)
         draft.finish()
 

@@ -34,11 +34,20 @@ _PUBLISHERS: TypeAdapter[dict[str, Publisher]] = TypeAdapter(dict[str, Publisher
 
 
 def publishers() -> dict[str, Publisher]:
-    """Return all publishers of which a list was verified, by public key."""
+    """Return all publishers of which a list was verified, by public key.
+
+    :raises B2ctError: the file is damaged; without it, revoked images would be used again.
+    """
     try:
         return _PUBLISHERS.validate_json(_file().read_bytes())
-    except (OSError, ValidationError):
+    except FileNotFoundError:
         return {}
+    except (OSError, ValidationError) as error:
+        reason = error.strerror if isinstance(error, OSError) else "it is damaged"
+        raise B2ctError(
+            f"cannot read {_file()}, which lists the revoked images: {reason}",
+            "restore it; or remove it, and read each publisher's list again: b2ct image import",
+        ) from error
 
 
 def remember(key: str, seen: Publisher) -> None:

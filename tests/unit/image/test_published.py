@@ -417,3 +417,14 @@ def test_a_killed_import_leaves_nothing_that_could_be_used(
         locks = {".lock", ".publishers.lock"}
         assert left == {*locks, "publishers.json", existing(publisher.recipe).folder.name}
     assert step == len(STARTERS) + 4  # publishers.json, the system, the image's folder
+
+
+def test_who_revokes_an_image_no_longer_uses_it(publisher: Publisher) -> None:
+    name = publisher.publish()
+    b2ct("revoke", name, publisher.folder, "--key", publisher.key, "--reason", "sshd has a hole")
+    check = ["check", str(publisher.site)]
+    assert "was revoked: sshd has a hole" in CliRunner().invoke(main, check).output
+    (images_folder() / "publishers.json").write_text("{")
+    done = CliRunner().invoke(main, check)
+    assert done.exit_code == 2
+    assert "lists the revoked images: it is damaged" in " ".join(done.output.split())
