@@ -76,6 +76,7 @@ def test(
       b2ct fence test torino node2 --consent
       b2ct fence test torino --consent --json
     """
+    from b2ct.commands._deploy import lock_site
     from b2ct.operate import fencing
     from b2ct.operate.cluster import open_members
 
@@ -84,9 +85,11 @@ def test(
             "testing the fencing cuts the power of the nodes",
             "migrate their virtual machines, then add --consent",
         )
+    loaded = read_site(site)
+    lock_site(loaded)
     done = []
     with (
-        open_members(read_site(site), vault, login) as members,
+        open_members(loaded, vault, login) as members,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
     ):
         chosen = nodes or members.names

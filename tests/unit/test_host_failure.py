@@ -5,10 +5,11 @@ from __future__ import annotations
 import base64
 import io
 import json
+import socket
 import subprocess
 import sys
 import types
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -107,10 +108,11 @@ def test_oneadmin_can_switch_off_the_hypervisors_only(tmp_path: Path) -> None:
 
 
 @pytest.fixture
-def hook() -> Any:
+def hook() -> Iterator[Any]:
     module = types.ModuleType("host_failure")
     exec(compile(FILE.read_text(), str(FILE), "exec"), module.__dict__)
-    return module
+    yield module
+    socket.setdefaulttimeout(None)
 
 
 @pytest.fixture
@@ -234,3 +236,22 @@ def test_a_real_ping(hook: Any) -> None:
         "127.0.0.1",
         "127.0.0.2",
     }
+
+
+def test_a_frozen_oned_ends_the_hook(hook: Any, strike, tmp_path: Path, capsys) -> None:
+    (tmp_path / "auth").write_text("oneadmin:x")
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        endpoint = f"http://127.0.0.1:{frozen.getsockname()[1]}/RPC2"
+        hook.Oned.__init__.__defaults__ = (endpoint, tmp_path / "auth")
+        hook.ANSWER_S = hook.CYCLE_S = 0.01
+        assert strike() == 1
+    assert "timed out" in capsys.readouterr().out
+
+
+def test_a_fault_of_oned_is_logged(hook: Any, fake: Fake, strike, monkeypatch, capsys) -> None:
+    def refuse(*_: object) -> None:
+        raise hook.xmlrpc.client.Fault(-506, "no such method")
+
+    monkeypatch.setattr(fake, "call", refuse)
+    assert (strike(), fake.did) == (1, [])
+    assert "no such method" in capsys.readouterr().out

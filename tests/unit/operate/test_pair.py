@@ -420,7 +420,7 @@ def test_a_drill_that_takes_a_node_down_needs_consent(tmp_path: Path) -> None:
     assert "add --consent" in done.output
 
 
-@pytest.mark.parametrize("what", ["switch", "drill"])
+@pytest.mark.parametrize("what", ["ha switch", "ha drill", "fence test --consent"])
 def test_the_services_are_not_moved_while_another_run_changes_the_nodes(
     what: str, tmp_path: Path
 ) -> None:
@@ -431,6 +431,6 @@ def test_the_services_are_not_moved_while_another_run_changes_the_nodes(
 
     (tmp_path / "site.yml").write_text(SITE)
     with lock.hold(tmp_path, tmp_path):
-        done: Any = CliRunner().invoke(main, ["ha", what, str(tmp_path)])
+        done: Any = CliRunner().invoke(main, [*what.split(), str(tmp_path)])
     assert done.exit_code == 2
     assert "another run is changing the nodes of this site" in " ".join(done.output.split())
