@@ -249,6 +249,10 @@ last() {
     chroot "$T" /usr/libexec/b2ct/check-scrub || fail 'a copy of the preseed is left on the disk'
     sed -i 's/"scrubbed": false/"scrubbed": true/' "$T/etc/b2ct/installed.json" ||
         fail 'installed.json could not be written'
+    [ "${image_follows-}" = yes ] || announce_ready
+}
+
+announce_ready() {
     announce "$host_name is ready; remove the medium when the machine restarts"
 }
 

@@ -293,6 +293,7 @@ image() {
     drop_other_paths
     read_to_keep
     find_group
+    refuse_other_content
     if [ "$known" = yes ]; then
         if is_unfinished; then refuse_second_group; else guard_disk; fi
     fi
@@ -312,13 +313,14 @@ image() {
     copy_archives
     progress 68 'configuring the system'
     personalise
+    finish_at_first_start
     progress 72 'installing the boot loader'
     [ "$multipath" = no ] || install_multipath
     install_loader
     progress 92 'creating accounts'
     remember kickstart_sha256 kickstart_short known kind host_name chosen_disk
     for next in late last; do
-        sh "$W/script" "$next" || fail "step $next of the configuration failed"
+        image_follows=yes sh "$W/script" "$next" || fail "step $next of the configuration failed"
     done
     # The image has the keymap of this keyboard. The first start would compute it again if it were older than the settings.
     touch -c "$T"/etc/console-setup/cached_*
@@ -326,5 +328,6 @@ image() {
     umount -R "$T" || fail 'the new system could not be unmounted'
     vgchange -q --deltag "$UNFINISHED" "$GROUP" || fail "the volume group $GROUP could not be changed"
     sync
+    announce_ready
     complete=yes
 }

@@ -52,6 +52,46 @@ is_unfinished() {
         grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$chosen_disk/$chosen_disk"*/uevent
 }
 
+# The server may start from its disk although the last step did not run. From then on it can have data, and no key
+# may take it for unfinished.
+finish_at_first_start() {
+    units=$T/etc/systemd/system
+    mkdir -p "$units/sysinit.target.wants"
+    cat >"$units/b2ct-finish.service" <<UNIT
+[Unit]
+Description=End the mark of an unfinished installation
+DefaultDependencies=no
+After=local-fs.target
+Before=sysinit.target
+
+[Service]
+Type=oneshot
+ExecStart=/usr/sbin/vgchange --deltag $UNFINISHED $GROUP
+ExecStartPost=/usr/bin/rm /etc/systemd/system/sysinit.target.wants/b2ct-finish.service
+UNIT
+    ln -sf ../b2ct-finish.service "$units/sysinit.target.wants/" || fail 'the first start could not be prepared'
+}
+
+# Volumes are kept only in the group of b2ct. Stop if the disk has anything else in which they could be.
+refuse_other_content() {
+    [ -n "$to_keep" ] && [ -z "$unreadable" ] && ! is_unfinished || return 0
+    examine_disk "$chosen_disk"
+    [ "$content" = other ] || return 0
+    if [ -n "$group_part" ]; then
+        # Beside the group of another site, there may be only its partitions for starting.
+        beside=''
+        for part_path in $partitions; do
+            read_value "$R/sys/block/$part_path/size"
+            [ "$part_path" = "$group_part" ] || [ "${value:-0}" -le 8388608 ] || beside=yes
+        done
+        [ -n "$beside" ] || return 0
+    fi
+    stop "site.yml keeps $to_keep on $host_name, but b2ct can keep volumes only in its volume group $GROUP." \
+        "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size." "On it: $content_text" \
+        'Save the data that you need, and erase the disk (wipefs --all) in a rescue system.' \
+        'Or, if nobody needs them, install once without keep: true.'
+}
+
 # refuse_volume LINE...: stop because of a volume group that cannot be used as it is.
 refuse_volume() {
     [ ! -s "$W/error" ] || set -- "$@" "The error was: $(one_line "$W/error")"

@@ -357,3 +357,24 @@ def test_an_unknown_server_keeps_the_volume_too(server):
     console.expect.send("yes\n")
     assert server.machine.finish() == 0, server.machine.log()
     assert server.stored() == "the data of a year"
+
+
+@pytest.mark.parametrize("erase", ["blank", "anything"])
+@pytest.mark.parametrize("content", ["another group", "a file system"])
+def test_a_kept_volume_that_could_be_elsewhere_stops_the_installation(server, content, erase):
+    key = server.insert(site(erase))
+    subprocess.run([server.root / "bin/sfdisk"], input="name=linux\n", text=True, check=True)
+    if content == "another group":
+        server.lvm("vgcreate", "vg0", server.device)
+    else:
+        subprocess.run(["mkfs.ext4", "-q", server.device], check=True)
+    server.machine.write("left", "0\n")
+    (server.root / "calls").unlink(missing_ok=True)
+    console = server.machine.console("tty1")
+    server.machine.cmdline("console=tty0 b2ct.node=node1")
+    key.start("image")
+    console.expect.expect_exact("b2ct can keep volumes only in its volume group b2ct")
+    console.expect.send("\n")
+    assert server.machine.finish() == 1
+    assert "sfdisk --quiet" not in server.machine.calls()
+    assert "No value erases" not in server.machine.log()

@@ -194,3 +194,18 @@ echo "chosen $release"
     )
     machine.finish()
     assert machine.log().strip() == expected
+
+
+def test_a_server_is_not_called_ready_while_it_counts_as_unfinished(machine, installer):
+    """If it is started all the same, it removes the mark itself."""
+    machine.disk("nvme0n1", 894)
+    machine.program("umount", '[ "$1" != -R ]')
+    console = machine.console("tty1")
+    machine.cmdline("console=tty0 b2ct.node=node1")
+    installer.start("image")
+    console.expect.expect_exact("install again from this key")
+    console.expect.send("\n")
+    assert machine.finish() == 1
+    assert "could not be unmounted" in machine.log() and "is ready" not in machine.log()
+    unit = machine.root / "target/etc/systemd/system/sysinit.target.wants/b2ct-finish.service"
+    assert "ExecStart=/usr/sbin/vgchange --deltag b2ct-unfinished b2ct\n" in unit.read_text()
