@@ -60,18 +60,18 @@ waited(number, DONE, None)
 WORKER = r"""
 import subprocess, sys, time, xmlrpc.client
 from xml.etree import ElementTree
-ACTIVE, POWEROFF, DONE = "3", "8", "6"
+ACTIVE, RUNNING, POWEROFF, DONE = "3", "3", "8", "6"
 oned = xmlrpc.client.ServerProxy("http://127.0.0.1:2633/RPC2")
 def call(method, *arguments):
     good, told, *_ = getattr(oned, method)("belle:not-a-real-one-either", *arguments)
     if not good:
         sys.exit(f"{method}: {told}")
     return told
-def waited(number, *states):
+def waited(number, state, lcm_state="0"):
     end = time.monotonic() + 240
     while True:
         vm = ElementTree.fromstring(call("one.vm.info", number))
-        if vm.findtext("STATE") in states and vm.findtext("LCM_STATE") in ("0", "3"):
+        if vm.findtext("STATE") == state and vm.findtext("LCM_STATE") == lcm_state:
             return vm
         if time.monotonic() > end:
             sys.exit("it is in state %s" % vm.findtext("STATE"))
@@ -80,7 +80,7 @@ templates = ElementTree.fromstring(call("one.templatepool.info", -2, -1, -1))
 template = next(int(one.findtext("ID")) for one in templates if one.findtext("NAME") == "belle")
 number = call("one.template.instantiate", template, "VMDIRAC3_1", False,
               'CONTEXT=[NETWORK="YES",USERDATA="eA=="]')
-waited(number, ACTIVE)
+waited(number, ACTIVE, RUNNING)
 call("one.vm.action", "poweroff-hard", number)
 if "timer" in sys.argv:
     waited(number, POWEROFF)
