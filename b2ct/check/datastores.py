@@ -77,7 +77,7 @@ def _pair(report: Report, path: YamlPath, store: Datastore) -> None:
     if (store.type is DatastoreType.BACKUP) != (store.ds_mad in BACKUP_DRIVERS):
         report.fault(
             (*path, "ds_mad"),
-            f"{store.ds_mad!r} is no driver for a datastore of type {store.type}",
+            f"{store.ds_mad!r} is not a driver for a datastore of type {store.type}",
             "backups need type: backup with ds_mad: restic or rsync",
             depends_on=[(*path, "type")],
         )

@@ -108,7 +108,7 @@ def _has_form(report: Report, path: YamlPath, name: str, kind: str | None, value
     return False
 
 
-def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # noqa: ANN401
+def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # noqa: ANN401 - YAML
     """Report a setting that b2ct overwrites, or that the rest of its setup does not follow."""
     first, last = map(int, CONSOLE_PORTS.split("-"))
     hosts = report.site.opennebula.hosts.values()
@@ -189,7 +189,7 @@ def logins(report: Report) -> None:
 
 
 def standby(report: Report) -> None:
-    """Control nodes on which OpenNebula never starts by itself are no surprise."""
+    """Note the control nodes on which OpenNebula never starts by itself."""
     site = report.site
     control = site.with_role(Role.CONTROL)
     found = front_end_pair(site)

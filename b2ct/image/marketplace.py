@@ -21,7 +21,7 @@ _TEMPLATE: Final = {
     "CPU": "1",
     "MEMORY": "1024",
     "CPU_MODEL": {"MODEL": "host-passthrough"},
-    "GRAPHICS": {"TYPE": "VNC", "LISTEN": "0.0.0.0", "RANDOM_PASSWD": "YES"},  # noqa: S104
+    "GRAPHICS": {"TYPE": "VNC", "LISTEN": "0.0.0.0", "RANDOM_PASSWD": "YES"},  # noqa: S104 - consoles
     "CONTEXT": {"NETWORK": "YES", "SSH_PUBLIC_KEY": "$USER[SSH_PUBLIC_KEY]"},
 }
 

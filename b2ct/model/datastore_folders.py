@@ -11,7 +11,7 @@ from b2ct.model.paths import DATASTORES
 from b2ct.model.san import SanDriver
 
 #: Folders with files of the system: b2ct does not give them to OpenNebula.
-_OF_SYSTEM: Final = ("/boot", "/home", "/opt", "/root", "/tmp", "/usr", "/var")  # noqa: S108
+_OF_SYSTEM: Final = ("/boot", "/home", "/opt", "/root", "/tmp", "/usr", "/var")  # noqa: S108 - names
 
 
 def location(site: Site) -> str:

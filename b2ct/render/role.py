@@ -17,7 +17,7 @@ def role_file(role: str, path: str, variables: dict[str, Any]) -> str:
     return template.render(variables, ansible_managed="Written by b2ct")
 
 
-def role_value(expression: str, variables: dict[str, Any]) -> Any:  # noqa: ANN401
+def role_value(expression: str, variables: dict[str, Any]) -> Any:  # noqa: ANN401 - from Jinja
     """Return the value of a role's variable that is one expression in double braces."""
     return _environment().compile_expression(expression.strip()[2:-2])(variables)
 

@@ -219,7 +219,7 @@ def main() -> None:
     login = params["login"].strip() or login
     files: Files
     if dest.suffix not in (".repo", ".sources"):
-        module.fail_json(msg=f"{dest} is no file of a repository; give NAME.sources or NAME.repo")
+        module.fail_json(msg=f"{dest} is not a repository file; give NAME.sources or NAME.repo")
     if params["remove_outdated"]:
         wrong = dest.exists() and not _is_right(dest, url, login)
         files = dict.fromkeys((dest, _login_file(dest)) if wrong else ())

@@ -9,7 +9,7 @@ short_description: Fails with all problems that the precheck found
 description:
   - Reports the problems of all nodes at once, and fails if there is any. Runs on the controller
     only.
-  - Optional nodes that do not answer are no reason to fail, unless no other node is left.
+  - Optional nodes that do not answer do not fail the task, unless no other node is left.
 version_added: "0.1.0"
 author:
   - The b2ct maintainers

@@ -50,7 +50,7 @@ NOTES = {
 PROBLEMS = {
     "datastores: {a: {ds_mad: ceph, tm_mad: local}}": "datastores.a.tm_mad: 'local' cannot use",
     "datastores: {a: {ds_mad: fs, tm_mad: ceph}}": "datastores.a.tm_mad: 'ceph' cannot use",
-    "datastores: {a: {type: backup, ds_mad: fs}}": "datastores.a.ds_mad: 'fs' is no driver for",
+    "datastores: {a: {type: backup, ds_mad: fs}}": "datastores.a.ds_mad: 'fs' is not a driver for",
     "images: {a: {size: 1GiB, datastore: system}}":
     "images.a.datastore: 'system' is of type system",
     "images: {a: {path: /a, type: kernel}}": "images.a.datastore: 'default' is of type image",
