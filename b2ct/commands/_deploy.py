@@ -104,7 +104,7 @@ def warn_of_other_run(loaded: LoadedSite) -> None:
         click.echo("  this report may soon be outdated", err=True)
 
 
-def lock_site(loaded: LoadedSite) -> None:
+def lock_site(loaded: LoadedSite, vault: VaultOptions, login: Login) -> None:
     """Lock the nodes of a site against other runs until the command ends.
 
     :raises B2ctError: another run holds the lock.
@@ -133,7 +133,7 @@ def prepare(
     if check:
         warn_of_other_run(loaded)
     else:
-        lock_site(loaded)
+        lock_site(loaded, vault, login)
     selected = select_hosts(loaded.path, limit, vault, login)
     if "opennebula" in stages and set(selected.hosts) & set(loaded.site.with_role(Role.CONTROL)):
         missing = missing_images(loaded.site, lambda: images_in_cloud(loaded, vault, login))

@@ -86,7 +86,7 @@ def test(
             "migrate their virtual machines, then add --consent",
         )
     loaded = read_site(site)
-    lock_site(loaded)
+    lock_site(loaded, vault, login)
     done = []
     with (
         open_members(loaded, vault, login) as members,

@@ -76,7 +76,7 @@ def switch(
     from b2ct.operate.switch import switch as move
 
     loaded = read_site(site)
-    lock_site(loaded)
+    lock_site(loaded, vault, login)
     with (
         open_pair(loaded, vault, login) as nodes,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
@@ -139,7 +139,7 @@ def drill(
         )
     reports = []
     loaded = read_site(site)
-    lock_site(loaded)
+    lock_site(loaded, vault, login)
     with (
         open_pair(loaded, vault, login) as nodes,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
