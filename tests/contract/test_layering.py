@@ -25,12 +25,14 @@ FORBIDDEN = {
     "b2ct/image": {"yaml", "jinja2", "click", "ansible", "pykickstart"},
     "b2ct/remote": {"jinja2", "click"},
     "b2ct/operate": {"yaml", "jinja2", "click", "pytest"},
+    "b2ct/leftovers": {"yaml", "jinja2", "click", "pytest"},
 }
 #: package -> the only packages of b2ct that it imports, besides single modules such as errors
 ALLOWED = {
     "model": {"model"},
     "remote": {"model", "load", "remote"},
     "operate": {"model", "load", "remote", "operate"},
+    "leftovers": {"model", "load", "remote", "cloud", "inventory", "leftovers"},
 }
 
 

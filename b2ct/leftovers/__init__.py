@@ -1,0 +1,1 @@
+"""What b2ct made for a site, and site.yml no longer has."""
