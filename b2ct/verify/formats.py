@@ -31,6 +31,8 @@ def summary(report: Report) -> str:
     counts = [f"{passed} passed", f"{failed} failed"]
     if skipped:
         counts.append(f"{skipped} skipped")
+    if warned := sum(check.warns for check in report.checks):
+        counts.append(f"{warned} with a warning")
     verdict = "accepted" if report.good else "NOT accepted"
     return (
         f"{report.site}: {verdict}: {human_count(len(report.checks), 'check')} on"
@@ -46,7 +48,7 @@ def _host(
     yield f"{host.host} ({host.address}; {roles})" if roles else f"{host.host} ({host.address})"
     passed = host.count(Outcome.PASSED)
     for check in host.checks:
-        if verbose or check.outcome is not Outcome.PASSED:
+        if verbose or check.warns or check.outcome is not Outcome.PASSED:
             yield from _check(check, alike.get(check, (check,)))
     if not verbose:
         yield f"  {passed} of {human_count(len(host.checks), 'check')} passed"
@@ -63,7 +65,10 @@ def _check(check: Check, alike: Sequence[Check]) -> Iterator[str]:
     where = ""
     if others:
         where = f" (also on {others})" if check is alike[0] else f" (as on {alike[0].host})"
-    yield f"  {_MARKS[check.outcome]}  {check.area}: {check.title}{skipped}{took}{where}"
+    mark = "warning" if check.warns else _MARKS[check.outcome]
+    yield f"  {mark}  {check.area}: {check.title}{skipped}{took}{where}"
+    if check.warns:
+        yield indent(check.detail, "            ")
     for line in step_lines(check.steps):
         yield f"            {line}"
     if check.outcome is not Outcome.FAILED or check is not alike[0]:
@@ -146,6 +151,8 @@ def _suite(host: HostResult, report: Report) -> Xml.Element:
                 Xml.SubElement(case, "system-out").text = _clean(check.journal)
         elif check.outcome is Outcome.SKIPPED:
             Xml.SubElement(case, "skipped", {"message": _clean(check.detail)})
+        elif check.warns:
+            Xml.SubElement(case, "system-out").text = _clean(check.detail)
     return suite
 
 

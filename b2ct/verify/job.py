@@ -41,5 +41,7 @@ class Job:
 
 #: The property with which a check records a :class:`b2ct.operate.machine_report.Step`.
 STEP = "step"
+#: The property with which a check that passes records what the admin should know.
+WARNING = "warning"
 #: The key under which the fixtures find the job.
 JOB = pytest.StashKey[Job]()

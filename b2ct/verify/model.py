@@ -25,9 +25,9 @@ class Check:
     """One check on one host.
 
     ``title`` is the line that an admin reads; ``name`` is the function's. ``begun`` counts
-    seconds from the start of the verification. ``detail`` says what failed, or why it was
-    skipped; ``journal`` is the end of the journal of the units concerned. ``steps`` are the parts
-    of a long check, with their times.
+    seconds from the start of the verification. ``detail`` says what failed, why it was
+    skipped, or of what a passed check warns; ``journal`` is the end of the journal of the units
+    concerned. ``steps`` are the parts of a long check, with their times.
     """
 
     host: str
@@ -40,6 +40,11 @@ class Check:
     detail: str = ""
     journal: str = ""
     steps: tuple[Step, ...] = ()
+
+    @property
+    def warns(self) -> bool:
+        """Whether the check has passed with a warning."""
+        return self.outcome is Outcome.PASSED and bool(self.detail)
 
 
 @dataclass(frozen=True)

@@ -24,7 +24,7 @@ from b2ct.operate.machine_report import Step
 from b2ct.redact import Redactor
 from b2ct.remote.connection import NotReachableError, TooSlowError
 from b2ct.verify.areas import BUILTIN_CHECKS
-from b2ct.verify.job import JOB, STEP, Job
+from b2ct.verify.job import JOB, STEP, WARNING, Job
 from b2ct.verify.model import CONNECTION, Check, Outcome
 
 Send = Callable[[Check], None]
@@ -199,7 +199,8 @@ class _Plugin:
         bad = next(((call, report) for call, report in self._parts if report.failed), None)
         left = next((report for _, report in self._parts if report.skipped), None)
         area = self._areas[item.path]
-        outcome, detail, journal = Outcome.PASSED, "", ""
+        warnings = [str(value) for name, value in item.user_properties if name == WARNING]
+        outcome, detail, journal = Outcome.PASSED, "\n".join(warnings), ""
         if bad is not None:
             outcome, detail = Outcome.FAILED, self._reason(*bad)
             journal = self._journal(area.units)

@@ -13,13 +13,14 @@ A check looks like this; its docstring is its title in the report::
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 import pytest
 from testinfra.host import Host
 
-from b2ct.verify.job import JOB, Job
+from b2ct.verify.job import JOB, WARNING, Job
 
 
 @pytest.fixture(scope="session")
@@ -44,3 +45,9 @@ def groups(pytestconfig: pytest.Config) -> Mapping[str, tuple[str, ...]]:
 def job(pytestconfig: pytest.Config) -> Job:
     """Return everything known about the host that is verified."""
     return pytestconfig.stash[JOB]
+
+
+@pytest.fixture
+def warn(record_property: Callable[[str, object], None]) -> Callable[[str], None]:
+    """Return a function that adds a warning to the report; the check still passes."""
+    return partial(record_property, WARNING)

@@ -5,11 +5,7 @@ from __future__ import annotations
 import pytest
 from testinfra.host import Host
 
-from b2ct.model.paths import VOLUME_GROUP
-
 GROUPS = ("all",)
-#: The tag of an installation that has not ended (kickstart_templates/partials/image/keep.sh).
-UNFINISHED = "b2ct-unfinished"
 #: Percent of a file system, and of its inodes, that must be free.
 LEAST_FREE = 5
 #: Kinds of file systems that hold a node's own data; a mounted CD is always full.
@@ -46,16 +42,6 @@ def test_file_systems_have_room(host: Host, what: str, name: str) -> None:
     assert usage, "df shows no file system"
     full = [f"{path} is {used} % full" for path, used in usage.items() if used > 100 - LEAST_FREE]
     assert not full, f"{name}: {', '.join(full)}"
-
-
-def test_the_installation_has_ended(host: Host) -> None:
-    """No install key takes the disk for an unfinished installation"""
-    group = host.run("vgs --noheadings --options vg_tags %s", VOLUME_GROUP)
-    if group.rc != 0:
-        pytest.skip(f"this node has no volume group {VOLUME_GROUP}")
-    assert UNFINISHED not in group.stdout.strip().split(","), (
-        f"a key would erase it unasked; run: vgchange --deltag {UNFINISHED} {VOLUME_GROUP}"
-    )
 
 
 def test_nothing_went_read_only(host: Host) -> None:

@@ -6,6 +6,7 @@ base_hosts_extra: []
 base_repositories: []
 base_repository_logins: {}
 base_remove_opennebula_repository: false
+base_keep_volumes: {}
 base_time_servers: []
 base_admins: []
 base_former_admins: []

@@ -69,6 +69,11 @@ argument_specs:
         description:
           - Whether to remove OpenNebula's repository, which install media may have configured, from a node that does not need it.
           - On front-ends and hypervisors it is removed only if its address or login is outdated; their roles write it again.
+      base_keep_volumes:
+        type: dict
+        description: >-
+          For logical volumes of the volume group C(b2ct), by name, whether no install medium may erase them. A volume that is not
+          named stays as protected as it is.
       base_time_servers:
         type: list
         elements: str

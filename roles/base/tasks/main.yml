@@ -11,6 +11,9 @@
 - name: Correct the package repositories
   ansible.builtin.import_tasks: repositories.yml
 
+- name: Protect the volumes that keep their data
+  ansible.builtin.include_tasks: volumes.yml
+
 - name: Install packages
   ansible.builtin.include_tasks: packages.yml
 

@@ -234,11 +234,3 @@ def test_a_file_system_that_is_read_only(option: str) -> None:
 
     with pytest.raises(AssertionError) if option == "ro" else contextlib.nullcontext():
         test_system.test_nothing_went_read_only(Mounted())  # type: ignore[arg-type]
-
-
-def test_the_mark_of_an_unfinished_installation_is_reported(program: Program) -> None:
-    program("vgs", "echo '  b2ct-site-a,b2ct-keep-images'")
-    test_system.test_the_installation_has_ended(HOST)
-    program("vgs", "echo '  b2ct-unfinished,b2ct-site-a'")
-    with pytest.raises(AssertionError, match="vgchange --deltag b2ct-unfinished b2ct"):
-        test_system.test_the_installation_has_ended(HOST)

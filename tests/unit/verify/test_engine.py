@@ -68,8 +68,9 @@ def test_left_out():
 
 
 @pytest.mark.parametrize("size", ["small", "large"])
-def test_alike(size):
+def test_alike(size, warn):
     """Alike checks"""
+    if size == "large": warn("mind the size")
 
 
 def test_broken(host):
@@ -109,7 +110,7 @@ def report(site: Path) -> Report:
 def test_every_outcome_is_told(report: Report) -> None:
     (host,) = report.hosts
     told = {check.name: (check.outcome.value, check.detail) for check in host.checks}
-    assert told.pop("test_broken") == ("failed", "KeyError: 'nothing'\n(test_own.py:52)")
+    assert told.pop("test_broken") == ("failed", "KeyError: 'nothing'\n(test_own.py:53)")
     assert told.pop("test_leaks")[0] == "failed"
     assert told == {
         "reachable": ("passed", ""),
@@ -124,7 +125,7 @@ def test_every_outcome_is_told(report: Report) -> None:
         "test_mode": ("failed", "/b2ct-no-such does not exist"),
         "test_left_out": ("skipped", "nothing here"),
         "test_alike[small]": ("passed", ""),
-        "test_alike[large]": ("passed", ""),
+        "test_alike[large]": ("passed", "mind the size"),
         "test_slow": ("failed", "no answer within 2 s to: sleep 20\n(connection.py:"),
     } | {"test_slow": told["test_slow"]}
     assert told["test_slow"][1].startswith("no answer within 2 s to: sleep 20")

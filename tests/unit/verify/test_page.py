@@ -192,3 +192,14 @@ def test_a_signed_report_is_verified_by_gpg(
         assert subprocess.run(verify, capture_output=True, check=False).returncode == 1
     finally:
         subprocess.run(["gpgconf", "--kill", "all"], check=False)
+
+
+def test_a_warning_is_in_every_form_and_the_site_is_accepted() -> None:
+    warned = check("node1", "consents", "No consent", Outcome.PASSED, 0.0, detail="take it back")
+    host = HostResult("node1", ("all",), "10.20.0.21", (warned,))
+    whole = Report("example", report().begun, 1.5, "0.1.0", (host,))
+    short = text(whole, verbose=False)
+    assert "  warning  consents: No consent\n" in short and "1 with a warning" in short
+    assert whole.good
+    for shown in (short, json_text(whole), junit(whole), html(whole, load_site(EXAMPLE))):
+        assert "take it back" in shown

@@ -1,0 +1,95 @@
+"""Checks of every node: what protects its data, and consents and marks that should have ended."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.model.paths import VOLUME_GROUP
+
+GROUPS = ("all",)
+ROLES = ("base",)
+
+Variables = Mapping[str, Any]
+Warn = Callable[[str], None]
+
+#: The tags that install media obey (kickstart_templates/partials/image/keep.sh).
+UNFINISHED = "b2ct-unfinished"
+KEEP = "b2ct-keep-"
+#: What an install key erases without a question, by the value of ``erase``.
+_ERASED = {"b2ct": "this installation", "anything": "whatever is on the disk"}
+#: Variables that allow a loss of data, and where an admin has written them.
+_CONSENTS = {
+    "san_erase": "erase: under san from site.yml",
+    "cluster_sbd_erase": "erase: under cluster, sbd from site.yml",
+    "drbd_erase": "drbd_erase from group_vars or host_vars",
+    "mariadb_restore_consent": "mariadb_restore_consent from group_vars or host_vars",
+    "mariadb_restore_discard": "mariadb_restore_discard from group_vars or host_vars",
+}
+_FALSE = ("no", "false", "off", "0")
+
+
+def _tags(host: Host) -> list[str]:
+    group = host.run("vgs --noheadings --options vg_tags %s", VOLUME_GROUP)
+    if group.rc != 0:
+        pytest.skip(f"this node has no volume group {VOLUME_GROUP}")
+    return list(group.stdout.strip().split(","))
+
+
+def test_the_installation_has_ended(host: Host) -> None:
+    """No install key takes the disk for an unfinished installation"""
+    assert UNFINISHED not in _tags(host), (
+        "a key would erase it unasked; run the stage base, or:"
+        f" vgchange --deltag {UNFINISHED} {VOLUME_GROUP}"
+    )
+
+
+def test_kept_volumes_are_protected(host: Host, variables: Variables, warn: Warn) -> None:
+    """Install media know which volumes keep their data"""
+    keeps: Mapping[str, bool] = variables.get("base_keep_volumes") or {}
+    present = host.run("lvs --noheadings --options lv_name %s", VOLUME_GROUP).stdout.split()
+    if absent := [name for name, keep in keeps.items() if keep and name not in present]:
+        warn(
+            f"keep: true does not protect {', '.join(absent)}: there is no such volume in the"
+            f" volume group {VOLUME_GROUP}, and an older install key may erase the whole disk"
+        )
+    if not present:
+        if not absent:
+            pytest.skip(f"this node has no volume group {VOLUME_GROUP}")
+        return
+    tags = _tags(host)
+    exposed = [name for name in present if keeps.get(name) and KEEP + name not in tags]
+    assert not exposed, f"an older install key would erase {', '.join(exposed)}; run the stage base"
+    held = [name for name, keep in keeps.items() if not keep and KEEP + name in tags]
+    assert not held, (
+        f"site.yml does not keep {', '.join(held)} any more, but the disk does. Write keep: true,"
+        " or run the stage base to end the protection"
+    )
+
+
+def test_no_consent_stands(variables: Variables, warn: Warn) -> None:
+    """No consent to lose data is left"""
+    erase = (variables.get("b2ct_disk") or {}).get("erase")
+    if erase in _ERASED:
+        warn(
+            f"with erase: {erase}, an install key erases {_ERASED[erase]} without a question."
+            " Write erase: blank in site.yml, and overwrite the keys that were made before"
+        )
+    for name, place in _CONSENTS.items():
+        if variables.get(name) and str(variables[name]).lower() not in _FALSE:
+            warn(f"once it has been used, remove {place}")
+
+
+def test_no_step_was_left_out(host: Host, warn: Warn) -> None:
+    """No interrupted step has left its mark"""
+    if volumes := host.run("ls /var/lib/b2ct/drbd/unformatted").stdout.split():
+        warn(f"DRBD's volumes {', '.join(volumes)} are not formatted yet; run the stage ha")
+    marked = host.run("grep -q %s /etc/b2ct/installed.json", '"scrubbed": false').rc == 0
+    if marked and host.run("/usr/libexec/b2ct/check-scrub").rc != 0:
+        warn(
+            "the installation ended before it had removed its copies of password hashes;"
+            " remove the files that /usr/libexec/b2ct/check-scrub lists"
+        )

@@ -1,0 +1,67 @@
+"""Consents and marks that outlive their occasion are reported."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from b2ct.verify.checks import test_consents
+from tests.unit.verify.test_clients import HOST, Program, program
+
+__all__ = ["program"]
+
+
+def warnings(**variables: Any) -> list[str]:
+    given: list[str] = []
+    test_consents.test_no_consent_stands(variables, given.append)
+    return given
+
+
+def test_a_site_without_consents_gets_no_warning() -> None:
+    assert warnings(b2ct_disk=None) == []
+    assert warnings(b2ct_disk={"erase": "blank"}, san_erase={}, mariadb_restore_consent="no") == []
+
+
+@pytest.mark.parametrize(
+    ("variables", "named"),
+    [
+        ({"b2ct_disk": {"erase": "anything"}}, "erase: anything"),
+        ({"b2ct_disk": {"erase": "b2ct"}}, "erase: b2ct"),
+        ({"san_erase": {"disk1": "ext4 1"}}, "erase: under san"),
+        ({"cluster_sbd_erase": {"disk1": "ext4 1"}}, "erase: under cluster, sbd"),
+        ({"drbd_erase": ["database ext4 1"]}, "drbd_erase"),
+        ({"mariadb_restore_consent": True}, "mariadb_restore_consent"),
+        ({"mariadb_restore_discard": "yes"}, "mariadb_restore_discard"),
+    ],
+)
+def test_each_consent_is_named(variables: dict[str, Any], named: str) -> None:
+    (warning,) = warnings(**variables)
+    assert named in warning
+
+
+def test_the_mark_of_an_unfinished_installation_is_reported(program: Program) -> None:
+    program("vgs", "echo '  b2ct-site-a,b2ct-keep-images'")
+    test_consents.test_the_installation_has_ended(HOST)
+    program("vgs", "echo '  b2ct-unfinished,b2ct-site-a'")
+    with pytest.raises(AssertionError, match="vgchange --deltag b2ct-unfinished b2ct"):
+        test_consents.test_the_installation_has_ended(HOST)
+
+
+def test_a_kept_volume_outside_the_group_is_reported(program: Program) -> None:
+    given: list[str] = []
+    program("lvs", "exit 5")
+    variables = {"base_keep_volumes": {"root": False, "images": True}}
+    test_consents.test_kept_volumes_are_protected(HOST, variables, given.append)
+    assert len(given) == 1 and "images" in given[0] and "root" not in given[0]
+
+
+def test_a_volume_whose_formatting_was_interrupted_is_reported(program: Program) -> None:
+    given: list[str] = []
+    program("ls", "exit 2")
+    test_consents.test_no_step_was_left_out(HOST, given.append)
+    assert given == []
+    program("ls", "echo database")
+    program("grep", "exit 0")  # and no check-scrub says that the disk is clean
+    test_consents.test_no_step_was_left_out(HOST, given.append)
+    assert "database" in given[0] and "check-scrub" in given[1]
