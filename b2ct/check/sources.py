@@ -117,8 +117,8 @@ def logins(report: Report) -> None:
         else:
             report.note(
                 path,
-                "the address contains a password or token, which is copied to media, images and"
-                " nodes as plain text",
+                "the address contains a password or token, so b2ct makes no medium or image that"
+                " needs it",
                 "use a mirror that admits the site's addresses without a login",
             )
 

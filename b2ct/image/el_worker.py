@@ -13,6 +13,7 @@ from b2ct.render import Rendered, el
 from b2ct.render.el.facts import FACTS
 from b2ct.render.el.view import source_lines, system_lines
 from b2ct.render.environment import render_template
+from b2ct.render.logins import refuse_logins
 from b2ct.render.parts import TargetFile
 
 #: The releases of Enterprise Linux that workers can have.
@@ -70,6 +71,7 @@ def worker_kickstart(site: Site, release: Release) -> Rendered:
             *cvmfs.files(site),
         ),
     )
+    refuse_logins(text)
     rendered = Rendered("worker", None, release, f"worker.{el.SUFFIX}", text)
     if problems := el.problems(rendered):
         raise ProblemsError(problems)

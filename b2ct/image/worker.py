@@ -17,6 +17,7 @@ from b2ct.model import DEBIAN_RELEASES, Release, Site
 from b2ct.model.batch import batch_node
 from b2ct.render.debian.facts import SSHD
 from b2ct.render.debian.sources import debian_source
+from b2ct.render.logins import refuse_logins
 from b2ct.render.parts import TargetFile
 from b2ct.render.quoting import shell_words
 from iso_builder.progress import Progress
@@ -135,7 +136,9 @@ def build_worker(
     Return why it has no CVMFS client, too. That is allowed only if ``site.yml`` does not say where
     the client's packages are, and their vendor does not answer.
     """
-    recipe, archive, reason = worker_recipe(site, release), read_archive(release, mirror), ""
+    recipe = worker_recipe(site, release)
+    refuse_logins("\n".join(line for file in recipe.files for line in file.lines))
+    archive, reason = read_archive(release, mirror), ""
     try:
         vendor, state = cvmfs.read_vendor(site, release)
         archive = replace(archive, state=archive.state + state, vendors=(vendor,))

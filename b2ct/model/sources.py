@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import unquote
 
-from b2ct.model.lines import published_for, repository_address
+from b2ct.model.lines import repository_address
 from b2ct.model.releases import Family, Release, trees
 from b2ct.model.resolved import ResolvedNode
 from b2ct.model.service import Secret
@@ -15,6 +15,8 @@ from b2ct.model.site import Site
 from b2ct.model.types import Role
 
 OPENNEBULA: Final = "opennebula"
+#: Roles write the repositories with these names, and trust only the key with a known fingerprint.
+PINNED: Final = (OPENNEBULA, "cernvm")
 _SECURITY: Final = "https://deb.debian.org/debian-security"
 
 
@@ -46,14 +48,6 @@ def split_login(url: str) -> tuple[str, str]:
 def needs_opennebula(roles: Iterable[Role]) -> bool:
     """Return whether a node with these roles gets OpenNebula's packages."""
     return not {Role.CONTROL, Role.HYPERVISOR}.isdisjoint(roles)
-
-
-def has_opennebula(site: Site, release: Release) -> bool:
-    """Return whether the site's repository of OpenNebula can have packages for a release."""
-    cloud = site.opennebula
-    return not release.legacy and (
-        cloud.has_own_repository or cloud.line.name in published_for(release)
-    )
 
 
 def opennebula_source(site: Site, release: Release) -> Source:
@@ -95,20 +89,15 @@ def own_sources(site: Site, release: Release) -> tuple[Source, ...]:
     )
 
 
-def media_sources(
-    site: Site, release: Release, node: ResolvedNode | None = None
-) -> tuple[Source, ...]:
-    """Return the repositories that a medium configures, for one node or all of a release.
+def media_sources(site: Site, release: Release) -> tuple[Source, ...]:
+    """Return the repositories that a medium configures.
 
-    Those that need a login are left to the deployment, because a medium carries no secret.
+    The deployment adds the others: a medium carries no login, and checks no key's fingerprint.
     """
-    nodes = [node] if node else [n for n in site.resolved.values() if n.release.id is release.id]
-    needed = not nodes or any(needs_opennebula(one.roles) for one in nodes)
-    cloud = [opennebula_source(site, release)] if needed and has_opennebula(site, release) else []
     return tuple(
         source
-        for source in (*cloud, *own_sources(site, release))
-        if not source.login and not split_login(source.gpg_key)[1]
+        for source in own_sources(site, release)
+        if source.name not in PINNED and not source.login and not split_login(source.gpg_key)[1]
     )
 
 

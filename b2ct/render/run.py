@@ -11,6 +11,7 @@ from difflib import get_close_matches
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.model import Release, ResolvedNode, Site
 from b2ct.render.families import installer
+from b2ct.render.logins import refuse_logins
 from b2ct.render.rendered import Hashes, Rendered
 from iso_builder.progress import Progress, silent
 
@@ -45,6 +46,7 @@ def render_site(site: Site, release: Release, secrets: Hashes) -> Rendered:
         path=f"{site.site.name}-{release.id.value}.{module.SUFFIX}",
         text=module.text(site, release, None, secrets),
     )
+    refuse_logins(rendered.text)
     if problems := module.problems(rendered):
         raise ProblemsError(problems)
     return rendered
@@ -91,6 +93,7 @@ def render_all(
         _validated(site, secrets, chosen, processes), 1
     ):
         if rendered is not None:
+            refuse_logins(rendered.text)
             done.append(rendered)
         problems.extend(new_problems)
         progress("rendering and validating", count, len(chosen))

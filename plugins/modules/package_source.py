@@ -48,7 +48,7 @@ options:
   remove_outdated:
     description:
       - In place of O(dest), the file of a repository that a later task writes. It is removed if it
-        has another address or login, or if O(url) is empty.
+        has another address or login, if this module has not written it, or if O(url) is empty.
     type: path
 extends_documentation_fragment: [b2ct.cloud.attributes]
 author:
@@ -108,11 +108,15 @@ def _login_lines(dest: Path, url: str, login: str) -> list[str]:
 
 
 def _is_right(dest: Path, url: str, login: str) -> bool:
-    """Return whether the repository has this address and this login."""
+    """Return whether this module has written the repository, with this address and this login.
+
+    The file of an installer trusts every key that was at the key's address.
+    """
     text = _read(dest) + ("" if dest.suffix == ".repo" else _read(_login_file(dest)))
     addresses = re.findall(r"^(?:URIs:|baseurl *=) *(\S+?)/*$", text, re.M)
     logins = re.findall(r"^(?:machine|login|username|password)\b.*", text, re.M)
-    return addresses == [url] and logins == _login_lines(dest, url, login)
+    own = text.startswith(_HEAD)
+    return own and addresses == [url] and logins == _login_lines(dest, url, login)
 
 
 def _dnf_files(params: dict[str, Any], dest: Path, url: str, login: str) -> Files:

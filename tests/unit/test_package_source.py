@@ -207,13 +207,17 @@ def test_base_repairs_the_sources_of_a_node(node: Node, tmp_path: Path) -> None:
     cases = {
         "wrong": ({"opennebula_node_repository": right}, right.removesuffix("/x86_64"), False),
         "right": ({"opennebula_frontend_repository": right}, right, True),
+        # A medium trusted every key of the vendor's file.
+        "medium": ({"opennebula_frontend_repository": right}, right, False),
         "cache": ({"base_remove_opennebula_repository": True}, right, False),
         "other_means": ({"opennebula_node_repository": ""}, "https://m.example.org", True),
     }
     hosts = {}
     for name, (variables, address, _) in cases.items():
         (tmp_path / name).mkdir()
-        (tmp_path / name / "opennebula.repo").write_text(f"[opennebula]\nbaseurl={address}\n")
+        head = "" if name in ("medium", "other_means") else "# Ansible managed\n"
+        text = f"{head}[opennebula]\nbaseurl={address}\n"
+        (tmp_path / name / "opennebula.repo").write_text(text)
         hosts[name] = {**variables, "__base_source_file": f"{tmp_path}/{name}/%s.repo"}
     hosts["cache"] |= {"base_repositories": [own], "base_repository_logins": {"own": LOGIN}}
     local = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}

@@ -9,13 +9,16 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.errors import ProblemsError
+from b2ct.errors import B2ctError, ProblemsError
+from b2ct.image.el_worker import worker_kickstart
+from b2ct.image.worker import RELEASE, build_worker
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site, read_site
-from b2ct.model import RELEASES, Release, Site
+from b2ct.model import RELEASES, Release, ReleaseId, Site
 from b2ct.model.lines import LINES
 from b2ct.redact import Redactor
-from b2ct.render import NoHashes, render_node, render_site
+from b2ct.render import NoHashes, render_all, render_node, render_site
+from iso_builder.progress import silent
 from tests.opennebula.build import PUBLISHED
 from tests.opennebula.content import CONFIGURATIONS, packages
 from tests.unit.cloud_sites import checked, write_site
@@ -61,7 +64,7 @@ def vendors_folder(release: Release) -> str:
 
 @pytest.mark.parametrize("version", PUBLISHED)
 @pytest.mark.parametrize("release", CURRENT, ids=lambda release: release.id.value)
-def test_media_roles_and_precheck_use_what_the_vendor_publishes(
+def test_roles_and_precheck_use_what_the_vendor_publishes(
     release: Release, version: str, tmp_path: Path
 ) -> None:
     content = text(release.id, f"version: '{version}'")
@@ -80,7 +83,7 @@ def test_media_roles_and_precheck_use_what_the_vendor_publishes(
         assert hosts[name][f"opennebula_{role}_repository"] == address
         assert f"{address}/{index}" in hosts[name]["precheck_repositories"]
     for medium in media(site, "node1"):
-        assert re.findall(r"(?:URIs: |baseurl=)(\S*opennebula[^\s']*)", medium) == [address]
+        assert "opennebula.io" not in medium, "no installer checks the key's fingerprint"
 
 
 @pytest.mark.parametrize("version", LINES)
@@ -182,9 +185,53 @@ def test_the_password_of_a_login_is_hidden_in_logs() -> None:
 def test_a_login_of_a_mirror_gets_a_note(tmp_path: Path) -> None:
     mirror = f"mirrors: {{debian-12: {{url: 'https://ada:{TOKEN}@m.example.org'}}}}"
     found = notes(tmp_path, text("debian-12", "", mirror))
-    assert "is copied to media" in about(found, "install.mirrors.debian-12.url")[0]
+    assert "b2ct makes no medium" in about(found, "install.mirrors.debian-12.url")[0]
     node = inventory(load_site(tmp_path)).host_variables["node1"]
     assert TOKEN not in str(node["precheck_repositories"])
+
+
+@pytest.mark.parametrize(
+    ("release", "mirror"),
+    [
+        ("debian-12", "url: 'https://{}m.example.org'"),
+        ("debian-12", "url: 'https://d.example.org', security: 'http://{}m.example.org'"),
+        ("almalinux-9", "url: 'https://{}m.example.org'"),
+    ],
+)
+def test_no_medium_is_made_with_the_login_of_a_mirror(
+    tmp_path: Path, release: str, mirror: str
+) -> None:
+    mirrors = f"mirrors: {{{release}: {{{mirror.format(f'ada:{TOKEN}@')}}}}}"
+    site = load(tmp_path, text(release, "", mirrors))
+    with pytest.raises(B2ctError, match=r"m\.example\.org has a password") as own:
+        render_all(site, NoHashes())
+    with pytest.raises(B2ctError, match=r"m\.example\.org has a password") as common:
+        render_site(site, site.resolved["node1"].release, NoHashes())
+    assert TOKEN not in f"{vars(own.value)}{vars(common.value)}"
+
+
+def test_no_worker_is_made_with_a_login(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    address = f"https://ada:{TOKEN}@m.example.org"
+    mirrors = f"mirrors: {{debian-13: {{url: '{address}'}}}}"
+    content = text("debian-13", "version: '7.4'", mirrors)
+    site = load(tmp_path, f"{content}cvmfs: {{package_repository: '{address}'}}\n")
+    monkeypatch.setattr("b2ct.image.cvmfs.Client.get_small_file", lambda *_: b"")
+    monkeypatch.setattr("b2ct.image.cvmfs.extract_key", lambda *_, **__: b"key")
+    monkeypatch.setattr("b2ct.image.worker.read_archive", lambda *_: pytest.fail("it is built"))
+    with pytest.raises(B2ctError, match="has a password"):
+        build_worker(site, RELEASE, None, silent)
+    with pytest.raises(B2ctError, match="has a password"):
+        worker_kickstart(site, RELEASES[ReleaseId.ALMALINUX_9])
+
+
+@pytest.mark.parametrize("release", ["debian-12", "almalinux-9"])
+@pytest.mark.parametrize("name", ["opennebula", "cernvm"])
+def test_no_medium_configures_a_repository_whose_key_is_pinned(
+    tmp_path: Path, release: str, name: str
+) -> None:
+    own = f"name: {name}, url: 'https://own.example.org', gpg_key: 'https://own.example.org/k'"
+    site = load(tmp_path, text(release, "", f"repositories: [{{{own}}}]"))
+    assert not any("own.example.org" in medium for medium in media(site, "node1"))
 
 
 def test_a_pair_on_el_is_told_the_lines_for_elrepo(tmp_path: Path) -> None:

@@ -8,13 +8,11 @@ from typing import Any, Final
 
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.model import Family, Link, ResolvedNode, Role, Site
-from b2ct.model.sources import OPENNEBULA, needs_opennebula, own_sources
+from b2ct.model.sources import PINNED, needs_opennebula, own_sources
 
 #: Time windows for updates in one night. Members of a larger cluster share a window, but never
 #: a majority of them.
 _WINDOWS: Final = 4
-#: Other roles write the repositories with these names.
-_OF_OTHER_ROLES: Final = (OPENNEBULA, "cernvm")
 
 
 def site_variables(site: Site) -> dict[str, Any]:
@@ -49,7 +47,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 def _repositories(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the site's own repositories, and whether the node needs none of OpenNebula."""
-    sources = [one for one in own_sources(site, node.release) if one.name not in _OF_OTHER_ROLES]
+    sources = [one for one in own_sources(site, node.release) if one.name not in PINNED]
     return {
         "base_repositories": [
             {

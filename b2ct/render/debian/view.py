@@ -85,7 +85,7 @@ def preseed(site: Site, release: Release, node: ResolvedNode | None, hashes: Has
     passwords = [("root", hashes.hashed("root"))]
     passwords += [(admin.name, admin.hashed) for admin in common.admins]
     mirror = site.install.address(release)
-    further = media_sources(site, release, node)
+    further = media_sources(site, release)
     return PreseedView(
         **vars(common),
         answers=answers(site, release, mirror),

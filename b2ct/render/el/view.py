@@ -69,7 +69,7 @@ def kickstart(
             if node
             else ("%include /tmp/b2ct/packages.ks",),
         },
-        repositories=media_sources(site, release, node),
+        repositories=media_sources(site, release),
         time_servers=site.site.time_servers,
     )
 

@@ -42,6 +42,7 @@
     owner: root
     group: root
     mode: "0644"
+  register: __opennebula_repository_trusted
 
 - name: Add the repository
   b2ct.cloud.package_source:
@@ -52,3 +53,4 @@
     components: [opennebula]
     signed_metadata: true
   notify: Update apt's package lists
+  register: __opennebula_repository_added

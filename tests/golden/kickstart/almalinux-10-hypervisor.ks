@@ -377,12 +377,6 @@ fail() {
     exit 1
 }
 
-write 0644 /etc/yum.repos.d/opennebula.repo \
-    '[opennebula]' \
-    'name=OpenNebula 7.4' \
-    'baseurl=https://downloads.opennebula.io/repo/7.4/AlmaLinux/10/x86_64' \
-    enabled=1 gpgcheck=1 repo_gpgcheck=1 sslverify=1 \
-    'gpgkey=https://downloads.opennebula.io/repo/repo2.key'
 write 0644 /etc/yum.repos.d/epel.repo \
     '[epel]' \
     'name=epel' \

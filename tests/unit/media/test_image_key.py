@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 
 import pytest
@@ -48,9 +49,9 @@ def build(release: ReleaseId) -> None:
     write_manifest(folder, manifest)
 
 
-def make(out: Path, *words: str, code: int = 0) -> str:
+def make(out: Path, *words: str, code: int = 0, site: Path = EXAMPLE) -> str:
     """Make a key of the example site, and return what the command prints."""
-    argv = ["usb", "image", str(EXAMPLE), *words, "-o", str(out)]
+    argv = ["usb", "image", str(site), *words, "-o", str(out)]
     environment = {"B2CT_VAULT_PASSWORD_FILE": str(EXAMPLE / "vault-password.example")}
     result = CliRunner().invoke(main, argv, env=environment)
     assert result.exit_code == code, result.output
@@ -78,7 +79,7 @@ def test_one_key_installs_all_releases_of_debian(tmp_path: Path) -> None:
         assert f"NODES={node}\n".encode() in preseed, other
         archive = files[f"/b2ct/example-{release}.img"]
         assert preseed in archive
-        assert (KEY in archive) == (node == "node3"), "a cache needs no packages of OpenNebula"
+        assert KEY not in archive, "the deployment adds OpenNebula's key, by its fingerprint"
         assert f"IMAGE=/run/b2ct/key/b2ct/{release}/system.squashfs\n".encode() in archive
         assert b"USUAL_RELEASE=debian-13\n" in archive, "install.release is not on the key"
     report = inspect_key(out)
@@ -99,6 +100,14 @@ def test_release_restricts_the_key(tmp_path: Path) -> None:
     files = read_key_folder(tmp_path / "key.img", "/b2ct")
     assert files["/b2ct/debian-12/vmlinuz"] == b"vmlinuz of debian-12"
     assert not any("debian-13" in path for path in files)
+
+
+def test_the_key_of_a_further_repository_is_on_the_key(tmp_path: Path) -> None:
+    build(ReleaseId.DEBIAN_12)
+    file = shutil.copytree(EXAMPLE, tmp_path / "example") / "site.yml"
+    file.write_text(file.read_text().replace("family: el", "family: debian"))
+    make(tmp_path / "key.img", "--all", "--release", "debian-12", site=file.parent)
+    assert KEY in read_key_folder(tmp_path / "key.img", "/b2ct")["/b2ct/example-debian-12.img"]
 
 
 def test_a_missing_image_is_built(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -106,7 +106,6 @@ class Server:
         machine.write("b2ct/image", "IMAGE_SHA256=a IMAGE_BYTES=1000 EFI_MIB=512 BOOT_MIB=1024\n")
         for name in ("install.sh", "keep.sh"):
             machine.write(f"b2ct/{name}", raw(f"partials/image/{name}"))
-        machine.write("b2ct/keys/opennebula", "-----BEGIN PGP PUBLIC KEY BLOCK-----")
         machine.write("proc/uptime", "100.50 90.00\n")
         for folder in ("etc/ssh", "etc/network", "etc/modules-load.d", "usr/lib/b2ct", "var/log"):
             (root / "run/b2ct/system" / folder).mkdir(parents=True, exist_ok=True)

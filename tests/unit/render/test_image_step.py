@@ -10,7 +10,7 @@ from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import NoHashes, render_site
 from b2ct.render.environment import raw
 from tests.unit.render.test_preseed import debian_site
-from tests.unit.render.test_preseed_acts import Installer, digest, made, node1
+from tests.unit.render.test_preseed_acts import REPOSITORIES, Installer, digest, made, node1
 
 #: Programs that would change the machine on which the tests run, or that need real devices.
 STUBS = (
@@ -21,7 +21,7 @@ STUBS = (
 
 @pytest.fixture(scope="module")
 def preseed():
-    return made()
+    return made(install__repositories=REPOSITORIES)
 
 
 @pytest.fixture
@@ -34,7 +34,7 @@ def installer(machine, preseed):
     )
     for name in ("install.sh", "keep.sh"):
         machine.write(f"b2ct/{name}", raw(f"partials/image/{name}"))
-    machine.write("b2ct/keys/opennebula", "-----BEGIN PGP PUBLIC KEY BLOCK-----")
+    machine.write("b2ct/keys/own", "-----BEGIN PGP PUBLIC KEY BLOCK-----")
     machine.write("proc/uptime", "100.50 90.00\n")
     for folder in ("etc/ssh", "etc/network", "etc/modules-load.d", "usr/lib/b2ct/grub", "var/log"):
         (machine.root / "run/b2ct/system" / folder).mkdir(parents=True)
@@ -91,7 +91,7 @@ def test_a_known_server_is_installed(machine, installer):
     assert [path.name for path in cached] == ["for-hypervisor.deb"], "node1 is a hypervisor"
     assert re.search("mount -t tmpfs .*/usr/lib/b2ct/archives", calls), "the others are not copied"
     assert (target / "etc/ssh/ssh_host_ed25519_key").exists()
-    assert "Enabled: yes" in (target / "etc/apt/sources.list.d/opennebula.sources").read_text()
+    assert "Enabled: yes" in (target / "etc/apt/sources.list.d/own.sources").read_text()
     fstab = [line.split() for line in (target / "etc/fstab").read_text().splitlines()]
     assert ["UUID=1234-ABCD", "/boot", "ext4", "defaults", "0", "2"] in fstab
     assert ["/dev/mapper/b2ct-root", "/", "ext4", "errors=remount-ro", "0", "1"] in fstab

@@ -135,13 +135,10 @@ class TestSays:
         written = re.findall(
             r"write 0644 /etc/yum\.repos\.d/(\S+)\.repo((?: .*\\\n)*.*\n)", ks.text
         )
-        expected = ["epel"] if ks.release.legacy else ["opennebula", "epel"]
-        assert [name for name, _ in written] == expected
-        for name, body in written:
-            # OpenNebula signs its metadata, EPEL only its packages.
-            metadata = int(name == "opennebula")
-            assert f" gpgcheck=1 repo_gpgcheck={metadata} sslverify=1" in body
-            assert "baseurl=https://" in body and "gpgkey=https://" in body
+        ((name, body),) = written
+        assert name == "epel"
+        assert " gpgcheck=1 repo_gpgcheck=0 sslverify=1" in body
+        assert "baseurl=https://" in body and "gpgkey=https://" in body
 
     def test_time(self, ks):
         assert ks.text.count("ntp1.example.org") == 1 and ks.text.count("ntp2.example.org") == 1

@@ -266,7 +266,7 @@ class TestSetup:
 
     def repositories(self, new, facts):
         names = {path.name for path in new.path("etc/yum.repos.d").iterdir()}
-        assert names == {"epel.repo", *(["opennebula.repo"] if facts.major >= 8 else [])}
+        assert names == {"epel.repo"}
         for name in names:
             parsed = ini(new.read(f"etc/yum.repos.d/{name}"))
             (section,) = parsed.sections()

@@ -34,6 +34,11 @@ head -c 1048576 "$device" | grep -aom1 "$pattern" | sed '1s/^/  /; s/ {//; 1q'
 """
 
 
+REPOSITORIES = [
+    {"name": "own", "url": "https://own.example.org", "gpg_key": "https://own.example.org/k"}
+]
+
+
 def made(**changes):
     site = debian_site(ReleaseId.DEBIAN_13, install__ask_timeout=60, **changes)
     return render_site(site, RELEASES[ReleaseId.DEBIAN_13], OneHash())
@@ -41,7 +46,7 @@ def made(**changes):
 
 @pytest.fixture(scope="module")
 def preseed():
-    return made()
+    return made(install__repositories=REPOSITORIES)
 
 
 @pytest.fixture(scope="module")
@@ -339,7 +344,7 @@ def test_late_puts_everything_in_its_place(machine, preseed, shell):
     assert installed["installed_at"].endswith("Z") and installed["scrubbed"] is False
     assert (target / "etc/sudoers.d/b2ct-ada").stat().st_mode & 0o777 == 0o440
     assert (target / "etc/systemd/network").stat().st_mode & 0o777 == 0o755
-    sources = (target / "etc/apt/sources.list.d/opennebula.sources").read_text()
+    sources = (target / "etc/apt/sources.list.d/own.sources").read_text()
     assert sources.startswith("Enabled: no\n"), "its key could not be had"
     tags = f"--addtag b2ct-site-example --addtag b2ct-kickstart-{preseed.sha256[:16]} b2ct"
     assert f"vgchange {tags}" in machine.calls()
@@ -393,10 +398,10 @@ def test_key_of_a_repository_is_kept_as_apt_reads_it(machine, preseed, armoured)
     machine.program("wget", f"{body}printf '%b' '{key}' >\"$2\"")
     installer.act("late")
     ending = "asc" if armoured else "gpg"
-    assert (machine.root / f"target/etc/apt/keyrings/opennebula.{ending}").is_file()
-    sources = (machine.root / "target/etc/apt/sources.list.d/opennebula.sources").read_text()
+    assert (machine.root / f"target/etc/apt/keyrings/own.{ending}").is_file()
+    sources = (machine.root / "target/etc/apt/sources.list.d/own.sources").read_text()
     assert "Enabled: yes\n" in sources
-    assert f"Signed-By: /etc/apt/keyrings/opennebula.{ending}\n" in sources
+    assert f"Signed-By: /etc/apt/keyrings/own.{ending}\n" in sources
 
 
 @pytest.mark.parametrize("clean", [True, False])

@@ -9,6 +9,7 @@ import pytest
 from b2ct.model import ReleaseId
 from b2ct.render import NoHashes, render_all
 from b2ct.render.debian import lint, parse
+from tests.unit.render.test_preseed_acts import REPOSITORIES
 
 from .test_preseed import debian_site
 
@@ -27,7 +28,8 @@ def with_hashes():
         def hashed(self, account):
             return STRONG
 
-    return render_all(debian_site(ReleaseId.DEBIAN_13), OneHash(), ["node1"])[0].text
+    site = debian_site(ReleaseId.DEBIAN_13, install__repositories=REPOSITORIES)
+    return render_all(site, OneHash(), ["node1"])[0].text
 
 
 def problems(text):
@@ -122,8 +124,12 @@ REPLACED = [
         "network card eno7 is not among those of the node",
     ),
     ("@{mac:eno1}", "@{mac:eno8}", "network card eno8 is not among those of the node"),
-    ("URIs: https://downloads", "URIs: http://downloads", "reached without encryption"),
-    ("'Signed-By: /etc/apt/keyrings/opennebula.asc'", "'Trusted: no'", "names no key"),
+    ("URIs: https://own", "URIs: http://own", "reached without encryption"),
+    (
+        "'Signed-By: /etc/apt/keyrings/own.asc'",
+        "'Trusted: no'",
+        "names no key",
+    ),
     ("chpasswd --encrypted", "chpasswd", "a script holds a password"),
     (
         "d-i partman/early_command string sh /tmp/b2ct/script disk || { reboot; sleep 600; }\n",
