@@ -2,6 +2,7 @@
 - name: Set up the base of every node
   hosts: all
   become: true
+  force_handlers: true
   gather_subset: [min]
   tags: [base]
   roles:

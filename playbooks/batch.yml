@@ -2,6 +2,7 @@
 - name: Set up the batch queue
   hosts: batch
   become: true
+  force_handlers: true
   gather_subset: [min]
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
   tags: [batch]

@@ -2,6 +2,7 @@
 - name: Set up the squid caches
   hosts: cache
   become: true
+  force_handlers: true
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
   gather_subset: [min]
   tags: [cache]
@@ -11,6 +12,7 @@
 - name: Publish the squid caches in wpad.dat
   hosts: control
   become: true
+  force_handlers: true
   gather_subset: [min]
   tags: [cache]
   roles:
@@ -19,6 +21,7 @@
 - name: Set up the CVMFS clients
   hosts: cvmfs
   become: true
+  force_handlers: true
   gather_subset: [min]
   tags: [cache]
   roles:

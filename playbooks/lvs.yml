@@ -2,6 +2,7 @@
 - name: Share service addresses between nodes
   hosts: lvs
   become: true
+  force_handlers: true
   gather_facts: false
   module_defaults: {ansible.builtin.apt: {install_recommends: false}}
   tags: [lvs]

@@ -2,6 +2,7 @@
 - name: Set up monitoring
   hosts: all
   become: true
+  force_handlers: true
   gather_subset: [min]
   tags: [monitoring]
   roles:

@@ -2,6 +2,7 @@
 - name: Set up rOCCI
   hosts: control
   become: true
+  force_handlers: true
   gather_subset: [min]
   tags: [occi]
   roles:

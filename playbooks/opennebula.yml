@@ -11,6 +11,7 @@
 - name: Connect the nodes to the network of virtual machines
   hosts: vm_network
   become: true
+  force_handlers: true
   gather_facts: false
   tags: [opennebula]
   roles:

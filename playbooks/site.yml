@@ -1,6 +1,8 @@
 ---
 # The whole site, stage by stage: `b2ct deploy` takes the stages and what they do from here. Each also runs alone, and has its own tag.
 # With module_defaults, many plays leave out the packages that Debian only recommends: Pacemaker's are 400 MB, and system images carry none.
+# With force_handlers, a firewall or an access list that was written is loaded although a later task fails. The plays of databases,
+# clusters and OpenNebula lack it, because they would restart a running service with half of a change.
 - name: Check every node for problems; change nothing
   ansible.builtin.import_playbook: precheck.yml
 

@@ -13,9 +13,19 @@ import platform
 import stat
 import sys
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict
 
 Receipts = dict[str, dict[str, Any]]
+
+
+class Unfinished(TypedDict):
+    """What a run that did not end has done in a stage."""
+
+    #: The folders of which it is known, and the files in them that were written or removed.
+    watched: list[str]
+    written: list[str]
+    #: The roles that have nothing to make up for.
+    finished: list[str]
 
 
 def answer(request: dict[str, Any]) -> dict[str, Any]:
@@ -23,14 +33,21 @@ def answer(request: dict[str, Any]) -> dict[str, Any]:
     file = Path(request["file"])
     if request["do"] == "read":
         return {**about_host(), "receipts": checked(read(file))}
+    before = file.with_name(f"{file.stem}-before-{request.get('stage')}.json")
+    if request["do"] == "look":
+        return {"unfinished": unfinished(read(file), read(before), request)}
     file.parent.mkdir(parents=True, exist_ok=True)
     folder = os.open(file.parent, os.O_RDONLY)
     try:
-        # Two admins may deploy from different folders: their locks do not know of each other.
+        # Another run may have lost the site's lock without having noticed it yet.
         fcntl.flock(folder, fcntl.LOCK_EX)
         receipts = read(file)
         run = {"run": request["run"]}
+        found = None
         if request["do"] == "begin":
+            found = unfinished(receipts, read(before), request)
+            if found is None:
+                write(before, {top: files_in(top) for top in request["watched"]})
             receipts.update((role, run) for role in request["roles"])
         else:
             for role, receipt in request["receipts"].items():
@@ -42,7 +59,30 @@ def answer(request: dict[str, Any]) -> dict[str, Any]:
         os.fsync(folder)
     finally:
         os.close(folder)
-    return {}
+    return {"unfinished": found}
+
+
+def unfinished(receipts: Receipts, before: Receipts, request: dict[str, Any]) -> Unfinished | None:
+    """Return what was written since the first run that began one of the roles and did not end."""
+    finished = [role for role in request["roles"] if "run" not in receipts.get(role, {})]
+    if finished == request["roles"]:
+        return None
+    written = []
+    for top, then in before.items():
+        now = files_in(top)
+        written += [path for path in {*then, *now} if then.get(path) != now.get(path)]
+    names = [role.rpartition("/")[2] for role in finished]
+    return {"watched": list(before), "written": sorted(written), "finished": names}
+
+
+def files_in(top: str) -> dict[str, Any]:
+    """Return the state of everything below a folder. Times would mislead when the clock is set."""
+    paths = (
+        str(Path(folder, name))
+        for folder, folders, files in os.walk(top)
+        for name in (*folders, *files)
+    )
+    return {path: state(path) for path in paths}
 
 
 def about_host() -> dict[str, Any]:

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from b2ct.deploy.events import Event, parse
+from b2ct.deploy.on_host import Unfinished
 from b2ct.process import tied
 from b2ct.redact import Redactor
 
@@ -107,11 +108,14 @@ class Ansible:
         log: IO[str],
         redact: Redactor,
         on_event: OnEvent,
+        *,
+        unfinished: Mapping[str, Unfinished] | None = None,
     ) -> Ended:
         """Run a playbook to its end.
 
         :param playbook: its file, or its text.
         :param limit: replaces that of the call.
+        :param unfinished: what earlier runs have left on each host, to make up for.
         :raises KeyboardInterrupt: after Ctrl-C, when the playbook has ended.
         """
         if isinstance(playbook, str):
@@ -126,7 +130,7 @@ class Ansible:
         try:
             # If it could not start, its output says why.
             with contextlib.suppress(BrokenPipeError), self._process.stdin as arguments:
-                arguments.write(f"{json.dumps(argv)}\n".encode())
+                arguments.write(f"{json.dumps([argv, unfinished])}\n".encode())
             reader.read(self._process, self._events)
             code = self._process.wait()
         except BaseException:

@@ -31,6 +31,9 @@ from b2ct.remote.hosts import ANSWER_S, RemoteHosts
 #: Where a host keeps its receipts.
 FILE: Final = "/var/lib/b2ct/receipts.json"
 
+#: Where the files are whose change makes a role reload something.
+WATCHED: Final = ("/etc", "/usr/libexec/b2ct", "/usr/local/sbin", "/var/lib/one/.ssh")
+
 #: Why a role runs on a host, besides repairs.
 NEW: Final = "it has not run there, or not to its end"
 CHANGED: Final = "its settings, b2ct or the node changed"
@@ -124,34 +127,42 @@ class Receipts:
                 due[role] = everywhere | due[role]
         return due
 
-    def begin(self, due: Due) -> Mapping[str, str]:
-        """Remove the receipts of roles that are about to run.
+    def begin(
+        self, due: Due, *, check: bool = False
+    ) -> tuple[Mapping[str, on_host.Unfinished], Mapping[str, str]]:
+        """Replace the receipts of a stage's roles that are about to run by a mark.
 
-        :return: the hosts on which that failed, with the reasons.
+        :param check: change nothing.
+        :return: what earlier runs have left unfinished, by host; and the hosts that did not
+            answer, with the reasons.
         """
         roles = {name: [str(role) for role in due if name in due[role]] for name in self._answers}
-        return self._ask(
-            {
-                name: {"do": "begin", "run": self._run, "roles": mine}
-                for name, mine in roles.items()
-                if mine
-            },
-            _BEGIN_S,
-        )[1]
+        request = {
+            "do": "look" if check else "begin",
+            "run": self._run,
+            "stage": next((role.stage for role in due), ""),
+            "watched": () if all(role.stage == PRECHECK for role in due) else WATCHED,
+        }
+        answers, silent = self._ask(
+            {name: {**request, "roles": mine} for name, mine in roles.items() if mine}, _BEGIN_S
+        )
+        unfinished = {name: one["unfinished"] for name, one in answers.items() if one["unfinished"]}
+        return unfinished, {} if check else silent
 
-    def finish(self, due: Due, files: Mapping[tuple[str, str], Collection[str]]) -> None:
+    def finish(self, due: Due, files: Mapping[tuple[str, str], Collection[str]] | None) -> None:
         """Write the receipts of roles that have run without failure.
 
         A role without a receipt runs again: a host that does not answer now needs no error.
 
-        :param files: the paths of the files that a role manages, by host and role.
+        :param files: the paths of the files that a role manages, by host and role. None if the
+            stage has failed: the roles then only lose their mark, having nothing to make up for.
         """
         receipts: dict[str, dict[str, Any]] = {name: {} for name in self._answers}
         for role, hosts in due.items():
             for name in hosts.keys() & receipts.keys():
                 receipts[name][str(role)] = {
-                    "hash": self._hash(role, name),
-                    "files": sorted(files.get((name, role.name), ())),
+                    "hash": None if files is None else self._hash(role, name),
+                    "files": sorted((files or {}).get((name, role.name), ())),
                 }
         self._ask(
             {

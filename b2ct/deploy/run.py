@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Final, Protocol
 
 from b2ct.deploy import playbook, stages
-from b2ct.deploy.events import Event, PlayBegun, Result, Status
+from b2ct.deploy.catch_up import WRITING
+from b2ct.deploy.events import Event, PlayBegun, Result, Status, TaskBegun
+from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.receipts import Due, Receipts
 from b2ct.deploy.stages import PRECHECK
 from b2ct.redact import Redactor
@@ -26,13 +28,6 @@ _INTERRUPTED: Final = 99
 _LEAVES_OUT: Final = "leaves_out"
 #: The tag of a task that reports what remains to be done, in lines such as ``NODE: why``.
 _UNFINISHED: Final = "unfinished"
-#: The modules that write the files that they name; others only look at them.
-_WRITING: Final = frozenset(
-    {
-        *("blockinfile", "copy", "file", "lineinfile", "replace", "template"),
-        *("network_stage", "oned_conf", "openpgp_key"),
-    }
-)
 
 
 @dataclass(frozen=True)
@@ -119,17 +114,23 @@ class Runner:
         unfinished: list[Failure] = []
         while True:
             self.view.stage(stage)
-            silent = receipts.begin(self._due(stage)) if receipts else {}
+            before, silent = (
+                self.receipts.begin(self._due(stage), check=self.call.check)
+                if self.receipts
+                else ({}, {})
+            )
             failed = [
                 Failure(stage, host, "Remove the receipts", why, unreachable=True, alone=True)
                 for host, why in silent.items()
             ]
-            played = _Played(stage, failed) if failed else self._play(stage, files)
+            played = _Played(stage, failed) if failed else self._play(stage, files, before)
             left = self._leave_out(played.failed)
             unfinished += [*left, *played.unfinished]
             failed = [one for one in played.failed if one not in left]
             if receipts and (unfinished or played.missed):
                 receipts.miss_a_host()
+            if receipts and failed:
+                receipts.finish(played.settled(self._due(stage), before), None)
             # If the loss of a node has ended the playbook for the others, they need it again.
             if failed or not left or played.whole or self._nothing_due(stage):
                 break
@@ -160,7 +161,7 @@ class Runner:
         self._left_out = names
         return left
 
-    def _play(self, stage: str, files: _Files) -> _Played:
+    def _play(self, stage: str, files: _Files, before: Mapping[str, Unfinished]) -> _Played:
         """Run the playbook of a stage."""
         played = _Played(stage)
 
@@ -176,7 +177,7 @@ class Runner:
             stages_due = [role.stage for role, hosts in self.due.items() if hosts]
             if stages_due and stages_due[-1] != stage:
                 self.prepare()
-            ended = ansible.run(plays, limit, self.log, self.redact, on_event)
+            ended = ansible.run(plays, limit, self.log, self.redact, on_event, unfinished=before)
         if ended.code == _INTERRUPTED:
             raise KeyboardInterrupt
         if not ended.code:
@@ -213,15 +214,35 @@ class _Played:
     missed: bool = False
     #: Every task ran on the hosts that did not fail.
     whole: bool = False
+    #: For each role that began, the number of its last play.
+    _begun: dict[str, int] = field(default_factory=dict)
+    #: For each host that failed, the number of that play.
+    _failed_in: dict[str, int] = field(default_factory=dict)
+
+    def settled(self, due: Due, before: Mapping[str, Unfinished]) -> Due:
+        """Return the roles that owe no reload although the stage has failed, with their hosts."""
+
+        def owes_nothing(role: str, host: str) -> bool:
+            if role in self._begun:
+                return self._begun[role] < self._failed_in.get(host, self.plays)
+            return host not in before or role in before[host]["finished"]
+
+        return {
+            role: {host: why for host, why in hosts.items() if owes_nothing(role.name, host)}
+            for role, hosts in due.items()
+        }
 
     def add(self, event: Event) -> None:
         """Take note of an event."""
         self.plays += isinstance(event, PlayBegun)
+        if isinstance(event, TaskBegun):
+            self._begun[event.task.role] = self.plays
         if not isinstance(event, Result):
             return
         task = event.task
         self.missed |= event.missed
         if event.status.bad:
+            self._failed_in.setdefault(event.host, self.plays)
             message = event.message if not event.hidden else "its output is hidden (no_log)"
             unreachable = event.status is Status.UNREACHABLE
             alone = not event.delegated if unreachable else _LEAVES_OUT in task.tags
@@ -246,7 +267,7 @@ class _Files:
         """Add the files of a task. A role that another one includes counts for that one."""
         if result.task.role in self.roles:
             self._role = result.task.role
-        if result.task.module in _WRITING:
+        if result.task.module in WRITING:
             self.paths[result.host, self._role].update(result.paths)
 
 

@@ -24,9 +24,8 @@
   ansible.builtin.systemd_service:
     name: "{{ item }}"
     enabled: false
-    state: stopped
+    state: "{{ 'stopped' if __cluster_installed is changed else omit }}"
   loop: "{{ __cluster_foreign_units }}"
   when:
-    - __cluster_installed is changed
     - cluster_locks
     - not ansible_check_mode

@@ -10,3 +10,11 @@
 - name: Set whether the data are on this machine
   ansible.builtin.set_fact:
     __mariadb_here: "{{ __mariadb_mounted.rc == 0 }}"
+
+- name: Refuse a failover pair of which no machine has the data
+  ansible.builtin.fail:
+    msg: no control node has mounted {{ __mariadb_data }}, so the database cannot be set up; b2ct ha status shows why
+  when:
+    - ansible_play_hosts | map('extract', hostvars, '__mariadb_here') | select | list | length == 0
+    - groups['ha'] is defined and groups['ha'] | difference(ansible_play_hosts) | length == 0
+    - not ansible_check_mode

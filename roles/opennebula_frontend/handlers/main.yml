@@ -35,6 +35,12 @@
     state: restarted
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-sunstone' in __opennebula_frontend_running
 
+- name: Let the service that executes the hooks read the new password
+  ansible.builtin.systemd_service:
+    name: opennebula-hem
+    state: restarted
+  when: not ansible_check_mode
+
 - name: Reload oneadmin's ssh agent
   ansible.builtin.systemd_service:
     name: opennebula-ssh-agent

@@ -7,6 +7,16 @@
   check_mode: false
   when: opennebula_objects_failover_address | length > 0
 
+- name: Set whether OpenNebula runs on this machine
+  ansible.builtin.set_fact:
+    __opennebula_objects_active: >-
+      {{ opennebula_objects_here if opennebula_objects_failover_address | length == 0
+         else __opennebula_objects_address.stdout | trim | length > 0 }}
+
+- name: Tell if no machine of this run can manage the objects
+  ansible.builtin.include_tasks: nobody.yml
+  when: ansible_play_hosts | map('extract', hostvars, '__opennebula_objects_active') | select | list | length == 0
+
 # A run that was killed may have left one here, also if the other node of a pair is active now.
 - name: Find leftover copies of image files
   ansible.builtin.find:
@@ -24,9 +34,7 @@
     label: "{{ item.path }}"
 
 - name: Manage the site's objects in OpenNebula
-  when: >-
-    opennebula_objects_here if opennebula_objects_failover_address | length == 0
-    else __opennebula_objects_address.stdout | trim | length > 0
+  when: __opennebula_objects_active | bool
   block:
     - name: Check whether OpenNebula is installed
       ansible.builtin.stat:

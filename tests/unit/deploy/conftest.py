@@ -112,6 +112,7 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 
     original = RemoteHosts.run_each
     monkeypatch.setattr(RemoteHosts, "run_each", run_each)
+    monkeypatch.setattr(receipts, "WATCHED", (str(tmp_path / "scratch"),))
     for module in ("receipts", "stages"):
         monkeypatch.setattr(
             f"b2ct.deploy.{module}.collection_folder",

@@ -47,7 +47,8 @@ class Machines(RemoteHosts):
             if change is None:
                 results[name] = CommandResult(-1, "", "no route to host")
                 continue
-            answer = on_host.answer({**request, "file": str(self.sockets / name)})
+            here = {"file": str(self.sockets / name), "watched": []}
+            answer = on_host.answer(request | here)
             results[name] = CommandResult(0, json.dumps({**answer, **change}))
         return results
 
@@ -72,7 +73,7 @@ def deploy(machines: Machines, site: Fleet, *files: str) -> None:
     """Run everything without failure; squid manages some files."""
     receipts = Receipts(machines, site, b"key")
     every = receipts.every(STAGES)
-    assert receipts.begin(every) == {}
+    assert receipts.begin(every)[1] == {}
     receipts.finish(every, {("cache1", "squid"): files})
 
 

@@ -42,6 +42,8 @@ def played(
     site: Path = EXAMPLE,
     strategy: Mapping[str, str] = FAST,
     hidden: tuple[str, ...] = (),
+    says: str = "",
+    code: int = 0,
 ) -> dict[str, Any]:
     """Run the role on this machine in the name of the control nodes; give the statistics."""
     play = folder / "play.yml"
@@ -75,7 +77,8 @@ def played(
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stdout[-5000:] + done.stderr[-2000:]
+    assert done.returncode == code, done.stdout[-5000:] + done.stderr[-2000:]
+    assert says in done.stdout
     for secret in (BELLE, PASSWORD, *hidden):
         assert secret not in done.stdout + done.stderr, "a password is in the output"
     recap = done.stdout.rpartition("PLAY RECAP")[2]
@@ -133,8 +136,9 @@ def test_in_a_pair_only_the_machine_with_its_address_speaks_to_oned(
     cloud: Cloud, tmp_path: Path
 ) -> None:
     cloud.oned.calls.clear()
-    told = played(cloud, tmp_path, more={})
-    assert told["control1"]["changed"] == told["control2"]["changed"] == 0
+    played(cloud, tmp_path, more={}, code=2, says="no control node has the address 10.")
+    standby = "control2: OpenNebula does not run here, so its objects are left as they are"
+    played(cloud, tmp_path, "--limit", "control2", more={}, says=standby)
     assert cloud.oned.calls == [], "nobody holds the example's failover address here"
     address = {"opennebula_objects_failover_address": "127.0.0.1"}
     told = played(cloud, tmp_path, "--limit", "control1", more=address)

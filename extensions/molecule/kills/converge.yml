@@ -1,0 +1,3 @@
+---
+# The tests deploy the site themselves.
+[]

@@ -1,0 +1,63 @@
+---
+plugin: b2ct.cloud.site
+
+site:
+  name: scenario
+  domain: scenario.example.org
+  admins:
+    - name: ada
+      ssh_keys:
+        - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM9gA26Vp2BLOiiblXk/jrQLTJLTeWxg9tGHob7gIvXA test
+  dns:
+    servers: [10.89.0.1]
+  time_servers: [10.89.0.5]
+
+networks:
+  service:
+    purpose: service
+    ipv4: {subnet: 10.89.0.0/24, gateway: 10.89.0.1}
+
+install:
+  release: debian-12
+
+opennebula:
+  version: "7.0"
+  repository: https://packages.scenario.example.org/repo
+  gpg_key: https://packages.scenario.example.org/repo/repo2.key
+  names: [cloud.scenario.example.org]
+
+monitoring: {enabled: true}
+
+squid:
+  memory: 64MiB
+
+cvmfs:
+  stratum_ones: [stratum-one.example.org]
+
+hardware:
+  machine:
+    nics: [eth0]
+    attach:
+      service: {device: eth0}
+    disk: {rule: {type: ssd, min_size: 50GB, max_size: 200GB}}
+    volumes:
+      root: {size: 20GiB, mount: /}
+  cache:
+    nics: [eth0]
+    attach:
+      service: {device: eth0}
+    disk: {rule: {type: ssd, min_size: 50GB, max_size: 200GB}}
+    volumes:
+      root: {size: 20GiB, mount: /}
+      cache: {purpose: data, size: 20GiB, mount: /var/spool/squid}
+
+nodes:
+  control1:
+    roles: [control, cache]
+    hardware: cache
+    addresses: {service: 10.89.0.11}
+  node1:
+    roles: [hypervisor]
+    hardware: machine
+    release: almalinux-9
+    addresses: {service: 10.89.0.21}

@@ -1,0 +1,13 @@
+---
+# A small site whose deployments are killed at 20 seeded points: 10 in a change, 10 in the first one.
+driver:
+  name: default
+ansible:
+  playbooks:
+    prepare: ${MOLECULE_PROJECT_DIRECTORY}/extensions/molecule/opennebula/prepare.yml
+scenario:
+  test_sequence:
+    - create
+    - prepare
+    - verify
+    - destroy

@@ -1,0 +1,55 @@
+"""After a kill at any task, the next deployment ends in the state of an undisturbed one."""
+
+import os
+import random
+import shutil
+import subprocess
+from itertools import pairwise
+
+import pytest
+
+from tests.containers import kills
+from tests.containers.places import SCENARIOS
+from tests.containers.runner import molecule
+
+SITE = SCENARIOS / "kills" / "inventory"
+HOSTS = ("control1", "node1")
+KILLS = 10
+#: Changes that only a reload or a restart puts into force.
+EDITS = {
+    "time_servers: [10.89.0.5]": "time_servers: [10.89.0.5, 10.89.0.6]",
+    "  names:": "  settings: {MANAGER_TIMER: 20}\n  names:",
+    "memory: 64MiB": "memory: 65MiB",
+}
+
+
+@pytest.fixture(scope="module")
+def undisturbed():
+    results = kills.deploy(SITE)
+    return len(kills.changes(results)), kills.state(HOSTS)
+
+
+@pytest.mark.usefixtures("undisturbed")
+def test_a_change_of_a_running_site(tmp_path):
+    new = shutil.copytree(SITE, tmp_path / "inventory")
+    text = (new / "site.yml").read_text()
+    for old, edited in EDITS.items():
+        assert old in text
+        text = text.replace(old, edited, 1)
+    (new / "site.yml").write_text(text)
+    kills.change_with_kills((SITE, new), HOSTS, (), KILLS)
+
+
+def test_the_first_deployment(undisturbed):
+    count, expected = undisturbed
+    outside = {name: value for name, value in os.environ.items() if "MOLECULE" not in name}
+    for step in (["destroy"], ["create"], ["prepare", "--force"]):
+        subprocess.run(molecule(*step, "--scenario-name", "kills"), env=outside, check=True)
+    chance = random.Random(KILLS)
+    points = [0, *sorted(chance.sample(range(1, count * 9 // 10), KILLS))]
+    for last, point in pairwise(points):
+        kills.deploy(SITE, kill=(point - last, chance.random()))
+    kills.deploy(SITE)
+    assert kills.state(HOSTS) ^ expected == set()
+    assert kills.changes(kills.deploy(SITE, "--full")) == []
+    subprocess.run([kills.B2CT, "verify", SITE], check=True)
