@@ -19,6 +19,7 @@ KILLS = 10
 EDITS = {
     "time_servers: [10.89.0.5]": "time_servers: [10.89.0.5, 10.89.0.6]",
     "  names:": "  settings: {MANAGER_TIMER: 20}\n  names:",
+    "monitoring: {enabled: true}": "monitoring: {enabled: true, retention_days: 20}",
     "memory: 64MiB": "memory: 65MiB",
 }
 
