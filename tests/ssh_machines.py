@@ -57,6 +57,13 @@ def users_with_sshd() -> str:
     return f"{users}sshd:x:999:65534::/run/sshd:/usr/sbin/nologin\n"
 
 
+def sshd_command(sshd: Path, configuration: Path) -> list[str]:
+    """Return the command for a server; :func:`users_with_sshd` is in ``passwd`` beside its file."""
+    argv = [str(sshd), "-D", "-e", "-f", str(configuration)]
+    script = _AS_ROOT.format(folder=configuration.parent, command=" ".join(argv))
+    return ["unshare", "--mount", "sh", "-c", script] if os.getuid() == 0 else argv
+
+
 class SshMachines:
     """Start and stop the ssh servers as the machines do; use it in a ``with``."""
 
@@ -94,12 +101,8 @@ class SshMachines:
         file = self._folder / f"{number}.conf"
         where = {"address": address, "port": self.port, "folder": self._folder, "number": number}
         file.write_text(_CONFIGURATION.format(**where))
-        argv = [str(self._sshd), "-D", "-e", "-f", str(file)]
-        if os.getuid() == 0:
-            script = _AS_ROOT.format(folder=self._folder, command=" ".join(argv))
-            argv = ["unshare", "--mount", "sh", "-c", script]
         with (self._folder / f"{number}.log").open("w") as log:
-            self._servers[number] = subprocess.Popen(argv, stderr=log)
+            self._servers[number] = subprocess.Popen(sshd_command(self._sshd, file), stderr=log)
 
     def _stop(self, number: int) -> None:
         server = self._servers.pop(number)

@@ -15,7 +15,7 @@ import click
 
 from b2ct.cli import EXIT_INTERRUPTED
 from b2ct.console import ProgressPrinter
-from b2ct.deploy import lock, playbook, state
+from b2ct.deploy import lock, playbook, site_lock, state
 from b2ct.deploy.cloud_images import fetch_image, images_in_cloud, missing_images
 from b2ct.deploy.receipts import Receipts, failed_checks, key_from, reasons
 from b2ct.deploy.run import Runner, View
@@ -27,7 +27,7 @@ from b2ct.model.cloud import WORKER_IMAGE
 from b2ct.process import contained
 from b2ct.redact import Redactor
 from b2ct.remote.connection import socket_folder
-from b2ct.remote.fleet import Login, SelectedHosts, select_hosts
+from b2ct.remote.fleet import Login, SelectedHosts, connections, select_hosts
 from b2ct.remote.hosts import RemoteHosts
 
 EXIT_FAILED = 1
@@ -96,21 +96,34 @@ class Prepared:
             yield runner
 
 
-def warn_of_other_run(loaded: LoadedSite) -> None:
+def warn_of_other_run(loaded: LoadedSite, connection_to: site_lock.ConnectionTo) -> None:
     """Warn if another run is changing the nodes that a command reports on."""
-    holder = lock.holder(loaded.path.parent)
+    holder = lock.holder(loaded.path.parent) or site_lock.holder(loaded.site, connection_to)
     if holder is not None:
         click.echo(f"note: another run is changing the nodes: {holder}", err=True)
         click.echo("  this report may soon be outdated", err=True)
 
 
-def lock_site(loaded: LoadedSite, vault: VaultOptions, login: Login) -> None:
-    """Lock the nodes of a site against other runs until the command ends.
+def lock_site(
+    loaded: LoadedSite,
+    vault: VaultOptions,
+    login: Login,
+    connection_to: site_lock.ConnectionTo | None = None,
+) -> None:
+    """Lock a site against other runs, in its folder and on its nodes, until the command ends.
 
+    If the lock is lost, the command is interrupted as by Ctrl-C, and ends with an error.
+
+    :param connection_to: saves reading the inventory again.
     :raises B2ctError: another run holds the lock.
     """
-    fallback = state.state_folder(loaded.path, loaded.site.site.name)
-    click.get_current_context().with_resource(lock.hold(loaded.path.parent, fallback))
+    context = click.get_current_context()
+    folder = state.state_folder(loaded.path, loaded.site.site.name)
+    context.with_resource(lock.hold(loaded.path.parent, folder))
+    connection_to = connection_to or connections(loaded.path, vault, login)
+    if why := context.with_resource(site_lock.hold(loaded.site, connection_to, folder)):
+        click.echo(f"note: no node keeps the lock of the site: {why}", err=True)
+        click.echo("  a run from another copy of the site's folder is not kept out", err=True)
 
 
 def prepare(
@@ -130,11 +143,11 @@ def prepare(
     """
     loaded = read_site(site)
     name = loaded.site.site.name
-    if check:
-        warn_of_other_run(loaded)
-    else:
-        lock_site(loaded, vault, login)
     selected = select_hosts(loaded.path, limit, vault, login)
+    if check:
+        warn_of_other_run(loaded, selected.connection_to)
+    else:
+        lock_site(loaded, vault, login, selected.connection_to)
     if "opennebula" in stages and set(selected.hosts) & set(loaded.site.with_role(Role.CONTROL)):
         missing = missing_images(loaded.site, lambda: images_in_cloud(loaded, vault, login))
         if missing:

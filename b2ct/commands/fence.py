@@ -86,12 +86,12 @@ def test(
             "migrate their virtual machines, then add --consent",
         )
     loaded = read_site(site)
-    lock_site(loaded, vault, login)
     done = []
     with (
         open_members(loaded, vault, login) as members,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
     ):
+        lock_site(loaded, vault, login)
         chosen = nodes or members.names
         fencing.refuse_unless_ready(members, chosen, progress)
         for node in chosen:

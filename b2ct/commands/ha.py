@@ -76,11 +76,11 @@ def switch(
     from b2ct.operate.switch import switch as move
 
     loaded = read_site(site)
-    lock_site(loaded, vault, login)
     with (
         open_pair(loaded, vault, login) as nodes,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
     ):
+        lock_site(loaded, vault, login)
         done = move(nodes, target, progress)
     show(done, as_json=as_json)
 
@@ -139,11 +139,11 @@ def drill(
         )
     reports = []
     loaded = read_site(site)
-    lock_site(loaded, vault, login)
     with (
         open_pair(loaded, vault, login) as nodes,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
     ):
+        lock_site(loaded, vault, login)
         disrupt = drills.disruption_of(drills.DrillKind(kind))
         for _ in range(count):
             report = drills.drill(nodes, kind, disrupt, progress)

@@ -94,9 +94,9 @@ def command(
     if sign is not None and html is None:
         raise B2ctError("--sign needs an acceptance report", "add --html FILE")
     loaded = read_site(site)
-    warn_of_other_run(loaded)
     areas = verify.find_areas(loaded.path.parent, only)
     fleet = verify.fleet(loaded.path, nodes, vault, login)
+    warn_of_other_run(loaded, fleet.connection_to)
     with ProgressPrinter(unit="hosts") as progress:
         limits = verify.Limits(workers=workers, narrow=bool(only))
         report = verify.verify(loaded.site, fleet, areas, limits, progress)

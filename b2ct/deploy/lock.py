@@ -1,4 +1,4 @@
-"""A lock on a site, so that only one run at a time changes its nodes.
+"""A lock on a folder; :mod:`b2ct.deploy.site_lock` builds on it, and adds the nodes.
 
 The lock is a file beside site.yml, held with flock(2): the kernel releases it when the process
 ends, however it ends. The file is opened for writing, because NFS passes only such locks on to the
@@ -45,6 +45,17 @@ class Holder:
         since = f"{self.since.astimezone():%Y-%m-%d %H:%M}"
         return f"{self.user} since {since} (process {self.process} on {self.host}: {self.command})"
 
+    def as_json(self) -> str:
+        """Return it as one line, which :func:`parse` reads."""
+        return json.dumps({**asdict(self), "since": self.since.isoformat()})
+
+
+def refusal(other: Holder | None, hint: str) -> B2ctError:
+    """Return the error for a run that does not get the lock."""
+    return B2ctError(
+        "another run is changing the nodes of this site" + (f": {other}" if other else ""), hint
+    )
+
 
 @contextlib.contextmanager
 def hold(folder: Path, fallback: Path) -> Iterator[None]:
@@ -57,7 +68,7 @@ def hold(folder: Path, fallback: Path) -> Iterator[None]:
     path, handle = _taken(folder, fallback)
     try:
         os.truncate(handle, 0)
-        os.pwrite(handle, _text(_this_process()).encode(), 0)
+        os.pwrite(handle, f"{this_process().as_json()}\n".encode(), 0)
         os.fsync(handle)
         yield
     finally:
@@ -103,11 +114,7 @@ def _lock(path: Path, handle: int) -> None:
     try:
         fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        other = _read(handle)
-        raise B2ctError(
-            "another run is changing the nodes of this site" + (f": {other}" if other else ""),
-            "wait until it has ended, or end it with Ctrl-C",
-        ) from None
+        raise refusal(_read(handle), "wait until it has ended, or end it with Ctrl-C") from None
     except OSError as error:
         raise B2ctError(
             f"cannot lock {path}: {error.strerror}",
@@ -140,7 +147,8 @@ def _is_still(path: Path, handle: int) -> bool:
         return False
 
 
-def _this_process() -> Holder:
+def this_process() -> Holder:
+    """Return this process as the holder of a lock that it takes now."""
     number = os.getuid()
     try:
         user = os.environ.get("SUDO_USER") or pwd.getpwuid(number).pw_name
@@ -150,18 +158,21 @@ def _this_process() -> Holder:
     return Holder(user, socket.gethostname(), os.getpid(), datetime.now(UTC), command)
 
 
-def _text(process: Holder) -> str:
-    return json.dumps({**asdict(process), "since": process.since.isoformat()}) + "\n"
-
-
 def _read(handle: int) -> Holder | None:
-    """Return the holder that the file names; None if the file is still empty, or damaged."""
     try:
-        data = json.loads(os.pread(handle, _MAX_BYTES, 0))
+        return parse(os.pread(handle, _MAX_BYTES, 0))
+    except OSError:
+        return None
+
+
+def parse(text: str | bytes) -> Holder | None:
+    """Return the holder that a text names; None if it is empty or damaged."""
+    try:
+        data = json.loads(text)
         texts = {key: _printable(data[key]) for key in ("user", "host", "command")}
         since = datetime.fromisoformat(data["since"])
         return Holder(process=int(data["process"]), since=since, **texts)
-    except (OSError, ValueError, KeyError, TypeError):
+    except (ValueError, KeyError, TypeError):
         return None
 
 

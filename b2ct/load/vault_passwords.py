@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from ansible.parsing.vault import VaultLib
 
 PASSWORD_FILE_VARIABLE: Final = "B2CT_VAULT_PASSWORD_FILE"  # noqa: S105 - its name
+_PROMPTS: Final = ("prompt", "prompt_ask_vault_pass")
 
 
 @dataclass(frozen=True)
@@ -23,6 +24,8 @@ class VaultOptions:
     ids: tuple[str, ...] = ()
     password_files: tuple[str, ...] = ()
     ask: bool = False
+    #: The passwords that were typed, by vault ID: a command asks for each only once.
+    typed: dict[str, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
 
 
 class Vault:
@@ -107,8 +110,12 @@ class Vault:
         secrets: list[tuple[str, Any]] = []
         for vault_id, source in dict.fromkeys(sources):
             try:
-                secret = _secret(vault_id, source, loader)
-                secret.load()
+                asks = source in _PROMPTS
+                if not asks or (secret := options.typed.get(vault_id)) is None:
+                    secret = _secret(vault_id, source, loader)
+                    secret.load()
+                if asks:
+                    options.typed[vault_id] = secret
             except (AnsibleError, OSError, EOFError) as error:
                 self._failures.append(str(error).rstrip("."))
                 continue
@@ -126,7 +133,7 @@ def _split_id(slug: str) -> tuple[str, str]:
 def _secret(vault_id: str, source: str, loader: Any) -> Any:  # noqa: ANN401 - Ansible is untyped
     from ansible.parsing.vault import PromptVaultSecret, get_file_vault_secret
 
-    if source in ("prompt", "prompt_ask_vault_pass"):
+    if source in _PROMPTS:
         title = f"Vault password ({vault_id}): " if vault_id else "Vault password: "
         return PromptVaultSecret(vault_id=vault_id or "default", prompt_formats=[title])
     name = str(Path(source).expanduser())

@@ -52,11 +52,11 @@ class TooSlowError(Exception):
 
 
 class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
-    """The testinfra backend of one host."""
+    """The testinfra backend of one host. Without ``sockets``, connections are not shared."""
 
     NAME = "b2ct"
 
-    def __init__(self, connection: Connection, sockets: Path, timeout_s: float) -> None:
+    def __init__(self, connection: Connection, sockets: Path | None, timeout_s: float) -> None:
         super().__init__(connection.address)
         self._connection = connection
         self._sockets = sockets
@@ -107,7 +107,8 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         name = hashlib.sha256(
             f"{connection.user}@{connection.address}:{connection.port}".encode()
         ).hexdigest()[:12]
-        argv = ["ssh", "-o", f"ControlPath={self._sockets}/{name}", "-o", "BatchMode=yes"]
+        socket = f"{self._sockets}/{name}" if self._sockets else "none"
+        argv = ["ssh", "-o", f"ControlPath={socket}", "-o", "BatchMode=yes"]
         if connection.port:
             argv += ["-p", str(connection.port)]
         if connection.user:

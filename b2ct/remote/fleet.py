@@ -12,7 +12,7 @@ import os
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -87,6 +87,8 @@ class SelectedHosts:
     secrets: tuple[str, ...] = field(repr=False)
     vault: tuple[tuple[str, bytes], ...] = field(repr=False)
     fleet: Callable[[], Fleet] = field(repr=False)
+    #: Returns the connection to any host of the site, selected or not.
+    connection_to: Callable[[str], Connection] = field(repr=False)
 
 
 def fleet(
@@ -120,8 +122,17 @@ def select_hosts(
         )
     passwords = tuple((str(name), bytes(secret.bytes)) for name, secret in site.passwords)
     return SelectedHosts(
-        tuple(hosts), tuple(secrets), passwords, lambda: site.fleet(hosts, login or Login())
+        tuple(hosts),
+        tuple(secrets),
+        passwords,
+        lambda: site.fleet(hosts, login or Login()),
+        partial(site.connection, login=login or Login()),
     )
+
+
+def connections(file: Path, vault: VaultOptions, login: Login) -> Callable[[str], Connection]:
+    """Return a function that returns the connection to a host of a site."""
+    return partial(_Site(file, vault).connection, login=login)
 
 
 @contextlib.contextmanager
@@ -226,7 +237,9 @@ class _Site:
         return Target(name, ordered, clear, connection, secrets, unknown)
 
     def connection(self, name: str, login: Login) -> Connection:
-        return _connection(name, self._expand(name, "ansible_")[0], login)
+        with _ansible_errors():
+            variables, _ = self._expanded.get(name) or self._expand(name, "ansible_")
+            return _connection(name, variables, login)
 
     def expanded(self, name: str) -> tuple[dict[str, Any], tuple[str, ...]]:
         """Return a host's variables with expanded templates, and the secrets among them."""

@@ -153,13 +153,14 @@ def test_wheel_works_from_any_folder(tmp_path: Path) -> None:
     local = tmp_path / "local"
     local.mkdir()
     shutil.copy(example / "site.yml", local)
-    (local / "host_vars").mkdir()
-    (local / "host_vars" / "cache1.yml").write_text(
+    (local / "group_vars").mkdir()
+    (local / "group_vars" / "all.yml").write_text(
         f"ansible_connection: local\nansible_python_interpreter: {python}\n"
         "precheck_names: []\nprecheck_repositories: []\nprecheck_mounts: [/proc]\n"
         "precheck_family: ''\nprecheck_major: 0\nprecheck_ports: []\n"
     )
     environment["XDG_STATE_HOME"] = str(tmp_path / "state")
+    environment["B2CT_LOCK_FILE"] = str(tmp_path / "lock")
     told = b2ct("deploy", str(local), "--stage", "precheck", "--limit", "cache1")
     assert "precheck: done in " in told
     (log,) = (tmp_path / "state").rglob("deploy-*.log")

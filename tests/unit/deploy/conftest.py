@@ -120,6 +120,7 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
         )
     monkeypatch.setenv("ANSIBLE_ROLES_PATH", str(tmp_path / "roles"))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    monkeypatch.setenv("B2CT_LOCK_FILE", str(tmp_path / "lock"))
     receipts._source.cache_clear()
     yield folder
     receipts._source.cache_clear()

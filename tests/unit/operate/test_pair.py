@@ -418,19 +418,3 @@ def test_a_drill_that_takes_a_node_down_needs_consent(tmp_path: Path) -> None:
     done: Any = CliRunner().invoke(main, ["ha", "drill", str(tmp_path), "--kind", "power"])
     assert done.exit_code == 2
     assert "add --consent" in done.output
-
-
-@pytest.mark.parametrize("what", ["ha switch", "ha drill", "fence test --consent"])
-def test_the_services_are_not_moved_while_another_run_changes_the_nodes(
-    what: str, tmp_path: Path
-) -> None:
-    from click.testing import CliRunner
-
-    from b2ct.cli import main
-    from b2ct.deploy import lock
-
-    (tmp_path / "site.yml").write_text(SITE)
-    with lock.hold(tmp_path, tmp_path):
-        done: Any = CliRunner().invoke(main, [*what.split(), str(tmp_path)])
-    assert done.exit_code == 2
-    assert "another run is changing the nodes of this site" in " ".join(done.output.split())

@@ -1,0 +1,85 @@
+"""Every command says whether it changes the nodes; those that do are refused during another run."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from b2ct.cli import main
+from b2ct.deploy import site_lock
+from b2ct.load import load_site
+from b2ct.remote.connection import Connection
+from tests.unit.deploy.conftest import EXAMPLE, PASSWORD
+from tests.unit.test_check_ha import SITE as PAIR
+
+#: The commands that take the lock, with what they need after SITE.
+LOCKING = {
+    "deploy": "--limit cache1",
+    "san check": "",
+    "san grow": "",
+    "ha switch": "",
+    "ha drill": "",
+    "fence test": "--consent",
+}
+#: Why the others do not.
+NOT_LOCKING = {
+    "it only reads from the nodes": """
+        plan, ha status, san status, fence status, workers handover, workers probe, image capture
+    """,
+    "it changes only a virtual machine of its own, as any user of the cloud may": "verify, vm try",
+    "it works on the lab's machines; what it deploys there takes their lock": """
+        rehearse, lab cable, lab disk, lab down, lab freeze, lab image, lab inventory,
+        lab power, lab ssh, lab status, lab up
+    """,
+    "it does not log in to the nodes": """
+        new, check, show, schema, kickstart, base add, base fetch, base list, base remove,
+        base verify, image build, image import, image list, image publish, image revoke,
+        iso build, iso inspect, iso verify, usb image, usb inspect, usb list, usb write, oemdrv,
+        discover
+    """,
+}
+
+
+def commands(group: click.Group, *above: str) -> Iterator[str]:
+    context = click.Context(group)
+    for name in group.list_commands(context):
+        command = group.get_command(context, name)
+        if isinstance(command, click.Group):
+            yield from commands(command, *above, name)
+        else:
+            yield " ".join([*above, name])
+
+
+def test_each_command_says_whether_it_locks() -> None:
+    others = [name.strip() for names in NOT_LOCKING.values() for name in names.split(",")]
+    assert sorted(commands(main)) == sorted([*LOCKING, *others]), "see _deploy.lock_site"
+
+
+@pytest.mark.parametrize("name", LOCKING)
+def test_it_is_refused_while_a_run_from_another_folder_holds_the_lock(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def unlocked(*_: object, **__: object) -> None:
+        raise AssertionError("it works on the nodes without the lock")
+
+    # The nodes are this machine.
+    monkeypatch.setattr("b2ct.deploy.playbook.Ansible.__init__", unlocked)
+    monkeypatch.setattr("b2ct.remote.connection.NodeBackend.run", unlocked)
+    monkeypatch.setenv("B2CT_LOCK_FILE", str(tmp_path / "lock"))
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    site = tmp_path / "site"
+    (site / "group_vars").mkdir(parents=True)
+    (site / "group_vars/all.yml").write_text("{ansible_connection: local, ansible_become: false}")
+    shutil.copy(EXAMPLE / "vault.yml", site)
+    (site / "site.yml").write_text(PAIR if "ha " in name else (EXAMPLE / "site.yml").read_text())
+    here = Connection("localhost", local=True, become=False)
+    words = [*name.split(), str(site), *LOCKING[name].split(), "--vault-password-file", PASSWORD]
+    with site_lock.hold(load_site(site), lambda _: here, tmp_path):
+        done = CliRunner().invoke(main, words, catch_exceptions=False)
+    assert done.exit_code == 2, done.output
+    assert "another run is changing the nodes of this site" in done.stderr
