@@ -7,6 +7,7 @@ opennebula_objects_auth_file: /var/lib/one/.one/one_auth
 opennebula_objects_ca_file: ""
 opennebula_objects_host_timeout: 300
 opennebula_objects_image_timeout: 3600
+opennebula_objects_copy_folder: /var/tmp
 opennebula_objects_secure_logging: true
 opennebula_objects_clusters: []
 opennebula_objects_hosts: []

@@ -29,6 +29,9 @@ argument_specs:
       opennebula_objects_host_timeout:
         type: int
         description: Seconds within which a new host must be monitored.
+      opennebula_objects_copy_folder:
+        type: str
+        description: Folder of the front-end for the copies of image files, which are named C(b2ct-image.*). It must be in the datastore's C(SAFE_DIRS).
       opennebula_objects_image_timeout:
         type: int
         description: Seconds within which a new image must be ready.

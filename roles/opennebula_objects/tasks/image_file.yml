@@ -17,7 +17,7 @@
 # OpenNebula imports files from /var/tmp, and by default from no other folder of the front-end (SAFE_DIRS).
 - name: Create a folder for the copy of the file
   ansible.builtin.tempfile:
-    path: /var/tmp
+    path: "{{ opennebula_objects_copy_folder }}"
     prefix: b2ct-image.
     state: directory
   register: __opennebula_objects_folder

@@ -20,7 +20,7 @@
 # A run that was killed may have left one here, also if the other node of a pair is active now.
 - name: Find leftover copies of image files
   ansible.builtin.find:
-    paths: /var/tmp
+    paths: "{{ opennebula_objects_copy_folder }}"
     patterns: b2ct-image.*
     file_type: directory
   register: __opennebula_objects_leftovers

@@ -63,6 +63,7 @@ def test_such_hosts_do_not_keep_the_other_objects_from_being_made(
         "role": "b2ct.cloud.opennebula_objects",
         "opennebula_objects_endpoint": cloud.oned.endpoint,
         "opennebula_objects_auth_file": str(cloud.auth_file),
+        "opennebula_objects_copy_folder": str(cloud.auth_file.parent),
         # Waiting for it would outlast the test.
         "opennebula_objects_host_timeout": 86400,
         "opennebula_objects_hosts": [

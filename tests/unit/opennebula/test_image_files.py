@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from b2ct.base.store import locked
 from b2ct.deploy.cloud_images import NAMES
 from tests.fast_ansible import FAST
 from tests.unit.opennebula.conftest import Cloud
@@ -26,18 +25,14 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)
-def no_copies(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """No copy is left on the front-end, whatever a test does; only one runs at a time."""
-    with locked(tmp_path_factory.getbasetemp().parent / "copies.lock"):
-        yield
-        left = copies()
-        for folder in left:
-            subprocess.run(["rm", "-r", str(folder)], check=True)
-        assert left == []
+def no_copies(tmp_path: Path) -> Iterator[None]:
+    """No copy is left on the front-end, whatever a test does."""
+    yield
+    assert copies(tmp_path) == []
 
 
-def copies() -> list[Path]:
-    return sorted(Path("/var/tmp").glob("b2ct-image.*"))
+def copies(folder: Path) -> list[Path]:
+    return sorted(folder.glob("b2ct-image.*"))
 
 
 @pytest.fixture
@@ -60,6 +55,7 @@ def play(cloud: Cloud, folder: Path, one: dict[str, Any], *options: str) -> tupl
         "ansible_python_interpreter": sys.executable,
         "opennebula_objects_endpoint": cloud.oned.endpoint,
         "opennebula_objects_auth_file": str(cloud.auth_file),
+        "opennebula_objects_copy_folder": str(folder),
         "opennebula_objects_images": [one],
     }
     done = subprocess.run(
@@ -91,10 +87,10 @@ def test_a_file_is_imported_once(cloud: Cloud, tmp_path: Path, file: Path) -> No
 
     code, output = play(cloud, tmp_path, one)
     assert code == 0, output
-    assert copies() == []
+    assert copies(tmp_path) == []
     made = cloud.one("image", "worker")
     assert made is not None
-    assert made["path"].startswith("/var/tmp/b2ct-image.")
+    assert made["path"].startswith(f"{tmp_path}/b2ct-image.")
     assert cloud.attributes("image", "worker")["DEV_PREFIX"] == "vd"
 
     names = [sys.executable, "-c", NAMES, cloud.oned.endpoint, str(cloud.auth_file), ""]
@@ -110,12 +106,12 @@ def test_a_file_is_imported_once(cloud: Cloud, tmp_path: Path, file: Path) -> No
 def test_after_a_kill_the_next_run_cleans_up(cloud: Cloud, tmp_path: Path, file: Path) -> None:
     """Killed while it copied; and killed after the import, before the copy was removed."""
     for _ in range(2):
-        left = Path("/var/tmp/b2ct-image.killed")
+        left = tmp_path / "b2ct-image.killed"
         left.mkdir()
         (left / "part").write_bytes(DATA[:100])
         code, output = play(cloud, tmp_path, image(file))
         assert code == 0, output
-        assert copies() == []
+        assert copies(tmp_path) == []
         assert len(cloud.oned.world.pool("image")) == 1
 
 

@@ -53,6 +53,7 @@ def played(
         "ansible_python_interpreter": sys.executable,
         "opennebula_objects_endpoint": cloud.oned.endpoint,
         "opennebula_objects_auth_file": str(cloud.auth_file),
+        "opennebula_objects_copy_folder": str(cloud.auth_file.parent),
         **more,
     }
     environment = os.environ | {
