@@ -219,7 +219,7 @@ class Receipts:
         target = self._targets[name]
         if target.unknown & words:
             return None
-        return {word: target.variables[word] for word in words & target.variables.keys()}
+        return _for_every_admin({key: target.variables[key] for key in words & {*target.variables}})
 
     def _ask(
         self, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
@@ -234,6 +234,19 @@ class Receipts:
         results = self._remote.run_each(commands, timeout_s)
         answers = {name: json.loads(done.text) for name, done in results.items() if not done.code}
         return answers, {name: done.reason for name, done in results.items() if done.code}
+
+
+def _for_every_admin(values: dict[str, Any]) -> dict[str, Any]:
+    """Leave out what the inventory takes from the workstation's cache.
+
+    The file of a cloud image matters only until OpenNebula has the image.
+    """
+    values.pop("rocci_system", None)  # rocci_sha256 tells its contents
+    if images := values.get("opennebula_objects_images"):
+        values["opennebula_objects_images"] = [
+            {**one, "file": "", "sha256": ""} if "cloud_image" in one else one for one in images
+        ]
+    return values
 
 
 def reasons(due: Due, every: Due) -> list[str]:

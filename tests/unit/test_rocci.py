@@ -97,6 +97,23 @@ def test_role_says_how_to_build_the_system(tmp_path: Path, family: str) -> None:
     assert "Install nginx" not in said
 
 
+def test_without_the_archive_the_system_in_use_stays(tmp_path: Path) -> None:
+    """Not that of an update which was interrupted before the unit was written."""
+    home, unit = tmp_path / "rocci", tmp_path / "rocci.service"
+    for name in (SHA256, "00" * 32, "ff" * 32):
+        (home / name).mkdir(parents=True)
+    unit.write_text(f"[Service]\nRootDirectory={home}/{SHA256}\n")
+    role = {"name": "rocci", "tasks_from": "validate", "public": True}
+    paths = {"__rocci_home": str(home), "__rocci_unit_file": str(unit)}
+    tasks = [
+        {"ansible.builtin.set_fact": WANTED | paths | {"rocci_system": "", "rocci_sha256": ""}},
+        {"ansible.builtin.include_role": role},
+        {"ansible.builtin.debug": {"msg": "root={{ __rocci_root }}"}},
+    ]
+    output = _run(tmp_path, tasks, "Debian")
+    assert output.startswith("0") and f"root={home}/{SHA256}" in output, output
+
+
 @pytest.mark.parametrize(
     "bad",
     [

@@ -13,10 +13,10 @@ argument_specs:
         description: Whether to set up rOCCI-server. V(false) stops the service of an earlier run.
       rocci_system:
         type: str
-        description: The archive with its system, a file on the machine that runs Ansible. Required.
+        description: The archive with its system, a file on the machine that runs Ansible. If empty, the node keeps the system that it has.
       rocci_sha256:
         type: str
-        description: SHA256 of that file. Required.
+        description: SHA256 of that file.
       rocci_names:
         type: list
         elements: str

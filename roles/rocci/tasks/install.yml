@@ -21,11 +21,6 @@
     mode: "0755"
   loop: [/opt/b2ct, "{{ __rocci_home }}"]
 
-- name: Check whether the system is there
-  ansible.builtin.stat:
-    path: "{{ __rocci_root }}"
-  register: __rocci_installed
-
 - name: Copy the system
   ansible.builtin.copy:
     src: "{{ rocci_system }}"
@@ -40,11 +35,11 @@
   ansible.builtin.shell:
     cmd: >-
       set -o pipefail
-      && printf '%s  system.tar.gz\n' {{ rocci_sha256 | quote }} | sha256sum --check --quiet
+      && printf '%s  system.tar.gz\n' {{ __rocci_sha256 | quote }} | sha256sum --check --quiet
       && rm -rf new && mkdir -m 0755 new
       && tar --extract --gzip --numeric-owner --exclude='./dev/*' --directory=new --file=system.tar.gz
       && { ! command -v restorecon || restorecon -R new; }
-      && mv new {{ rocci_sha256 | quote }} && rm system.tar.gz
+      && mv new {{ __rocci_sha256 | quote }} && rm system.tar.gz
     executable: /bin/bash
     chdir: "{{ __rocci_home }}"
     creates: "{{ __rocci_root }}"

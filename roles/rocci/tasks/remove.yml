@@ -7,7 +7,7 @@
 
 - name: Check whether rOCCI-server has a unit
   ansible.builtin.stat:
-    path: /etc/systemd/system/rocci.service
+    path: "{{ __rocci_unit_file }}"
   register: __rocci_left
 
 - name: Stop rOCCI-server

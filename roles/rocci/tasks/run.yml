@@ -2,7 +2,7 @@
 - name: Write rOCCI-server's unit
   ansible.builtin.template:
     src: etc/systemd/system/rocci.service.j2
-    dest: /etc/systemd/system/rocci.service
+    dest: "{{ __rocci_unit_file }}"
     owner: root
     group: root
     mode: "0644"
@@ -25,7 +25,7 @@
   ansible.builtin.find:
     paths: "{{ __rocci_home }}"
     file_type: directory
-    excludes: "{{ rocci_sha256 }}"
+    excludes: "{{ __rocci_sha256 }}"
   register: __rocci_earlier
 
 - name: Remove them

@@ -1,12 +1,26 @@
 ---
+- name: Find the system that the service uses now
+  ansible.builtin.command:
+    argv: [sed, -n, 's|^RootDirectory=.*/||p', "{{ __rocci_unit_file }}"]
+  register: __rocci_in_use
+  changed_when: false  # it only looks
+  check_mode: false
+  failed_when: __rocci_in_use.rc not in [0, 2]  # 2: there is no unit yet
+  when: rocci_system | length == 0
+
+- name: Check whether the system is there
+  ansible.builtin.stat:
+    path: "{{ __rocci_root }}"
+  register: __rocci_installed
+
 - name: Refuse to start without the system
   ansible.builtin.assert:
     that:
-      - rocci_system | length > 0
-      - rocci_sha256 is match('[0-9a-f]{64}$')
+      - rocci_system | length > 0 or __rocci_installed.stat.exists
+      - __rocci_sha256 is match('[0-9a-f]{64}$')
     quiet: true
     fail_msg: >-
-      The system in which rOCCI-server runs is not on this workstation. Nothing was changed.
+      The system in which rOCCI-server runs is neither on the node nor on this workstation. Nothing was changed.
       Build it with: b2ct image build SITE --rocci
 
 - name: Refuse a service without protection

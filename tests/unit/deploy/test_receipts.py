@@ -334,3 +334,22 @@ def test_the_receipts_are_root_s_and_tell_no_secret(
 def test_damaged_receipts_are_none(machines: Machines, again: Again) -> None:
     (machines.sockets / "cache1").write_text('{"cache/squid": {"ha')
     assert shown(again())["cache/squid"] == "cache1"
+
+
+def test_the_cache_of_a_workstation_does_not_count(machines: Machines, example: Fleet) -> None:
+    def of_admin(home: str, system: str = "a", **image: str) -> Fleet:
+        own = {
+            "rocci_system": f"{home}/rocci.tar.gz",
+            "rocci_sha256": system,
+            "opennebula_objects_images": [{"name": "w", "cloud_image": "worker", **image}],
+        }
+        targets = [replace(one, variables={**one.variables, **own}) for one in example.targets]
+        return replace(example, targets=tuple(targets))
+
+    def due(site: Fleet) -> set[str]:
+        return set(shown(Receipts(machines, site, b"key").due(STAGES, nothing_fails)))
+
+    deploy(machines, of_admin("/home/ada", file="/home/ada/w.qcow2", sha256="a"))
+    assert due(of_admin("/home/bob")) == set()
+    assert due(of_admin("/home/ada", "b")) == {"occi/rocci"}, "a new system must be installed"
+    assert due(of_admin("/home/ada", cloud_image="other")) == {"opennebula/opennebula_objects"}
