@@ -76,7 +76,9 @@ argument_specs:
       drbd_erase:
         type: list
         elements: str
-        description: Names of resources whose volumes may be overwritten when they hold data and are not yet DRBD volumes.
+        description: >-
+          Contents that may be overwritten on volumes that are not yet DRBD volumes, as the error message gives them: the name of the
+          resource, then type and UUID of the contents. A volume with other contents is not erased.
       drbd_secure_logging:
         type: bool
         description: Whether to hide the secret of the replication in Ansible's output.

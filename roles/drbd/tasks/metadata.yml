@@ -1,7 +1,7 @@
 ---
 - name: Read the signatures on the volumes
   ansible.builtin.command:
-    argv: [wipefs, --noheadings, --output, TYPE, "{{ item.disk }}"]
+    argv: [wipefs, --noheadings, --output, "TYPE,UUID", "{{ item.disk }}"]
   loop: "{{ drbd_resources }}"
   loop_control:
     label: "{{ item.name }}"
@@ -9,16 +9,35 @@
   changed_when: false  # without --all it only looks
   check_mode: false
 
-- name: Refuse to overwrite data without consent
-  ansible.builtin.assert:
-    that: item.stdout | trim == '' or 'drbd' in item.stdout.split() or item.item.name in drbd_erase
-    quiet: true
-    fail_msg: >-
-      {{ item.item.disk }} holds {{ item.stdout.split() | unique | join(', ') }} and is not a DRBD volume yet. If this data may be
-      lost, consent with: -e '{"drbd_erase": ["{{ item.item.name }}"]}'
+- name: Compute a checksum of contents without a UUID
+  ansible.builtin.shell:
+    cmd: set -o pipefail && head --bytes=1M {{ item.item.disk | quote }} | sha256sum | cut --characters=1-12
+    executable: /bin/bash
   loop: "{{ __drbd_held.results }}"
   loop_control:
     label: "{{ item.item.name }}"
+  when: "'drbd' not in item.stdout.split() and item.stdout_lines | reject('search', '[^ ] +[^ ]') | list | length > 0"
+  register: __drbd_contents
+  changed_when: false  # it only reads
+  check_mode: false
+
+# The consent names the contents, so it never erases a volume twice.
+- name: Refuse to overwrite data without consent
+  ansible.builtin.assert:
+    that: __drbd_words | length == 0 or 'drbd' in __drbd_words or __drbd_consent in drbd_erase
+    quiet: true
+    fail_msg: >-
+      {{ item.item.item.disk }} holds {{ __drbd_words | join(' ') }} and is not a DRBD volume yet.
+      {{ 'The name of a volume alone is no consent: it must name the contents, too.' if item.item.item.name in drbd_erase else '' }}
+      If this data may be lost, consent with: -e '{"drbd_erase": ["{{ __drbd_consent }}"]}'
+      (one list for all volumes of both machines)
+  vars:
+    # Some controllers write arbitrary bytes as UUID.
+    __drbd_words: "{{ item.item.stdout.split() | unique | map('regex_replace', '[^A-Za-z0-9_.:+-]', '_') | list }}"
+    __drbd_consent: "{{ ([item.item.item.name] + __drbd_words + item.stdout_lines | default([])) | join(' ') }}"
+  loop: "{{ __drbd_contents.results }}"
+  loop_control:
+    label: "{{ item.item.item.name }}"
 
 # For instance the data of an existing database: the mounted volume would hide them, and the pair would start an empty database.
 - name: Find files that a new volume would hide
