@@ -224,11 +224,13 @@ def _changes(finding: Finding) -> Iterator[str]:
 
 def _place(record: ServerRecord, plan: Plan, before: Site) -> str:
     one = next(one for one in plan.placements if one.record is record)
+    erase = f"; erase: {one.erase}" if one.erase else ""
     if not one.is_new:
         old = before.nodes[one.node]
-        return f"{one.node}, {'replaced' if old.macs or old.serial else 'which had no MAC address'}"
+        history = "replaced" if old.macs or old.serial else "which had no MAC address"
+        return f"{one.node}, {history}{erase}"
     addresses = ", ".join(str(value) for value in one.entries["addresses"].values())
-    return f"new: {one.node}, {addresses}"
+    return f"new: {one.node}, {addresses}{erase}"
 
 
 def _as_json(finding: Finding, plan: Plan) -> Mapping[str, Any]:

@@ -14,7 +14,7 @@ from b2ct.discover.addresses import FreeAddresses
 from b2ct.discover.record import RecordedDisk, ServerRecord
 from b2ct.errors import Problem, ProblemsError
 from b2ct.load.document import parse
-from b2ct.model import Disk, DiskType, ResolvedNode, Role, Site, as_addresses
+from b2ct.model import Disk, DiskType, Erase, ResolvedNode, Role, Site, as_addresses
 from b2ct.new.disk import disk_lines
 
 #: Chooses one of several options: question, options, and the position of the suggested one.
@@ -38,13 +38,15 @@ class Placement:
     """The node that a server becomes, and what site.yml says of it.
 
     ``is_new`` is False for a node that is in site.yml already: without MAC address, or with those
-    of a server that this one replaces.
+    of a server that this one replaces. ``erase`` is what the installer may erase on the server;
+    None if site.yml has no consent that it could get.
     """
 
     record: ServerRecord
     node: str
     is_new: bool
     entries: Mapping[str, Any]
+    erase: Erase | None = None
 
 
 @dataclass(frozen=True)
@@ -121,9 +123,22 @@ class _Planner:
         entries: dict[str, Any] = {"roles": raw["roles"], "hardware": self._hardware(record, like)}
         if "release" in raw:
             entries["release"] = raw["release"]
+        erase = self._consent(record, entries["hardware"])
+        if erase is Erase.BLANK:
+            entries["disk"] = {"erase": erase.value}
         entries |= self._identity(record, like)
         entries["addresses"] = self._addresses(like.name)
-        return Placement(record, name, True, entries)
+        return Placement(record, name, True, entries, erase)
+
+    def _consent(self, record: ServerRecord, hardware: str) -> Erase | None:
+        """Ask whether the consent to erase of some hardware holds for a new server, too."""
+        described = self.hardware.get(hardware) or self.data["hardware"][hardware]
+        erase = Erase((described.get("disk") or {}).get("erase", Erase.BLANK))
+        if erase is Erase.BLANK:
+            return None
+        question = "May the installer erase data on {}, and on equal servers, without a question?"
+        options = ("no, it uses only a blank disk", f"yes, erase: {erase}, as on the copied node")
+        return erase if self._ask(record, question, options, 0) else Erase.BLANK
 
     def _is_vacant(self, record: ServerRecord) -> bool:
         """Ask whether a server is one of the nodes without MAC address: they may run already."""
@@ -145,7 +160,8 @@ class _Planner:
         fits = self.wishes.disk is None and _fits(record, node.disk)
         if self.site.nodes[name].hardware and self.site.nodes[name].disk is None and not fits:
             entries = {"hardware": self._hardware(record, node), **entries}
-        return Placement(record, name, False, entries)
+        erase = node.disk.erase if node.disk and node.disk.erase is not Erase.BLANK else None
+        return Placement(record, name, False, entries, erase)
 
     # -- what the new node is like
 
@@ -232,6 +248,8 @@ class _Planner:
         """Return the description of hardware that fits: the copied node's, or a new one."""
         raw = self.data["nodes"][like.name]
         own = {key: raw[key] for key in _MACHINE if key in raw}
+        if set(own.get("disk") or ()) == {"erase"}:
+            del own["disk"]  # a consent describes no hardware
         described = self.site.nodes[like.name].hardware
         if described and not own and self.wishes.disk is None and _fits(record, like.disk):
             return described

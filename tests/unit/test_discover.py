@@ -391,3 +391,44 @@ def test_the_address_of_another_server_is_not_given_out(site: Path, noted) -> No
     file = site / "site.yml"
     file.write_text(file.read_text().replace("ntp2.example.org", "10.20.0.24"))
     assert "new: node4, 10.20.0.25" in discover(noted(record(1)), site, "--yes").output
+
+
+def consenting(site: Path) -> None:
+    """Let the installer erase whatever is on the disks of the hypervisors."""
+    file, size = site / "site.yml", "      size: 960GB\n"
+    file.write_text(file.read_text().replace(size, f"{size}      erase: anything\n"))
+
+
+@pytest.mark.parametrize("disk", [DISK, SSD], ids=["same hardware", "other hardware"])
+def test_a_new_server_inherits_no_consent_to_erase(site: Path, noted, disk: dict) -> None:
+    consenting(site)
+    key = noted(record(1, disks=[disk]))
+    done = discover(key, site, "--yes")
+    assert done.exit_code == 0, done.output
+    assert "new: node4, 10.20.0.24; erase: blank" in done.output
+    (key / "b2ct/servers/2.json").write_text(json.dumps(record(2, disks=[disk])))
+    assert discover(key, site, "--yes", "--like", "node4").exit_code == 0
+    nodes = load_site(site).resolved
+    assert [nodes[f"node{n}"].disk.erase for n in (1, 4, 5)] == ["anything", "blank", "blank"]
+    assert nodes["node4"].disk.rule == nodes["node5"].disk.rule is not None
+    assert len(load_site(site).hardware) == len(load_site(EXAMPLE).hardware) + (disk is SSD)
+
+
+def test_a_consent_to_erase_is_asked_for_and_shown(site: Path, noted) -> None:
+    consenting(site)
+    words = ["discover", str(noted(record(1))), str(site), "--like", "node1"]
+    program = str(Path(sys.executable).with_name("b2ct"))
+    with pexpect.spawn(program, words, encoding="utf-8", timeout=FAR_S) as run:
+        run.expect_exact("2) yes, erase: anything")
+        run.sendline("2")
+        run.expect_exact("new: node4, 10.20.0.24; erase: anything")
+        run.expect_exact("Write this")
+        run.sendline("y")
+        run.expect(pexpect.EOF)
+    assert load_site(site).resolved["node4"].disk.erase == "anything"
+
+
+def test_the_consent_that_a_replacement_gets_is_shown(site: Path, noted) -> None:
+    consenting(site)
+    done = discover(noted(record(1)), site, "--node", "1=node1", "--dry-run")
+    assert "node1, replaced; erase: anything" in done.output
