@@ -41,3 +41,15 @@ def test_an_unknown_server(machine, site_ks):
     machine.start(text)
     talk.disk("1")
     talk.hears("Disk sda has data to keep on: images.")
+
+
+@EVERY_FAMILY
+def test_the_mark_of_an_unfinished_image_is_no_consent_here(machine, raw, release):
+    control1(machine)
+    machine.cmdline("console=ttyS0,115200n8")
+    console = machine.console("ttyS0")
+    machine.disk("sda", 447)
+    marked = real_pv().replace(b'"b2ct-site-example"', b'"b2ct-unfinished"  ')
+    machine.partition("sda", 1, 400000, content=marked)
+    Begin(machine, raw)(release, {"rule": {"min_size": "400GB"}, "erase": "blank"})
+    stopped(machine, console, "is not blank, and site.yml does not allow erasing it")
