@@ -160,6 +160,7 @@ def test_what_the_role_writes(tmp_path: Path) -> None:
         "User=rocci", "Group=www-data", f"RootDirectory=/opt/b2ct/rocci/{SHA256}",
         "ProtectSystem=strict", "PrivateTmp=yes", "NoNewPrivileges=yes", "IPAddressDeny=any",
         "IPAddressAllow=localhost", "CapabilityBoundingSet=",
+        "Requires=b2ct-rocci-firewall.service",
         # The levels below it write the users' passwords into the journal.
         "Environment=ROCCI_SERVER_LOG_LEVEL=warn",
     ):  # fmt: skip
@@ -167,6 +168,8 @@ def test_what_the_role_writes(tmp_path: Path) -> None:
     assert "KEYSTONE" not in unit
     assert "ssl_protocols TLSv1.2 TLSv1.3;" in front
     assert "allow 10.20.0.0/24;\n    deny all;" in front
+    assert "zone=b2ct_rocci:1m rate=20r/s;" in front
+    assert "limit_req zone=b2ct_rocci burst=200;" in front
     assert "ssl_verify_client on;" in front
     assert "listen 11443 ssl;" in front
     assert "add_header WWW-Authenticate $b2ct_rocci_challenge always;" in front

@@ -6,6 +6,7 @@
     rocci_enabled: true
     rocci_system: "{{ test_folder }}/system.tar.gz"
     rocci_sha256: "{{ lookup('ansible.builtin.pipe', 'sha256sum ' ~ rocci_system) | split | first }}"
+    rocci_calls_per_second: 2
     rocci_names: [cloud.scenario.example.org]
     rocci_clients: [10.89.0.0/24]
     rocci_certificate: /etc/b2ct/tls/opennebula

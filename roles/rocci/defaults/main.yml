@@ -12,3 +12,4 @@ rocci_client_authorities: ""
 rocci_endpoint: http://127.0.0.1:2633/RPC2
 rocci_keystone: ""
 rocci_workers: 2
+rocci_calls_per_second: 20

@@ -3,6 +3,12 @@
   ansible.builtin.systemd_service:
     daemon_reload: true
 
+- name: Load rOCCI-server's firewall
+  ansible.builtin.systemd_service:
+    name: b2ct-rocci-firewall.service
+    state: restarted
+  when: not ansible_check_mode
+
 - name: Restart rOCCI-server
   ansible.builtin.systemd_service:
     name: rocci.service

@@ -41,7 +41,7 @@ argument_specs:
           besides the login.
       rocci_endpoint:
         type: str
-        description: XML-RPC endpoint of oned on the same machine, with an IP address.
+        description: XML-RPC endpoint of oned on the same machine, with an IP address. The service can connect to no other port.
       rocci_keystone:
         type: str
         description: >-
@@ -50,3 +50,8 @@ argument_specs:
       rocci_workers:
         type: int
         description: Number of worker processes.
+      rocci_calls_per_second:
+        type: int
+        description: >-
+          Requests per second that nginx allows from one address. The limit slows down guessing of passwords, which every
+          request carries. Further requests wait for up to ten seconds.

@@ -1,5 +1,5 @@
 ---
-- name: Install nginx
+- name: Install nginx and nftables
   ansible.builtin.package:
     name: "{{ __rocci_packages }}"
     state: present
@@ -19,7 +19,7 @@
     owner: root
     group: root
     mode: "0755"
-  loop: [/opt/b2ct, "{{ __rocci_home }}"]
+  loop: [/etc/b2ct, /opt/b2ct, "{{ __rocci_home }}"]
 
 - name: Copy the system
   ansible.builtin.copy:

@@ -16,3 +16,14 @@
     enabled: false
     state: stopped
   when: __rocci_left.stat.exists
+
+- name: Check whether its firewall has a unit
+  ansible.builtin.stat:
+    path: /etc/systemd/system/b2ct-rocci-firewall.service
+  register: __rocci_firewall_left
+
+- name: Stop its firewall
+  ansible.builtin.systemd_service:
+    name: b2ct-rocci-firewall.service
+    state: stopped
+  when: __rocci_firewall_left.stat.exists

@@ -1,4 +1,25 @@
 ---
+- name: Write rOCCI-server's firewall
+  ansible.builtin.template:
+    src: etc/b2ct/rocci.nft.j2
+    dest: "{{ __rocci_rules }}"
+    owner: root
+    group: root
+    mode: "0644"
+    validate: /usr/sbin/nft --check --file %s
+  notify: Load rOCCI-server's firewall
+
+- name: Write the unit of the firewall
+  ansible.builtin.template:
+    src: etc/systemd/system/b2ct-rocci-firewall.service.j2
+    dest: /etc/systemd/system/b2ct-rocci-firewall.service
+    owner: root
+    group: root
+    mode: "0644"
+  notify:
+    - Reload systemd
+    - Load rOCCI-server's firewall
+
 - name: Write rOCCI-server's unit
   ansible.builtin.template:
     src: etc/systemd/system/rocci.service.j2

@@ -1,3 +1,3 @@
 ---
-__rocci_packages: [nginx]
+__rocci_packages: [nftables, nginx]
 __rocci_nginx_group: www-data

@@ -1,3 +1,3 @@
 ---
-__rocci_packages: [nginx, policycoreutils-python-utils]
+__rocci_packages: [nftables, nginx, policycoreutils-python-utils]
 __rocci_nginx_group: nginx

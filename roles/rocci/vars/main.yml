@@ -6,3 +6,4 @@ __rocci_unit_file: /etc/systemd/system/rocci.service
 __rocci_sha256: "{{ __rocci_in_use.stdout | default(rocci_sha256) }}"
 __rocci_root: "{{ __rocci_home }}/{{ __rocci_sha256 }}"
 __rocci_snippet: /etc/nginx/conf.d/b2ct-rocci.conf
+__rocci_rules: /etc/b2ct/rocci.nft

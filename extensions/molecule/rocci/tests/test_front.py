@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ import testinfra
 from testinfra.host import Host
 
 from tests.containers.places import SCENARIOS
+from tests.waiting import until
 
 SCENARIO = SCENARIOS / "rocci"
 FOLDER = Path(os.environ["MOLECULE_EPHEMERAL_DIRECTORY"]) / "rocci"
@@ -47,6 +49,7 @@ def switched_off() -> Iterator[None]:
         assert not host.service("rocci").is_running
         assert not host.service("rocci").is_enabled
         assert ":11443 " not in host.check_output("ss -Hltn")
+        assert "b2ct_rocci" not in host.check_output("nft list tables")
 
 
 @pytest.fixture
@@ -83,6 +86,27 @@ def test_inside_of_its_protection(ask: Ask, host: Host) -> None:
     assert float(exposed.split("rocci.service: ")[1].split()[0]) < 4, exposed
 
 
+def test_it_reaches_only_the_port_of_oned(ask: Ask, host: Host) -> None:
+    """Also after a restart of nftables, which on EL removes all tables."""
+    host.check_output(
+        "systemd-run --unit=listener --socket-property=ListenStream=127.0.0.1:2633"
+        " --socket-property=ListenStream=127.0.0.1:3306 sleep infinity"
+    )
+
+    def reached() -> dict[str, str]:
+        until("rOCCI-server answers", lambda: ask()[0] == "200")
+        ports: dict[str, str] = json.loads(ask("--header", "X-Ports: 2633 3306")[1])["ports"]
+        return ports
+
+    try:
+        host.check_output("runuser --user nobody -- bash -c ': </dev/tcp/127.0.0.1/3306'")
+        assert reached() == {"2633": "done", "3306": "ConnectionRefusedError"}
+        host.check_output("systemctl start nftables && systemctl restart nftables")
+        assert reached() == {"2633": "done", "3306": "ConnectionRefusedError"}
+    finally:
+        host.run("systemctl stop listener.socket listener.service")
+
+
 def test_the_password_becomes_rocci_servers_token(ask: Ask) -> None:
     token = "YWxpY2U6c2VjcmV0"
     for arguments, login in (((), True), (("--header", f"X-Auth-Token: {token}"), False)):
@@ -116,3 +140,10 @@ def test_only_nginx_may_open_the_socket(host: Host) -> None:
     group = "www-data" if host.file("/etc/debian_version").exists else "nginx"
     socket = host.file("/run/rocci/puma.sock")
     assert (socket.user, socket.group, socket.mode) == ("rocci", group, 0o660)
+
+
+def test_too_many_logins_are_refused(ask: Ask) -> None:
+    """The scenario allows 2 a second, and 20 that wait."""
+    with ThreadPoolExecutor(60) as pool:
+        statuses = set(pool.map(lambda _: ask()[0], range(60)))
+    assert statuses == {"200", "429"}
