@@ -127,7 +127,10 @@ def open_rehearsal(
 def _say_limits(loaded: LoadedSite, names: Collection[str], say: Say) -> None:
     """Say which parts of the site cannot be deployed on these nodes, and what they need."""
     site = loaded.site
-    if left_out := lab_site(loaded, names, rehearsal=True).left_out:
+    rehearsed = lab_site(loaded, names, rehearsal=True)
+    if rehearsed.cut_off:
+        say(f"servers outside the rehearsal are left out of: {', '.join(rehearsed.cut_off)}")
+    if left_out := rehearsed.left_out:
         say(f"these sections of site.yml need other nodes, and are left out: {', '.join(left_out)}")
     if {*site.with_role(Role.CONTROL), *site.with_role(Role.HYPERVISOR)}.isdisjoint(names):
         return

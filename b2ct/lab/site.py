@@ -1,20 +1,19 @@
 """The site file of a lab: that of the site, without what would act on real machines.
 
 Guests reach the network of their host. With the site's own fence devices, they would switch real
-servers off; with its iSCSI portals, they would write to real disks.
+servers off; with its iSCSI portals and datastores, they would write to real disks.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass
-from ipaddress import IPv4Interface, IPv6Interface, ip_address
 from typing import Any, Final
-from urllib.parse import urlsplit
 
 import yaml
 
 from b2ct.errors import B2ctError, Problem, ProblemsError
+from b2ct.lab.outside import cut_off, is_on_link
 from b2ct.lab.plan import guest_macs
 from b2ct.load import LoadedSite, check_text
 from b2ct.load.document import parse
@@ -32,10 +31,15 @@ _NEEDED: Final = frozenset(
 
 @dataclass(frozen=True)
 class LabSite:
-    """The text of a lab's site file. ``left_out`` are the sections that need other nodes."""
+    """The text of a lab's site file.
+
+    ``left_out`` are the sections that need other nodes, and ``cut_off`` the places that named
+    servers outside the lab.
+    """
 
     text: str
     left_out: tuple[str, ...] = ()
+    cut_off: tuple[str, ...] = ()
 
 
 def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) -> LabSite:
@@ -50,13 +54,14 @@ def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) ->
         name: _hardware(site, node, rehearsal=rehearsal) for name, node in site.resolved.items()
     }
     left_out: tuple[str, ...] = ()
-    if any(changes.values()):
-        data = parse(text, file).data
+    data = parse(text, file).data
+    outside = cut_off(site, data, guests)
+    if outside or any(changes.values()):
         data["nodes"] = {name: node | changes[name] for name, node in data["nodes"].items()}
         site, left_out = _leave_out(loaded, data, site.nodes.keys() - guests if rehearsal else ())
         text = _dump(data)
     refuse_real_disks(site, guests)
-    return LabSite(text, left_out)
+    return LabSite(text, left_out, outside)
 
 
 def _hardware(site: Site, node: ResolvedNode, *, rehearsal: bool) -> dict[str, Any]:
@@ -110,23 +115,10 @@ def refuse_real_disks(site: Site, guests: Collection[str]) -> None:
     portals = site.san.iscsi.portals if site.san and site.san.iscsi else ()
     for name in site.cluster_nodes:
         for portal in portals:
-            if name in guests and not _is_on_link(site.resolved[name], portal):
+            if name in guests and not is_on_link(site.resolved[name], portal):
                 raise B2ctError(
                     f"the virtual {name} could write to the real disks of the iSCSI portal"
                     f" {portal}, which is not an address in its own networks",
                     "use a copy of the site with 'transport: fc' under san, and describe its disks"
                     " under luns in lab.yml",
                 )
-
-
-def _is_on_link(node: ResolvedNode, portal: str) -> bool:
-    """Return whether a node reaches a portal without a gateway, and so inside the lab."""
-    try:
-        address = ip_address(urlsplit(f"//{portal}").hostname or "")
-    except ValueError:
-        return False
-    return any(
-        isinstance(own, IPv4Interface | IPv6Interface) and address in own.network
-        for link in node.links
-        for own in (link.ipv4, link.ipv6)
-    )

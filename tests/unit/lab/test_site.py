@@ -129,3 +129,61 @@ def test_it_is_refused_before_a_machine_is_made(tmp_path: Path, command) -> None
 def test_a_site_that_is_made_for_the_lab_stays_as_it_is() -> None:
     loaded = read_site(SITES / "iscsi2")
     assert lab_site(loaded, loaded.site.nodes, rehearsal=False).text == loaded.path.read_text()
+
+
+def with_datastore(example: Path, store: str) -> Path:
+    file = example / "site.yml"
+    last = "    shared_system:"
+    file.write_text(file.read_text().replace(last, f"    real: {{{store}}}\n{last}"))
+    return example
+
+
+@pytest.mark.parametrize("rehearsal", [True, False])
+@pytest.mark.parametrize(
+    "store",
+    [
+        "ds_mad: fs, tm_mad: qcow2, attributes:"
+        " {NFS_AUTO_ENABLE: true, NFS_AUTO_HOST: filer.real.org, NFS_AUTO_PATH: /one}",
+        "ds_mad: fs, tm_mad: qcow2, attributes: {BRIDGE_LIST: node1 filer.real.org}",
+        "ds_mad: rsync, attributes: {RSYNC_HOST: 192.0.2.9, RSYNC_USER: one}",
+        "ds_mad: restic, attributes: {RESTIC_SFTP_SERVER: filer.real.org, RESTIC_PASSWORD: x}",
+        "ds_mad: restic, attributes: {RESTIC_S3_ENDPOINT: 'https://s3.real.org'}",
+        "ds_mad: ceph, attributes: {CEPH_HOST: '10.20.0.9:6789 192.0.2.9:6789', POOL_NAME: one,"
+        " BRIDGE_LIST: filer.real.org}",
+        "type: system, tm_mad: ssh, attributes: {REPLICA_HOST: filer.real.org}",
+    ],
+)
+def test_guests_know_no_real_server_of_a_datastore(example, store: str, rehearsal: bool) -> None:
+    loaded = read_site(with_datastore(example, store))
+    found = lab_site(loaded, loaded.site.nodes, rehearsal=rehearsal)
+    assert "real.org" not in found.text
+    assert "192.0.2.9" not in found.text
+    assert found.cut_off == ("opennebula.datastores.real",)
+    assert found.left_out == ()
+    assert "real" in check_text(found.text, example).opennebula.datastores
+
+
+def test_a_bucket_of_the_default_s3_service_is_not_reached(example: Path) -> None:
+    store = "ds_mad: restic, attributes: {RESTIC_BACKEND: S3, RESTIC_S3_BUCKET: b}"
+    loaded = read_site(with_datastore(example, store))
+    site = check_text(lab_site(loaded, loaded.site.nodes, rehearsal=True).text, example)
+    assert site.opennebula.datastores["real"].attributes["RESTIC_S3_ENDPOINT"].endswith(".invalid")
+
+
+def test_servers_inside_the_lab_stay_and_other_nodes_do_not(example: Path) -> None:
+    loaded = read_site(
+        with_datastore(example, "ds_mad: rsync, attributes: {RSYNC_HOST: 10.20.0.9}")
+    )
+    text = lab_site(loaded, ("control1", "node1"), rehearsal=False).text
+    stores = check_text(text, example).opennebula.datastores
+    assert stores["real"].attributes == {"RSYNC_HOST": "10.20.0.9"}
+    assert stores["shared_images"].attributes == {"BRIDGE_LIST": "node1"}
+
+
+def test_the_queue_of_a_lab_reports_to_no_real_server(tmp_path: Path) -> None:
+    text = (ROOT / "extensions/molecule/batch/inventory/site.yml").read_text()
+    real = "    AccountingStorageHost: db.real.org\n    jobcomploc: http://db.real.org/jobs\n"
+    (tmp_path / "site.yml").write_text(text.replace("  settings:\n", f"  settings:\n{real}"))
+    found = lab_site(read_site(tmp_path), ("control1",), rehearsal=False)
+    assert "real.org" not in found.text
+    assert "ResumeTimeout: 180" in found.text
