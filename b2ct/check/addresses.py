@@ -2,12 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Iterator
+from ipaddress import ip_address
+from typing import Final
+from urllib.parse import urlsplit
+
+from b2ct.check.leases import FENCE_ADDRESSES
 from b2ct.check.named import report_missing
 from b2ct.check.networks import Address, Side, all_sides
 from b2ct.check.report import Report, short_list
 from b2ct.check.setups import is_described
 from b2ct.model import Addresses, Node, Site, as_addresses, merged_hardware
 from b2ct.yaml_path import YamlPath
+
+#: Fence agents that log in to the host of a virtual machine, which may be another node.
+_ON_A_HOST: Final = ("fence_virsh", "fence_vbox", "fence_pve")
 
 
 def node_addresses(report: Report) -> None:
@@ -55,6 +65,58 @@ def node_addresses(report: Report) -> None:
                     )
                 taken.setdefault(address, path)
             _router_advertisements(report, path, as_addresses(value), network)
+
+
+def other_machines(report: Report) -> None:
+    """No node has the address of a management board, or of a server that it is not meant to be."""
+    site = report.site
+    own: list[tuple[Address, YamlPath]] = [
+        (address, ("nodes", name, "addresses", network))
+        for name, node in site.nodes.items()
+        for network, value in node.addresses.items()
+        for address in as_addresses(value).fixed.values()
+    ]
+    own += [
+        (address, ("networks", name, "service_addresses", vip))
+        for name, network in site.networks.items()
+        for vip, address in network.service_addresses.items()
+    ]
+    for text, title, where, cannot_be in _others(site):
+        other = _address(text)
+        for path in (path for address, path in own if address == other):
+            message = f"{other} is {title} on line {report.line(where)}"
+            if cannot_be is None or (path[0] == "nodes" and path[1] in cannot_be):
+                report.fault(path, message, "choose a free address", depends_on=[where])
+            else:
+                hint = "choose a free address, unless you set that server up there: b2ct does not"
+                report.note(path, message, hint, depends_on=[where])
+
+
+def _others(site: Site) -> Iterator[tuple[str, str, YamlPath, tuple[str, ...] | None]]:
+    """Iterate over address, title, place, and the nodes that it cannot be; None for all."""
+    for name, node in site.nodes.items():
+        where: YamlPath = (
+            ("nodes", name, "fence") if node.fence else ("hardware", node.hardware or "", "fence")
+        )
+        for device in site.resolved[name].fence:
+            for key in FENCE_ADDRESSES:
+                if key in device.options and device.agent not in _ON_A_HOST:
+                    yield device.options[key], f"the fence device of {name}", where, None
+    for portal in site.san.iscsi.portals if site.san and site.san.iscsi else ():
+        yield portal, "an iSCSI portal", ("san", "iscsi", "portals"), tuple(site.cluster_nodes)
+    for server in site.site.dns.servers:
+        yield str(server), "a name server", ("site", "dns", "servers"), ()
+    for host in site.site.time_servers:
+        yield host, "a time server", ("site", "time_servers"), ()
+
+
+def _address(text: str) -> Address | None:
+    """Return the address in a text that may have a port; None for a name."""
+    with contextlib.suppress(ValueError):
+        return ip_address(text)
+    with contextlib.suppress(ValueError):
+        return ip_address(urlsplit(f"//{text}").hostname or "")
+    return None
 
 
 def _attached(site: Site, node: Node) -> set[str] | None:

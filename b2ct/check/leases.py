@@ -38,7 +38,7 @@ _MAC: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}", re.IGNORECASE)
 #: Without ``mac``, a MAC address is ``MAC_PREFIX`` of oned.conf and the IPv4 address.
 _MAC_PREFIX: Final = "02:00"
 #: Options of fence agents with the address of the device.
-_FENCE_ADDRESSES: Final = ("ip", "ipaddr")
+FENCE_ADDRESSES: Final = ("ip", "ipaddr")
 
 
 @dataclass(frozen=True)
@@ -249,7 +249,7 @@ def _nodes(site: Site) -> Iterator[_Holder]:
             yield _Holder(mac, f"the address of {card} of {name}", (*path, "macs", card))
         where = (*path, "fence") if node.fence else ("hardware", node.hardware or "", "fence")
         for device in site.resolved[name].fence:
-            for key in _FENCE_ADDRESSES:
+            for key in FENCE_ADDRESSES:
                 if key in device.options:
                     yield _Holder(device.options[key], f"the fence device of {name}", where)
 

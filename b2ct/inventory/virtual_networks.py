@@ -38,7 +38,7 @@ def network_variable(site: Site, common: dict[str, Any], section: CloudNetwork) 
     attributes = {
         **(_attributes(site, site.networks[one.below]) if one.below else {}),
         **_tagging(one),
-        **_against_spoofing(section, ranges),
+        **against_spoofing(section, ranges),
         **plain.get("attributes", {}),
     }
     written = attributes.get("CONF", "")
@@ -64,7 +64,7 @@ def _tagging(one: Wiring) -> dict[str, Any]:
     return {key: value for key, value in found.items() if value is not None}
 
 
-def _against_spoofing(section: CloudNetwork, ranges: Sequence[CloudRange]) -> dict[str, str]:
+def against_spoofing(section: CloudNetwork, ranges: Sequence[CloudRange]) -> dict[str, str]:
     """Let a machine send only from its own addresses, as far as OpenNebula knows them."""
     if section.vn_mad not in FILTERING:
         return {}

@@ -47,6 +47,9 @@ class Workers(Model):
     )
     started_by: StartedBy = Field(StartedBy.DIRAC, description="What starts them")
     network: CloudName = Field(description="Virtual network that they are connected to")
+    own_network: bool = Field(
+        False, description="Whether no other user of OpenNebula gets an address in that network"
+    )
     attributes: Attributes = Field(
         default_factory=dict,
         description="Further attributes of the template, as OpenNebula names them",

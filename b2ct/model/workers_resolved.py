@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ipaddress import IPv4Network, IPv6Network, ip_address, summarize_address_range
 from typing import Final
 
 from b2ct.model.cloud import (
@@ -14,7 +15,7 @@ from b2ct.model.cloud import (
     Quota,
     Right,
 )
-from b2ct.model.cloud_resolved import virtual_networks
+from b2ct.model.cloud_resolved import address_ranges, virtual_networks
 from b2ct.model.install import OpenNebula
 from b2ct.model.site import Site
 from b2ct.model.workers import Workers
@@ -50,6 +51,29 @@ def with_workers(site: Site) -> OpenNebula:
             "hooks": {HOOK: hook, **cloud.hooks},
         }
     )
+
+
+def own_networks(site: Site) -> dict[str, str]:
+    """Return the virtual networks that only workers may use, with the first ones that say so."""
+    return {one.network: name for name, one in reversed(site.workers.items()) if one.own_network}
+
+
+def leased(site: Site, network: str) -> list[IPv4Network | IPv6Network] | None:
+    """Return exactly the addresses that a virtual network hands out, as subnets.
+
+    None if they are not known: its machines get them from DHCP or a router, or a range is wrong.
+    """
+    section = virtual_networks(site)[network]
+    found: list[IPv4Network | IPv6Network] = []
+    for part in address_ranges(site, network, section):
+        texts = {"IP4": [part.ip], "IP6_STATIC": [part.ip6], "IP4_6_STATIC": [part.ip, part.ip6]}
+        for text in texts.get(part.type, [None]):
+            try:
+                first = ip_address(text or "")
+                found += summarize_address_range(first, first + (part.size - 1))
+            except ValueError:
+                return None
+    return found or None
 
 
 def _templates(site: Site) -> dict[str, CloudTemplate]:

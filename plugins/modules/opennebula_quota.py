@@ -25,6 +25,12 @@ options:
   group:
     description: Name of the group.
     type: str
+  all_users:
+    description:
+      - Manage oned's default quota instead, which holds where a user's own limit is C(default).
+      - There C(default) is the same as C(unlimited).
+    type: bool
+    choices: [true]
   vm:
     description:
       - Limits for virtual machines, such as C(VMS), C(CPU), C(MEMORY) (in MB), C(RUNNING_VMS) and
@@ -104,10 +110,20 @@ class Quota(Kind):
         return "user" if self.params["user"] else "group"
 
     @property
+    def unset(self) -> str:
+        """The value of a limit that nobody has set."""
+        return _WORDS["unlimited" if self.params["all_users"] else "default"]
+
+    @property
     def label(self) -> str:
+        if self.params["all_users"]:
+            return "all users"
         return f"{self.whose} {self.params[self.whose]!r}"
 
     def find(self) -> Element | None:
+        if self.params["all_users"]:
+            defaults: Element = self.client.info("one.userquota.info")
+            return defaults
         number = self.directory.number(self.whose, self.params[self.whose])
         if number < 0:
             return None
@@ -158,7 +174,10 @@ class Quota(Kind):
         present: dict[str, str],
     ) -> list[Step]:
         word, ident = what
-        differing = {k: v for k, v in requested.items() if not _equal(v, present.get(k, "-1"))}
+        requested = {k: self.unset if v == "-1" else v for k, v in requested.items()}
+        differing = {
+            k: v for k, v in requested.items() if not _equal(v, present.get(k, self.unset))
+        }
         if not differing:
             return []
         # oned resets every metric that a call does not contain to its default, so all are sent.
@@ -167,15 +186,12 @@ class Quota(Kind):
         where = f" ({word.lower()} {ident})" if ident else ""
         for key, value in differing.items():
             name = f"{word.lower()}{where}.{key}"
-            plan.before[name] = _NAMES.get(present.get(key, "-1"), present.get(key))
+            plan.before[name] = _NAMES.get(present.get(key, self.unset), present.get(key))
             plan.after[name] = _NAMES.get(value, value)
-        return [
-            Step(
-                f"limit {shown} for {self.label}{where}",
-                f"one.{self.whose}.quota",
-                (number_of(element, "ID"), texts.compose({word: sent})),
-            )
-        ]
+        words, text = f"limit {shown} for {self.label}{where}", texts.compose({word: sent})
+        if self.params["all_users"]:
+            return [Step(words, "one.userquota.update", (text,))]
+        return [Step(words, f"one.{self.whose}.quota", (number_of(element, "ID"), text))]
 
 
 def _present(element: Element, word: str) -> dict[str, dict[str, str]]:
@@ -215,9 +231,10 @@ def main() -> None:
     run(
         Quota,
         {"user": {"type": "str"}, "group": {"type": "str"}}
+        | {"all_users": {"type": "bool", "choices": [True]}}
         | {option: {"type": "dict"} for option in _SECTIONS},
-        required_one_of=[("user", "group")],
-        mutually_exclusive=[("user", "group")],
+        required_one_of=[("user", "group", "all_users")],
+        mutually_exclusive=[("user", "group", "all_users")],
     )
 
 

@@ -284,6 +284,8 @@ METHODS: dict[str, Method] = {
     "one.user.delgroup": ("ii", people.user_delgroup),
     "one.user.chgrp": ("ii", people.user_chgrp),
     "one.user.quota": ("is", people.quota("user")),
+    "one.userquota.info": ("", people.userquota_info),
+    "one.userquota.update": ("s", people.userquota_update),
     "one.user.delete": ("i?b", _with_flag(people.user_delete)),
     "one.group.allocate": ("s", people.group_allocate),
     "one.group.addadmin": ("ii", people.group_addadmin),

@@ -350,6 +350,30 @@ def quota(kind: str) -> Any:
     return set_quota
 
 
+def _default_user(world: World) -> dict[str, Any]:
+    """Give oned's default quota in the form of a user who has no machines."""
+    return {"id": -1, "quotas": world.data.setdefault("default_user_quotas", {})}
+
+
+def userquota_info(oned: Any, user: Any) -> str:
+    quotas = quotas_xml(oned.world, _default_user(oned.world))
+    return f"<DEFAULT_USER_QUOTAS>{quotas}</DEFAULT_USER_QUOTAS>"
+
+
+def userquota_update(oned: Any, user: Any, text: str) -> str:
+    """Merge limits into the default quota, where -1 is an error (Quota.cc, is_default)."""
+    oned.world.may(user, "ADMIN", "user", 0)
+    for word in _METRICS:
+        metrics = _metrics(oned.world, word)
+        for wanted in at.every(at.parse(text), word):
+            if "-1" in wanted.values():
+                raise RefusalError(ACTION, f"Negative limits or bad format in quota {word}")
+            _set_one(
+                _default_user(oned.world), word, metrics, dict.fromkeys(metrics, "-2") | wanted
+            )
+    return userquota_info(oned, user)
+
+
 def _set_one(one: Any, word: str, metrics: list[str], wanted: dict[str, str]) -> None:
     ident = "" if word == "VM" else wanted.get("ID", "")
     limits = {metric: _limit(wanted.get(metric) or "-1") for metric in metrics}
@@ -400,10 +424,14 @@ def _usage(world: World, one: Any) -> dict[str, dict[str, dict[str, float]]]:
 def quota_problem(world: World, user: Any, needs: dict[str, dict[str, dict[str, float]]]) -> str:
     """Say which limit another machine would exceed; oneadmin and its group have none."""
     for noun, one in (("user", user), ("group", world.get("group", user["gid"]))):
-        used = _usage(world, one) if one["quotas"] and one["id"] else {}
+        defaults = _default_user(world)["quotas"] if noun == "user" else {}
+        used = _usage(world, one) if (one["quotas"] or defaults) and one["id"] else {}
         for word in used and needs:
             for ident, asked in needs[word].items():
-                limits = one["quotas"].get(word, {}).get(ident, {})
+                own = one["quotas"].get(word, {}).get(ident, {})
+                limits = defaults.get(word, {}).get(ident, {}) | {
+                    metric: limit for metric, limit in own.items() if limit != "-1"
+                }
                 there = used.get(word, {}).get(ident, {})
                 for metric, limit in limits.items():
                     more = asked.get(metric.removeprefix("RUNNING_"), 0)

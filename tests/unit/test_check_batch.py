@@ -115,7 +115,7 @@ def test_a_published_image_may_have_slurm(tmp_path: Path) -> None:
 
 
 def test_advice(tmp_path: Path) -> None:
-    text, _ = altered(HERE, users("phys") + workers(SLURM), DEBIAN)
+    text, _ = altered(HERE, users("phys") + workers(f"{SLURM}\nown_network: true"), DEBIAN)
     (note,) = (one for one in notes(tmp_path, text) if "batch" in one)
     assert "which has no volume for them: they could fill the disk of the system" in note
     text, _ = altered(HERE, f"{users('phys')}{workers()}", DEBIAN)
@@ -145,7 +145,8 @@ def test_the_controller_gets_the_workers_and_opens_its_ports_to_them(tmp_path: P
     assert variables["batch_passwords"].keys == ("belle_jobs",)
     opened = {one["name"]: one for one in variables["base_firewall_rules"]}
     assert opened["Slurm"]["ports"] == ["6817", "60001-61000"]
-    assert opened["Slurm"]["sources"] == ["10.30.0.0/16"]
+    assert opened["Slurm"]["sources"] == variables["batch_networks"]
+    assert variables["batch_networks"][0] == "10.30.1.0/24"
     assert not [name for name in found.host_variables["node1"] if name.startswith("batch_")]
 
 

@@ -13,6 +13,7 @@ from b2ct.model.pair import front_end_pair
 from b2ct.model.ports import NFS_PORT, ONED_PORT, SLURMCTLD_PORT, SRUN_PORTS
 from b2ct.model.service import Ports, Secret
 from b2ct.model.workers import Workers
+from b2ct.model.workers_resolved import leased
 
 
 def batch_members(site: Site) -> tuple[str, ...]:
@@ -25,7 +26,7 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     """Return the ports of the controller, for its workers."""
     if node.name != batch_node(site):
         return ()
-    workers = tuple(_subnets(site))
+    workers = tuple(worker_addresses(site))
     return (
         Ports("Slurm", (SLURMCTLD_PORT, SRUN_PORTS), workers),
         Ports("homes of the batch queue", (NFS_PORT,), workers),
@@ -41,7 +42,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "batch_endpoint": _endpoint(site, node),
         "batch_pools": [_pool(site, node, name, one) for name, one in workers.items()],
         "batch_passwords": Secret(PASSWORDS, keys=tuple(workers)),
-        "batch_networks": _subnets(site),
+        "batch_networks": worker_addresses(site),
         "batch_users": [
             {"name": one.name, "comment": one.full_name, "ssh_keys": list(one.ssh_keys)}
             for one in site.batch.users
@@ -86,11 +87,15 @@ def _network(site: Site, one: Workers) -> str:
     return (virtual.network if virtual is not None else None) or one.network
 
 
-def _subnets(site: Site) -> list[str]:
-    """Return the subnets of the workers; of a network that is not the site's, nothing is known."""
+def worker_addresses(site: Site) -> list[str]:
+    """Return the addresses that the workers can have, as subnets.
+
+    Where OpenNebula does not know them, which ``b2ct check`` refuses, these are whole subnets.
+    """
     found: list[str] = []
     for one in batch_workers(site).values():
         network = site.networks.get(_network(site, one))
         sides = (network.ipv4, network.ipv6) if network is not None else ()
-        found += [str(side.subnet) for side in sides if side is not None]
-    return list(dict.fromkeys(found)) or list(site.subnets)
+        whole = [side.subnet for side in sides if side is not None] or site.subnets
+        found += map(str, leased(site, one.network) or whole)
+    return list(dict.fromkeys(found))

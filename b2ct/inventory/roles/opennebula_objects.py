@@ -28,7 +28,7 @@ from b2ct.model.datastores import BUILT_IN, datastores
 from b2ct.model.pair import front_end_pair
 from b2ct.model.service import Secret
 from b2ct.model.vault_values import secret_keys, with_secrets
-from b2ct.model.workers_resolved import with_workers
+from b2ct.model.workers_resolved import own_networks, with_workers
 
 #: The variable of the vault that maps users to their passwords.
 PASSWORDS = "vault_opennebula_user_passwords"
@@ -60,7 +60,7 @@ def site_variables(site: Site) -> dict[str, Any]:
             _plain(name, group, {"admins", "attributes"}) for name, group in cloud.groups.items()
         ],
         "opennebula_objects_users": [_user(name, user) for name, user in cloud.users.items()],
-        "opennebula_objects_quotas": _quotas(cloud),
+        "opennebula_objects_quotas": _quotas(cloud) + _default_quotas(site),
         "opennebula_objects_acls": [rule.model_dump(mode="json") for rule in cloud.acls],
         "opennebula_objects_hooks": _named(cloud.hooks.items()),
     }
@@ -172,6 +172,15 @@ def _file(site: Site, cloud_image: str) -> dict[str, Any]:
         return {"file": str(image.system), "sha256": image.sha256} if image is not None else {}
     record = stored_image(cloud_image)
     return {"file": record.path, "sha256": record.sha256} if record is not None else {}
+
+
+def _default_quotas(site: Site) -> list[dict[str, Any]]:
+    """Close the workers' own networks to users without a quota there, also to future ones.
+
+    Permissions cannot do that: the default VDC lets each group use every virtual network.
+    """
+    closed = {network: {"LEASES": 0} for network in own_networks(site)}
+    return [{"all_users": True, "networks": closed}] if closed else []
 
 
 def _quotas(cloud: CloudObjects) -> list[dict[str, Any]]:

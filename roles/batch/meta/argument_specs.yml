@@ -48,7 +48,7 @@ argument_specs:
       batch_networks:
         type: list
         elements: str
-        description: Subnets of the machines. They may mount the homes.
+        description: Subnets with the addresses that only the machines can have. They may mount the homes, and act there as any user.
       batch_users:
         type: list
         elements: dict

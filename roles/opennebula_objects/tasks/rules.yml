@@ -6,13 +6,14 @@
     ca_file: "{{ opennebula_objects_ca_file or omit }}"
     user: "{{ item.user | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
+    all_users: "{{ item.all_users | default(omit) }}"
     vm: "{{ item.vm | default(omit) }}"
     datastores: "{{ item.datastores | default(omit) }}"
     networks: "{{ item.networks | default(omit) }}"
     images: "{{ item.images | default(omit) }}"
   loop: "{{ opennebula_objects_quotas }}"
   loop_control:
-    label: "{{ item.group | default(item.user) }}"
+    label: "{{ item.group | default(item.user) | default('all users') }}"
 
 - name: Manage the ACL rules
   b2ct.cloud.opennebula_acl:

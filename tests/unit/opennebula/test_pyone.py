@@ -30,7 +30,10 @@ OPTIONAL = {
 }
 #: Elements in which every child is optional.
 FREE = {"MONITORING", "BACKUP_CONFIG"}
-READING = sorted(name for name in METHODS if name.endswith((".info", ".infoextended")))
+#: The vendor has no schema for the default quota.
+READING = sorted(
+    {name for name in METHODS if name.endswith((".info", ".infoextended"))} - {"one.userquota.info"}
+)
 
 
 def faults(parsed: Any, place: str = "") -> Iterator[str]:

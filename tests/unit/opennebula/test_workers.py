@@ -83,6 +83,36 @@ def test_dirac_fills_the_cloud_again_and_again(
             _fill(dirac, oned, access, model, hooks, tmp_path)
 
 
+@pytest.mark.slow
+def test_nobody_else_gets_an_address_in_an_own_network(
+    site: Path, tmp_path: Path, make_oned: Callable[..., Oned]
+) -> None:
+    """Not even a user whom site.yml does not know, and who is added later."""
+    file = site / "site.yml"
+    file.write_text(file.read_text().replace("number: 3", "number: 3\n    own_network: true"))
+    with make_oned(hooks=tmp_path) as oned:
+        cloud = Cloud(oned, tmp_path / "one_auth")
+        played(cloud, tmp_path, "--limit", "control1", site=site)
+        admin = Client(oned)
+        admin("one.user.allocate", "eve", "her-password", "", [])
+        admin("one.secgroup.chmod", 100, *[1, 1, 0, 0, 0, 0, 1, 0, 0])  # that of public
+        card = 'NIC=[NETWORK="{}",NETWORK_UNAME="oneadmin"]'
+        started = {}
+        for network in ("private", "public"):
+            text = f'NAME="{network}"\nCPU=1\nMEMORY=1\n{card.format(network)}'
+            template = admin("one.template.allocate", text)
+            admin("one.template.chmod", template, *[1, 1, 0, 0, 0, 0, 1, 0, 0])
+            eve = Client(oned, "eve:her-password")
+            started[network] = eve("one.template.instantiate", template, "")
+        assert "limit of 0 reached for LEASES quota in NETWORK" in str(started["private"])
+        assert isinstance(started["public"], int)
+        assert isinstance(Client(oned, f"belle:{BELLE}")("one.template.instantiate", 0, ""), int)
+        closed = {"all_users": True, "networks": {"private": {"LEASES": 0}}}
+        assert cloud.run("quota", **closed)["changed"] is False
+        assert cloud.run("quota", **closed, state="absent")["changed"] is True
+        assert cloud.run("quota", **closed, state="absent")["changed"] is False
+
+
 def _fill(dirac: Dirac, oned: Oned, access: Access, model: Site, hooks: Path, folder: Path) -> None:
     def finish() -> None:
         """Let all workers switch themselves off, as after their last job."""

@@ -41,6 +41,7 @@ workers:
     number: 3
     started_by: slurm
     network: service
+    own_network: true
 
 batch:
   users:
