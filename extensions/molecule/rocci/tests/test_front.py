@@ -87,7 +87,7 @@ def test_inside_of_its_protection(ask: Ask, host: Host) -> None:
 
 
 def test_it_reaches_only_the_port_of_oned(ask: Ask, host: Host) -> None:
-    """Also after a restart of nftables, which on EL removes all tables."""
+    """Also after a restart of nftables, which removes all tables."""
     host.check_output(
         "systemd-run --unit=listener --socket-property=ListenStream=127.0.0.1:2633"
         " --socket-property=ListenStream=127.0.0.1:3306 sleep infinity"
@@ -101,6 +101,8 @@ def test_it_reaches_only_the_port_of_oned(ask: Ask, host: Host) -> None:
     try:
         host.check_output("runuser --user nobody -- bash -c ': </dev/tcp/127.0.0.1/3306'")
         assert reached() == {"2633": "done", "3306": "ConnectionRefusedError"}
+        # The EL-like image has Debian's unit, but not its file.
+        host.check_output("touch /etc/nftables.conf")
         host.check_output("systemctl start nftables && systemctl restart nftables")
         assert reached() == {"2633": "done", "3306": "ConnectionRefusedError"}
     finally:
