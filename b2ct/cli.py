@@ -31,6 +31,7 @@ COMMANDS: dict[str, str] = {
     "plan": "plan",
     "deploy": "deploy",
     "verify": "verify",
+    "prune": "prune",
     "vm": "vm",
     "ha": "ha",
     "san": "san",

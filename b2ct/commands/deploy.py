@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import json
 import shlex
 import sys
 import time
@@ -44,6 +45,9 @@ def command(
     cause and run the command again: it continues there. If a node other than a control node does
     not answer, the others are deployed without it, and the run ends by naming it.
 
+    Access that site.yml no longer grants is withdrawn. The run ends by naming all else that b2ct
+    made and site.yml no longer has; `b2ct prune` removes that.
+
     Cloud images that the site needs and that are not on this machine yet are downloaded first.
 
     Ansible's complete output is written to a log that only you can read, without the secrets of the
@@ -60,6 +64,7 @@ def command(
     from b2ct.deploy import stages
     from b2ct.deploy.run import deploy
     from b2ct.deploy.view import view
+    from b2ct.leftovers import report, sources
 
     chosen = stages.select_stages(names)
     ready = prepare(site, limit, vault, login, check=False, verbosity=verbose, stages=chosen)
@@ -78,6 +83,14 @@ def command(
         left = chosen[len(ends) - 1 :] if names else ()
         click.echo(f"{failure}\n{_again(site, left, limit)}\nLog: {path}", err=True)
         click.get_current_context().exit(EXIT_FAILED)
+    if chosen != (stages.PRECHECK,):
+        silent = {one.host for one in unfinished if one.unreachable}
+        found = sources.search_selected(ready.loaded.site, ready.selected, silent)
+        if not as_json:
+            click.echo(report.text(found.leftovers, found.unknown), nl=False)
+        elif found.leftovers or found.unknown:
+            event = {"event": "leftovers", **report.as_json(found.leftovers, found.unknown)}
+            click.echo(json.dumps(event, ensure_ascii=False))
     behind = [name for name in ready.selected.hosts if name in {one.host for one in unfinished}]
     count = human_count(len(ready.selected.hosts) - len(behind), "host")
     done = ", ".join(end.stage for end in ends if not end.skipped)

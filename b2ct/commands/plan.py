@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -42,7 +43,8 @@ def command(
     tasks that depend on earlier changes, above all on a new node; the plan lists these tasks.
     Like a deployment, the plan ends if the precheck finds a problem or a control node does not
     answer, goes on without other nodes that do not answer, and skips roles for which nothing has
-    changed, unless you give --full or their stage.
+    changed, unless you give --full or their stage. It also names what b2ct made and site.yml no
+    longer has.
 
     The exit code is 0 with and without changes; with --exit-code it is 3 if there are changes. It
     is 1 if the plan of a host is incomplete, 2 for bad input and 130 after Ctrl-C.
@@ -58,6 +60,7 @@ def command(
     from b2ct.deploy.plan import Planner
     from b2ct.deploy.run import run_check_mode
     from b2ct.deploy.view import Quiet
+    from b2ct.leftovers import sources
 
     chosen = stages.select_stages(names)
     ready = prepare(site, limit, vault, login, check=True, verbosity=verbose)
@@ -70,6 +73,9 @@ def command(
         stopped = run_check_mode(runner, chosen)
     shown.close()
     plan = planner.plan(ready.selected.hosts, stopped.stage if stopped else "")
+    if not stopped:
+        found = sources.search_selected(ready.loaded.site, ready.selected, planner.silent)
+        plan = replace(plan, leftovers=tuple(found.leftovers), not_searched=found.unknown)
     output = plan_text.json_text(plan) if as_json else plan_text.text(plan, diffs=diffs)
     click.echo(output, nl=False)
     if plan.unknown:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -74,7 +75,8 @@ def command(
     NODE is a node or group; by default all nodes are checked. Each check is one line of the report;
     a failed check also shows the reason and the last lines of the unit's journal. A node that does
     not answer, or on which nothing could be checked, counts as a failure. Put your own checks into
-    the folder checks/ beside site.yml.
+    the folder checks/ beside site.yml. The report also names what b2ct made and site.yml no longer
+    has; that is a failure only if it still gives access.
 
     Nothing is changed on the nodes. If site.yml names a template under opennebula.test_template, a
     virtual machine is started from it, and removed again.
@@ -90,6 +92,7 @@ def command(
     """
     from b2ct import verify
     from b2ct.commands._deploy import warn_of_other_run
+    from b2ct.leftovers import sources
 
     if sign is not None and html is None:
         raise B2ctError("--sign needs an acceptance report", "add --html FILE")
@@ -100,6 +103,11 @@ def command(
     with ProgressPrinter(unit="hosts") as progress:
         limits = verify.Limits(workers=workers, narrow=bool(only))
         report = verify.verify(loaded.site, fleet, areas, limits, progress)
+    if any(area.name == "leftovers" for area in areas):
+        silent = {check.host for check in report.failed if check.area == verify.CONNECTION}
+        asked = tuple(target for target in fleet.targets if target.name not in silent)
+        found = sources.search(loaded.site, replace(fleet, targets=asked))
+        report = replace(report, leftovers=tuple(found.leftovers), not_searched=found.unknown)
     to_stdout = json_file is not None and str(json_file) == "-"
     if to_stdout:
         click.echo(verify.json_text(report), nl=False)

@@ -105,10 +105,16 @@ def _account(arguments: Mapping[str, Any], item: Item) -> str:
     return f"{verb} the account {name}"
 
 
+def _withdrawal(arguments: Mapping[str, Any], item: Item) -> str:
+    names = ", ".join(line for diff in item.diffs for line in diff.before.splitlines())
+    return f"withdraw access: {names}" if names else ""
+
+
 _DESCRIPTIONS: tuple[tuple[frozenset[str], Callable[[Mapping[str, Any], Item], str]], ...] = (
     (_FILES, _file),
     (frozenset({"file"}), _path),
     (_PACKAGES, _packages),
     (_SERVICES, _service),
     (_ACCOUNTS, _account),
+    (frozenset({"withdraw"}), _withdrawal),
 )

@@ -10,6 +10,7 @@ from enum import IntEnum
 from b2ct.deploy.description import describe
 from b2ct.deploy.events import Diff, Event, Item, Notified, Result, Status, Task
 from b2ct.deploy.run import StageEnd, View
+from b2ct.leftovers import model as leftover
 
 
 class Risk(IntEnum):
@@ -75,6 +76,8 @@ class Plan:
     stopped: str = ""
     #: What a deployment would go on without; also in ``unknown`` if it is about one of ``hosts``.
     unfinished: tuple[Unknown, ...] = ()
+    leftovers: tuple[leftover.Leftover, ...] = ()
+    not_searched: tuple[leftover.Unknown, ...] = ()
 
     def of(self, host: str) -> tuple[Change, ...]:
         """Return the changes of one host."""
@@ -91,6 +94,8 @@ class Planner(View):
     """Collect the changes that the stages report, and pass all events on to a view."""
 
     view: View
+    #: The hosts that did not answer.
+    silent: set[str] = field(default_factory=set)
     _stage: str = ""
     _results: list[tuple[str, Result]] = field(default_factory=list)
     _handlers: list[Task] = field(default_factory=list)
@@ -119,6 +124,7 @@ class Planner(View):
         self._unfinished += [
             Unknown(one.host, end.stage, one.task, one.message) for one in end.unfinished
         ]
+        self.silent |= {one.host for one in end.unfinished if one.unreachable}
         self.view.ended(end)
 
     def plan(self, hosts: Iterable[str], stopped: str = "") -> Plan:

@@ -10,6 +10,7 @@ from textwrap import indent
 from b2ct.console import human_count
 from b2ct.deploy.plan import Change, Plan, Risk
 from b2ct.deploy.stages import PRECHECK
+from b2ct.leftovers import report
 
 _TAGS = {
     Risk.NONE: "",
@@ -39,6 +40,7 @@ def text(plan: Plan, *, diffs: bool = False) -> str:
                 f"The stage {unknown.stage} cannot be foreseen:",
                 indent(unknown.message, "  "),
             ]
+    lines += report.text(plan.leftovers, plan.not_searched).splitlines()
     lines.append(summary(plan))
     return "\n".join(lines) + "\n"
 
@@ -88,6 +90,7 @@ def json_text(plan: Plan) -> str:
             for host in plan.hosts
         ],
         "unknown": [asdict(found) for found in plan.unknown if not found.host],
+        **report.as_json(plan.leftovers, plan.not_searched),
     }
     return json.dumps(shown, indent=2, ensure_ascii=False) + "\n"
 

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import contextlib
+from collections.abc import Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
+from b2ct.errors import B2ctError
+from b2ct.leftovers import nodes
 from b2ct.leftovers.model import Leftover, Source, Unknown
-from b2ct.remote.fleet import Fleet
+from b2ct.model import Site
+from b2ct.process import contained
+from b2ct.remote.connection import socket_folder
+from b2ct.remote.fleet import Fleet, SelectedHosts
 from b2ct.remote.hosts import RemoteHosts
 
 #: In the order in which their leftovers are removed.
-SOURCES: Final[tuple[Source, ...]] = ()
+SOURCES: Final[tuple[Source, ...]] = (nodes,)
 
 
 @dataclass(frozen=True)
@@ -21,6 +27,32 @@ class Found:
 
     leftovers: Mapping[Leftover, Source]
     unknown: tuple[Unknown, ...] = ()
+
+
+@contextlib.contextmanager
+def connect(site: Site, fleet: Fleet) -> Iterator[RemoteHosts]:
+    """Open connections to the nodes of a fleet, and leave none of them behind."""
+    with socket_folder() as sockets, contained():
+        yield RemoteHosts(site, {one.name: one.connection for one in fleet.targets}, sockets)
+
+
+def search(site: Site, fleet: Fleet) -> Found:
+    """Connect to the nodes of a fleet, and return their leftovers."""
+    with connect(site, fleet) as hosts:
+        return find(hosts, fleet)
+
+
+def search_selected(site: Site, selected: SelectedHosts, silent: Collection[str]) -> Found:
+    """Return the leftovers of the hosts of a run, without asking the ``silent`` ones again."""
+    try:
+        fleet = selected.fleet()
+    except B2ctError as error:
+        # Ansible may reach hosts that b2ct itself does not.
+        return Found({}, tuple(Unknown(name, error.message) for name in selected.hosts))
+    targets = tuple(one for one in fleet.targets if one.name not in silent)
+    found = search(site, replace(fleet, targets=targets))
+    missed = (Unknown(name, "it does not answer") for name in selected.hosts if name in silent)
+    return Found(found.leftovers, (*found.unknown, *missed))
 
 
 def find(hosts: RemoteHosts, fleet: Fleet) -> Found:

@@ -10,6 +10,7 @@ from textwrap import indent
 from xml.etree import ElementTree as Xml
 
 from b2ct.console import human_count, human_time
+from b2ct.leftovers import report as leftovers
 from b2ct.operate.machine_report import step_lines
 from b2ct.verify.model import Check, HostResult, Outcome, Report
 
@@ -20,6 +21,7 @@ def text(report: Report, *, verbose: bool = True) -> str:
     """Return a line for each check; unless ``verbose``, only the number of the passed ones."""
     alike = {check: checks for checks in report.failures for check in checks}
     lines = [line for host in report.hosts for line in _host(host, alike, verbose=verbose)]
+    lines += leftovers.text(report.leftovers, report.not_searched).splitlines()
     lines.append(summary(report))
     return "\n".join(lines) + "\n"
 
@@ -106,6 +108,7 @@ def json_text(report: Report) -> str:
             }
             for host in report.hosts
         ],
+        **leftovers.as_json(report.leftovers, report.not_searched),
     }
     return json.dumps(shown, indent=2, ensure_ascii=False) + "\n"
 

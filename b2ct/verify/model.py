@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
+from b2ct.leftovers.model import Leftover, Unknown
 from b2ct.operate.machine_report import Step
 
 #: The area of the check that a host can be reached at all.
@@ -81,6 +82,8 @@ class Report:
     seconds: float
     version: str
     hosts: tuple[HostResult, ...]
+    leftovers: tuple[Leftover, ...] = ()
+    not_searched: tuple[Unknown, ...] = ()
 
     @property
     def checks(self) -> tuple[Check, ...]:
@@ -108,8 +111,9 @@ class Report:
 
     @property
     def good(self) -> bool:
-        """Whether the site is accepted: every host checked, nothing failed."""
-        return bool(self.hosts) and all(host.good for host in self.hosts)
+        """Whether the site is accepted: every host checked, nothing failed, no former access."""
+        access = any(one.access for one in self.leftovers)
+        return bool(self.hosts) and all(host.good for host in self.hosts) and not access
 
     def count(self, outcome: Outcome) -> int:
         """Return how many checks ended so."""

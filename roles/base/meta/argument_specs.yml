@@ -99,7 +99,7 @@ argument_specs:
       base_former_admins:
         type: list
         elements: str
-        description: Accounts to lock, with their ssh keys and sudo rights removed. Their files are kept.
+        description: Further accounts to lock, with their ssh keys and sudo rights removed. Admins that b2ct made are locked without being named here.
       base_ssh_keys_exclusive:
         type: bool
         description: Whether other keys are removed from the admins' C(authorized_keys).

@@ -65,7 +65,3 @@
   when: not base_ssh_keys_exclusive
   register: __base_added_keys
   failed_when: __base_added_keys is failed and not ansible_check_mode
-
-- name: Disable former admins' accounts
-  ansible.builtin.include_tasks: former_admins.yml
-  when: base_former_admins | length > 0

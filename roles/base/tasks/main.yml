@@ -31,6 +31,14 @@
   ansible.builtin.include_tasks: ssh.yml
   when: base_ssh_harden and __base_complete
 
+# After ssh, which has shown that a present admin can log in.
+- name: Withdraw the access that is no longer granted
+  ansible.builtin.include_tasks: withdraw.yml
+
+- name: Disable the accounts that are named as former admins
+  ansible.builtin.include_tasks: former_admins.yml
+  when: base_former_admins | length > 0
+
 - name: Set kernel parameters
   ansible.builtin.include_tasks: sysctl.yml
 

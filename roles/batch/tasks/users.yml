@@ -19,6 +19,8 @@
     groups: [batch]
     append: true
     shell: /bin/bash
+    # An account that was locked as a former user's works again.
+    expires: -1
   loop: "{{ batch_users }}"
   loop_control:
     label: "{{ item.name }}"
@@ -42,19 +44,9 @@
   loop_control:
     label: "{{ item.name }}"
 
-- name: Find the authorized keys
-  ansible.builtin.find:
-    paths: /etc/ssh/b2ct-batch
-  register: __batch_keys
-
-- name: Remove the authorized keys of former users
-  ansible.builtin.file:
-    path: "{{ item.path }}"
-    state: absent
-  loop: "{{ __batch_keys.files }}"
-  loop_control:
-    label: "{{ item.path | basename }}"
-  when: item.path | basename not in batch_users | map(attribute='name')
+- name: Lock former users
+  b2ct.cloud.withdraw:
+    batch_users: "{{ batch_users }}"
 
 - name: Let sshd read the keys there
   ansible.builtin.template:

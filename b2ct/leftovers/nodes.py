@@ -1,0 +1,86 @@
+"""The leftovers on nodes: accounts, services and their data.
+
+What counts as one is decided on the node, by the code in plugins/module_utils/leftovers. The role
+``base`` withdraws access with the same code.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Iterator, Mapping
+from functools import cache
+from typing import Any, Final
+
+from b2ct.data import collection_folder
+from b2ct.errors import B2ctError
+from b2ct.leftovers.model import Leftover, Unknown
+from b2ct.remote.fleet import Fleet, Target
+from b2ct.remote.hosts import CommandResult, RemoteHosts
+
+#: Each of them imports only those before it.
+_FILES: Final = ("node", "accounts", "services", "search")
+_PROGRAM: Final = """
+import json, sys, types
+files, request = json.loads(sys.argv[1])
+sys.modules["leftovers"] = types.ModuleType("leftovers")
+for name, text in files:
+    module = sys.modules["leftovers." + name] = types.ModuleType("leftovers." + name)
+    module.__package__ = "leftovers"
+    exec(text, vars(module))
+print(json.dumps(module.answer(request)))
+"""
+#: The variables that tell what belongs on a node.
+VARIABLES: Final = (
+    *("base_admins", "batch_users", "vm_network_gateway", "rocci_enabled"),
+    *("monitoring_enabled", "monitoring_server", "monitoring_nrpe_hosts"),
+)
+#: Time limit of a removal: a cache has millions of files.
+_REMOVE_S: Final = 3600.0
+
+
+def find(hosts: RemoteHosts, fleet: Fleet) -> Iterator[Leftover | Unknown]:
+    """Iterate over the leftovers of all nodes."""
+    commands = {target.name: command(target, fleet) for target in fleet.targets}
+    for node, done in hosts.run_each(commands).items():
+        yield from read_answer(node, done)
+
+
+def remove(hosts: RemoteHosts, fleet: Fleet, leftover: Leftover) -> None:
+    """Remove a leftover, if the node still takes it for one."""
+    (target,) = (one for one in fleet.targets if one.name == leftover.node)
+    request = command(target, fleet, remove=[leftover.kind, leftover.name])
+    for found in read_answer(target.name, hosts.run(target.name, request, timeout_s=_REMOVE_S)):
+        if isinstance(found, Unknown):
+            raise B2ctError(found.reason)
+
+
+def command(target: Target, fleet: Fleet, remove: list[str] | None = None) -> str:
+    """Return the command that lists a node's leftovers, and removes the one of a kind and name."""
+    site = {name: target.variables[name] for name in VARIABLES if name in target.variables}
+    site |= {
+        "group_names": target.groups,
+        "nodes": fleet.groups["all"],
+        "ansible_user": target.connection.user,
+    }
+    python = str(target.variables.get("ansible_python_interpreter", ""))
+    text = json.dumps([_files(), {"site": site, "remove": remove}])
+    return shlex.join([python if python.startswith("/") else "python3", "-c", _PROGRAM, text])
+
+
+def read_answer(node: str, done: CommandResult) -> list[Leftover | Unknown]:
+    """Return the leftovers in the output of :func:`command`, or why there is no answer."""
+    last = (done.reason.splitlines() or ["no answer"])[-1]
+    try:
+        answer: Mapping[str, Any] = {"error": last} if done.code else json.loads(last)
+    except ValueError:
+        answer = {"error": last}
+    if "error" in answer:
+        return [Unknown(node, answer["error"])]
+    return [Leftover(node, **fields) for fields in answer["leftovers"]]
+
+
+@cache
+def _files() -> list[tuple[str, str]]:
+    folder = collection_folder("plugins") / "module_utils/leftovers"
+    return [(name, (folder / f"{name}.py").read_text(encoding="utf-8")) for name in _FILES]

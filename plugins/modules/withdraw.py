@@ -1,0 +1,113 @@
+#!/usr/bin/python
+"""The module ``b2ct.cloud.withdraw``."""
+
+# ruff: noqa: E402 - Ansible expects the imports below the documentation
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+module: withdraw
+short_description: Withdraws the access that b2ct gave, and that is no longer granted
+description:
+  - Locks former admins and former users of the batch queue, removes former keys of admins, and
+    stops services that have left the node. Deletes no account and no data.
+  - Never locks the account that Ansible logs in with, nor any admin while none of O(admins) has an
+    account with a key.
+  - Notes the present admins in C(/var/lib/b2ct/admins).
+author:
+  - The b2ct maintainers
+version_added: "0.1.0"
+options:
+  admins:
+    description: All admins, each with C(name) and C(ssh_keys). Without any, no admin is locked.
+    type: list
+    elements: dict
+    default: []
+  batch_users:
+    description: All users of the batch queue, each with C(name). If omitted, no user is locked.
+    type: list
+    elements: dict
+  groups:
+    description: The node's groups in the inventory of a site. If omitted, no service is stopped.
+    type: list
+    elements: str
+  gateway:
+    description: Whether the node is a gateway of virtual machines.
+    type: bool
+    default: true
+  login:
+    description: The account that Ansible logs in with, if sudo does not tell it.
+    type: str
+    default: ""
+attributes:
+  check_mode:
+    description: Can run in check mode.
+    support: full
+"""
+
+EXAMPLES = r"""
+- name: Lock former admins
+  b2ct.cloud.withdraw:
+    admins: "{{ base_admins }}"
+"""
+
+RETURN = r"""
+withdrawn:
+  description: Kind and name of all that was withdrawn, such as C(admin bob).
+  type: list
+  elements: str
+  returned: success
+standing:
+  description: The access that cannot be withdrawn now, with the reasons.
+  type: list
+  elements: str
+  returned: success
+"""
+
+from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.accounts import note_admins
+from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.node import RefusedError
+from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.search import find
+
+
+def main() -> None:
+    """Run the module."""
+    module = AnsibleModule(
+        argument_spec={
+            "admins": {"type": "list", "elements": "dict", "default": []},
+            "batch_users": {"type": "list", "elements": "dict"},
+            "groups": {"type": "list", "elements": "str"},
+            "gateway": {"type": "bool", "default": True},
+            "login": {"type": "str", "default": ""},
+        },
+        supports_check_mode=True,
+    )
+    site = {
+        "base_admins": module.params["admins"],
+        "batch_users": module.params["batch_users"],
+        "group_names": module.params["groups"],
+        "vm_network_gateway": module.params["gateway"],
+        "ansible_user": module.params["login"],
+        # In check mode the accounts of new admins do not exist yet.
+        "foreseen": module.check_mode,
+    }
+    access = [item for item in find(site) if item.access]
+    due = [item for item in access if not item.blocked]
+    if not module.check_mode:
+        try:
+            for item in due:
+                item.remove()
+            note_admins(module.params["admins"])
+        except (RefusedError, OSError) as error:
+            module.fail_json(msg=str(error))
+    withdrawn = [f"{item.kind} {item.name}" for item in due]
+    module.exit_json(
+        changed=bool(due),
+        withdrawn=withdrawn,
+        standing=[f"{one.name} is not locked: {one.blocked}" for one in access if one.blocked],
+        diff={"before": "".join(f"{line}\n" for line in withdrawn), "after": ""},
+    )
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,259 @@
+"""What has left site.yml loses its access, is named, and is removed by `b2ct prune`."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+from click.testing import _NamedTextIOWrapper
+
+from b2ct.deploy import lock
+from b2ct.leftovers import nodes as source
+from b2ct.leftovers import sources
+from tests.unit.deploy.conftest import ROOT, Run
+from tests.unit.deploy.folder_node import KEY, Node
+from tests.unit.site_texts import BASE, SSH_KEY
+
+OPEN, LOCKED = ("$6$s$h", ""), ("!$6$s$h", "1")
+WITHDRAW = """\
+- name: Base
+  hosts: node1
+  gather_facts: false
+  tasks:
+    - ansible.builtin.include_role: {name: b2ct.cloud.base, tasks_from: withdraw.yml}
+"""
+
+
+@pytest.fixture
+def node(tmp_path: Path, site: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
+    """Return node1, a hypervisor with the site's admin; the other nodes have nothing at all."""
+    monkeypatch.setattr(sources, "SOURCES", (source,))
+    (site / "host_vars").mkdir()
+    made = {name: Node(tmp_path / name) for name in ("control1", "node1")}
+    for name, one in made.items():
+        (site / "host_vars" / f"{name}.yml").write_text(
+            f"ansible_python_interpreter: {one.python}\nansible_become: false\n"
+        )
+    made["node1"].admin("ada")
+    made["node1"].write("/home/ada/.ssh/authorized_keys", f"{SSH_KEY}\n")
+    return made["node1"]
+
+
+def prune(b2ct: Run, *words: str, code: int = 0) -> dict[str, Any]:
+    done = b2ct("prune", "--limit", "node1", "--json", *words)
+    assert done.exit_code == code, done.output
+    shown: dict[str, Any] = json.loads(done.stdout)
+    return shown
+
+
+def names(rows: list[dict[str, Any]]) -> list[str]:
+    return [row["id"].removeprefix("node1:") for row in rows]
+
+
+def test_a_dry_run_names_leftovers_and_nothing_of_others(b2ct: Run, node: Node) -> None:
+    node.admin("bob")
+    node.squid()
+    node.write("/etc/b2ct/fence/gone.json")
+    node.write("/etc/b2ct/fence/control1.json")
+    node.account("eve", "sudo")
+    node.write("/etc/sudoers.d/eve", "eve ALL=(ALL) NOPASSWD: ALL\n")
+    node.account("fence")
+    node.write("/etc/sudoers.d/b2ct-fence", "oneadmin ALL=(root) NOPASSWD: /bin/true\n")
+    node.account("guest", "batch")
+    node.start("keepalived.service")
+    before = node.state()
+    shown = prune(b2ct, "--dry-run")
+    assert names(shown["leftovers"]) == [
+        *("admin:bob", "service:squid", "files:squid", "data:squid", "fence-device:gone")
+    ]
+    assert "data:squid" not in names(shown["would_remove"])
+    assert shown["removed"] == []
+    assert node.state() == before
+
+
+def test_data_go_only_with_a_consent_that_names_them(b2ct: Run, node: Node) -> None:
+    node.admin("bob")
+    node.squid()
+    assert names(prune(b2ct, "--yes")["leftovers"]) == ["home:bob", "data:squid"]
+    assert not node.has("enabled/squid.service")
+    assert not node.has("/etc/systemd/system/squid.service.d/b2ct.conf")
+    assert node.has("/var/spool/squid/00/object")
+    for _ in range(2):
+        shown = prune(b2ct, "--yes", "--delete-data", "node1:data:squid")
+        assert names(shown["leftovers"]) == ["home:bob"]
+    assert list((node.root / "var/spool/squid").iterdir()) == []
+    assert node.has("/home/bob/thesis.tex")
+    assert prune(b2ct, "--yes", "--delete-data", "node1:home:bob")["leftovers"] == []
+    assert node.shadow("bob") == LOCKED
+    assert node.has("/home/ada/thesis.tex")
+
+
+@pytest.mark.parametrize(("answer", "stays"), [("n", True), ("y", False)])
+def test_it_asks_at_a_terminal(
+    b2ct: Run, node: Node, monkeypatch: pytest.MonkeyPatch, answer: str, stays: bool
+) -> None:
+    node.squid()
+    done = b2ct("prune", "--limit", "node1")
+    assert (done.exit_code, node.has("active/squid.service")) == (2, True)
+    assert "add --yes" in done.stderr
+    monkeypatch.setattr(_NamedTextIOWrapper, "isatty", lambda self: self.name == "<stdin>")
+    monkeypatch.setattr("click.confirm", lambda question: answer == "y")
+    done = b2ct("prune", "--limit", "node1")
+    assert "node1:data:squid  [data]" in done.stdout
+    assert (done.exit_code, node.has("active/squid.service")) == (0, stays)
+
+
+def test_it_takes_the_lock(b2ct: Run, node: Node, site: Path, tmp_path: Path) -> None:
+    node.squid()
+    with lock.hold(site, tmp_path):
+        assert b2ct("prune", "--limit", "node1", "--yes").exit_code == 2
+    assert node.has("active/squid.service")
+
+
+def test_a_queue_that_has_left_lets_nobody_in(b2ct: Run, node: Node) -> None:
+    node.batch_user("phys")
+    node.write("/usr/local/sbin/b2ct-batch")
+    node.write("/etc/b2ct/batch/pools.json")
+    node.write("/etc/ssh/sshd_config.d/02-b2ct-batch.conf")
+    node.write("/etc/exports.d/b2ct-batch.exports", "/srv/batch 10.30.0.0/16(rw)\n")
+    node.write("/etc/exports.d/other.exports", "/srv/other 10.30.0.0/16(ro)\n")
+    node.start("slurmctld.service", "b2ct-batch.timer")
+    # The first run ends between the change of the file and its effect.
+    refusal = node.write("refuse-exportfs")
+    shown = prune(b2ct, "--yes", code=1)
+    assert names(shown["failed"]) == ["service:batch-export"]
+    assert "service:batch-export" in names(shown["leftovers"])
+    refusal.unlink()
+    assert names(prune(b2ct, "--yes")["leftovers"]) == ["home:phys"]
+    assert node.read("exported") == "/srv/other 10.30.0.0/16(ro)\n"
+    assert node.shadow("phys")[1] == "1"
+    assert not node.has("/etc/ssh/b2ct-batch/phys")
+    assert not node.has("active/slurmctld.service")
+    assert not node.has("/etc/b2ct/batch")
+    assert node.has("/etc/ssh/sshd_config.d/02-b2ct-batch.conf")
+
+
+def test_neither_the_last_admin_nor_the_own_account_is_locked(b2ct: Run, node: Node) -> None:
+    node.admin("bob")
+    node.write("login", "bob")
+    (bob,) = prune(b2ct, "--yes")["leftovers"]
+    assert "this run logs in with that account" in bob["blocked"]
+    node.write("login", "")
+    node.write("/home/ada/.ssh/authorized_keys", "")
+    (bob,) = prune(b2ct, "--yes")["leftovers"]
+    assert "no admin of site.yml has an account with a key" in bob["blocked"]
+    assert node.shadow("bob") == OPEN
+
+
+def test_a_new_account_with_the_name_of_a_former_admin_is_left_alone(b2ct: Run, node: Node) -> None:
+    node.account("bob")
+    node.write("/var/lib/b2ct/admins/bob", '{"uid": 4711}')
+    assert prune(b2ct, "--yes")["leftovers"] == []
+    assert node.shadow("bob") == OPEN
+
+
+def test_links_lead_no_removal_to_other_files(b2ct: Run, node: Node) -> None:
+    node.admin("bob")
+    (node.root / "home/bob/.ssh").rename(node.root / "home/bob/old")
+    (node.root / "home/bob/.ssh").symlink_to(node.root / "home/ada/.ssh")
+    prune(b2ct, "--yes")
+    assert prune(b2ct, "--yes", "--delete-data", "node1:home:bob")["leftovers"] == []
+    assert node.has("/home/ada/.ssh/authorized_keys")
+
+
+@pytest.mark.parametrize(
+    ("file", "text"),
+    [
+        ("/var/lib/pacemaker/cib/cib.xml", '<primitive class="systemd" type="b2ct-vm-gateway"/>'),
+        ("/etc/ha.d/haresources", "control1 b2ct-unit::b2ct-vm-gateway.service"),
+    ],
+)
+def test_what_others_depend_on_is_only_named(b2ct: Run, node: Node, file: str, text: str) -> None:
+    node.write(file, text)
+    node.write("/etc/systemd/system/b2ct-vm-gateway.service")
+    node.write("/etc/systemd/system/b2ct-vm-network.service")
+    node.start("b2ct-vm-network.service")
+    node.write("/usr/local/sbin/b2ct-database-backup")
+    before = node.state()
+    shown = prune(b2ct, "--yes")
+    assert names(shown["leftovers"]) == ["files:vm-gateway", "files:vm-network", "service:database"]
+    assert node.state() == before
+
+
+def test_a_node_that_does_not_answer_is_no_success(b2ct: Run, node: Node) -> None:
+    node.write("bin/python", "#!/bin/sh\necho broken >&2; exit 1\n")
+    assert prune(b2ct, "--yes", code=1)["leftovers_unknown"] == [
+        {"node": "node1", "reason": "broken"}
+    ]
+
+
+def test_verify_fails_for_access_only(b2ct: Run, node: Node) -> None:
+    node.admin("bob")
+    done = b2ct("verify", "node1", "--only", "leftovers")
+    assert done.exit_code == 1
+    assert "FAILED  leftovers" in done.stdout
+    assert "node1:admin:bob  [access]" in done.stdout
+    prune(b2ct, "--yes")
+    done = b2ct("verify", "node1", "--only", "leftovers", "--json")
+    assert done.exit_code == 0
+    assert names(json.loads(done.stdout)["leftovers"]) == ["home:bob"]
+
+
+@pytest.mark.slow
+def test_a_deployment_withdraws_access_and_gives_it_back(
+    b2ct: Run, node: Node, site: Path, stages: Path
+) -> None:
+    (stages / "base.yml").write_text(WITHDRAW)
+    only = ("--stage", "base", "--limit", "node1")
+    node.admin("bob")
+    node.admin("cy")
+    node.squid()
+    node.write("login", "cy")
+    planned = b2ct("plan", *only).stdout
+    assert "withdraw access: admin bob, service squid" in planned
+    assert "node1:data:squid  [data]" in planned
+    assert node.shadow("bob") == OPEN
+
+    done = b2ct("deploy", *only)
+    assert done.exit_code == 1
+    assert "Not done: node1: cy is not locked: this run logs in" in done.stderr
+    assert "node1:home:bob  [data]" in done.stdout
+    assert (node.shadow("bob"), node.groups("bob")) == (LOCKED, {"users"})
+    assert not node.has("/etc/sudoers.d/b2ct-bob")
+    assert not node.has("/home/bob/.ssh/authorized_keys")
+    assert not node.has("active/squid.service")
+    assert node.shadow("ada") == node.shadow("cy") == OPEN
+
+    # Bob is back, and Ada has another key; one that she added herself stays.
+    other = SSH_KEY.replace("m8a ada", "m8b new")
+    node.write("/home/ada/.ssh/authorized_keys", f"{SSH_KEY}\n{KEY.format('own')}\n{other}\n")
+    admins = f"ssh_keys: [{other}]\n    - {{name: bob, ssh_keys: [{SSH_KEY}]}}"
+    (site / "site.yml").write_text(BASE.replace(f"ssh_keys: [{SSH_KEY}]", admins))
+    node.write("login", "ada")
+    done = b2ct("deploy", *only, "--json")
+    assert done.exit_code == 0, done.output
+    assert (node.shadow("bob")[0], node.shadow("cy")) == (OPEN[0], LOCKED)
+    assert node.read("/home/ada/.ssh/authorized_keys") == f"{KEY.format('own')}\n{other}\n"
+    last = json.loads(done.stdout.splitlines()[-1])
+    assert names(last["leftovers"]) == ["home:cy", "files:squid", "data:squid"]
+
+
+def test_the_table_names_what_the_roles_write(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(ROOT / "plugins/module_utils")
+    try:
+        from leftovers.services import SERVICES
+    finally:
+        for name in [name for name in sys.modules if name.partition(".")[0] == "leftovers"]:
+            del sys.modules[name]
+    files = [path for path in (ROOT / "roles").rglob("*") if path.suffix in {".yml", ".j2"}]
+    roles = "".join(path.read_text() for path in files)
+    # Roles make the names of some drop-ins and units from variables.
+    unit = re.compile(r"/etc/systemd/system/|(\.service)?(\.d/b2ct.conf)?$|/usr/local/sbin/")
+    for one in SERVICES.values():
+        for path in (one.mark, one.text, one.data, *one.doors, *one.files, *one.units):
+            assert unit.sub("", path) in roles, path
+        assert set(one.switches) <= set(source.VARIABLES)
