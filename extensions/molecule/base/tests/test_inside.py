@@ -71,3 +71,17 @@ def test_the_updater_takes_its_configuration(host):
 def test_only_the_site_s_keys_count(host):
     keys = host.file("/home/ada/.ssh/authorized_keys").content_string.splitlines()
     assert len(keys) == 1
+
+
+def test_a_former_admin_is_locked_and_no_other_account(host):
+    assert host.user("bob").password == "!$6$salt$hash"
+    assert host.user("bob").groups == ["bob"]
+    assert "not allowed to run sudo" in host.run("sudo -l -U bob").stdout
+    assert not host.file("/home/bob/.ssh/authorized_keys").exists
+    assert host.user("eve").password == "$6$salt$hash"
+    assert "(ALL" in host.run("sudo -l -U eve").stdout
+
+
+def test_a_former_service_is_stopped(host):
+    assert host.run("systemctl is-active squid").stdout == "inactive\n"
+    assert host.run("systemctl is-enabled squid").stdout == "disabled\n"
