@@ -3,10 +3,14 @@
   b2ct.cloud.withdraw:
     admins: "{{ base_admins }}"
     login: "{{ __base_login }}"
-    # Only the inventory of a site tells which services belong on a node.
-    groups: "{{ group_names if b2ct_site is defined else omit }}"
-    batch_users: "{{ batch_users | default([]) if b2ct_site is defined else omit }}"
+    groups: "{{ __base_groups if __base_of_site else omit }}"
+    batch_users: "{{ batch_users | default([]) if __base_of_site else omit }}"
     gateway: "{{ vm_network_gateway | default('') | length > 0 }}"
+  vars:
+    # Only the inventory of a site tells which services belong on a node.
+    __base_of_site: "{{ b2ct_site | default('') | length > 0 }}"
+    # Not the node's own list of them: the whole role would run again after any change of that.
+    __base_groups: "{{ groups | dict2items | selectattr('value', 'contains', inventory_hostname) | map(attribute='key') | list }}"
   register: __base_withdrawn
   tags: [risk_restart]
 
