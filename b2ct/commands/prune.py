@@ -74,9 +74,9 @@ def command(
     loaded = read_site(site)
     fleet = select_hosts(loaded.path, limit, vault, login).fleet()
     if dry_run:
-        warn_of_other_run(loaded)
+        warn_of_other_run(loaded, fleet.connection_to)
     else:
-        lock_site(loaded, vault, login)
+        lock_site(loaded, vault, login, fleet.connection_to)
     with sources.connect(loaded.site, fleet) as hosts:
         found = sources.find(hosts, fleet)
         if not as_json:
