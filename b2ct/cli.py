@@ -36,6 +36,7 @@ COMMANDS: dict[str, str] = {
     "ha": "ha",
     "san": "san",
     "fence": "fence",
+    "database": "database",
     "workers": "workers",
     "rehearse": "rehearse",
     "lab": "lab",

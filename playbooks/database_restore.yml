@@ -1,7 +1,8 @@
 ---
 # Replaces OpenNebula's database by a dump, and keeps a dump of what was there:
 #   ansible-playbook -i inventories/SITE/site.yml playbooks/database_restore.yml \
-#     -e mariadb_restore_consent=true [-e mariadb_restore_file=/var/backups/b2ct/database/…sql.gz]
+#     -e mariadb_restore_consent=true -e mariadb_restore_file=opennebula-daily-….sql.gz
+# `b2ct database restore` runs it under the lock of the site.
 - name: Stop OpenNebula
   hosts: control:database
   become: true
@@ -13,9 +14,15 @@
     database_restore_active: >-
       {{ groups['ha'] | map('extract', hostvars) | selectattr('database_restore_held.stdout', 'defined')
          | rejectattr('database_restore_held.stdout', 'eq', '') | map(attribute='inventory_hostname') | list }}
+    database_restore_node: "{{ database_restore_active | first if mariadb_failover | default(false) else groups['database'] | first }}"
+    database_restore_ran_on: &ran_on >-
+      {{ groups['control'] | map('extract', hostvars) | selectattr('database_restore_opennebula.stdout', 'defined')
+         | selectattr('database_restore_opennebula.stdout', 'eq', 'active') | map(attribute='inventory_hostname') | list }}
     # Pacemaker would start again what was stopped behind its back. Heartbeat watches machines, not services.
-    database_restore_by_pacemaker: >-
+    database_restore_by_pacemaker: &by_pacemaker >-
       {{ inventory_hostname in groups['pair_pacemaker'] and 'opennebula.service' in pair_pacemaker_units | default([]) }}
+    # It tells a later run that a restore has stopped OpenNebula, and that OpenNebula was not stopped on purpose.
+    database_restore_mark: &mark /var/lib/b2ct-database-restore.stopped
   tasks:
     - name: Refuse without consent
       ansible.builtin.assert:
@@ -44,8 +51,23 @@
     - name: Choose the machine whose database is replaced
       ansible.builtin.group_by:
         key: database_restore_here
-      when: >-
-        inventory_hostname == (database_restore_active | first if mariadb_failover | default(false) else groups['database'] | first)
+      when: inventory_hostname == database_restore_node
+
+    - name: Check the name of the dump
+      ansible.builtin.include_role:
+        name: b2ct.cloud.mariadb
+        tasks_from: choose_dump.yml
+      when: inventory_hostname == database_restore_node
+
+    - name: Change nothing without the dump
+      ansible.builtin.meta: end_host
+      when: not hostvars[database_restore_node]['__mariadb_dump']['stat']['isreg'] | default(false)
+
+    - name: Let the next deployment run the roles whose work is in the database
+      ansible.builtin.include_role:
+        name: b2ct.cloud.mariadb
+        tasks_from: receipts.yml
+      when: inventory_hostname in groups['control']
 
     - name: Check whether OpenNebula runs
       ansible.builtin.command:
@@ -55,6 +77,16 @@
       failed_when: false
       check_mode: false
       when: inventory_hostname in groups['control']
+
+    # On all control nodes: the services of a pair may move before the next run.
+    - name: Note that the restore stops OpenNebula
+      ansible.builtin.copy:
+        content: "A restore of the database has stopped OpenNebula. The next one that succeeds starts it again.\n"
+        dest: "{{ database_restore_mark }}"
+        mode: "0644"
+      when:
+        - inventory_hostname in groups['control']
+        - database_restore_ran_on | length > 0
 
     - name: Stop OpenNebula's service
       ansible.builtin.systemd_service:
@@ -85,32 +117,80 @@
   hosts: database_restore_here
   become: true
   gather_facts: false
+  vars:
+    database_restore_by_pacemaker: *by_pacemaker
+    database_restore_start: &start >-
+      {{ 'crm_resource --resource b2ct-unit-opennebula --meta --delete-parameter target-role'
+         if database_restore_by_pacemaker else 'systemctl start opennebula' }}
   tasks:
-    - name: Replace the database
-      ansible.builtin.include_role:
-        name: b2ct.cloud.mariadb
-        tasks_from: restore.yml
+    - name: Replace the database, or say what state it is left in
+      block:
+        - name: Replace the database
+          ansible.builtin.include_role:
+            name: b2ct.cloud.mariadb
+            tasks_from: restore.yml
+      rescue:
+        - name: Report that OpenNebula stays stopped
+          ansible.builtin.fail:
+            msg: >-
+              The restore failed, and OpenNebula stays stopped. Run the restore again, which starts it if it ran before. To start it
+              with the database as it is, run on the active control node: {{ database_restore_start }}
 
 - name: Start OpenNebula again
   hosts: control
   become: true
   gather_facts: false
   vars:
-    database_restore_by_pacemaker: >-
-      {{ inventory_hostname in groups['pair_pacemaker'] and 'opennebula.service' in pair_pacemaker_units | default([]) }}
+    database_restore_by_pacemaker: *by_pacemaker
+    database_restore_mark: *mark
+    database_restore_start: *start
+    database_restore_ran_on: *ran_on
+    database_restore_belongs_here: >-
+      {{ database_restore_held.stdout | default('') | length > 0 if opennebula_frontend_failover_address | default('')
+         else opennebula_frontend_active | default(inventory_hostname == groups['control'] | first) | bool }}
+    database_restore_home: >-
+      {{ inventory_hostname in database_restore_ran_on if database_restore_ran_on else database_restore_belongs_here | bool }}
   tasks:
-    - name: Start OpenNebula's service where it ran
+    - name: Change nothing without a restored database
+      ansible.builtin.meta: end_host
+      when: >-
+        groups['database_restore_here'] | default([]) | map('extract', hostvars) | selectattr('__mariadb_restored', 'defined')
+        | map(attribute='__mariadb_restored') | select('success') | list | length == 0
+
+    - name: Check whether a restore has stopped OpenNebula
+      ansible.builtin.stat:
+        path: "{{ database_restore_mark }}"
+      register: database_restore_marked
+
+    - name: Start OpenNebula's service
       ansible.builtin.systemd_service:
         name: opennebula
         state: started
-      when:
-        - database_restore_opennebula.stdout | default('') == 'active'
-        - not database_restore_by_pacemaker
+      when: [database_restore_home | bool, database_restore_marked.stat.exists, not database_restore_by_pacemaker]
 
-    - name: Start OpenNebula through Pacemaker where it ran
+    - name: Start OpenNebula through Pacemaker
       ansible.builtin.command:
-        argv: [crm_resource, --resource, b2ct-unit-opennebula, --meta, --delete-parameter, target-role]
+        cmd: "{{ database_restore_start }}"
       changed_when: true  # it was stopped
-      when:
-        - database_restore_opennebula.stdout | default('') == 'active'
-        - database_restore_by_pacemaker
+      when: [database_restore_home | bool, database_restore_marked.stat.exists, database_restore_by_pacemaker]
+
+    - name: Wait until OpenNebula runs
+      ansible.builtin.command:
+        argv: [systemctl, is-active, opennebula]
+      register: database_restore_started
+      until: database_restore_started.rc == 0
+      retries: 60
+      delay: 2
+      changed_when: false  # it only asks
+      when: [database_restore_home | bool, database_restore_marked.stat.exists, not ansible_check_mode]
+
+    - name: Report that OpenNebula is stopped
+      ansible.builtin.debug:
+        msg: "{{ inventory_hostname }}: OpenNebula is stopped, as it was before the restore. Start it there: {{ database_restore_start }}"
+      when: [database_restore_home | bool, not database_restore_marked.stat.exists, not ansible_check_mode]
+      tags: [unfinished]
+
+    - name: Remove the note that a restore has stopped OpenNebula
+      ansible.builtin.file:
+        path: "{{ database_restore_mark }}"
+        state: absent

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shlex
+import sys
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -18,8 +19,9 @@ from b2ct.console import ProgressPrinter
 from b2ct.deploy import lock, playbook, site_lock, state
 from b2ct.deploy.cloud_images import fetch_image, images_in_cloud, missing_images
 from b2ct.deploy.receipts import Receipts, failed_checks, key_from, reasons
-from b2ct.deploy.run import Runner, View
+from b2ct.deploy.run import Runner, StageEnd, View
 from b2ct.deploy.stages import PRECHECK
+from b2ct.deploy.view import view as view_for
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.model import Role
@@ -60,6 +62,16 @@ class Prepared:
             close()
             click.echo(f"{interrupted}\nLog: {path}", err=True)
             click.get_current_context().exit(EXIT_INTERRUPTED)
+
+    def play(
+        self, name: str, what: str, extra: tuple[str, ...], *, as_json: bool, interrupted: str
+    ) -> tuple[StageEnd, Path]:
+        """Run one playbook, shown like a stage; return its end, and its log, named ``what``."""
+        shown = view_for(sys.stdout, (name,), as_json=as_json)
+        with self.run(what, shown.close, interrupted) as (path, log):
+            return Runner(replace(self.call, extra=extra), log, self.redact, shown).stage(
+                name
+            ), path
 
     @contextlib.contextmanager
     def runner(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
 import click
@@ -88,19 +87,12 @@ def _play(
     vault: VaultOptions,
 ) -> None:
     """Run a playbook on the members, and show its progress like a deployment's."""
-    import dataclasses
-
     from b2ct.commands._deploy import EXIT_FAILED, prepare
-    from b2ct.deploy import run
-    from b2ct.deploy.view import view
 
     _with_san(site)
     ready = prepare(site, "san", vault, login, check=False, verbosity=0)
-    call = dataclasses.replace(ready.call, extra=extra)
-    progress = view(sys.stdout, (stage,), as_json=as_json)
     interrupted = "Interrupted; Ansible has ended."
-    with ready.run(f"san-{stage}", progress.close, interrupted) as (path, log):
-        end = run.Runner(call, log, ready.redact, progress).stage(stage)
+    end, path = ready.play(stage, f"san-{stage}", extra, as_json=as_json, interrupted=interrupted)
     if not end.good:
         click.echo(f"Log: {path}", err=True)
         click.get_current_context().exit(EXIT_FAILED)

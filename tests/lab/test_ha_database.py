@@ -156,12 +156,13 @@ def test_a_dump_is_put_back_where_the_database_is(pair: LabPair) -> None:
     active = pair.active()
     before = rows(pair)
     said(pair, active, "systemctl start b2ct-database-backup.service")
+    dump = said(pair, active, "ls -1 /var/backups/b2ct/database/*-daily-*.gz | tail -n 1").strip()
     said(pair, active, "mariadb --execute 'DELETE FROM drill' opennebula")
     assert rows(pair) == set()
     words = played(
         pair.inventory,
         ROOT / "playbooks" / "database_restore.yml",
-        *("-e", "mariadb_restore_consent=true"),
+        *("-e", "mariadb_restore_consent=true", "-e", f"mariadb_restore_file={dump}"),
     )
     assert rows(pair) == before
     assert re.search(r"restored \d+ tables of opennebula", words)

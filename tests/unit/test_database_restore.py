@@ -5,6 +5,7 @@ ssh is a stand-in that runs each machine's commands on this one, with stand-ins 
 
 from __future__ import annotations
 
+import gzip
 import json
 import os
 import subprocess
@@ -13,6 +14,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
+
+from b2ct.cli import main
+from b2ct.deploy import playbook
+from tests.unit.site_texts import BASE
 
 pytestmark = pytest.mark.slow
 
@@ -23,17 +29,26 @@ PROGRAMS = {
     # The module asks systemd what it is, and of the unit.
     "systemctl": """
         case " $RUNS " in *" $NODE "*) state=active ;; *) state=inactive ;; esac
-        [ ! -e stopped ] || state=inactive
+        [ ! -e "$NODE.state" ] || state=$(cat "$NODE.state")
         case $1 in
             is-active) echo $state; [ $state = active ]; exit ;;
             show) echo LoadState=loaded; echo ActiveState=$state ;;
-            stop) touch stopped ;;
+            stop) echo inactive > "$NODE.state" ;;
+            start) echo active > "$NODE.state" ;;
         esac
         case $1 in stop | start) echo "$NODE: $*" >> calls ;; esac
     """,
-    "crm_resource": 'echo "$NODE: crm_resource $*" >> calls',
-    "b2ct-database-restore": 'echo "$NODE: restore $*" >> calls',
+    "crm_resource": """
+        echo "$NODE: crm_resource $*" >> calls
+        case $* in
+            *Stopped) echo inactive > "$NODE.state" ;;
+            *delete-parameter*) echo active > "$NODE.state" ;;
+        esac
+    """,
+    "b2ct-database-restore": 'echo "$NODE: restore $1 ${2##*/}" >> calls; [ ! -e broken ]',
 }
+RESTORE = "restore --replace-database a.sql.gz"
+RECEIPTS = {"base/base": {"hash": "1"}, "opennebula/opennebula_objects": {"hash": "2"}}
 STOP = "crm_resource --resource b2ct-unit-opennebula --meta --set-parameter target-role"
 START = "crm_resource --resource b2ct-unit-opennebula --meta --delete-parameter target-role"
 
@@ -44,12 +59,32 @@ class Machines:
 
     folder: Path
 
+    @property
+    def places(self) -> dict[str, str]:
+        """Variables that keep a restore inside the folder."""
+        return {
+            "mariadb_backup_folder": str(self.folder),
+            "__mariadb_restore_program": str(self.folder / "b2ct-database-restore"),
+            "__mariadb_receipts": f"{self.folder}/{{{{ inventory_hostname }}}}.json",
+            "database_restore_mark": f"{self.folder}/{{{{ inventory_hostname }}}}.stopped",
+        }
+
+    def receipts(self) -> list[list[str]]:
+        return [list(json.loads(file.read_text())) for file in self.folder.glob("control?.json")]
+
     def restore(
-        self, engine: str, *, active: str, runs: str, mariadb_failover: bool = True
+        self,
+        engine: str,
+        *,
+        active: str,
+        runs: str,
+        mariadb_failover: bool = True,
+        file: str = "a.sql.gz",
     ) -> tuple[int, str, list[str]]:
         """Run the playbook; give its exit code, its words, and what was called."""
         pair = {
             f"pair_{engine}_address": "10.0.0.5/24",
+            "opennebula_frontend_failover_address": "10.0.0.5",
             "pair_pacemaker_units": ["mariadb.service", "opennebula.service"],
         }
         hosts = {
@@ -72,10 +107,7 @@ class Machines:
         }
         inventory = self.folder / "inventory.json"
         inventory.write_text(json.dumps({"all": {"hosts": hosts, "children": groups}}))
-        given = {
-            "mariadb_restore_consent": True,
-            "__mariadb_restore_program": str(self.folder / "b2ct-database-restore"),
-        }
+        given = {"mariadb_restore_consent": True, "mariadb_restore_file": file, **self.places}
         done = subprocess.run(
             [
                 str(Path(sys.executable).with_name("ansible-playbook")),
@@ -89,6 +121,8 @@ class Machines:
                 "PATH": f"{self.folder}:{os.environ['PATH']}",
                 "ANSIBLE_NOCOLOR": "1",
                 "ANSIBLE_PIPELINING": "1",
+                "ANSIBLE_SSH_TRANSFER_METHOD": "piped",
+                "ANSIBLE_REMOTE_TEMP": str(self.folder / "remote"),
                 "ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"),
                 "ANSIBLE_HOME": str(self.folder / "ansible"),
             },
@@ -99,6 +133,7 @@ class Machines:
         )
         calls = self.folder / "calls"
         called = calls.read_text().splitlines() if calls.exists() else []
+        calls.unlink(missing_ok=True)
         return done.returncode, " ".join((done.stdout + done.stderr).split()), called
 
 
@@ -112,6 +147,8 @@ def machines(tmp_path: Path) -> Machines:
         file = tmp_path / f"ssh-{name}"
         file.write_text(f'#!/bin/sh\nB2CT_NODE={name} exec {tmp_path}/ssh "$@"\n')
         file.chmod(0o755)
+        (tmp_path / f"{name}.json").write_text(json.dumps(RECEIPTS))
+    (tmp_path / "a.sql.gz").write_bytes(gzip.compress(b"-- Dump completed\n"))
     return Machines(tmp_path)
 
 
@@ -127,9 +164,15 @@ def test_opennebula_is_stopped_and_started_by_systemd(
     assert code == 0, told
     assert called == [
         f"{runs}: stop opennebula",
-        f"{runs}: restore --replace-database",
+        f"{runs}: {RESTORE}",
         f"{runs}: start opennebula",
     ]
+    assert machines.receipts() == [["base/base"]] * 2
+
+
+def test_opennebula_is_started_only_where_it_ran(machines: Machines) -> None:
+    code, told, called = machines.restore("none", active="", runs="control2")
+    assert (code, called[1:]) == (0, [f"control1: {RESTORE}", "control2: start opennebula"]), told
 
 
 def test_pacemaker_is_told_and_nothing_is_done_behind_its_back(machines: Machines) -> None:
@@ -138,7 +181,7 @@ def test_pacemaker_is_told_and_nothing_is_done_behind_its_back(machines: Machine
     assert called == [
         f"control2: {STOP} --parameter-value Stopped",
         "control2: crm_resource --wait --timeout=600",
-        "control2: restore --replace-database",
+        f"control2: {RESTORE}",
         f"control2: {START}",
     ]
 
@@ -148,7 +191,7 @@ def test_a_database_that_does_not_move_is_restored_where_it_is(machines: Machine
         "heartbeat", active="control2", runs="control2", mariadb_failover=False
     )
     assert code == 0, told
-    assert "control1: restore --replace-database" in called
+    assert f"control1: {RESTORE}" in called
     assert called[0] == "control2: stop opennebula"
 
 
@@ -160,3 +203,70 @@ def test_a_pair_that_is_not_whole_is_refused(machines: Machines, active: str, wh
     assert code != 0
     assert f"10.0.0.5, the address of the failover pair, is on {where}: see how" in told
     assert called == []
+
+
+@pytest.mark.parametrize(
+    ("pair", "node", "start"),
+    [
+        ("none", "control1", "start opennebula"),
+        ("heartbeat", "control2", "start opennebula"),
+        ("pacemaker", "control2", START),
+    ],
+)
+def test_a_restore_that_failed_and_is_run_again_starts_opennebula(
+    machines: Machines, pair: str, node: str, start: str
+) -> None:
+    """In a pair, the services have moved in between."""
+    (machines.folder / "broken").touch()
+    code, told, called = machines.restore(pair, active="control1", runs="control1")
+    assert (code, called[-1]) == (2, f"control1: {RESTORE}")
+    assert "OpenNebula stays stopped" in told
+    assert start in told
+    (machines.folder / "broken").unlink()
+    code, told, called = machines.restore(pair, active=node, runs="")
+    assert (code, called) == (0, [f"{node}: {RESTORE}", f"{node}: {start}"]), told
+    assert not list(machines.folder.glob("*.stopped"))
+
+
+@pytest.mark.parametrize("file", ["", "b.sql.gz"])
+def test_without_a_dump_nothing_is_changed(machines: Machines, file: str) -> None:
+    code, told, called = machines.restore("none", active="", runs="control2", file=file)
+    assert (code, called) == (2, [])
+    assert "UTC a.sql.gz machines: 0, users: 0" in told
+    assert machines.receipts() == [list(RECEIPTS)] * 2
+
+
+def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    folder = machines.folder
+    (folder / "site/group_vars").mkdir(parents=True)
+    (folder / "site/site.yml").write_text(BASE)
+    here = {"ansible_connection": "local", "ansible_become": False}
+    here |= {"ansible_python_interpreter": sys.executable, **machines.places}
+    (folder / "site/group_vars/all.yml").write_text(json.dumps(here))
+    (folder / "site/host_vars").mkdir()
+    (folder / "site/host_vars/control1.yml").write_text(json.dumps(machines.places))
+    for name, value in {
+        **{"PATH": f"{folder}:{os.environ['PATH']}", "NODE": "control1"},
+        **{"XDG_STATE_HOME": str(folder), "B2CT_LOCK_FILE": str(folder / "lock")},
+    }.items():
+        monkeypatch.setenv(name, value)
+    # Only extra variables replace those of a role or a play; a local task runs beside its playbook.
+    argv, places = playbook._argv, ["-e", json.dumps(machines.places)]
+    monkeypatch.setattr(playbook, "_argv", lambda *given: [*places, *argv(*given)])
+    (folder / "b2ct-database-restore").write_text(f'#!/bin/sh\necho "$*" > {folder}/calls\n')
+    words = ["database", "restore", str(folder / "site")]
+
+    listed = CliRunner().invoke(main, [*words, "--json"])
+    assert (listed.exit_code, "no dump is named" in listed.stderr) == (2, True), listed.output
+    (dump,) = json.loads(listed.stdout)["dumps"]
+    assert (dump["node"], dump["file"]) == ("control1", str(folder / "a.sql.gz"))
+    assert " UTC  a.sql.gz  machines: 0, " in CliRunner().invoke(main, words).stdout
+    refused = CliRunner().invoke(main, [*words, "a.sql.gz"])
+    assert (refused.exit_code, "add --consent" in refused.stderr) == (2, True)
+    assert not (folder / "calls").exists()
+
+    done = CliRunner().invoke(main, [*words, "a.sql.gz", "--consent", "--discard-current"])
+    assert done.exit_code == 0, done.output
+    called = (folder / "calls").read_text()
+    assert called == f"--replace-database --discard-current {folder}/a.sql.gz\n"
+    assert "control1: OpenNebula is stopped, as it was before the restore. Start it" in done.stderr

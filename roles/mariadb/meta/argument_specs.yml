@@ -80,7 +80,7 @@ argument_specs:
         description: Number of dumps to keep.
       mariadb_restore_file:
         type: path
-        description: Dump that C(playbooks/database_restore.yml) restores; the newest one if empty.
+        description: Dump that C(playbooks/database_restore.yml) restores, by name or absolute path. If empty, the dumps are listed.
       mariadb_restore_consent:
         type: bool
         description: Consent to replace the whole database with that dump.

@@ -17,6 +17,15 @@
     validate: bash -n %s
   loop: [b2ct-database-backup, b2ct-database-restore]
 
+- name: Install the helpers of the restore
+  ansible.builtin.copy:
+    src: "{{ item }}"
+    dest: "/usr/local/sbin/{{ item }}"
+    owner: root
+    group: root
+    mode: "0755"
+  loop: [b2ct-database-dumps, b2ct-database-receipts]
+
 - name: Install the timer of backups
   ansible.builtin.template:
     src: "etc/systemd/system/{{ item }}.j2"

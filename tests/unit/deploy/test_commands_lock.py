@@ -25,6 +25,7 @@ LOCKING = {
     "ha switch": "",
     "ha drill": "",
     "fence test": "--consent",
+    "database restore": "a.sql.gz --consent",
 }
 #: Why the others do not.
 NOT_LOCKING = {

@@ -77,23 +77,28 @@ def test_dump_drop_restore(host: Host) -> None:
     assert oct(host.file(dump).mode) == "0o600"
     sql(host, "DROP DATABASE opennebula")
 
-    # Without consent nothing happens; with it the newest dump is back.
+    # Without consent nothing happens; with it the dump is back.
     name = host.backend.name
     play = SCENARIO / "restore.yml"
     refused = playbook(play, f"--limit={name}")
     assert refused.returncode != 0
     assert "consent with: -e mariadb_restore_consent=true" in " ".join(refused.stdout.split())
     assert sql(host, "SHOW DATABASES LIKE 'opennebula'") == ""
-    done = playbook(play, f"--limit={name}", "--extra-vars=mariadb_restore_consent=true")
+    consent = "--extra-vars=mariadb_restore_consent=true"
+    unnamed = playbook(play, f"--limit={name}", consent)
+    assert unnamed.returncode != 0
+    assert f"{Path(dump).name} machines: 1000," in " ".join(unnamed.stdout.split())
+    named = f"--extra-vars=mariadb_restore_file={Path(dump).name}"
+    done = playbook(play, f"--limit={name}", consent, named)
     assert done.returncode == 0, done.stdout
     assert sql(host, "CHECKSUM TABLE opennebula.vm_pool") == before
     assert as_opennebula(host, "SELECT * FROM vm_pool LIMIT 1")
 
 
 def test_a_restore_keeps_what_was_there(host: Host) -> None:
-    host.check_output("/usr/local/sbin/b2ct-database-backup")
+    dump = host.check_output("/usr/local/sbin/b2ct-database-backup")
     sql(host, "CREATE OR REPLACE TABLE opennebula.newer (a INT)")
-    told = host.check_output("/usr/local/sbin/b2ct-database-restore --replace-database")
+    told = host.check_output(f"/usr/local/sbin/b2ct-database-restore --replace-database {dump}")
     assert sql(host, "SHOW TABLES IN opennebula LIKE 'newer'") == ""
     kept = told.partition("the previous database was dumped to ")[2].splitlines()[0]
     host.check_output(f"/usr/local/sbin/b2ct-database-restore --replace-database {kept}")

@@ -1,0 +1,105 @@
+"""`b2ct database`: restore OpenNebula's database."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from pathlib import Path
+
+import click
+
+from b2ct.commands._site import site_options
+from b2ct.errors import B2ctError
+from b2ct.load import VaultOptions, read_site
+from b2ct.remote.fleet import Login
+
+
+@click.group()
+def command() -> None:
+    """Restore OpenNebula's database from a dump.
+
+    \b
+    Example:
+      b2ct database restore torino
+    """
+
+
+@command.command()
+@click.option("--consent", is_flag=True, help="Required, because the database is replaced.")
+@click.option(
+    "--discard-current",
+    is_flag=True,
+    help="Go on if the current database cannot be dumped first. What is in it is then lost.",
+)
+@site_options
+@click.argument("file", required=False, metavar="[FILE]")
+def restore(
+    site: Path,
+    *,
+    file: str | None,
+    consent: bool,
+    discard_current: bool,
+    as_json: bool,
+    login: Login,
+    vault: VaultOptions,
+) -> None:
+    """Replace OpenNebula's database with a dump.
+
+    FILE is the name of a dump on the node with the database, or its absolute path there. Without
+    it, the dumps are listed with their dates and contents, and nothing is changed.
+
+    OpenNebula is stopped, the current database is dumped and replaced, and OpenNebula is started
+    again. If that fails, OpenNebula stays stopped: run the command again. Deploy afterwards, to
+    bring passwords and objects back to what site.yml says.
+
+    The exit code is 0 if the dump was restored, 1 if a step failed, 2 for bad input and without
+    FILE, and 130 after Ctrl-C.
+
+    \b
+    Example:
+      b2ct database restore torino
+      b2ct database restore torino opennebula-daily-20261201T013000.123Z.sql.gz --consent
+    """
+    from b2ct.commands._deploy import EXIT_FAILED, prepare
+    from b2ct.inventory.roles.mariadb import database_members
+    from b2ct.operate.dumps import list_dumps
+
+    loaded = read_site(site)
+    if not database_members(loaded.site):
+        raise B2ctError(
+            f"the site {loaded.site.site.name} has no MariaDB, and so no dumps",
+            "see docs/how-to/back-up-and-restore.md, The control node",
+        )
+    place = shlex.quote(str(site))
+    if not file:
+        click.echo("Reading the dumps.", err=True)
+        dumps = list_dumps(loaded, vault, login)
+        click.echo(json.dumps(dumps.as_json(), indent=2) if as_json else dumps.as_text())
+        raise B2ctError(
+            "no dump is named",
+            f"choose one by its date and contents: b2ct database restore {place} FILE --consent",
+        )
+    if not consent:
+        raise B2ctError(
+            f"this replaces the whole database with {file}, and stops OpenNebula meanwhile",
+            "warn the users, then add --consent",
+        )
+    ready = prepare(site, None, vault, login, check=False, verbosity=0)
+    variables = {"consent": True, "file": file, "discard": discard_current}
+    extra = json.dumps({f"mariadb_restore_{name}": value for name, value in variables.items()})
+    again = (
+        "If OpenNebula was stopped and is not running again, run this command again: it starts it."
+    )
+    end, log = ready.play(
+        "database_restore",
+        "database-restore",
+        ("--extra-vars", extra),
+        as_json=as_json,
+        interrupted=f"Interrupted; the database may be incomplete. {again}",
+    )
+    for one in end.unfinished:
+        click.echo(f"{one.host}: {one.message.strip()}", err=True)
+    if not end.good:
+        click.echo(f"The restore did not end well on every node. {again}\nLog: {log}", err=True)
+        click.get_current_context().exit(EXIT_FAILED)
+    click.echo(f"Restored {file}. Log: {log}\nContinue with: b2ct deploy {place}", err=True)
