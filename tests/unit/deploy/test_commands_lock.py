@@ -12,14 +12,16 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.deploy import site_lock
-from b2ct.load import load_site
+from b2ct.load import VaultOptions, load_site
 from b2ct.remote.connection import Connection
+from b2ct.remote.fleet import Login, connections
 from tests.unit.deploy.conftest import EXAMPLE, PASSWORD
 from tests.unit.test_check_ha import SITE as PAIR
 
 #: The commands that take the lock, with what they need after SITE.
 LOCKING = {
     "deploy": "--limit cache1",
+    "prune": "--yes",
     "san check": "",
     "san grow": "",
     "ha switch": "",
@@ -84,3 +86,15 @@ def test_it_is_refused_while_a_run_from_another_folder_holds_the_lock(
         done = CliRunner().invoke(main, words, catch_exceptions=False)
     assert done.exit_code == 2, done.output
     assert "another run is changing the nodes of this site" in done.stderr
+
+
+def test_the_lock_does_not_ask_for_the_vault_password_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A command reads the inventory once for itself, and once for the lock."""
+    answers = [Path(PASSWORD).read_text().strip(), "asked again"]
+    monkeypatch.setattr("ansible.utils.display.Display.prompt", lambda *_, **__: answers.pop(0))
+    options = VaultOptions(ask=True)
+    for _ in range(2):
+        connections(EXAMPLE / "site.yml", options, Login())
+    assert answers == ["asked again"]
