@@ -218,4 +218,6 @@ def _new_name(site: Site, name: str) -> str:
 
 def _flow(data: dict[str, Any]) -> str:
     """Return YAML on one line: JSON, without quotes around the keys that need none."""
-    return re.sub(r'(?<=[{ ])"(?!true"|false"|null")([a-z]\w{3,}|ip)":', r"\1:", json.dumps(data))
+    return re.sub(
+        r'(?<=[{ ])"(?!true"|false"|null")([a-z]\w{3,}|ip|nat)":', r"\1:", json.dumps(data)
+    )
