@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.leftovers import nodes
+from b2ct.leftovers import cloud, nodes
 from b2ct.leftovers.model import Leftover, Source, Unknown
 from b2ct.model import Site
 from b2ct.process import contained
@@ -18,7 +18,7 @@ from b2ct.remote.fleet import Fleet, SelectedHosts
 from b2ct.remote.hosts import RemoteHosts
 
 #: In the order in which their leftovers are removed.
-SOURCES: Final[tuple[Source, ...]] = (nodes,)
+SOURCES: Final[tuple[Source, ...]] = (cloud, nodes)
 
 
 @dataclass(frozen=True)

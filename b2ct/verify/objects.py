@@ -3,8 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element
+
+from b2ct.errors import B2ctError
+from b2ct.operate.objects import compare
+
+if TYPE_CHECKING:
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import Comparison
 
 #: The role's lists, and the tags of their objects.
 TAGS = {
@@ -27,7 +34,15 @@ class Cloud:
 
     def __init__(self, pools: Element, variables: Mapping[str, Any]) -> None:
         self.pools = pools
-        self._variables = variables
+        self.variables = variables
+
+    @cached_property
+    def compared(self) -> Comparison:
+        """Both beside the record of what b2ct has made."""
+        try:
+            return compare(self.pools, self.variables)
+        except B2ctError as error:
+            raise AssertionError(f"{error}; {error.hint}" if error.hint else str(error)) from None
 
     def find(self, kind: str, name: str | None, owner: str | None = None) -> Element | None:
         """Return an object. Names are unique only for each owner; the usual one is oneadmin."""
@@ -42,7 +57,7 @@ class Cloud:
 
     def wanted(self, kind: str) -> list[tuple[Mapping[str, Any], Element]]:
         """Return the site's objects of a kind, each with that of oned; fail if one is missing."""
-        listed = self._variables.get(f"opennebula_objects_{kind}")
+        listed = self.variables.get(f"opennebula_objects_{kind}")
         assert listed is not None, (
             f"the site's {kind} have attributes from the vault: give its password, and check the"
             " vault with b2ct check"

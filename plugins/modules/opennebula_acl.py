@@ -74,6 +74,7 @@ id:
 from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import rules
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     Kind,
     Plan,
@@ -82,27 +83,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of, text_of
-
-_ONE, _GROUP, _ALL, _CLUSTER = 0x100000000, 0x200000000, 0x400000000, 0x800000000
-#: In the order of oned's bits, from the 37th on; without ACL and HOOK, which have no rules.
-_BITS = (
-    "VM", "HOST", "NET", "IMAGE", "USER", "TEMPLATE", "GROUP", None, "DATASTORE", "CLUSTER",
-    "DOCUMENT", "ZONE", "SECGROUP", "VDC", "VROUTER", "MARKETPLACE", "MARKETPLACEAPP", "VMGROUP",
-    "VNTEMPLATE", None, "BACKUPJOB",
-)  # fmt: skip
-_RESOURCES = {name: 0x1000000000 << at for at, name in enumerate(_BITS) if name}
-_RIGHTS = {"USE": 1, "MANAGE": 2, "ADMIN": 4, "CREATE": 8}
-_KINDS = {
-    "HOST": "host",
-    "NET": "network",
-    "IMAGE": "image",
-    "USER": "user",
-    "TEMPLATE": "template",
-    "GROUP": "group",
-    "DATASTORE": "datastore",
-    "CLUSTER": "cluster",
-    "SECGROUP": "security group",
-}
 
 
 class Acl(Kind):
@@ -118,31 +98,32 @@ class Acl(Kind):
 
     @property
     def _resources(self) -> list[str]:
-        return [name for name in _RESOURCES if name in self.params["resources"]]
+        return [name for name in rules.RESOURCES if name in self.params["resources"]]
 
     def find(self) -> Element | None:
         found: Element = self.client.info("one.acl.info")
         return found
 
     def plan(self, element: Element | None) -> Plan:
-        who, what, zone = self._who(), self._what(), self._zone()
+        wanted = rules.scope(self.params, self.directory.number)
+        who, what, zone = wanted
         like = [
             rule
             for rule in ([] if element is None else element.findall("ACL"))
-            if (_hex(rule, "USER"), _hex(rule, "RESOURCE"), _hex(rule, "ZONE")) == (who, what, zone)
+            if rules.scope_of(rule) == wanted
         ]
         gone = self.params["state"] == "absent"
         if not gone and not self.params["rights"]:
             raise OneError(f"{self.label} grants no rights", "list at least one in rights")
-        rights = 0 if gone else sum(_RIGHTS[name] for name in set(self.params["rights"]))
+        rights = 0 if gone else rules.rights(self.params)
         plan = Plan([])
-        if rights and not any(_hex(rule, "RIGHTS") == rights for rule in like):
+        if rights and not any(rules.rights_of(rule) == rights for rule in like):
             text = f"{self.label} {_words(rights)} {self.params['zone']}"
             arguments = tuple(f"{number:x}" for number in (who, what, rights, zone))
             plan.steps.append(Step(f"add {text}", "one.acl.addrule", arguments))
             plan.after["added"] = text
         for rule in like:
-            if _hex(rule, "RIGHTS") != rights:
+            if rules.rights_of(rule) != rights:
                 text = text_of(rule, "STRING")
                 number = number_of(rule, "ID")
                 words = f"remove rule {number}: {text}"
@@ -150,60 +131,9 @@ class Acl(Kind):
                 plan.before[f"rule {number}"] = text
         return plan
 
-    def _number(self, kind: str, name: str) -> int:
-        return int(name) if name.isdigit() else self.directory.number(kind, name)
-
-    def _who(self) -> int:
-        users = self.params["users"]
-        sign, name = users[:1], users[1:]
-        if users == "*":
-            return _ALL
-        if sign in ("@", "#") and name:
-            kind = "group" if sign == "@" else "user"
-            return (_GROUP if sign == "@" else _ONE) | max(self._number(kind, name), 0)
-        raise OneError(f"users {users!r} is not valid", "write *, @group or #user, in quotes")
-
-    def _what(self) -> int:
-        bits = sum(_RESOURCES[name] for name in self._resources)
-        which = self.params["which"]
-        sign, name = which[:1], which[1:]
-        if which == "*":
-            return bits | _ALL
-        if sign == "@" and name:
-            return bits | _GROUP | max(self._number("group", name), 0)
-        if sign == "%" and name:
-            return bits | _CLUSTER | max(self._number("cluster", name), 0)
-        if sign == "#" and name:
-            return bits | _ONE | max(self._single(name), 0)
-        raise OneError(
-            f"which {which!r} is not valid", "write *, @group, %cluster or #name, in quotes"
-        )
-
-    def _single(self, name: str) -> int:
-        if name.isdigit():
-            return int(name)
-        if len(self._resources) != 1 or self._resources[0] not in _KINDS:
-            raise OneError(
-                f"which '#{name}' is a name, but there are several kinds of resources",
-                "list one kind of resource, or write the ID",
-            )
-        return self.directory.number(_KINDS[self._resources[0]], name)
-
-    def _zone(self) -> int:
-        zone = self.params["zone"]
-        if zone == "*":
-            return _ALL
-        if zone[:1] == "#" and zone[1:].isdigit():
-            return _ONE | int(zone[1:])
-        raise OneError(f"zone {zone!r} is not valid", "write * or #0, in quotes")
-
-
-def _hex(rule: Element, tag: str) -> int:
-    return int(text_of(rule, tag, "0"), 16)
-
 
 def _words(rights: int) -> str:
-    return "+".join(name for name, bit in _RIGHTS.items() if rights & bit)
+    return "+".join(name for name, bit in rules.RIGHTS.items() if rights & bit)
 
 
 def main() -> None:
@@ -216,10 +146,10 @@ def main() -> None:
                 "type": "list",
                 "elements": "str",
                 "required": True,
-                "choices": list(_RESOURCES),
+                "choices": list(rules.RESOURCES),
             },
             "which": {"type": "str", "default": "*"},
-            "rights": {"type": "list", "elements": "str", "choices": list(_RIGHTS)},
+            "rights": {"type": "list", "elements": "str", "choices": list(rules.RIGHTS)},
             "zone": {"type": "str", "default": "#0"},
         },
     )

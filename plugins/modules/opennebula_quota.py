@@ -75,6 +75,7 @@ id:
 from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     Kind,
@@ -84,19 +85,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
-    attributes_of,
     number_of,
 )
-
-_WORDS = {"default": "-1", "unlimited": "-2"}
-_NAMES = {value: word for word, value in _WORDS.items()}
-#: option -> (section of a quota template, kind of the limited object)
-_SECTIONS = {
-    "vm": ("VM", None),
-    "datastores": ("DATASTORE", "datastore"),
-    "networks": ("NETWORK", "network"),
-    "images": ("IMAGE", "image"),
-}
 
 
 class Quota(Kind):
@@ -112,7 +102,7 @@ class Quota(Kind):
     @property
     def unset(self) -> str:
         """The value of a limit that nobody has set."""
-        return _WORDS["unlimited" if self.params["all_users"] else "default"]
+        return quotas.unset("default" if self.params["all_users"] else self.whose)
 
     @property
     def label(self) -> str:
@@ -134,8 +124,8 @@ class Quota(Kind):
         if element is None:  # in check mode, before its user or group exists
             return Plan([Step(f"limit {self.label}", "")], {}, {})
         plan = Plan([])
-        for option, (word, kind) in _SECTIONS.items():
-            present = _present(element, word)
+        for option, (word, kind) in quotas.SECTIONS.items():
+            present = quotas.present(element, word)
             for ident, limits in self._requested(option, kind, present).items():
                 plan.steps += self._compare(
                     element, plan, (word, ident), limits, present.get(ident, {})
@@ -149,7 +139,7 @@ class Quota(Kind):
         limits_by_name = self.params[option]
         gone = self.params["state"] == "absent"
         if limits_by_name is None:
-            nothing_named = all(self.params[name] is None for name in _SECTIONS)
+            nothing_named = all(self.params[name] is None for name in quotas.SECTIONS)
             if not (gone and nothing_named):
                 return {}
             return {ident: dict.fromkeys(limits, "-1") for ident, limits in present.items()}
@@ -160,7 +150,7 @@ class Quota(Kind):
             if not isinstance(limits, dict):
                 raise OneError(f"{option} of {self.label} must map names to limits")
             requested[ident] = {
-                str(key).upper(): "-1" if gone else _limit(value, f"{option}: {key}")
+                str(key).upper(): "-1" if gone else quotas.limit(value, f"{option}: {key}")
                 for key, value in limits.items()
             }
         return requested
@@ -176,54 +166,22 @@ class Quota(Kind):
         word, ident = what
         requested = {k: self.unset if v == "-1" else v for k, v in requested.items()}
         differing = {
-            k: v for k, v in requested.items() if not _equal(v, present.get(k, self.unset))
+            k: v for k, v in requested.items() if not quotas.equal(v, present.get(k, self.unset))
         }
         if not differing:
             return []
         # oned resets every metric that a call does not contain to its default, so all are sent.
         sent = {**({"ID": ident} if ident else {}), **present, **requested}
-        shown = ", ".join(f"{k} to {_NAMES.get(v, v)}" for k, v in sorted(differing.items()))
+        shown = ", ".join(f"{k} to {quotas.NAMES.get(v, v)}" for k, v in sorted(differing.items()))
         where = f" ({word.lower()} {ident})" if ident else ""
         for key, value in differing.items():
             name = f"{word.lower()}{where}.{key}"
-            plan.before[name] = _NAMES.get(present.get(key, self.unset), present.get(key))
-            plan.after[name] = _NAMES.get(value, value)
+            plan.before[name] = quotas.NAMES.get(present.get(key, self.unset), present.get(key))
+            plan.after[name] = quotas.NAMES.get(value, value)
         words, text = f"limit {shown} for {self.label}{where}", texts.compose({word: sent})
         if self.params["all_users"]:
             return [Step(words, "one.userquota.update", (text,))]
         return [Step(words, f"one.{self.whose}.quota", (number_of(element, "ID"), text))]
-
-
-def _present(element: Element, word: str) -> dict[str, dict[str, str]]:
-    """Return the present limits by object ID, which is empty for virtual machines."""
-    limits = {}
-    for part in element.findall(f"{word}_QUOTA/{word}"):
-        values = attributes_of(part)
-        ident = values.pop("ID", "") if word != "VM" else ""
-        limits[ident] = {k: v for k, v in values.items() if not k.endswith("_USED")}
-    return limits
-
-
-def _limit(value: Any, where: str) -> str:  # noqa: ANN401 - YAML data
-    text = str(value).strip().lower()
-    if text in _WORDS:
-        return _WORDS[text]
-    try:
-        number = float(text)
-    except ValueError:
-        number = -1.0
-    if number < 0 or isinstance(value, bool):
-        raise OneError(
-            f"{where} {value!r} is not a valid limit", "write a number, unlimited or default"
-        )
-    return str(int(number)) if number == int(number) else text
-
-
-def _equal(one: str, other: str) -> bool:
-    try:
-        return abs(float(one) - float(other)) < 0.005  # oned stores two decimals
-    except ValueError:
-        return one == other
 
 
 def main() -> None:
@@ -232,7 +190,7 @@ def main() -> None:
         Quota,
         {"user": {"type": "str"}, "group": {"type": "str"}}
         | {"all_users": {"type": "bool", "choices": [True]}}
-        | {option: {"type": "dict"} for option in _SECTIONS},
+        | {option: {"type": "dict"} for option in quotas.SECTIONS},
         required_one_of=[("user", "group", "all_users")],
         mutually_exclusive=[("user", "group", "all_users")],
     )

@@ -74,7 +74,6 @@ id:
 """
 
 import hashlib
-import re
 from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
 
@@ -85,6 +84,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
     run,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
     ids_of,
     number_of,
@@ -106,11 +106,11 @@ class User(Kind):
         return choice == "always"
 
     def _password(self, driver: str) -> str | None:
-        """Return the password as oned takes it. The driver x509 writes a blank as ``\\20``."""
+        """Return the password as oned takes it."""
         password: str | None = self.params["password"]
         if password is None or (self.params["auth_driver"] or driver) != "x509":
             return password
-        return re.sub(r"\s", lambda blank: f"\\{ord(blank[0]):x}", password.strip(), flags=re.ASCII)
+        return escaped_subject(password)
 
     def _manages_groups(self, driver: str) -> bool:
         """Return whether oned.conf leaves the groups of a driver's users to the driver."""

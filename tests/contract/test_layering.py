@@ -32,7 +32,7 @@ ALLOWED = {
     "model": {"model"},
     "remote": {"model", "load", "remote"},
     "operate": {"model", "load", "remote", "operate"},
-    "leftovers": {"model", "load", "remote", "cloud", "inventory", "leftovers"},
+    "leftovers": {"model", "load", "remote", "operate", "cloud", "inventory", "leftovers"},
 }
 
 

@@ -18,6 +18,7 @@ KINDS = {
     "acl": ("ACL", "ACL", "ACL", 0),
     "cluster": ("cluster", "CLUSTER", "CLUSTER", 100),
     "datastore": ("datastore", "DATASTORE", "DATASTORE", 100),
+    "document": ("document", "DOCUMENT", "DOCUMENT", 0),
     "group": ("group", "GROUP", "GROUP", 100),
     "hook": ("hook", "HOOK", "Hook", 0),
     "host": ("host", "HOST", "HOST", 0),
@@ -72,7 +73,7 @@ class World:
         self.data = data or {"last": {}, "objects": {kind: {} for kind in KINDS}}
 
     def pool(self, kind: str) -> dict[str, Any]:
-        return self.data["objects"][kind]
+        return self.data["objects"].setdefault(kind, {})
 
     def read_template(self, text: str, prefix: str = "") -> at.Template:
         """Read a template that a caller sent. Since 7.4 oned trims its values (Template.cc)."""

@@ -247,6 +247,12 @@ def _chown(kind: str) -> Callable[..., int]:
     return chown
 
 
+def _document_pool(oned: Any, user: Any, whose: int, first: int, last: int, kind: int) -> str:
+    found = _selected(oned.world, "document", user, whose, first, last)
+    shown = "".join(texts.document_xml(oned.world, one) for one in found if one["type"] == kind)
+    return f"<DOCUMENT_POOL>{shown}</DOCUMENT_POOL>"
+
+
 def _constant(text: str) -> Callable[..., str]:
     return lambda oned, user, *_: text
 
@@ -276,6 +282,11 @@ METHODS: dict[str, Method] = {
     "one.secgroup.delete": ("i?b", _with_flag(texts.secgroup_delete)),
     "one.hook.allocate": ("s", texts.hook_allocate),
     "one.hook.delete": ("i?b", _delete("hook", "MANAGE")),
+    "one.document.allocate": ("si", texts.document_allocate),
+    "one.document.update": ("is?i", _update("document")),
+    "one.document.chmod": ("iiiiiiiiii", _chmod("document")),
+    "one.document.delete": ("i", _delete("document", "MANAGE")),
+    "one.documentpool.info": ("iiii", _document_pool),
     "one.user.allocate": ("sss?A", people.user_allocate),
     "one.user.enable": ("ib", people.user_enable),
     "one.user.passwd": ("is", people.user_passwd),

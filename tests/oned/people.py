@@ -62,7 +62,7 @@ def first_start(world: World, user: str, password: str, server_password: str) ->
     world.set_last("group", 99)
     zone = _ONE
     for who, what, rights, where in (
-        (_GROUP | 1, 0x121029400000000 | _ALL, 8, _ALL),
+        (_GROUP | 1, 0x121429000000000 | _ALL, 8, _ALL),
         (_ALL, _RESOURCES["ZONE"] | _ALL, 1, _ALL),
         (_ALL, _RESOURCES["MARKETPLACE"] | _RESOURCES["MARKETPLACEAPP"] | _ALL, 1, _ALL),
     ):

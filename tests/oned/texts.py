@@ -185,3 +185,23 @@ def hook_xml(world: World, one: Any, extended: bool = True) -> str:
         f"<HOOK><ID>{one['id']}</ID><NAME>{one['name']}</NAME><TYPE>{one['kind']}</TYPE>"
         f"{at.to_xml(one['template'])}{log}</HOOK>"
     )
+
+
+# -- documents -----------------------------------------------------------------------------------
+
+
+def document_allocate(oned: Any, user: Any, text: str, kind: int) -> int:
+    """Make a document. Its name need not be unique (Document.cc)."""
+    template = oned.world.read_template(text)
+    oned.world.may(user, "CREATE", "document")
+    name = (
+        at.take(template, "NAME") or f"document-{oned.world.data['last'].get('document', -1) + 1}"
+    )
+    return oned.world.insert("document", user, name, template=template, type=kind)
+
+
+def document_xml(world: World, one: Any) -> str:
+    return (
+        f"<DOCUMENT>{world.head(one)}<TYPE>{one['type']}</TYPE>{world.permissions(one)}"
+        f"{at.to_xml(one['template'])}</DOCUMENT>"
+    )

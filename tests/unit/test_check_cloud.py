@@ -175,7 +175,7 @@ def speakers(site: Site) -> dict[str, dict[str, Any]]:
         name: {
             variable: value
             for variable, value in opennebula_objects.host_variables(site, node).items()
-            if not isinstance(value, Secret)
+            if not isinstance(value, Secret) and variable != "opennebula_objects_whole_site"
         }
         for name, node in site.resolved.items()
     }

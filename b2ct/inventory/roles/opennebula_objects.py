@@ -73,7 +73,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return which control node manages the objects: the active front-end, else the first one."""
     if Role.CONTROL not in node.roles:
         return {}
-    variables: dict[str, Any] = {}
+    variables: dict[str, Any] = {"opennebula_objects_whole_site": True}
     with_password = tuple(
         name
         for name, user in with_workers(site).users.items()

@@ -2,16 +2,28 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping
+import hashlib
+from collections.abc import Callable, Mapping
 from typing import Any
-from xml.etree.ElementTree import Element, fromstring
+from xml.etree.ElementTree import Element
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
+    conflicts,
+    lost,
+    quotas,
+    ranges,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import requested_ranges
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of
 from testinfra.host import Host
 
+from b2ct.check.leases import held_addresses
 from b2ct.model.cloud import DIRECTORY_DRIVERS
-from b2ct.operate.frontend import ASK_ONED, is_active
+from b2ct.operate.frontend import is_active
+from b2ct.operate.objects import probe, read_answer
+from b2ct.verify.job import Job
 from b2ct.verify.objects import AGAIN, Cloud
 
 GROUPS = ("control",)
@@ -19,27 +31,6 @@ UNITS = ("opennebula",)
 # The first of them also lets those of the hypervisors run again.
 ROLES = ("opennebula_frontend", "opennebula_objects")
 
-#: Asks oned, on its own machine, for its pools, and prints them without what may be secret.
-PROBE = (
-    ASK_ONED
-    + r"""
-import re
-kept = re.compile("(ERROR|DISK|NIC|TM_MAD_SYSTEM|SECURITY_GROUPS|CLONE_TARGET_.*|SHARED|COMMAND)$")
-every = (-2, -1, -1)
-pools = ElementTree.Element("POOLS")
-for kind, arguments in (
-    ("cluster", ()), ("host", ()), ("datastore", ()), ("vn", every), ("image", every),
-    ("template", every), ("secgroup", every), ("group", ()), ("user", ()), ("hook", every),
-):
-    for one in ask("one." + kind + "pool.info", *arguments):
-        for password in one.findall("PASSWORD"):
-            one.remove(password)
-        for template in one.findall("TEMPLATE"):
-            template[:] = [part for part in template if kept.match(part.tag)]
-        pools.append(one)
-print(json.dumps(ElementTree.tostring(pools).decode()))
-"""
-)
 HOST_STATES = {
     "0": "is not monitored yet",
     "3": "cannot be monitored",
@@ -60,14 +51,14 @@ def cloud(host: Host, variables: Mapping[str, Any]) -> Cloud:
         pytest.skip("this front-end is a standby")
     done = host.run(
         "python3 -c %s %s %s %s",
-        PROBE,
+        probe(),
         variables["opennebula_objects_endpoint"],
         variables["opennebula_objects_auth_file"],
         variables["opennebula_objects_ca_file"] or "",
     )
     reason = done.stderr.strip().rpartition("\n")[2]
     assert done.rc == 0, f"oned gives no answer: {reason}"
-    return Cloud(fromstring(json.loads(done.stdout)), variables)  # noqa: S314 - the probe wrote it
+    return Cloud(read_answer(done.stdout), variables)
 
 
 def _ids(there: Element, path: str) -> list[str | None]:
@@ -168,11 +159,18 @@ def test_datastores_have_room(cloud: Cloud) -> None:
         pytest.skip(f"oned has not measured {', '.join(unknown)} yet; it tries every five minutes")
 
 
+def _rules(rules: list[dict[str, Any]]) -> list[list[str]]:
+    return sorted(sorted(f"{key}={value}".upper() for key, value in one.items()) for one in rules)
+
+
 def test_networks_are_ready(cloud: Cloud) -> None:
-    """The site's virtual networks are ready, with their drivers, addresses and security groups"""
+    """The site's virtual networks are ready, with their drivers and security groups"""
     wrong = []
     for one, there in cloud.wanted("security_groups"):
         wrong += _differences(one, there)
+        present = [{part.tag: part.text for part in rule} for rule in there.iter("RULE")]
+        if _rules(present) != _rules(one.get("rules", present)):
+            wrong.append(f"{one['name']} has other rules than in site.yml")
     for one, there in cloud.wanted("networks"):
         groups = filter(None, there.findtext("TEMPLATE/SECURITY_GROUPS", "").split(","))
         wrong += _state(one, there, "1") + _differences(
@@ -183,13 +181,56 @@ def test_networks_are_ready(cloud: Cloud) -> None:
             clusters=cloud.names("clusters", _ids(there, "CLUSTERS")),
             security_groups=cloud.names("security_groups", groups),
         )
-        sizes = {(ar.findtext("IP"), ar.findtext("SIZE")) for ar in there.findall("AR_POOL/AR")}
-        wrong += [
-            f"{one['name']} lacks its range of {part['size']} addresses"
-            for part in one.get("ranges", ())
-            if (part.get("ip"), str(part["size"])) not in sizes
-        ]
     assert not wrong, "; ".join(wrong)
+
+
+def test_ranges_are_those_of_the_site(cloud: Cloud) -> None:
+    """The virtual networks have the site's address ranges, no former ones, and share none"""
+    wrong = []
+    for one, there in cloud.wanted("networks"):
+        present = [ranges.visible(part) for part in there.findall("AR_POOL/AR")]
+        wrong += [
+            f"{one['name']} lacks its range {ranges.shown(part)}; {AGAIN}"
+            for part in requested_ranges(one)
+            if not any(ranges.is_same(part, own) and part["SIZE"] == own["SIZE"] for own in present)
+        ]
+    wrong += [
+        f"{one.name.rpartition('/')[0]} still has the range {one.detail}; {AGAIN}"
+        for one in lost.address_ranges(cloud.compared, named=True)
+    ]
+    wrong += conflicts.overlaps(cloud.compared, new=False)
+    assert not wrong, "; ".join(wrong)
+
+
+def test_ranges_spare_the_servers(cloud: Cloud, job: Job) -> None:
+    """No virtual machine can get the address of a node or another server of the site"""
+    bridges = {link.bridge for node in job.site.resolved.values() for link in node.links}
+    made = cloud.compared.record.of("network")
+    wrong = []
+    for network in cloud.pools.findall("VNET"):
+        untagged = (number_of(network, "ID"),) in made and not network.findtext("VLAN_ID")
+        if network.findtext("BRIDGE") not in bridges and not untagged:
+            continue
+        on_hold = {part.text for part in network.findall("AR_POOL/AR/LEASES/LEASE[VM='-1']/*")}
+        wrong += [
+            f"{address} is in the range {part.findtext('AR_ID')} of {network.findtext('NAME')}"
+            for part in network.findall("AR_POOL/AR")
+            for address in sorted(map(str, held_addresses(job.site)))
+            if address not in on_hold
+            and ranges.overlap({"IP6" if ":" in address else "IP": address}, ranges.visible(part))
+        ]
+    assert not wrong, (
+        f"{'; '.join(wrong)}. These are addresses of the site's servers: remove the range with"
+        " onevnet rmar, or keep each address back with onevnet hold"
+    )
+
+
+def test_images_are_from_their_sources(cloud: Cloud, warn: Callable[[str], None]) -> None:
+    """The site's images were made from the cloud images that it names"""
+    wrong = list(conflicts.other_origins(cloud.compared))
+    assert not wrong, "; ".join(wrong)
+    for words in conflicts.other_builds(cloud.compared):
+        warn(words)
 
 
 def test_images_are_ready(cloud: Cloud) -> None:
@@ -268,4 +309,57 @@ def test_people_are_there(cloud: Cloud) -> None:
     for one, there in cloud.wanted("hooks"):
         command = there.findtext("TEMPLATE/COMMAND")
         wrong += _differences(one, there, type=there.findtext("TYPE"), command=command)
+    assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"
+
+
+def test_passwords_are_those_of_the_vault(cloud: Cloud) -> None:
+    """The site's users have the passwords of the vault"""
+    passwords = cloud.variables.get("opennebula_objects_user_passwords")
+    if passwords is None:
+        pytest.skip("give the password of the vault to compare them")
+    wrong = []
+    for one, there in cloud.wanted("users"):
+        driver, password = there.findtext("AUTH_DRIVER"), passwords.get(one["name"])
+        if password is None or driver not in ("core", "x509"):
+            continue
+        stored = _sha256(str(password)) if driver == "core" else escaped_subject(password)
+        if there.findtext("PROOF") != _sha256(cloud.pools.get("salt", "") + stored):
+            wrong.append(one["name"])
+    assert not wrong, f"another password than in the vault: {', '.join(wrong)}; {AGAIN}"
+
+
+def _sha256(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()
+
+
+def test_quotas_and_rules_are_set(cloud: Cloud) -> None:
+    """The site's quotas and ACL rules are in force"""
+    compared = cloud.compared
+    wrong = []
+    for wish in compared.limits():
+        _kind, whose, name, _option, limited, metric, limit = wish
+        if not compared.keys(wish):
+            what = f"{metric} {quotas.NAMES.get(limit, limit)}" + (limited and f" in {limited}")
+            wrong.append(f"{whose} {name or 'quota'} lacks the limit {what}")
+    for rule in compared.objects("acl"):
+        exact = compared.keys(["rule", rule])
+        if not exact or exact != compared.keys(["rule", rule], exact=False):
+            what = f"{rule['users']} {'+'.join(rule['resources'])}/{rule.get('which', '*')}"
+            wrong.append(f"the rule {what} does not give exactly {'+'.join(rule['rights'])}")
+    assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"
+
+
+def test_access_follows_the_site(cloud: Cloud) -> None:
+    """Access that b2ct gave and site.yml no longer grants is withdrawn, and that alone"""
+    if not cloud.variables.get("opennebula_objects_whole_site"):
+        pytest.skip("the role keeps no record here")
+    compared = cloud.compared
+    wrong = [f"{one.kind} {one.name}: {one.detail}" for one in lost.access(compared)]
+    wrong += [
+        f"user {compared.pools.name('user', user)} is in site.yml again, and still disabled"
+        for user in sorted(compared.record.locked)
+        if ("user", user) in compared.named
+    ]
+    if compared.stored.number is None:
+        wrong.append("OpenNebula has no record of what b2ct made")
     assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"

@@ -69,7 +69,7 @@ class Ranges:
     def shown_requested(self) -> dict[str, Any]:
         """Return the ranges of a new network for the diff."""
         return (
-            {"address ranges": [_shown(part) for part in self.requested]} if self.requested else {}
+            {"address ranges": [shown(part) for part in self.requested]} if self.requested else {}
         )
 
     def plan(self, element: Element) -> Plan:
@@ -78,10 +78,10 @@ class Ranges:
         if not self.named:
             return plan
         number = number_of(element, "ID")
-        left = [_visible(part) for part in element.findall("AR_POOL/AR")]
+        left = [visible(part) for part in element.findall("AR_POOL/AR")]
         missing = []
         for part in self.requested:
-            own = next((one for one in left if _is_same(part, one)), None)
+            own = next((one for one in left if is_same(part, one)), None)
             if own is None:
                 missing.append(part)
                 continue
@@ -89,14 +89,14 @@ class Ranges:
             self._compare(number, part, own, plan)
         if self.purge:
             for one in left:
-                words = f"remove address range {one['AR_ID']} ({_shown(one)}) of {self.label}"
+                words = f"remove address range {one['AR_ID']} ({shown(one)}) of {self.label}"
                 plan.steps.append(Step(words, "one.vn.rm_ar", (number, int(one["AR_ID"]))))
-                plan.before[f"address range {one['AR_ID']}"] = _shown(one)
+                plan.before[f"address range {one['AR_ID']}"] = shown(one)
         for part in missing:
             self._refuse_overlap(part, [] if self.purge else left)
-            words = f"add address range {_shown(part)} to {self.label}"
+            words = f"add address range {shown(part)} to {self.label}"
             plan.steps.append(Step(words, "one.vn.add_ar", (number, texts.compose({"AR": part}))))
-            plan.after[f"new address range {_shown(part)}"] = "yes"
+            plan.after[f"new address range {shown(part)}"] = "yes"
         return plan
 
     def _compare(self, number: int, part: dict[str, str], own: dict[str, str], plan: Plan) -> None:
@@ -118,17 +118,17 @@ class Ranges:
     def _refuse_overlap(self, part: dict[str, str], others: list[dict[str, str]]) -> None:
         """Refuse overlapping ranges, from which oned would assign addresses twice."""
         for one in others:
-            for key in ("IP", "IP6"):
-                if key in part and key in one and _overlap(part, one, key):
-                    raise OneError(
-                        f"address range {_shown(part)} overlaps range {one['AR_ID']}"
-                        f" ({_shown(one)}) of {self.label}",
-                        "oned would assign addresses twice: correct the range, or remove the other"
-                        " one with purge_address_ranges",
-                    )
+            if overlap(part, one):
+                raise OneError(
+                    f"address range {shown(part)} overlaps range {one['AR_ID']}"
+                    f" ({shown(one)}) of {self.label}",
+                    "oned would assign addresses twice: correct the range, or remove the other"
+                    " one with purge_address_ranges",
+                )
 
 
-def _visible(element: Element) -> dict[str, str]:
+def visible(element: Element) -> dict[str, str]:
+    """Return one of oned's ranges without what oned computes."""
     attributes = attributes_of(element)
     return {key: value for key, value in attributes.items() if key not in _DERIVED}
 
@@ -140,14 +140,18 @@ def _text(own: Mapping[str, str], key: str) -> str | None:
     return value
 
 
-def _is_same(requested: Mapping[str, str], own: Mapping[str, str]) -> bool:
+def is_same(requested: Mapping[str, str], own: Mapping[str, str]) -> bool:
+    """Return whether one of oned's ranges is the requested one, whatever its size."""
     keys = ["TYPE", *_KNOWN_BY[requested["TYPE"]], *(["MAC"] if "MAC" in requested else [])]
     return all(_text(own, key) == requested.get(key) for key in keys)
 
 
-def _overlap(one: Mapping[str, str], other: Mapping[str, str], key: str) -> bool:
-    (first, last), (start, end) = _ends(one, key), _ends(other, key)
-    return first <= end and start <= last
+def overlap(one: Mapping[str, str], other: Mapping[str, str]) -> bool:
+    """Return whether two ranges have an address in common."""
+    ends = [
+        (_ends(one, key), _ends(other, key)) for key in ("IP", "IP6") if key in one and key in other
+    ]
+    return any(first <= end and start <= last for (first, last), (start, end) in ends)
 
 
 def _ends(part: Mapping[str, str], key: str) -> tuple[int, int]:
@@ -156,6 +160,7 @@ def _ends(part: Mapping[str, str], key: str) -> tuple[int, int]:
     return first, first + (int(size) if size.isdigit() else 1) - 1
 
 
-def _shown(part: Mapping[str, str]) -> str:
+def shown(part: Mapping[str, str]) -> str:
+    """Return a range for messages."""
     first = " ".join(part[key] for key in ("IP", "IP6", "MAC") if key in part)
     return f"{part.get('TYPE', '')} {first} × {part.get('SIZE', '?')}".replace("  ", " ")

@@ -86,6 +86,11 @@ def text(value: Any, where: str) -> str:  # noqa: ANN401 - YAML data
     return plain
 
 
+def escaped_subject(subject: str) -> str:
+    """Return the subject of a certificate as the driver x509 has it: a blank is ``\\20``."""
+    return re.sub(r"\s", lambda blank: f"\\{ord(blank[0]):x}", subject.strip(), flags=re.ASCII)
+
+
 def compose(template: Mapping[str, Any]) -> str:
     """Return a normalised template in the form in which oned accepts it."""
     values = [value for _key_, value in _flat(template)]

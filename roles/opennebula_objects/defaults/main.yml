@@ -9,6 +9,7 @@ opennebula_objects_host_timeout: 300
 opennebula_objects_image_timeout: 3600
 opennebula_objects_copy_folder: /var/tmp
 opennebula_objects_secure_logging: true
+opennebula_objects_whole_site: false
 opennebula_objects_clusters: []
 opennebula_objects_hosts: []
 opennebula_objects_fenced_hosts: []

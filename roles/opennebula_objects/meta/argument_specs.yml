@@ -4,7 +4,7 @@ argument_specs:
     short_description: The site's objects in OpenNebula
     description:
       - Creates and changes clusters, hosts, datastores, networks, images, templates, users, groups, quotas, ACL rules, security groups and hooks.
-      - Changes only the objects and attributes that are listed here, and never removes an object.
+      - Changes only the objects and attributes that are listed here, except with opennebula_objects_whole_site.
       - Beside its attributes, an object may list in secret_attributes the keys whose values the output must not show.
     options:
       opennebula_objects_here:
@@ -38,6 +38,12 @@ argument_specs:
       opennebula_objects_secure_logging:
         type: bool
         description: Whether to hide passwords in Ansible's output.
+      opennebula_objects_whole_site:
+        type: bool
+        description:
+          - Whether the lists are all that the site has, as with the inventory of site.yml.
+          - Then the role records in OpenNebula what it makes. When that is no longer listed, it disables a user, and removes an ACL rule, a membership or an
+            unused address range.
       opennebula_objects_clusters:
         type: list
         elements: dict

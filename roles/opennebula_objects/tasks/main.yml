@@ -52,6 +52,9 @@
     - name: Manage OpenNebula's objects
       when: __opennebula_objects_login.stat.exists or not ansible_check_mode
       block:
+        - name: Withdraw what the site no longer has
+          ansible.builtin.include_tasks: withdraw.yml
+
         - name: Manage clusters
           ansible.builtin.include_tasks: clusters.yml
 
@@ -66,3 +69,6 @@
 
         - name: Manage quotas, ACL rules and hooks
           ansible.builtin.include_tasks: rules.yml
+
+        - name: Record what was made
+          ansible.builtin.include_tasks: record.yml

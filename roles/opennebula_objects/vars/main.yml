@@ -9,3 +9,16 @@ __opennebula_objects_later: "{{ __opennebula_objects_known.results | selectattr(
 __opennebula_objects_broken: "{{ __opennebula_objects_waited.results | default([]) | selectattr('msg', 'defined') | list }}"
 # Ansible prints the item of a loop with its result, and attributes may hold secrets. So the items of the loops lack them.
 __opennebula_objects_no_attributes: {attributes: {}}
+__opennebula_objects_all:
+  clusters: "{{ opennebula_objects_clusters | map('combine', __opennebula_objects_no_attributes) | list }}"
+  hosts: "{{ opennebula_objects_hosts | map('combine', __opennebula_objects_no_attributes) | list }}"
+  datastores: "{{ opennebula_objects_datastores | map('combine', __opennebula_objects_no_attributes) | list }}"
+  security_groups: "{{ opennebula_objects_security_groups | map('combine', __opennebula_objects_no_attributes) | list }}"
+  networks: "{{ opennebula_objects_networks | map('combine', __opennebula_objects_no_attributes) | list }}"
+  images: "{{ opennebula_objects_images | map('combine', __opennebula_objects_no_attributes) | list }}"
+  templates: "{{ opennebula_objects_templates | map('combine', __opennebula_objects_no_attributes) | list }}"
+  groups: "{{ opennebula_objects_groups | map('combine', __opennebula_objects_no_attributes) | list }}"
+  users: "{{ opennebula_objects_users | map('combine', __opennebula_objects_no_attributes) | list }}"
+  hooks: "{{ opennebula_objects_hooks | map('combine', __opennebula_objects_no_attributes) | list }}"
+  quotas: "{{ opennebula_objects_quotas }}"
+  acls: "{{ opennebula_objects_acls }}"

@@ -3,50 +3,26 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
-from xml.etree.ElementTree import fromstring
 
 import pytest
 from ansible.parsing.vault import VaultLib, VaultSecret
 
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site
-from b2ct.verify.checks import test_opennebula_objects as checks
 from b2ct.verify.objects import TAGS
 from tests.oned import Oned
 from tests.unit.cloud_sites import IMAGE, SMALL, checked, write_site
 from tests.unit.opennebula.conftest import Cloud
+from tests.unit.opennebula.deployed import deploy, failures, variables_of
 from tests.unit.opennebula.test_role import EXAMPLE, played
 from tests.unit.test_check_placement import CLOUDS, PRODUCTION
 from tests.waiting import until
 
 PASSWORD_FILE = EXAMPLE / "vault-password.example"
-KINDS = ("cluster", "host", "group", "user", "datastore", "network", "image", "template", "hook")
 RESTIC = "datastores: {safe: {ds_mad: restic, attributes: {RESTIC_PASSWORD: '{{ vault_a }}'}}}"
-
-
-def variables_of(file: Path) -> dict[str, Any]:
-    empty = {f"opennebula_objects_{kind}": [] for kind in TAGS}
-    return empty | dict(inventory(load_site(file)).site_variables)
-
-
-def deploy(cloud: Any, file: Path) -> list[str]:
-    """Give a site's objects to the modules, as the role does; return the changes."""
-    names = {"attributes": "template", "ranges": "address_ranges"}
-    variables, changes = variables_of(file), []
-    for kind in KINDS:
-        for one in variables[f"opennebula_objects_{kind}s"]:
-            task = {names.get(key, key): value for key, value in one.items()}
-            if kind == "host":
-                task["im_mad"] = task["vm_mad"] = task.pop("drivers")
-            answer = cloud.done(kind, **task)
-            assert not answer["warnings"]
-            changes += answer["changes"]
-    return changes
 
 
 def drivers(cloud: Cloud, name: str) -> tuple[Any, ...]:
@@ -175,21 +151,6 @@ def test_secrets_reach_oned_and_no_output(cloud: Cloud, tmp_path: Path) -> None:
 # -- b2ct verify
 
 
-def failures(endpoint: str, auth_file: Path, variables: dict[str, Any]) -> dict[str, str]:
-    """Run the role's checks against an oned; return the messages of those that fail."""
-    probe = [sys.executable, "-c", checks.PROBE, endpoint, str(auth_file), ""]
-    answer = subprocess.run(probe, capture_output=True, text=True, check=True).stdout
-    assert "PASSWORD" not in answer
-    cloud, found = checks.Cloud(fromstring(json.loads(answer)), variables), {}
-    for name, check in vars(checks).items():
-        try:
-            if name.startswith("test_"):
-                check(cloud)
-        except (AssertionError, pytest.skip.Exception) as error:
-            found[name.removeprefix("test_")] = str(error)
-    return found
-
-
 @pytest.mark.parametrize(
     "name",
     [
@@ -201,7 +162,7 @@ def test_check_verify_and_oned_agree_on_placement(cloud: Cloud, tmp_path: Path, 
     parts, reason = CLOUDS[name]
     file = write_site(tmp_path, PRODUCTION, IMAGE, SMALL, *parts)
     deploy(cloud, file)
-    failed = failures(cloud.oned.endpoint, cloud.auth_file, variables_of(file))
+    failed = failures(cloud, file)
     assert list(failed) == ([] if reason is None else ["templates_can_be_placed"])
     login = cloud.auth_file.read_text().strip()
     answer = cloud.oned.call("one.template.instantiate", [login, 0, "a"])
@@ -221,7 +182,7 @@ def test_verify_finds_what_was_changed_by_hand(cloud: Cloud, tmp_path: Path) -> 
     )
     file = write_site(tmp_path, IMAGE, SMALL, *parts)
     deploy(cloud, file)
-    asked = (cloud.oned.endpoint, cloud.auth_file, variables_of(file))
+    asked = (cloud, file, variables_of(file))
     assert failures(*asked) == {}
     cloud.done("datastore", name="a", tm_mad="local")
     cloud.done("network", name="private", vn_mad="bridge")

@@ -1,0 +1,174 @@
+#!/usr/bin/python
+"""The module ``b2ct.cloud.opennebula_record``."""
+
+# Ansible expects the imports below the documentation.
+# ruff: noqa: E402
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+module: opennebula_record
+short_description: Records what a site has in OpenNebula, and withdraws what it no longer grants
+version_added: "0.1.0"
+description:
+  - Runs before and after the modules that create a site's objects, and records these in a document
+    in oned's database. Its first run takes up all listed objects that exist.
+  - Before, it disables the recorded users that are no longer listed, and removes such ACL rules,
+    memberships and address ranges. It fails for a range that is in use, for one that would overlap
+    that of another network, and for an image that has the data of another cloud image.
+  - Afterwards, it enables the users that it has disabled and that are listed again.
+author:
+  - The b2ct maintainers
+options:
+  objects:
+    description:
+      - All objects of the site, in lists as the role C(opennebula_objects) takes them, under the
+        keys C(users), C(networks), C(acls) and so on. Their attributes are not needed.
+    type: dict
+    required: true
+  vlan_ids:
+    description: The VLAN ID of each network in O(objects), or an empty text.
+    type: list
+    elements: str
+    default: []
+  moment:
+    description: Whether the other modules are still to run, or have run.
+    type: str
+    choices: [before, after]
+    required: true
+  endpoint:
+    description: XML-RPC endpoint of oned, as for M(b2ct.cloud.opennebula_user).
+    type: str
+    default: http://127.0.0.1:2633/RPC2
+  auth_file:
+    description: File on the managed node with C(user:password) on its first line.
+    type: path
+    default: /var/lib/one/.one/one_auth
+  ca_file:
+    description: File with the CA certificates for the endpoint; by default the system's.
+    type: path
+  timeout:
+    description: Timeout for a connection or a reply in seconds.
+    type: int
+    default: 60
+attributes:
+  check_mode:
+    support: full
+    description: Reports the changes without making them.
+  diff_mode:
+    support: full
+    description: Shows the changes.
+"""
+
+EXAMPLES = r"""
+- name: Disable all users of earlier runs but one
+  b2ct.cloud.opennebula_record:
+    moment: before
+    objects:
+      users: [{name: factory, groups: [belle]}]
+"""
+
+RETURN = r"""
+changes:
+  description: The changes that were made, or in check mode would be made.
+  returned: always
+  type: list
+  elements: str
+  sample: [disable user 'ada']
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+
+from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import conflicts, lost
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import Client
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import CONNECTION, Step
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import permissions
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
+    RECORD_TYPE,
+    Pools,
+    read_pools,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import LISTS, Comparison
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of
+
+
+def _before(compared: Comparison, warn: Callable[[str], None]) -> Iterator[Step]:
+    """Yield the steps; access goes first, so that no refusal keeps it open."""
+    withdrawn = [step for one in lost.access(compared) for step in one.steps]
+    locked = {step.arguments[0] for step in withdrawn if step.method == "one.user.enable"}
+    yield from _store(compared, compared.record.locked | locked)
+    yield from withdrawn
+    problems = [
+        *conflicts.used_ranges(compared),
+        *conflicts.overlaps(compared, new=True),
+        *conflicts.other_origins(compared),
+    ]
+    if problems:
+        raise OneError("\n".join(problems))
+    for words in conflicts.other_builds(compared):
+        warn(words)
+    yield from (step for one in lost.address_ranges(compared, named=True) for step in one.steps)
+
+
+def _after(compared: Comparison) -> Iterator[Step]:
+    """Yield the steps; a user who is back has the site's password and groups by now."""
+    locked = set(compared.record.locked)
+    for one in compared.objects("user"):
+        there = compared.pools.find("user", one["name"])
+        if there is None or number_of(there, "ID") not in locked:
+            continue
+        locked.remove(number_of(there, "ID"))
+        if one.get("enabled") is not False and number_of(there, "ENABLED") == 0:
+            arguments = (number_of(there, "ID"), True)
+            yield Step(f"enable user {one['name']!r}", "one.user.enable", arguments)
+    yield from _store(compared, locked)
+
+
+def _store(compared: Comparison, locked: set[int]) -> Iterator[Step]:
+    record = replace(compared.record, locked=locked)
+    if record != compared.stored or record.number is None:
+        yield record.write()
+    for one in compared.pools.root.findall("DOCUMENT"):
+        if permissions(one) != "600":  # by the umask of the user who logs in
+            arguments = (number_of(one, "ID"), 1, 1, *[0] * 7)
+            yield Step("close the record to other users", "one.document.chmod", arguments)
+
+
+def main() -> None:
+    """Run the module."""
+    options = {
+        "objects": {"type": "dict", "required": True},
+        "vlan_ids": {"type": "list", "elements": "str", "default": []},
+        "moment": {"type": "str", "choices": ["before", "after"], "required": True},
+        **{key: option for key, option in CONNECTION.items() if key != "state"},
+    }
+    module = AnsibleModule(options, supports_check_mode=True)
+    params, lists = module.params, module.params["objects"]
+    done: list[str] = []
+    try:
+        unknown = sorted(set(lists) - set(LISTS))
+        if unknown:
+            raise OneError(f"objects has the key {unknown[0]!r}", f"known are {', '.join(LISTS)}")
+        for network, vlan in zip(lists.get("networks", ()), params["vlan_ids"]):
+            network["attributes"] = {"VLAN_ID": vlan}
+        client = Client(
+            params["endpoint"], params["auth_file"], params["ca_file"], params["timeout"]
+        )
+        compared = Comparison(Pools(read_pools(client.info, client.user, RECORD_TYPE)), lists)
+        is_before = params["moment"] == "before"
+        for step in _before(compared, module.warn) if is_before else _after(compared):
+            if not module.check_mode:
+                client.call(step.method, *step.arguments)
+            done.append(step.words)
+    except OneError as error:
+        module.fail_json(msg=str(error), changed=bool(done), changes=done)
+    else:
+        diff = {"prepared": "".join(f"{words}\n" for words in done)}
+        module.exit_json(changed=bool(done), changes=done, diff=diff)
+
+
+if __name__ == "__main__":
+    main()
