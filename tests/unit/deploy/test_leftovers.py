@@ -14,6 +14,8 @@ from click.testing import _NamedTextIOWrapper
 from b2ct.deploy import lock
 from b2ct.leftovers import nodes as source
 from b2ct.leftovers import sources
+from b2ct.remote.connection import Connection
+from b2ct.remote.fleet import Fleet, Target
 from tests.unit.deploy.conftest import ROOT, Run
 from tests.unit.deploy.folder_node import KEY, Node
 from tests.unit.site_texts import BASE, SSH_KEY
@@ -257,3 +259,26 @@ def test_the_table_names_what_the_roles_write(monkeypatch: pytest.MonkeyPatch) -
         for path in (one.mark, one.text, one.data, *one.doors, *one.files, *one.units):
             assert unit.sub("", path) in roles, path
         assert set(one.switches) <= set(source.VARIABLES)
+
+
+def test_only_former_users_of_a_queue_are_locked(node: Node) -> None:
+    for name in ("phys", "gone"):
+        node.batch_user(name)
+    # A former admin, now a user of the queue, with no group but that for sudo.
+    node.account("bob", "sudo")
+    node.write("/etc/sudoers.d/b2ct-bob", "# Ansible managed\nbob ALL=(ALL) ALL\n")
+    variables = {
+        "ansible_python_interpreter": node.python,
+        "base_admins": [{"name": "ada", "ssh_keys": [SSH_KEY]}],
+        "batch_users": [{"name": "phys"}, {"name": "bob"}],
+    }
+    target = Target("node1", ("all", "batch"), variables, Connection("", local=True, become=False))
+    fleet = Fleet((target,), {"all": ("node1",)}, lambda name: target.connection)
+    with sources.connect(None, fleet) as hosts:  # type: ignore[arg-type] # nodes need no site
+        for one in list(source.find(hosts, fleet)):
+            source.remove(hosts, fleet, one)
+        assert [one.ident for one in source.find(hosts, fleet)] == ["node1:home:gone"]
+    assert (node.shadow("gone")[1], node.has("/etc/ssh/b2ct-batch/gone")) == ("1", False)
+    assert (node.shadow("phys"), node.has("/etc/ssh/b2ct-batch/phys")) == (OPEN, True)
+    assert (node.shadow("bob"), node.groups("bob")) == (OPEN, set())
+    assert not node.has("/etc/sudoers.d/b2ct-bob")
