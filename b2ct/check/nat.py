@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from ipaddress import IPv4Interface
 
-from b2ct.check.report import Report
+from b2ct.check.report import Report, short_list
 from b2ct.model import Network, Purpose, Role, merged_hardware
+from b2ct.model.network import Allowed
+from b2ct.model.reach import equipment, ipv4
 from b2ct.yaml_path import YamlPath
 
 
@@ -23,6 +25,37 @@ def networks(report: Report) -> None:
                 "keep one; it has room for all virtual machines",
             )
         _settings(report, path, network)
+    for name, network in report.site.networks.items():
+        if network.allow and not network.nat:
+            report.problem(
+                ("networks", name, "allow"),
+                "b2ct is not the router of a network without nat, so it cannot filter there",
+                "remove it, and use security groups or your router's rules",
+            )
+        for position, allowed in enumerate(network.allow if network.nat else ()):
+            _allowed(report, ("networks", name, "allow", position), allowed)
+
+
+def _allowed(report: Report, path: YamlPath, allowed: Allowed) -> None:
+    if allowed.to.version == 6:
+        report.problem((*path, "to"), "a network with NAT has no IPv6", "write an IPv4 address")
+    elif allowed.ports is None and "protocol" in allowed.model_fields_set:
+        report.problem(
+            (*path, "protocol"),
+            "without ports, all protocols would be open",
+            "add ports, such as [1-65535], or remove it",
+        )
+    elif allowed.ports is None:
+        inside = (
+            one for one in equipment(report.site) if (ip := ipv4(one.host)) and ip in allowed.to
+        )
+        if titles := list(dict.fromkeys(one.title for one in inside)):
+            report.note(
+                path,
+                f"every virtual machine reaches all ports of {short_list(titles)}, with the control"
+                " node's address as sender",
+                "name the ports, or a smaller subnet",
+            )
 
 
 def _settings(report: Report, path: YamlPath, network: Network) -> None:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Any, Literal
 
-from pydantic import Field
+from pydantic import BeforeValidator, Field
 
-from b2ct.model.addresses import Address4, Address6, AnyAddress, Subnet4, Subnet6
+from b2ct.model.addresses import Address4, Address6, AnyAddress, AnySubnet, Subnet4, Subnet6
 from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName
 
 
@@ -51,6 +52,26 @@ class IPv6(Model):
     vm_ranges: tuple[Range6, ...] = Field((), description="Addresses that virtual machines get")
 
 
+def _ports(value: Any) -> str:  # noqa: ANN401 - raw YAML value
+    found = re.fullmatch(r"([1-9][0-9]{0,4})(?:-([1-9][0-9]{0,4}))?", str(value))
+    if found is None or not int(found[1]) <= int(found[2] or found[1]) <= 65535:
+        raise ValueError(f"{value!r} is not a port; write one like 443, or a range like 8000-8080")
+    return found[0]
+
+
+_Ports = Annotated[str, BeforeValidator(_ports, json_schema_input_type=int | str)]
+
+
+class Allowed(Model):
+    """Something closed that the virtual machines behind NAT may reach."""
+
+    to: AnySubnet = Field(description="IPv4 address or subnet")
+    ports: Annotated[tuple[_Ports, ...], Field(min_length=1)] | None = Field(
+        None, description="Such as [443, 8000-8080]; all ports and protocols if absent"
+    )
+    protocol: Literal["tcp", "udp"] = Field("tcp", description="Protocol of the ports")
+
+
 class Network(Model):
     """One layer-2 network with its subnets."""
 
@@ -64,6 +85,11 @@ class Network(Model):
         False,
         description="For virtual machines only, which reach the internet through a control node."
         " It needs no VLAN, and no addresses of yours",
+    )
+    allow: tuple[Allowed, ...] = Field(
+        (),
+        description="With nat: what its machines may reach of the site and of private addresses,"
+        " besides what b2ct opens for them",
     )
     mtu: Annotated[int, Field(ge=1280, le=9216), NOT_A_BOOLEAN] = Field(
         1500, description="MTU in bytes"

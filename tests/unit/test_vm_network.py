@@ -348,7 +348,6 @@ def test_a_second_run_keeps_the_machines_connected(site: Namespaces, tmp_path: P
     who_has = f"{sys.executable} -c {shlex.quote(WHO_HAS)} br-vms 10.213.0.1 2>&1 && echo answer"
     assert [site.run(name, who_has) for name in ("node1", "control1")] == ["answer"] * 2
     unit = rendered("etc/systemd/system/b2ct-vm-gateway.service", hosts["control1"])
-    site.run("control1", unit_commands(unit, "ExecStop"))
+    site.run("control1", unit_commands(unit, "ExecStopPost"))
     assert not ping(site, "vm1", "10.213.0.1")
     assert site.run("node1", who_has, check=False) == "no answer"
-    assert "b2ct_vms" not in site.run("control1", "nft list tables")

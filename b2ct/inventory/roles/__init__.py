@@ -77,10 +77,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             f"{role}_{name}": value for name, value in service.variables(site, node).items()
         }
     if "vm_network_gateway" in variables:
-        every = (
-            (one, opened) for one in site.resolved.values() for opened in _open_ports(site, one)
-        )
-        variables["vm_network_open_ports"] = vm_network.open_ports(site, every)
+        variables["vm_network_open_ports"] = vm_network.open_ports(site, all_open_ports(site))
     return variables | {
         "base_firewall_rules": [_firewall_rule(opened) for opened in _open_ports(site, node)],
         "precheck_secrets": [
@@ -88,6 +85,11 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             for need in needed_by_hosts([variables])
         ],
     }
+
+
+def all_open_ports(site: Site) -> list[tuple[ResolvedNode, Ports]]:
+    """Return every node with each of its open ports."""
+    return [(node, one) for node in site.resolved.values() for one in _open_ports(site, node)]
 
 
 def _services(site: Site, node: ResolvedNode) -> Iterator[tuple[str, Service]]:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.model import Family, Link, ResolvedNode, Role, Site
+from b2ct.model.reach import guest_bridges, guest_links
 from b2ct.model.sources import PINNED, needs_opennebula, own_sources
 
 #: Time windows for updates in one night. Members of a larger cluster share a window, but never
@@ -41,6 +42,11 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     }
     if Role.HYPERVISOR in node.roles:
         variables["base_firewall_bridges"] = True
+    if bridges := guest_bridges(site, node):
+        variables["base_firewall_guest_bridges"] = bridges
+    if links := guest_links(site, node):
+        variables["base_firewall_guest_links"] = links
+        variables["base_firewall_node_subnets"] = list(site.service_subnets)
     turn = _turns(site).get(node.name, 0) % _WINDOWS
     return variables | ({"base_updates_turn": turn} if turn else {})
 

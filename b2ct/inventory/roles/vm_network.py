@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from ipaddress import IPv4Address, IPv4Interface, ip_address
+from collections.abc import Iterable, Iterator, Sequence
+from ipaddress import IPv4Interface, IPv4Network
 from typing import Any
 
+from b2ct.inventory.roles import lvs
 from b2ct.model import Link, ResolvedNode, Role, Site
 from b2ct.model.cloud import VXLAN
 from b2ct.model.cloud_resolved import NAT_BRIDGE, nat_network
+from b2ct.model.lvs_resolved import balanced_services
 from b2ct.model.pair import front_end_pair
 from b2ct.model.ports import VXLAN_PORT
+from b2ct.model.reach import Endpoint, closed_subnets, endpoint, ipv4
 from b2ct.model.service import Ports
-from b2ct.model.wiring import tunnel_links, wiring
+from b2ct.model.wiring import tunnel_links, wiring, wirings
 
 
 def members(site: Site) -> tuple[str, ...]:
@@ -85,39 +88,64 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "vm_network_gateway": f"{network.gateway}/{network.subnet.prefixlen}",
         "vm_network_start_gateway": found is None,
         "vm_network_uplinks": [link.interface for link in node.links if link.ipv4 is not None],
-        "vm_network_closed_subnets": [one for one in site.service_subnets if ":" not in one],
+        "vm_network_closed_subnets": [str(one) for one in closed_subnets(site)],
     }
 
 
 def open_ports(site: Site, opened: Iterable[tuple[ResolvedNode, Ports]]) -> list[dict[str, Any]]:
-    """Return what virtual machines can reach on the service network.
-
-    That is the site's name and time servers, and what the nodes open to the virtual machines.
+    """Return the list of what virtual machines behind NAT reach, although it is closed.
 
     :param opened: every node with each of its open ports.
     """
     name = nat_network(site)
-    network = site.networks[name].ipv4 if name is not None else None
-    subnet = str(network.subnet) if network is not None else ""
-    servers = [
-        *((str(one), kind, "53") for one in site.site.dns.servers for kind in ("udp", "tcp")),
-        *((one, "udp", "123") for one in site.site.time_servers),
-    ]
+    network = site.networks[name] if name is not None else None
+    if network is None or network.ipv4 is None:
+        return []
+    subnet = str(network.ipv4.subnet)
     found = [
-        {"address": address, "protocol": protocol, "ports": [port]}
-        for address, protocol, port in servers
-        if _is_ipv4(address)
+        (one.name, node.address, one.protocol, one.ports)
+        for node, one in opened
+        if one.ports and admits(one.sources, subnet)
     ]
     found += [
-        {"address": node.address, "protocol": one.protocol, "ports": list(map(str, one.ports))}
-        for node, one in opened
-        if one.ports and (not one.sources or subnet in one.sources) and _is_ipv4(node.address)
+        (f"LVS {one.name}", str(one.address), "tcp", (one.port,))
+        for one in balanced_services(site)
+        if admits(lvs.clients(site, one), subnet)
     ]
-    return found
+    own = (one.section.text("DNS") or "" for one in wirings(site).values() if one.below == name)
+    for server in (*map(str, site.site.dns.servers), *" ".join(own).split()):
+        found += [("name server", server, "udp", (53,)), ("name server", server, "tcp", (53,))]
+    found += [("time server", server, "udp", (123,)) for server in site.site.time_servers]
+    found += [(one.title, one.host, "tcp", (one.port,)) for one in _web_servers(site)]
+    rows = [_row(*one) for one in dict.fromkeys(found) if ipv4(one[1])]
+    return rows + [
+        _row(
+            "allow",
+            str(one.to).removesuffix("/32"),
+            one.protocol if one.ports else "all",
+            one.ports or (),
+        )
+        for one in network.allow
+    ]
 
 
-def _is_ipv4(text: str) -> bool:
-    try:
-        return isinstance(ip_address(text), IPv4Address)
-    except ValueError:
-        return False  # a name
+def admits(sources: Sequence[str], subnet: str) -> bool:
+    """Whether the sources of a firewall's rule include all of an IPv4 subnet."""
+    known = (IPv4Network(one, strict=False) for one in sources if ipv4(one.partition("/")[0]))
+    return not sources or any(IPv4Network(subnet).subnet_of(one) for one in known)
+
+
+def _row(name: str, address: str, protocol: str, ports: Iterable[str | int]) -> dict[str, Any]:
+    return {"name": name, "address": address, "protocol": protocol, "ports": list(map(str, ports))}
+
+
+def _web_servers(site: Site) -> Iterator[Endpoint]:
+    """Iterate over the servers of site.yml that guests use, too."""
+    mirrors = [url for one in site.install.mirrors.values() for url in (one.url, one.security)]
+    mirrors += [one.url for one in site.install.repositories]
+    mirrors += [site.opennebula.repository, site.cvmfs.package_repository]
+    yield from (endpoint("mirror", url) for url in mirrors if url)
+    for domain in site.cvmfs.domains.values():
+        yield from (endpoint("CernVM-FS", url) for url in domain.servers)
+    if onegate := site.opennebula.settings.get("ONEGATE_ENDPOINT"):
+        yield endpoint("OneGate", str(onegate))

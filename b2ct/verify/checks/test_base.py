@@ -167,6 +167,11 @@ def test_firewall_is_closed(host: Host, variables: Variables) -> None:
     open_ = sorted(rules - needed)
     assert not closed, f"not open: {_described(closed)}; run the stage base again"
     assert not open_, f"open, but not needed by the site: {_described(open_)}"
+    guests = [*variables.get("base_firewall_guest_bridges", ())]
+    guests += variables.get("base_firewall_guest_links", ())
+    table = host.run("nft list table inet b2ct_guests").stdout if guests else ""
+    unguarded = ", ".join(name for name in guests if f'"{name}"' not in table)
+    assert not unguarded, f"open to the virtual machines on {unguarded}: run the stage base again"
 
 
 def _described(rules: list[Rule]) -> str:

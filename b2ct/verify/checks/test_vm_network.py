@@ -58,16 +58,19 @@ def test_gateway_answers(host: Host, variables: Mapping[str, Any], job: Job) -> 
 
 
 def test_gateway(host: Host, variables: Mapping[str, Any]) -> None:
-    """The gateway of virtual machines has its address, and forwards packets"""
+    """The gateway of virtual machines has its address, and forwards packets; a standby does not"""
     gateway = variables["vm_network_gateway"]
     if not gateway:
         pytest.skip("another node is the gateway")
+    forwarding = host.file("/proc/sys/net/ipv4/ip_forward").content_string.strip()
     if not variables["vm_network_start_gateway"] and not is_active(host.check_output, variables):
-        pytest.skip("the other node of the pair is the gateway")
+        assert forwarding == "0", "it routes between its networks: run the stage opennebula again"
+        return
     again = "systemctl restart b2ct-vm-gateway"
     assert gateway in host.run("ip -4 -o address show dev b2ct-gateway").stdout, (
         f"b2ct-gateway does not have {gateway}: {again}"
     )
-    forwarding = host.file("/proc/sys/net/ipv4/ip_forward").content_string.strip()
     assert forwarding == "1", f"net.ipv4.ip_forward is {forwarding}: {again}"
-    assert host.run("nft list table inet b2ct_vms").rc == 0, f"its rules are not loaded: {again}"
+    assert host.run("nft list chain inet b2ct_vms opened").rc == 0, (
+        f"its rules are missing: {again}"
+    )

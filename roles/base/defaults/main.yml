@@ -19,6 +19,9 @@ base_firewall: true
 base_firewall_rules: []
 base_firewall_extra_rules: []
 base_firewall_bridges: false
+base_firewall_guest_bridges: []
+base_firewall_guest_links: []
+base_firewall_node_subnets: []
 base_sysctl:
   fs.protected_fifos: 1
   fs.protected_hardlinks: 1

@@ -29,6 +29,12 @@
   ansible.builtin.systemd_service:
     daemon_reload: true
 
+- name: Reload the rules for virtual machines
+  ansible.builtin.command:
+    argv: [systemctl, try-reload-or-restart, b2ct-guests.service]
+  changed_when: true # its rules are new
+  when: not ansible_check_mode
+
 - name: Restart the timer of updates
   ansible.builtin.systemd_service:
     name: "{{ __base_updates_timer }}"

@@ -152,6 +152,20 @@ argument_specs:
       base_firewall_bridges:
         type: bool
         description: Whether the machine bridges virtual machines. The firewall then leaves their packets, and the rules of their security groups, alone.
+      base_firewall_guest_bridges:
+        type: list
+        elements: str
+        description: >-
+          Bridges of virtual machines on which the machine has no address; a name may end with V(*). From there it routes nothing, and accepts
+          only packets for an IPv4 address that you have added to the bridge.
+      base_firewall_guest_links:
+        type: list
+        elements: str
+        description: Devices with which the machine has an address among virtual machines. From there it routes nothing.
+      base_firewall_node_subnets:
+        type: list
+        elements: str
+        description: Subnets of the site's machines. On O(base_firewall_guest_links), datagrams with such a sender are forged, and are dropped.
       base_sysctl:
         type: dict
         description: Kernel parameters, in C(/etc/sysctl.d/60-b2ct.conf).

@@ -46,6 +46,10 @@
   ansible.builtin.include_tasks: "{{ __base_firewall_kind }}.yml"
   when: base_firewall and __base_complete
 
+- name: Close the machine to the networks of virtual machines
+  ansible.builtin.include_tasks: guests.yml
+  when: base_firewall and __base_complete
+
 - name: Install security updates automatically
   ansible.builtin.include_tasks: "updates_{{ __base_updates_kind }}.yml"
   when: base_updates and __base_complete

@@ -37,17 +37,20 @@ argument_specs:
       vm_network_open_ports:
         type: list
         elements: dict
-        description: What virtual machines can reach there.
+        description: What virtual machines can reach there, and on the gateway. A port of O(vm_network_address) is open at each address of the gateway.
         options:
+          name:
+            type: str
+            description: What it is.
           address:
             type: str
             required: true
-            description: IPv4 address.
+            description: IPv4 address or subnet.
           protocol:
             type: str
             required: true
-            choices: [tcp, udp, sctp]
-            description: Protocol.
+            choices: [tcp, udp, sctp, all]
+            description: Protocol. With V(all), the ports are ignored.
           ports:
             type: list
             elements: str

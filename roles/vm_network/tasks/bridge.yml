@@ -15,7 +15,7 @@
     group: root
     mode: "0755"
     validate: sh -n %s
-  register: __vm_network_program
+  notify: Connect the bridge again
 
 - name: Write its unit
   ansible.builtin.template:
@@ -25,11 +25,11 @@
     group: root
     mode: "0644"
   register: __vm_network_unit
+  notify: Connect the bridge again
 
 - name: Create the bridge now and at boot
   ansible.builtin.systemd_service:
     name: b2ct-vm-network.service
     enabled: true
-    state: "{{ 'restarted' if __vm_network_program is changed or __vm_network_unit is changed else 'started' }}"
-    daemon_reload: "{{ __vm_network_unit is changed }}"
+    state: started
   when: not (ansible_check_mode and __vm_network_unit is changed)

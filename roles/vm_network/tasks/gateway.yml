@@ -26,14 +26,9 @@
     group: root
     mode: "0644"
   register: __vm_network_gateway_unit
-  notify: Restart the gateway
-
-- name: Reload systemd
-  ansible.builtin.systemd_service:
-    daemon_reload: true
-  when:
-    - __vm_network_gateway_unit is changed
-    - not ansible_check_mode
+  notify:
+    - Reload the units of the network
+    - Restart the gateway
 
 - name: Start the gateway now and at boot
   ansible.builtin.systemd_service:
@@ -43,3 +38,20 @@
   when:
     - vm_network_start_gateway
     - not (ansible_check_mode and __vm_network_gateway_unit is changed)
+
+- name: Find out whether this machine forwards packets, although it is not the gateway now
+  ansible.builtin.command:
+    argv:
+      - sh
+      - -c
+      - case $(systemctl is-active b2ct-vm-gateway.service) in inactive | failed) cat /proc/sys/net/ipv4/ip_forward ;; esac
+  register: __vm_network_forwarding
+  changed_when: false
+  check_mode: false
+  when: not vm_network_start_gateway
+
+- name: Stop forwarding packets
+  ansible.builtin.command:
+    argv: [/sbin/sysctl, --quiet, --write, net.ipv4.ip_forward=0, net.ipv4.conf.all.accept_redirects=0]
+  changed_when: true # it was on
+  when: __vm_network_forwarding.stdout | default('') == '1'

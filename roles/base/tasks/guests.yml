@@ -1,0 +1,54 @@
+---
+# A table of its own works beside both firewalls, and for bridges that OpenNebula makes later.
+- name: Look for earlier rules for virtual machines
+  ansible.builtin.stat:
+    path: /etc/b2ct/guests.nft
+  register: __base_guest_rules
+
+- name: Set up the rules for virtual machines
+  when: (base_firewall_guest_bridges + base_firewall_guest_links) | length > 0 or __base_guest_rules.stat.exists
+  block:
+    - name: Create the folder of the rules for virtual machines
+      ansible.builtin.file:
+        path: /etc/b2ct
+        state: directory
+        owner: root
+        group: root
+        mode: "0755"
+
+    - name: Write the rules for virtual machines
+      ansible.builtin.template:
+        src: etc/b2ct/guests.nft.j2
+        dest: /etc/b2ct/guests.nft
+        owner: root
+        group: root
+        mode: "0644"
+        validate: /usr/sbin/nft --check --file %s
+      notify: Reload the rules for virtual machines
+
+    - name: Write the unit of the rules for virtual machines
+      ansible.builtin.template:
+        src: etc/systemd/system/b2ct-guests.service.j2
+        dest: /etc/systemd/system/b2ct-guests.service
+        owner: root
+        group: root
+        mode: "0644"
+      register: __base_guest_unit
+      notify: Reload systemd
+
+    - name: Load the rules for virtual machines now and at boot
+      ansible.builtin.systemd_service:
+        name: b2ct-guests.service
+        enabled: true
+        state: started
+      when: not (ansible_check_mode and __base_guest_unit is changed)
+
+    # The unit stays active if somebody flushes all rules.
+    - name: Find out whether the kernel has the rules for virtual machines
+      ansible.builtin.command:
+        argv: [/usr/sbin/nft, list, table, inet, b2ct_guests]
+      register: __base_guest_table
+      changed_when: __base_guest_table.rc != 0
+      failed_when: false
+      when: not ansible_check_mode
+      notify: Reload the rules for virtual machines
