@@ -22,7 +22,7 @@ from b2ct.model import Site
 from b2ct.process import contained, lead_group
 from b2ct.remote.connection import NodeBackend, SessionBackend, socket_folder
 from b2ct.remote.fleet import Fleet
-from b2ct.verify import worker
+from b2ct.verify import reach, worker
 from b2ct.verify.areas import BUILTIN_CHECKS, SITE_CHECKS, Area, areas, select_areas
 from b2ct.verify.job import Job
 from b2ct.verify.model import CONNECTION, Check, HostResult, Outcome, Report
@@ -94,12 +94,14 @@ def verify(
             runs.append(_Run(job, limits, log_out=not shared))
         with contained():
             _run_all(runs, limits, progress)
+    hosts = tuple(run.result() for run in runs)
     return Report(
         site=site.site.name,
         begun=begun,
         seconds=time.time() - epoch,
         version=__version__,
-        hosts=tuple(run.result() for run in runs),
+        hosts=hosts,
+        reach=reach.reaches(site, hosts) if reach.AREA in (one.name for one in available) else (),
     )
 
 

@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict
-from textwrap import indent
+from textwrap import indent, wrap
 from xml.etree import ElementTree as Xml
 
 from b2ct.console import human_count, human_time
@@ -22,6 +22,7 @@ def text(report: Report, *, verbose: bool = True) -> str:
     alike = {check: checks for checks in report.failures for check in checks}
     lines = [line for host in report.hosts for line in _host(host, alike, verbose=verbose)]
     lines += leftovers.text(report.leftovers, report.not_searched).splitlines()
+    lines += _reach(report, verbose=verbose)
     lines.append(summary(report))
     return "\n".join(lines) + "\n"
 
@@ -41,6 +42,21 @@ def summary(report: Report) -> str:
         f" {human_count(len(report.hosts), 'host')} in {human_time(report.seconds)}:"
         f" {', '.join(counts)}"
     )
+
+
+def _reach(report: Report, *, verbose: bool) -> Iterator[str]:
+    """Iterate over the lines about who reaches what; unless ``verbose``, without the ports."""
+    for one in report.reach:
+        yield f"virtual machines on the network {one.network}"
+        yield from wrap(
+            f"{one.summary} {one.evidence}", 100, initial_indent="  ", subsequent_indent="  "
+        )
+        for opened in one.open if verbose else ():
+            yield f"  open    {opened.service}, {opened.ports_text}: {', '.join(opened.hosts)}"
+        yield from (
+            f"  OPEN    {trial}" for trial in one.tried if trial.reached and not trial.listed
+        )
+        yield ""
 
 
 def _host(
@@ -101,7 +117,7 @@ def json_text(report: Report) -> str:
                     {
                         key: round(value, 3) if isinstance(value, float) else value
                         for key, value in asdict(check).items()
-                        if key != "host"
+                        if key not in ("host", "trials")
                     }
                     for check in host.checks
                 ],
@@ -109,6 +125,7 @@ def json_text(report: Report) -> str:
             for host in report.hosts
         ],
         **leftovers.as_json(report.leftovers, report.not_searched),
+        "reach": [asdict(one) for one in report.reach],
     }
     return json.dumps(shown, indent=2, ensure_ascii=False) + "\n"
 

@@ -22,13 +22,69 @@ class Outcome(StrEnum):
 
 
 @dataclass(frozen=True)
+class Trial:
+    """A TCP connection that was tried from behind NAT. ``listed``: it is meant to be open."""
+
+    target: str
+    address: str
+    port: int
+    listed: bool
+    reached: bool
+
+    def __str__(self) -> str:
+        return f"{self.target} ({self.address}, port {self.port})"
+
+
+@dataclass(frozen=True)
+class Opening:
+    """Ports of a service that virtual machines can reach; all of them with the protocol ``all``."""
+
+    service: str
+    hosts: tuple[str, ...]
+    protocol: str
+    ports: tuple[str, ...]
+
+    @property
+    def ports_text(self) -> str:
+        """The protocol and the ports, for people."""
+        return f"{self.protocol} {', '.join(self.ports)}" if self.ports else "all ports"
+
+
+@dataclass(frozen=True)
+class Reach:
+    """What the machines of a virtual network can reach by site.yml, and what was tried of it.
+
+    ``kind`` is nat, service, routed, bridged or unknown.
+    """
+
+    network: str
+    kind: str
+    summary: str
+    open: tuple[Opening, ...]
+    tried: tuple[Trial, ...] = ()
+
+    @property
+    def evidence(self) -> str:
+        """What the trials have shown, in one sentence."""
+        if not self.tried:
+            return "Not tried: this follows from site.yml."
+        closed = [one.reached for one in self.tried if not one.listed]
+        listed = [one.reached for one in self.tried if one.listed]
+        return (
+            f"Tried from this network: {sum(closed)} of {len(closed)} closed ports answered,"
+            f" and {sum(listed)} of {len(listed)} listed ones."
+        )
+
+
+@dataclass(frozen=True)
 class Check:
     """One check on one host.
 
     ``title`` is the line that an admin reads; ``name`` is the function's. ``begun`` counts
     seconds from the start of the verification. ``detail`` says what failed, why it was
     skipped, or of what a passed check warns; ``journal`` is the end of the journal of the units
-    concerned. ``steps`` are the parts of a long check, with their times.
+    concerned. ``steps`` are the parts of a long check, with their times; ``trials`` are the
+    connections that it has tried.
     """
 
     host: str
@@ -41,6 +97,7 @@ class Check:
     detail: str = ""
     journal: str = ""
     steps: tuple[Step, ...] = ()
+    trials: tuple[Trial, ...] = ()
 
     @property
     def warns(self) -> bool:
@@ -84,6 +141,7 @@ class Report:
     hosts: tuple[HostResult, ...]
     leftovers: tuple[Leftover, ...] = ()
     not_searched: tuple[Unknown, ...] = ()
+    reach: tuple[Reach, ...] = ()
 
     @property
     def checks(self) -> tuple[Check, ...]:

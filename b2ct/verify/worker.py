@@ -24,8 +24,8 @@ from b2ct.operate.machine_report import Step
 from b2ct.redact import Redactor
 from b2ct.remote.connection import NotReachableError, TooSlowError
 from b2ct.verify.areas import BUILTIN_CHECKS
-from b2ct.verify.job import JOB, STEP, WARNING, Job
-from b2ct.verify.model import CONNECTION, Check, Outcome
+from b2ct.verify.job import JOB, STEP, TRIAL, WARNING, Job
+from b2ct.verify.model import CONNECTION, Check, Outcome, Trial
 
 Send = Callable[[Check], None]
 
@@ -92,6 +92,7 @@ class _Writer:
         detail: str = "",
         journal: str = "",
         steps: tuple[Step, ...] = (),
+        trials: tuple[Trial, ...] = (),
     ) -> None:
         self._send(
             Check(
@@ -105,6 +106,7 @@ class _Writer:
                 detail=self._redact(detail),
                 journal=self._redact(journal),
                 steps=steps,
+                trials=trials,
             )
         )
 
@@ -207,6 +209,7 @@ class _Plugin:
         elif left is not None:
             outcome, detail = Outcome.SKIPPED, _why_skipped(left)
         steps = tuple(value for name, value in item.user_properties if name == STEP)
+        trials = tuple(value for name, value in item.user_properties if name == TRIAL)
         self._writer.add(
             area.name,
             item.name,
@@ -216,6 +219,7 @@ class _Plugin:
             detail=detail,
             journal=journal,
             steps=cast(tuple[Step, ...], steps),
+            trials=cast(tuple[Trial, ...], trials),
         )
 
     def _reason(self, call: pytest.CallInfo[None], report: pytest.TestReport) -> str:
