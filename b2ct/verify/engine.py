@@ -55,7 +55,8 @@ def find_areas(site_folder: Path, names: Iterable[str]) -> tuple[Area, ...]:
 
     :raises B2ctError: a file names no groups, or a name is unknown.
     """
-    selected = select_areas(areas((BUILTIN_CHECKS, site_folder / SITE_CHECKS)), names)
+    own = (site_folder / SITE_CHECKS).resolve()  # pytest names each file by its absolute path
+    selected = select_areas(areas((BUILTIN_CHECKS, own)), names)
     if not selected:
         raise B2ctError("no checks were found, so nothing would be verified")
     return selected

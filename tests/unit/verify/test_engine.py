@@ -261,3 +261,20 @@ def test_the_command_exits_with_what_was_found(site: Path, tmp_path: Path) -> No
     wrong = command(tmp_path, "--only", "owl")
     assert wrong.returncode == 2
     assert "unknown area of checks 'owl'" in wrong.stderr
+
+
+@pytest.mark.parametrize("place", ["torino", "torino/../torino"])
+def test_own_checks_of_a_site_with_a_relative_path(
+    place: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    folder = Path("torino")
+    for name in ("checks", "group_vars"):
+        (folder / name).mkdir(parents=True)
+    (folder / "site.yml").write_text(BASE)
+    (folder / "group_vars/all.yml").write_text("ansible_connection: local\nansible_become: false\n")
+    (folder / "checks/test_own.py").write_text('GROUPS = ("all",)\ndef test_x(host): pass\n')
+    file = Path(place, "site.yml")
+    hosts = fleet(file, ("node1",), VaultOptions())
+    report = verify(load_site(file), hosts, find_areas(file.parent, ("own",)), Limits(narrow=True))
+    assert report.good, text(report)
