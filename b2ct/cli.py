@@ -19,6 +19,7 @@ from iso_builder.errors import MediaError
 COMMANDS: dict[str, str] = {
     "new": "new",
     "check": "check",
+    "vault": "vault",
     "show": "show",
     "schema": "schema",
     "kickstart": "kickstart",

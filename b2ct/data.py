@@ -33,5 +33,5 @@ def _first(name: str, *roots: Path) -> Path:
             return folder
     raise B2ctError(
         f"this installation of b2ct is incomplete: the folder {name} is missing",
-        "install b2ct again: pip install --force-reinstall b2ct",
+        "install b2ct again, see docs/how-to/install-b2ct.md",
     )

@@ -1,6 +1,6 @@
 ---
 # Replaces OpenNebula's database by a dump, and keeps a dump of what was there:
-#   ansible-playbook -i inventories/SITE/site.yml playbooks/database_restore.yml \
+#   ansible-playbook -i inventories/SITE/site.yml b2ct.cloud.database_restore \
 #     -e mariadb_restore_consent=true -e mariadb_restore_file=opennebula-daily-….sql.gz
 # `b2ct database restore` runs it under the lock of the site.
 - name: Stop OpenNebula

@@ -39,7 +39,7 @@ def command(
 ) -> None:
     """Configure the nodes of a site as site.yml describes them.
 
-    This does the same as ansible-playbook -i SITE/site.yml playbooks/site.yml, and shows the
+    This does the same as ansible-playbook -i SITE/site.yml b2ct.cloud.site, and shows the
     progress of each stage and host. It skips roles for which nothing has changed since they last
     ran, unless you give --full or their stage. If a stage fails on any host, the run ends. Fix the
     cause and run the command again: it continues there. If a node other than a control node does

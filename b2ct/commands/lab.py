@@ -139,7 +139,7 @@ def inventory_command(site: Path) -> None:
 
     \b
     Example:
-      ansible-playbook -i "$(b2ct lab inventory torino)/site.yml" playbooks/site.yml
+      ansible-playbook -i "$(b2ct lab inventory torino)/site.yml" b2ct.cloud.site
     """
     from b2ct.lab.inventory import write_inventory
     from b2ct.lab.open import find

@@ -108,10 +108,10 @@ def _next_steps(written: tuple[Path, ...], shown: str) -> None:
     click.echo("\nNext steps:")
     click.echo(f"  1. Add the MAC addresses or serial numbers: $EDITOR {written[0]}")
     if len(written) > 1:
-        click.echo(f"  2. See the passwords: ansible-vault view {written[1]}")
+        click.echo(f"  2. See the passwords: b2ct vault view {shown}")
     else:
         click.echo("  2. Set the passwords of the console logins and of the cloud's services:")
-        click.echo(f"       ansible-vault create {folder}/vault.yml")
+        click.echo(f"       b2ct vault create {shown}")
         click.echo(f"       {ROOT}: …")
         click.echo(f"       {ADMINS}: {{NAME: …}}")
         for need in needed_secrets(site):

@@ -152,7 +152,7 @@ def _check_needed(path: tuple[str, ...], value: Any, file: str) -> Iterator[Secr
         yield SecretProblem(
             path,
             f"{'.'.join(path)} is missing: the password of {rule.purpose}",
-            f"add it with: ansible-vault edit {file}",
+            f"add it with: b2ct vault edit {file}",
         )
     else:
         yield from check_secret(path, value, file)
@@ -162,7 +162,7 @@ def check_secret(path: tuple[str, ...], value: Any, file: str) -> Iterator[Secre
     """Check the value of a secret; report the first problem only."""
     rule = rule_for(path[0])
     name = ".".join(path)
-    change = f"with: ansible-vault edit {file}"
+    change = f"with: b2ct vault edit {file}"
     if isinstance(value, Mapping | list | tuple):
         yield SecretProblem(path, f"{name} must be one text", "give one password")
     elif value is None or value == "":

@@ -94,7 +94,7 @@ def check_vault(
         message = "does not exist, so root and the admins have no passwords"
         if lacking:
             message += f", and b2ct deploy will need {' and '.join(lacking)}"
-        hint = f"install media can be made without it; create it with: ansible-vault create {file}"
+        hint = f"install media can be made without it; create it with: b2ct vault create {file}"
         return (Note(str(file), 0, message, hint),)
     except OSError as error:
         raise B2ctError(f"cannot read {file}: {error.strerror}", "check its permissions") from None
@@ -197,7 +197,7 @@ def _document(raw: bytes, file: Path, options: VaultOptions) -> Document:
                     name,
                     0,
                     f"line {problem.line} of its decrypted text is not valid YAML",
-                    f"mend it with: ansible-vault edit {file}",
+                    f"mend it with: b2ct vault edit {file}",
                 )
                 for problem in error.problems
             ) from None
@@ -215,7 +215,7 @@ def _document(raw: bytes, file: Path, options: VaultOptions) -> Document:
     document = parse(decode(raw, name), name, {"!vault": decrypt})
     if vault is None and document.data is not None:
         raise ProblemsError(
-            [Problem(name, 0, "is not encrypted", f"encrypt it with: ansible-vault encrypt {file}")]
+            [Problem(name, 0, "is not encrypted", f"encrypt it with: b2ct vault encrypt {file}")]
         )
     _refuse_clear_values(document, file)
     return document
@@ -238,8 +238,7 @@ def _refuse_clear_values(document: Document, file: Path) -> None:
                     document.file,
                     document.line(path),
                     f"the value of {'.'.join(str(step) for step in path)} is not encrypted",
-                    f"encrypt the file with: ansible-vault encrypt {file}"
-                    " or the value with: ansible-vault encrypt_string",
+                    f"encrypt the file with: b2ct vault encrypt {file}",
                 )
             )
 

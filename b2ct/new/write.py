@@ -57,7 +57,7 @@ def vault_text(site: Site) -> str:
     """Return the plain text of a new vault, with a random password for each secret of the site."""
     lines = [
         f"# Passwords of the site {site.site.name}.",
-        f"# Change them with: ansible-vault edit {VAULT_FILE}",
+        f"# Change them with: b2ct vault edit {VAULT_FILE}",
         f"{ROOT}: {_password()}",
         f"{ADMINS}:",
         *(f"  {admin.name}: {_password()}" for admin in site.site.admins),

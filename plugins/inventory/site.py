@@ -147,7 +147,7 @@ class InventoryModule(BaseInventoryPlugin):
         if MISSING is not None:
             raise AnsibleError(
                 f"the inventory plugin {self.NAME} needs the Python package b2ct ({MISSING});"
-                " install it beside Ansible: pip install b2ct"
+                " use the Ansible that comes with b2ct, see docs/how-to/install-b2ct.md"
             )
         try:
             described = inventory_of(load_site(Path(path)))
@@ -184,7 +184,7 @@ class InventoryModule(BaseInventoryPlugin):
         whole = raw.lstrip().startswith(b"$ANSIBLE_VAULT;")
         if not whole and b"!vault" not in raw:
             raise AnsibleParserError(
-                f"{file} is not encrypted; encrypt it with: ansible-vault encrypt {file}"
+                f"{file} is not encrypted; encrypt it with: b2ct vault encrypt {file}"
             )
         if whole and not self._has_vault_password():
             self.display.warning(

@@ -142,6 +142,7 @@ def test_wheel_works_from_any_folder(tmp_path: Path) -> None:
     ).stdout
     assert where.startswith(str(site))
     b2ct("check", str(example))
+    assert "vault_root_password:" in b2ct("vault", "view", str(example))
     b2ct("kickstart", str(example), "-o", str(tmp_path / "out"))
     assert sorted(path.name for path in (tmp_path / "out").glob("*.ks")) == [
         "control1.ks",
@@ -153,9 +154,12 @@ def test_wheel_works_from_any_folder(tmp_path: Path) -> None:
     local = tmp_path / "local"
     local.mkdir()
     shutil.copy(example / "site.yml", local)
-    (local / "group_vars").mkdir()
+    (local / "group_vars").mkdir()  # for all nodes, because the lock is kept on the control nodes
     (local / "group_vars" / "all.yml").write_text(
         f"ansible_connection: local\nansible_python_interpreter: {python}\n"
+    )
+    (local / "host_vars").mkdir()
+    (local / "host_vars" / "cache1.yml").write_text(
         "precheck_names: []\nprecheck_repositories: []\nprecheck_mounts: [/proc]\n"
         "precheck_family: ''\nprecheck_major: 0\nprecheck_ports: []\n"
     )
@@ -170,7 +174,7 @@ def test_wheel_works_from_any_folder(tmp_path: Path) -> None:
         'GROUPS = ("cache",)\n\ndef test_x(host):\n    """It has a table of accounts"""\n'
         '    assert host.file("/etc/passwd").exists\n'
     )
-    assert "example: accepted: 2 checks" in b2ct("verify", str(local), "cache1", "--only", "own")
+    assert "example: accepted: 2 checks" in b2ct("verify", "local", "cache1", "--only", "own")
 
 
 @pytest.mark.slow

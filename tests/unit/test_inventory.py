@@ -225,7 +225,7 @@ def test_ansible_tells_all_problems_of_a_broken_site(folder: Path) -> None:
 def test_a_vault_in_clear_is_refused_by_ansible_too(folder: Path) -> None:
     (folder / "vault.yml").write_text("vault_root_password: clear\n")
     done = ansible("ansible-inventory", "-i", "site.yml", "--graph", cwd=folder)
-    assert "is not encrypted; encrypt it with: ansible-vault encrypt" in done.stderr
+    assert "is not encrypted; encrypt it with: b2ct vault encrypt" in done.stderr
 
 
 def test_the_plugin_is_documented(tmp_path: Path) -> None:

@@ -168,11 +168,11 @@ def test_a_later_password_may_fit(site: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "told"),
     [
-        (CLEAR, "vault.yml: is not encrypted; encrypt it with: ansible-vault encrypt"),
+        (CLEAR, "vault.yml: is not encrypted; encrypt it with: b2ct vault encrypt"),
         (
             f"vault_root_password: {inline('x')}\nvault_admin_passwords: {{ada: clear}}\n",
             "vault.yml:8: the value of vault_admin_passwords.ada is not encrypted;"
-            " encrypt the file with: ansible-vault encrypt",
+            " encrypt the file with: b2ct vault encrypt",
         ),
         (
             encrypted("vault_root_pasword: x\n"),
@@ -190,7 +190,7 @@ def test_a_later_password_may_fit(site: Path) -> None:
         (
             encrypted("vault_root_password: a\n"),
             "vault_root_password is too short: it has 1 character;"
-            " give one of 8 or more with: ansible-vault edit ",
+            " give one of 8 or more with: b2ct vault edit ",
         ),
         (encrypted("vault_bootloader_password: qwertzu\n"), "it has 7 characters; give one of 8"),
         (encrypted("vault_admin_passwords: {ada: b}\n"), "vault_admin_passwords.ada is too short"),
@@ -251,7 +251,7 @@ DATABASE = "vault_opennebula_db_password: correct-horse\n"
     [
         (DATABASE + "vault_oneadmin_password: battery-staple\n", ""),
         (DATABASE, "vault.yml: vault_oneadmin_password is missing: the password of oneadmin,"
-         " the administrator of OpenNebula; add it with: ansible-vault edit "),
+         " the administrator of OpenNebula; add it with: b2ct vault edit "),
         (DATABASE + "vault_oneadmin_password: short\n", "vault_oneadmin_password is too short"),
         (DATABASE + "vault_oneadmin_password: with blanks in it\n", "holds a blank"),
         (DATABASE + "vault_oneadmin_password: <your password here>\n", "holds a blank"),

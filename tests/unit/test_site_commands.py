@@ -61,7 +61,7 @@ class TestCheck:
         (broken / "vault.yml").write_text("vault_root_password: clear\n")
         done = b2ct("check", broken)
         assert "3 problems found." in done.stderr
-        assert "vault.yml: is not encrypted; encrypt it with: ansible-vault encrypt" in done.stderr
+        assert "vault.yml: is not encrypted; encrypt it with: b2ct vault encrypt" in done.stderr
 
     def test_json(self, broken: Path) -> None:
         done = b2ct("check", broken, "--json")

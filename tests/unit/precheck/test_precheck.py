@@ -201,7 +201,7 @@ def test_a_secret_that_a_role_will_want_is_asked_for_first(tmp_path: Path) -> No
     text = done.stdout + done.stderr
     assert done.returncode == 2, text
     assert "3 problems in vault.yml; nothing was changed." in text
-    vault = f"with: ansible-vault edit {tmp_path}/vault.yml"
+    vault = f"with: b2ct vault edit {tmp_path}/vault.yml"
     for line in (
         "vault_oneadmin_password is missing: the password of oneadmin, the administrator of"
         f" OpenNebula; add it {vault}",
