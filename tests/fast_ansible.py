@@ -7,7 +7,7 @@ from pathlib import Path
 import ansible_mitogen
 
 #: One Python stays on each host and keeps what it has compiled. Sites are not deployed like that:
-#: the scenarios of molecule go without it, and so do tests of what Ansible shows.
+#: the scenarios of molecule converge without it, and so do tests of what Ansible shows.
 FAST = {
     "ANSIBLE_STRATEGY": "mitogen_linear",
     "ANSIBLE_STRATEGY_PLUGINS": str(Path(ansible_mitogen.__file__).parent / "plugins" / "strategy"),

@@ -1,5 +1,5 @@
 ---
-# A small site whose deployments are killed at 20 seeded points: 10 in a change, 10 in the first one.
+# A small site whose deployments are killed at 20 seeded points: 5 in a change, 15 in the first one.
 driver:
   name: default
 ansible:

@@ -14,7 +14,7 @@ from tests.containers.runner import molecule
 
 SITE = SCENARIOS / "kills" / "inventory"
 HOSTS = ("control1", "node1")
-KILLS = 10
+IN_A_CHANGE, IN_THE_FIRST = 5, 15
 #: Changes that only a reload or a restart puts into force.
 EDITS = {
     "time_servers: [10.89.0.5]": "time_servers: [10.89.0.5, 10.89.0.6]",
@@ -38,7 +38,7 @@ def test_a_change_of_a_running_site(tmp_path):
         assert old in text
         text = text.replace(old, edited, 1)
     (new / "site.yml").write_text(text)
-    kills.change_with_kills((SITE, new), HOSTS, (), KILLS)
+    kills.change_with_kills((SITE, new), HOSTS, (), IN_A_CHANGE)
 
 
 def test_the_first_deployment(undisturbed):
@@ -46,8 +46,8 @@ def test_the_first_deployment(undisturbed):
     outside = {name: value for name, value in os.environ.items() if "MOLECULE" not in name}
     for step in (["destroy"], ["create"], ["prepare", "--force"]):
         subprocess.run(molecule(*step, "--scenario-name", "kills"), env=outside, check=True)
-    chance = random.Random(KILLS)
-    points = [0, *sorted(chance.sample(range(1, count * 9 // 10), KILLS))]
+    chance = random.Random(IN_THE_FIRST)
+    points = [0, *sorted(chance.sample(range(1, count * 9 // 10), IN_THE_FIRST))]
     for last, point in pairwise(points):
         kills.deploy(SITE, kill=(point - last, chance.random()))
     kills.deploy(SITE)
