@@ -1,6 +1,6 @@
 ---
 - name: Set up the batch queue
-  hosts: batch
+  hosts: all:&batch
   become: true
   force_handlers: true
   gather_subset: [min]

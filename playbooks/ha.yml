@@ -1,6 +1,6 @@
 ---
 - name: Replicate the pair's volumes
-  hosts: ha
+  hosts: all:&ha
   become: true
   # The roles ask for the few facts that they need.
   gather_facts: false

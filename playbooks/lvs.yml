@@ -1,6 +1,6 @@
 ---
 - name: Share service addresses between nodes
-  hosts: lvs
+  hosts: all:&lvs
   become: true
   force_handlers: true
   gather_facts: false

@@ -1,7 +1,7 @@
 ---
 # What `b2ct san check` runs: it only looks.
 - name: Inspect the disks of the SAN
-  hosts: san
+  hosts: all:&san
   become: true
   gather_facts: false
   tags: [san_check]

@@ -20,7 +20,7 @@
 
 # SBD reads its disks before the cluster starts; those of the SAN come after it.
 - name: Connect the disks of SBD
-  hosts: sbd:&san
+  hosts: all:&sbd:&san
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -34,7 +34,7 @@
       tags: [cluster]
 
 - name: Set up the cluster and its fencing
-  hosts: cluster
+  hosts: all:&cluster
   become: true
   # The roles gather the few facts that they need.
   gather_facts: false
@@ -47,7 +47,7 @@
       tags: [cluster]
 
 - name: Share the disks of the SAN
-  hosts: san
+  hosts: all:&san
   become: true
   gather_facts: false
   # A disk that one member does not see is shared by none.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from b2ct.check.report import Report
-from b2ct.inventory.groups import GROUP_NAMES
+from b2ct.inventory.groups import OPTIONAL_GROUPS, is_group
 from b2ct.yaml_path import YamlPath
 
 #: Placeholders that vendors leave in the DMI serial number; many machines have the same.
@@ -36,11 +36,17 @@ _FILLERS: Final = frozenset(
 def names(report: Report) -> None:
     """A node's name is neither a group of the inventory nor localhost."""
     for name in report.site.nodes:
-        if name in GROUP_NAMES:
+        if is_group(name, report.site):
             report.problem(
                 ("nodes", name),
                 f"{name!r} is a group of the inventory too",
                 "choose another name, such as " + repr(f"{name}1"),
+            )
+        elif name in OPTIONAL_GROUPS:
+            report.note(
+                ("nodes", name),
+                f"{name!r} is also the group of a service that this site does not have",
+                "Ansible warns about that; rename the node before you add the service",
             )
         elif name in ("localhost", "localhost4", "localhost6"):
             report.problem(

@@ -25,6 +25,7 @@ from b2ct.new import (
     read_defaults,
     write_site,
 )
+from b2ct.new.disk import ONLY
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 
@@ -63,6 +64,9 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     machine = read_defaults(Path.home())
     if not yes and sys.stdin.isatty() and sys.stdout.isatty():
         _ask(values, machine)
+    no_disk = values["disk"] is None
+    if no_disk:
+        values["disk"] = ONLY  # not a guess: the installer refuses a server with several disks
     answers = check_answers(name, values, machine)
     key = Vault(vault, file.parent / "vault.yml")
     if key.failures and not key.has_passwords:
@@ -71,6 +75,12 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     written = write_site(answers, file, shown, key if key.has_passwords else None)
     for path in written:
         click.echo(f"wrote {path}")
+    if no_disk:
+        click.echo(
+            "note: without --disk, each server must have exactly one fixed disk of 100GB or more,"
+            " or the installer stops and erases nothing; see disk: in site.yml",
+            err=True,
+        )
     _next_steps(written, shown)
 
 

@@ -57,7 +57,7 @@ def _needed(known: Inventory, host: str, major: int) -> set[str]:
 def _plays() -> tuple[tuple[str, str], ...]:
     """Return each Ansible role of a deployment, after the group that gets it."""
     return tuple(
-        (role.pattern, role.name)
+        (role.pattern.removeprefix("all:&"), role.name)
         for stage in STAGES
         for role in stage_roles(stage)
         if role.name not in _FOREIGN

@@ -77,6 +77,16 @@ GROUP_NAMES: Final = frozenset(
         *(release.family.value for release in RELEASES.values()),
     }
 )
+#: The groups of optional services. At a site without the service, a node may have such a name.
+#: Ansible takes a bare name for the host, so plays select these groups with ``all:&NAME``.
+OPTIONAL_GROUPS: Final = frozenset({"batch", "cluster", "ha", "lvs", "sbd", *SERVICES})
+
+
+def is_group(name: str, site: Site) -> bool:
+    """Return whether a name is taken by a group, so that no node can have it."""
+    if name not in OPTIONAL_GROUPS:
+        return name in GROUP_NAMES
+    return any(_MEMBERS[group](site) for group in _CHILDREN.get(name, (name,)))
 
 
 def groups(site: Site) -> tuple[Group, ...]:

@@ -83,6 +83,8 @@ class SecretProblem:
     path: tuple[str, ...]
     message: str
     hint: str
+    #: It works, but is easy to guess.
+    weak: bool = False
 
 
 @dataclass(frozen=True)
@@ -176,6 +178,9 @@ def check_secret(path: tuple[str, ...], value: Any, file: str) -> Iterator[Secre
     elif len(value) < rule.min_length:
         count = human_count(len(value), "character")
         least = f"give one of {rule.min_length} or more"
-        yield SecretProblem(path, f"{name} is too short: it has {count}", f"{least} {change}")
+        message = f"{name} is too short: it has {count}"
+        yield SecretProblem(path, message, f"{least} {change}", weak=True)
     elif rule.min_length > 1 and _PLACEHOLDER.fullmatch(value):
-        yield SecretProblem(path, f"{name} is a placeholder", f"give a real one {change}")
+        yield SecretProblem(
+            path, f"{name} is a placeholder", f"give a real one {change}", weak=True
+        )

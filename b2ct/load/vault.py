@@ -117,13 +117,18 @@ def check_vault(
         return ()
     document = _document(raw, file, options or VaultOptions())
     problems = _unfit(site, document, file)
+    notes: list[Note] = []
+    if isinstance(document.data, dict) and document.data.keys() <= {ROOT, ADMINS, BOOTLOADER}:
+        # A vault for the installation only is as good as none; the precheck demands the rest.
+        notes = [Note(one.file, 0, f"for b2ct deploy, {one.message}", one.hint) for one in problems]
+        problems = []
     try:
-        _secrets(document, site)
+        _secrets(document, site, notes)
     except ProblemsError as error:
         problems += error.problems
     if problems:
         raise ProblemsError(problems)
-    return ()
+    return tuple(notes)
 
 
 def _unfit(site: Site, document: Document, file: Path) -> list[Problem]:
@@ -255,18 +260,23 @@ class _Reader:
     def __init__(self, document: Document) -> None:
         self.document = document
         self.problems: list[Problem] = []
+        self.notes: list[Note] = []
 
     def report(self, path: tuple[str | int, ...], message: str, hint: str) -> None:
         self.problems.append(Problem(self.document.file, self.document.line(path), message, hint))
 
     def password(self, value: Any, *path: str) -> SecretStr | None:  # noqa: ANN401 - raw YAML
         for fault in check_secret(path, value, self.document.file):
-            self.report(path, fault.message, fault.hint)
-            return None
+            if not fault.weak:
+                self.report(path, fault.message, fault.hint)
+                return None
+            line = self.document.line(path)
+            self.notes.append(Note(self.document.file, line, fault.message, fault.hint))
         return SecretStr(str(value))
 
 
-def _secrets(document: Document, site: Site) -> Secrets:
+def _secrets(document: Document, site: Site, notes: list[Note] | None = None) -> Secrets:
+    """Return the secrets of the logins; add advice about weak ones to ``notes``."""
     data = document.data if document.data is not None else {}
     if not isinstance(data, dict):
         raise ProblemsError(
@@ -294,6 +304,8 @@ def _secrets(document: Document, site: Site) -> Secrets:
             reader.report((name,), f"unknown variable {name!r}", f"did you mean {near!r}?")
     if reader.problems:
         raise ProblemsError(reader.problems)
+    if notes is not None:
+        notes += reader.notes
     others = tuple(
         SecretStr(text)
         for name, value in data.items()

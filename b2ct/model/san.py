@@ -84,6 +84,8 @@ _Portal = Annotated[
 
 
 def _consents(value: Any) -> Any:  # noqa: ANN401 - raw YAML
+    if value in ([], ()):
+        return {}
     if isinstance(value, list | tuple | str):
         raise ValueError(
             "consent names what is lost, not only the disk; remove this key. Where a disk still"

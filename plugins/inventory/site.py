@@ -169,7 +169,7 @@ class InventoryModule(BaseInventoryPlugin):
         for group in described.groups:
             self.inventory.add_group(group.name)
             for host in group.hosts:
-                self.inventory.add_child(group.name, host)
+                self.inventory.add_host(host, group=group.name)
         for group in described.groups:
             for child in group.children:
                 self.inventory.add_child(group.name, child)

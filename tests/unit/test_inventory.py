@@ -16,6 +16,7 @@ import yaml
 from b2ct.errors import ProblemsError
 from b2ct.inventory import Group, Secret, inventory
 from b2ct.inventory.facts import host_facts, site_facts
+from b2ct.inventory.groups import OPTIONAL_GROUPS
 from b2ct.load import load_site
 from tests.unit.site_texts import BASE
 
@@ -55,8 +56,8 @@ def test_no_node_has_the_name_of_a_group(tmp_path: Path) -> None:
     described = {group.name for group in inventory(load_site(EXAMPLE)).groups}
     names = described | _named_in_playbooks() | {"all", "ungrouped", "debian12", "el8"}
     # No host name has an underscore.
-    possible = sorted(name for name in names if "_" not in name)
-    assert {"san", "lvs", "ha", "cluster", "sbd"} <= set(possible)
+    possible = sorted(name for name in names - OPTIONAL_GROUPS if "_" not in name)
+    assert {"cache", "database", "el8"} <= set(possible)
     accepted = []
     for name in possible:
         (tmp_path / "site.yml").write_text(BASE.replace("  node1:", f"  {name}:"))

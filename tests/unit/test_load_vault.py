@@ -187,14 +187,6 @@ def test_a_later_password_may_fit(site: Path) -> None:
             "vault_root_password: YAML reads it as a number; put the password in quotes",
         ),
         (encrypted("vault_root_password:\n"), "vault_root_password is empty"),
-        (
-            encrypted("vault_root_password: a\n"),
-            "vault_root_password is too short: it has 1 character;"
-            " give one of 8 or more with: b2ct vault edit ",
-        ),
-        (encrypted("vault_bootloader_password: qwertzu\n"), "it has 7 characters; give one of 8"),
-        (encrypted("vault_admin_passwords: {ada: b}\n"), "vault_admin_passwords.ada is too short"),
-        (encrypted("vault_root_password: Change-Me!\n"), "vault_root_password is a placeholder;"),
         (encrypted("vault_root_password: [x]\n"), "vault_root_password must be one text"),
         (encrypted('vault_root_password: "a\\nb"\n'), "holds a control character"),
         (encrypted("vault_admin_passwords: x\n"), "must map names to passwords"),
@@ -241,6 +233,23 @@ def _checked(site: Path, text: str) -> str:
         return "\n".join(str(problem) for problem in error.problems)
     assert notes == ()
     return ""
+
+
+@pytest.mark.parametrize(
+    ("text", "told"),
+    [
+        ("vault_root_password: a", "vault_root_password is too short: it has 1 character; give"),
+        ("vault_bootloader_password: qwertzu", "it has 7 characters; give one of 8"),
+        ("vault_admin_passwords: {ada: b}", "vault_admin_passwords.ada is too short"),
+        ("vault_root_password: Change-Me!", "vault_root_password is a placeholder;"),
+    ],
+)
+def test_a_weak_password_of_a_login_works_and_gets_a_note(text: str, told: str, site: Path) -> None:
+    assert len(load(site, encrypted(text)).plaintexts()) == 1
+    options = VaultOptions(password_files=(str(site / "password"),))
+    notes = "\n".join(map(str, check_vault(site, load_site(site), options)))
+    assert told in notes
+    assert "for b2ct deploy, vault_oneadmin_password is missing" in notes
 
 
 DATABASE = "vault_opennebula_db_password: correct-horse\n"

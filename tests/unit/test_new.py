@@ -253,7 +253,6 @@ def test_all_unfit_answers_are_told_in_one_run() -> None:
     told = {line.partition(":")[0] for line in done.stderr.splitlines()[:-1]}
     assert told == {
         "--controls",
-        "--disk",
         "--domain",
         "--release",
         "--ssh-key",
@@ -382,3 +381,11 @@ def test_questions_at_a_terminal(surroundings: Path) -> None:
     site = load_site(surroundings / "inventories" / "torino")
     assert site.site.admins[0].name == "ada"
     assert len(site.nodes) == 4
+
+
+def test_without_a_disk_the_installer_takes_the_only_one() -> None:
+    """The rule must match exactly one disk, so no disk is guessed."""
+    done = new("torino", "--domain", "cloud.example.org", "--ssh-key", SSH_KEY, "--yes")
+    assert done.exit_code == 0, done.output
+    assert "each server must have exactly one fixed disk" in done.stderr
+    assert "rule: {type: any, min_size: 100GB}" in Path("inventories/torino/site.yml").read_text()
