@@ -16,7 +16,7 @@ from b2ct.deploy.on_host import Unfinished
 WRITING: Final = frozenset(
     {
         *("blockinfile", "copy", "file", "lineinfile", "replace", "template"),
-        *("network_stage", "oned_conf", "openpgp_key", "package_source"),
+        *("config_file", "network_stage", "oned_conf", "openpgp_key", "package_source"),
     }
 )
 

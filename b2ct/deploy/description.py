@@ -7,7 +7,9 @@ from typing import Any
 
 from b2ct.deploy.events import Item, Task
 
-_FILES = frozenset({"template", "copy", "lineinfile", "blockinfile", "replace", "ini_file"})
+_FILES = frozenset(
+    {"template", "config_file", "copy", "lineinfile", "blockinfile", "replace", "ini_file"}
+)
 _PACKAGES = frozenset({"package", "apt", "dnf", "yum", "dnf5", "pip"})
 _SERVICES = frozenset({"service", "systemd", "systemd_service"})
 _ACCOUNTS = frozenset({"user", "group"})

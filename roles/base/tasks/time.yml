@@ -1,6 +1,6 @@
 ---
 - name: Write chrony's configuration
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/chrony/chrony.conf.j2
     dest: "{{ __base_chrony_file }}"
     owner: root

@@ -16,7 +16,7 @@
     mode: "0755"
 
 - name: Set the time window of updates
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/timer.j2
     dest: /etc/systemd/system/dnf-automatic.timer.d/b2ct.conf
     owner: root

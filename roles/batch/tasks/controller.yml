@@ -6,7 +6,7 @@
     state: started
 
 - name: Configure Slurm
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/slurm/slurm.conf.j2
     dest: /etc/slurm/slurm.conf
     owner: root
@@ -19,7 +19,7 @@
     - Send the configuration to the workers
 
 - name: Limit jobs to the processors and memory that they asked for
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/slurm/cgroup.conf.j2
     dest: /etc/slurm/cgroup.conf
     owner: root
@@ -36,7 +36,7 @@
     mode: "0755"
 
 - name: Let systemd restart a controller that has failed
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/slurmctld.service.d/b2ct.conf.j2
     dest: /etc/systemd/system/slurmctld.service.d/b2ct.conf
     owner: root

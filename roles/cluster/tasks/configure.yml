@@ -37,7 +37,7 @@
   no_log: "{{ cluster_secure_logging }}"
 
 - name: Configure Corosync
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/corosync/corosync.conf.j2
     dest: /etc/corosync/corosync.conf
     owner: root

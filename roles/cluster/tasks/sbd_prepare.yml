@@ -68,7 +68,7 @@
   when: inventory_hostname == __cluster_first
 
 - name: Configure SBD
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/default/sbd.j2
     dest: "{{ __cluster_sbd_file }}"
     owner: root
@@ -85,7 +85,7 @@
     mode: "0755"
 
 - name: Start SBD after its disks
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/sbd.service.d/b2ct.conf.j2
     dest: /etc/systemd/system/sbd.service.d/b2ct.conf
     owner: root

@@ -1,7 +1,7 @@
 ---
 # The vendor's «cvmfs_config setup» writes the same settings, but cannot show them in check mode.
 - name: Configure autofs to mount the repositories
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/auto.master.d/cvmfs.autofs.j2
     dest: /etc/auto.master.d/cvmfs.autofs
     owner: root

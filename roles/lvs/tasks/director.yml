@@ -29,7 +29,7 @@
   notify: Reload the packet marks
 
 - name: Load and remove the packet marks with keepalived
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/keepalived.service.d/b2ct.conf.j2
     dest: "{{ __lvs_drop_in }}"
     owner: root

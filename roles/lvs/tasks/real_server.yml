@@ -9,7 +9,7 @@
     mode: "0755"
 
 - name: Write the firewall rules for service addresses
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/b2ct/lvs/held.nft.j2
     dest: /etc/b2ct/lvs/held.nft
     owner: root
@@ -19,7 +19,7 @@
   register: __lvs_held_rules
 
 - name: Write the unit that sets the service addresses
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-lvs-held.service.j2
     dest: "/etc/systemd/system/{{ __lvs_unit }}"
     owner: root

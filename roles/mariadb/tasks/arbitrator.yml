@@ -5,7 +5,7 @@
     state: present
 
 - name: Configure the arbitrator
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/sysconfig/garb.j2
     dest: "{{ __mariadb_arbitrator_configuration }}"
     owner: root

@@ -21,7 +21,7 @@
     mode: "0755"
 
 - name: Give the unit access to its TLS key
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/mariadb.service.d/b2ct-galera.conf.j2
     dest: /etc/systemd/system/{{ __mariadb_member_service }}.service.d/b2ct-galera.conf
     owner: root

@@ -39,7 +39,7 @@
   register: __mariadb_installed
 
 - name: Configure MariaDB
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/mysql/b2ct.cnf.j2
     dest: "{{ __mariadb_configuration }}"
     owner: root

@@ -24,7 +24,7 @@
   loop: [/etc/b2ct, /var/lib/b2ct, "{{ __monitoring_metrics }}"]
 
 - name: Write the unit of node_exporter
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/prometheus-node-exporter.service.j2
     dest: /etc/systemd/system/prometheus-node-exporter.service
     owner: root

@@ -9,7 +9,7 @@
     mode: "0755"
 
 - name: Configure NRPE
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/nagios/b2ct-nrpe.cfg.j2
     dest: /etc/nagios/b2ct-nrpe.cfg
     owner: root
@@ -26,7 +26,7 @@
     mode: "0755"
 
 - name: Write NRPE's systemd drop-in
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/nrpe.service.d/b2ct.conf.j2
     dest: /etc/systemd/system/{{ __monitoring_nrpe_unit }}.service.d/b2ct.conf
     owner: root

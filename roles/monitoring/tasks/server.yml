@@ -8,7 +8,7 @@
     mode: "0755"
 
 - name: Write the unit of Prometheus
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/prometheus.service.j2
     dest: /etc/systemd/system/prometheus.service
     owner: root

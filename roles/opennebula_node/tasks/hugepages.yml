@@ -1,6 +1,6 @@
 ---
 - name: Write the unit that reserves huge pages
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-hugepages.service.j2
     dest: /etc/systemd/system/b2ct-hugepages.service
     owner: root

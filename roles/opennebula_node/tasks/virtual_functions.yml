@@ -11,7 +11,7 @@
   failed_when: __opennebula_node_totals.rc != 0 or __opennebula_node_totals.stdout | int < item.count
 
 - name: Write the unit that creates virtual functions
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-virtual-functions.service.j2
     dest: /etc/systemd/system/b2ct-virtual-functions.service
     owner: root

@@ -1,6 +1,6 @@
 ---
 - name: Configure Heartbeat
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/ha.d/ha.cf.j2
     dest: /etc/ha.d/ha.cf
     owner: root
@@ -10,7 +10,7 @@
   notify: Reload Heartbeat
 
 - name: Configure the services that fail over
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/ha.d/haresources.j2
     dest: /etc/ha.d/haresources
     owner: root

@@ -21,7 +21,7 @@
     - Load rOCCI-server's firewall
 
 - name: Write rOCCI-server's unit
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/rocci.service.j2
     dest: "{{ __rocci_unit_file }}"
     owner: root

@@ -1,6 +1,6 @@
 ---
 - name: Set the initiator's name
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/iscsi/initiatorname.iscsi.j2
     dest: /etc/iscsi/initiatorname.iscsi
     owner: root

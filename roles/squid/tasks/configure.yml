@@ -29,7 +29,7 @@
 
 # squid creates the folders of its cache only when it starts. Later a reload is enough, which keeps connections.
 - name: Configure squid
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/squid/squid.conf.j2
     dest: "{{ __squid_chosen.configuration }}"
     owner: root

@@ -8,7 +8,7 @@
     mode: "0755"
 
 - name: Write the service's systemd drop-in
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/squid.service.d/b2ct.conf.j2
     dest: "/etc/systemd/system/{{ __squid_chosen.service }}.service.d/b2ct.conf"
     owner: root

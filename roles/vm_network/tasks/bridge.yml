@@ -18,7 +18,7 @@
   notify: Connect the bridge again
 
 - name: Write its unit
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-vm-network.service.j2
     dest: /etc/systemd/system/b2ct-vm-network.service
     owner: root

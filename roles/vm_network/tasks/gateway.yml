@@ -9,7 +9,7 @@
 
 # nft is installed: both firewalls of the role base need it.
 - name: Write the gateway's rules
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/b2ct/vm-gateway.nft.j2
     dest: /etc/b2ct/vm-gateway.nft
     owner: root
@@ -19,7 +19,7 @@
   notify: Restart the gateway
 
 - name: Write the gateway's unit
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-vm-gateway.service.j2
     dest: /etc/systemd/system/b2ct-vm-gateway.service
     owner: root

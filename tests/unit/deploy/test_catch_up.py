@@ -18,6 +18,7 @@ PLAYS = """\
 - {name: Late, hosts: node1, gather_facts: false, roles: [late]}
 """
 ROLES = {
+    "late/rule": "{{ rule }}\n",
     "early/tasks": """\
 - name: Write early
   ansible.builtin.copy: {content: "{{ rule }}", dest: "{{ scratch }}/early.conf", mode: "0600"}
@@ -35,7 +36,7 @@ ROLES = {
   ansible.builtin.file: {path: "{{ scratch }}/door", state: absent}
   notify: door
 - name: Write a unit
-  ansible.builtin.copy: {content: "{{ rule }}", dest: "{{ scratch }}/unit", mode: "0600"}
+  b2ct.cloud.config_file: {src: ../rule/main.yml, dest: "{{ scratch }}/unit", mode: "0600"}
   register: unit
 - name: Fail on demand
   ansible.builtin.command: {argv: [test, "!", -e, "{{ scratch }}/fail"]}
