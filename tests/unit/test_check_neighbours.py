@@ -70,6 +70,21 @@ def test_a_deployed_queue_with_dhcp_keeps_its_subnet(tmp_path: Path) -> None:
     assert variables["batch_networks"] == ["10.30.0.0/16"]
 
 
+def test_a_queue_on_a_network_of_its_own_making_is_closed_behind_nat(tmp_path: Path) -> None:
+    site = yaml.safe_load(queue("ranges: [{type: ETHER, size: 4}]"))
+    site["opennebula"]["virtual_networks"]["batch"] = {
+        "bridge": "br-lab",
+        "ranges": [{"type": "ETHER", "size": 4}],
+    }
+    ranges = [{"first": "10.99.0.10", "last": "10.99.0.99"}]
+    ipv4 = {"subnet": "10.99.0.0/24", "gateway": "10.99.0.1", "vm_ranges": ranges}
+    site["networks"]["nat"] = {"purpose": "private", "nat": True, "ipv4": ipv4}
+    (tmp_path / "site.yml").write_text(yaml.safe_dump(site))
+    opened = inventory(load_site(tmp_path)).host_variables["control1"]["batch_networks"]
+    assert "10.30.0.0/16" in opened
+    assert "10.99.0.0/24" not in opened
+
+
 @pytest.mark.parametrize("network", ["private", "service"])
 def test_a_shared_network_is_refused_and_the_remedy_works(tmp_path: Path, network: str) -> None:
     site = DEBIAN.replace("gateway: 10.20.0.1\n", ON_SERVICE).replace(

@@ -93,9 +93,12 @@ def worker_addresses(site: Site) -> list[str]:
     Where OpenNebula does not know them, which ``b2ct check`` refuses, these are whole subnets.
     """
     found: list[str] = []
+    # The controller cannot connect to a machine behind NAT, so none of them is a worker.
+    behind_nat = {str(one.ipv4.subnet) for one in site.networks.values() if one.nat and one.ipv4}
+    routed = [subnet for subnet in site.subnets if subnet not in behind_nat]
     for one in batch_workers(site).values():
         network = site.networks.get(_network(site, one))
         sides = (network.ipv4, network.ipv6) if network is not None else ()
-        whole = [side.subnet for side in sides if side is not None] or site.subnets
+        whole = [side.subnet for side in sides if side is not None] or routed
         found += map(str, leased(site, one.network) or whole)
     return list(dict.fromkeys(found))
