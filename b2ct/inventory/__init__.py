@@ -14,6 +14,7 @@ from b2ct.inventory import roles
 from b2ct.inventory.facts import host_facts, site_facts
 from b2ct.inventory.groups import Group, groups
 from b2ct.inventory.secrets import NeededSecret, needed_by_hosts
+from b2ct.inventory.shared import Store
 from b2ct.model import Site
 from b2ct.model.service import Secret
 
@@ -27,6 +28,12 @@ class Inventory:
     groups: tuple[Group, ...]
     site_variables: Mapping[str, Any]
     host_variables: Mapping[str, Mapping[str, Any]]
+
+    def with_references(self) -> tuple[Inventory, Store]:
+        """Return the inventory with references in place of its long values, and these values."""
+        store = Store()
+        variables = store.refer(self.site_variables), store.refer(self.host_variables)
+        return Inventory(self.groups, *variables), store
 
 
 def inventory(site: Site) -> Inventory:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.console import human_count
+from b2ct.inventory.shared import Shared
 from b2ct.leaves import leaves
 from b2ct.model.service import Secret
 
@@ -105,7 +106,7 @@ def needed_by_hosts(hosts: Iterable[Mapping[str, Any]]) -> tuple[NeededSecret, .
     """Return the secrets that roles with the variables of these hosts need."""
     found: dict[str, NeededSecret] = {}
     for variable, value in (item for variables in hosts for item in variables.items()):
-        for leaf in leaves(value):
+        for leaf in leaves(value, skip=Shared):
             if isinstance(leaf, Secret) and leaf.needed:
                 before = found.get(leaf.name, NeededSecret(leaf.name, (), (), lines=True))
                 own = (variable,) if leaf is value else ()

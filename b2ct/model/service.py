@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import abstractmethod
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -23,7 +24,7 @@ class Ports:
 
     name: str
     ports: tuple[str | int, ...]
-    sources: tuple[str, ...]
+    sources: Sequence[str]
     protocol: Literal["tcp", "udp", "sctp", "vrrp", "igmp"] = "tcp"
 
 

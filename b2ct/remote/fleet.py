@@ -18,6 +18,7 @@ from typing import Any
 
 from b2ct.data import collection_folder
 from b2ct.errors import B2ctError, ProblemsError
+from b2ct.inventory.shared import SITE_FILE, STORES
 from b2ct.leaves import leaves
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
 from b2ct.remote.connection import Connection
@@ -253,8 +254,9 @@ class _Site:
         inventory = self._variables.get_vars(host=self._inventory.get_host(name))
         own = {**self._defaults, **inventory}
         templar = Templar(loader=self._loader, variables=own)
+        store = STORES.get(str(own.get(SITE_FILE)))
         variables = {
-            key: _expanded(templar, value)
+            key: _expanded(templar, value, store.references if store else {})
             for key, value in own.items()
             if key not in _MAGIC and key.startswith(prefix)
         }
@@ -278,14 +280,37 @@ def _is_secret(name: str) -> bool:
 _UNKNOWN = object()
 
 
-def _expanded(templar: Any, value: Any) -> Any:  # noqa: ANN401
+def _expanded(templar: Any, value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
     from ansible.errors import AnsibleError
 
+    with contextlib.suppress(_NeedsAnsibleError):
+        return _without_ansible(value, references)
     try:
         result = templar.template(value)
         return json.loads(json.dumps(result, default=str))
     except (AnsibleError, TypeError, ValueError):
         return _UNKNOWN
+
+
+class _NeedsAnsibleError(Exception):
+    """A value has a template, an encrypted text, or a type that JSON lacks."""
+
+
+def _without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
+    """Expand plain data and references. Ansible would copy the shared values for each host."""
+    if isinstance(value, str) and value in references:
+        return references[value]
+    if isinstance(value, dict) and all(isinstance(key, str) for key in value):
+        return {str(key): _without_ansible(part, references) for key, part in value.items()}
+    if isinstance(value, list):
+        return [_without_ansible(part, references) for part in value]
+    if (
+        value is None
+        or isinstance(value, int | float)
+        or (isinstance(value, str) and "{" not in value)
+    ):
+        return json.loads(json.dumps(value))  # without Ansible's subclasses
+    raise _NeedsAnsibleError
 
 
 def _connection(name: str, variables: Mapping[str, Any], login: Login) -> Connection:

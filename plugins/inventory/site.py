@@ -19,6 +19,8 @@ description:
     variables of the group C(all). Their names begin with C(b2ct_).
   - Sets the variables of this collection's roles, whose names begin with the role's name. Secrets
     are references to variables of C(vault.yml).
+  - Sets a value with an entry for each node, if there are more than 32, to a call of the lookup
+    P(b2ct.cloud.shared#lookup). Playbooks get the value; C(ansible-inventory) shows the call.
   - Adds the variables of the C(vault.yml) beside the C(site.yml) to the group C(all) when Ansible
     has a vault password. Without one they stay undefined, and a warning is shown.
   - C(group_vars) and C(host_vars) beside the C(site.yml) work as with any inventory, and override
@@ -97,6 +99,7 @@ try:
     from b2ct.errors import B2ctError, ProblemsError
     from b2ct.inventory import Inventory, Secret
     from b2ct.inventory import inventory as inventory_of
+    from b2ct.inventory.shared import SITE_FILE, STORES, Reference
     from b2ct.load import VAULT_FILE, load_site
 except ImportError as error:
     MISSING: ImportError | None = error
@@ -122,6 +125,8 @@ def _plain(value: Any) -> Any:  # noqa: ANN401 - JSON's types
         # Ansible expands it from the vault when a task uses it.
         default = " | default({})" if value.optional else ""
         return trust_as_template(f"{{{{ {value.name}{default} }}}}")
+    if isinstance(value, Reference):
+        return trust_as_template(str(value))
     if not isinstance(value, str):
         return value
     return wrap_var(value) if "{" in value else trust_as_template(value)
@@ -150,13 +155,17 @@ class InventoryModule(BaseInventoryPlugin):
                 " use the Ansible that comes with b2ct, see docs/how-to/install-b2ct.md"
             )
         try:
-            described = inventory_of(load_site(Path(path)))
+            described, store = inventory_of(load_site(Path(path))).with_references()
         except ProblemsError as error:
             lines = "\n".join(f"  {problem}" for problem in error.problems)
             raise AnsibleParserError(f"{error.message}:\n{lines}") from None
         except B2ctError as error:
             raise AnsibleParserError(f"{error.message}; {error.hint}") from None
         self._fill(described)
+        if store.references:
+            file = str(Path(path).absolute())
+            STORES[file] = store
+            self.inventory.set_variable("all", SITE_FILE, _plain(file))
         for name, value in self._vault(Path(path).parent / VAULT_FILE).items():
             self.inventory.set_variable("all", name, value)
 

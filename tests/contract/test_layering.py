@@ -30,7 +30,7 @@ FORBIDDEN = {
 #: package -> the only packages of b2ct that it imports, besides single modules such as errors
 ALLOWED = {
     "model": {"model"},
-    "remote": {"model", "load", "remote"},
+    "remote": {"model", "inventory", "load", "remote"},
     "operate": {"model", "load", "remote", "operate"},
     "leftovers": {"model", "load", "remote", "operate", "cloud", "inventory", "leftovers"},
 }

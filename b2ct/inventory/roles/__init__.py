@@ -11,6 +11,9 @@ failover pair), or that have no section (``fence``). The module has the function
 The name of each variable begins with the role's name, and is declared in the role's
 ``meta/argument_specs.yml``; a contract test checks that. Variables without a setting in site.yml
 are left to the role's defaults, so that ``group_vars`` and ``host_vars`` can set them.
+
+``host_variables`` and ``ports`` run for each node, so they must not go through all nodes
+themselves: ``b2ct.inventory.shared`` has ``once`` for that, and marks the values that result.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ from b2ct.inventory.roles import (
     vm_network,
 )
 from b2ct.inventory.secrets import needed_by_hosts
+from b2ct.inventory.shared import Shared, shared_list
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.service import Ports, Service
 
@@ -81,7 +85,11 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     return variables | {
         "base_firewall_rules": [_firewall_rule(opened) for opened in _open_ports(site, node)],
         "precheck_secrets": [
-            {"name": need.name, "variables": list(need.variables), "keys": list(need.keys)}
+            {
+                "name": need.name,
+                "variables": list(need.variables),
+                "keys": shared_list("precheck_secrets", list(need.keys)),
+            }
             for need in needed_by_hosts([variables])
         ],
     }
@@ -114,7 +122,7 @@ def _firewall_rule(opened: Ports) -> dict[str, Any]:
         "name": opened.name,
         "protocol": opened.protocol,
         "ports": [str(port) for port in opened.ports],
-        "sources": list(opened.sources),
+        "sources": opened.sources if isinstance(opened.sources, Shared) else list(opened.sources),
     }
 
 

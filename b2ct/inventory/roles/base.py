@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from ipaddress import IPv4Interface, IPv6Interface
-from itertools import count
+from itertools import count, filterfalse
 from typing import Any, Final
 
 from b2ct.inventory.roles.mariadb import database_members
+from b2ct.inventory.shared import once, shared_list
 from b2ct.model import Family, Link, ResolvedNode, Role, Site
 from b2ct.model.reach import guest_bridges, guest_links
 from b2ct.model.sources import PINNED, needs_opennebula, own_sources
@@ -19,7 +20,7 @@ _WINDOWS: Final = 4
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the names, time servers and admins, which are the same on every node."""
     return {
-        "base_hosts": _hosts(site),
+        "base_hosts": shared_list("base_hosts", _hosts(site)),
         "base_time_servers": list(site.site.time_servers),
         "base_admins": [
             {"name": admin.name, "comment": admin.full_name, "ssh_keys": list(admin.ssh_keys)}
@@ -71,6 +72,7 @@ def _repositories(site: Site, node: ResolvedNode) -> dict[str, Any]:
     }
 
 
+@once
 def _turns(site: Site) -> dict[str, int]:
     """Return the turn for updates of each node that has a substitute, such as a cluster's members.
 
@@ -79,9 +81,12 @@ def _turns(site: Site) -> dict[str, int]:
     directors = site.lvs.directors if site.lvs is not None else ()
     groups = (site.ha_nodes, directors, database_members(site), site.cluster_nodes)
     turns: dict[str, int] = {}
-    for name in (name for group in groups for name in group):
-        taken = {turns.get(other) for group in groups if name in group for other in group}
-        turns.setdefault(name, next(turn for turn in count() if turn not in taken))
+    taken: list[set[int]] = [set() for _ in groups]
+    for name in dict.fromkeys(name for group in groups for name in group):
+        mine = [used for group, used in zip(groups, taken, strict=True) if name in group]
+        turns[name] = next(filterfalse(set[int]().union(*mine).__contains__, count()))
+        for used in mine:
+            used.add(turns[name])
     return turns
 
 

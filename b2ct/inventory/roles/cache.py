@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.inventory.shared import once
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.ports import HTTP_PORT, SQUID_ICP_PORT, SQUID_PORT, SQUID_SNMP_PORT
 from b2ct.model.service import Ports
 
 
+@once
 def caches(site: Site) -> dict[str, str]:
     """Return the addresses of the cache nodes on the service network, by name."""
     return {name: node.address for name, node in site.resolved.items() if Role.CACHE in node.roles}

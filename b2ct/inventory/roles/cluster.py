@@ -8,6 +8,7 @@ from typing import Any
 
 from b2ct.inventory.facts import fence_levels
 from b2ct.inventory.roles.fence import passwords
+from b2ct.inventory.shared import once, shared_list, shared_mapping
 from b2ct.model import HaEngine, ResolvedNode, SanDriver, Site
 from b2ct.model.pair import FENCE_DELAY_S, pair_of
 from b2ct.model.ports import COROSYNC_PORT, DLM_PORT
@@ -55,11 +56,8 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     cluster = _cluster_of(site, node)
     if cluster is None:
         return ()
-    others = tuple(
-        address
-        for name in cluster.members
-        if name != node.name
-        for address in _addresses(cluster, site.resolved[name])
+    others = shared_list(
+        "cluster_addresses", _every_address(site, cluster), _addresses(cluster, node)
     )
     links = len(cluster.links)
     last = COROSYNC_PORT + links - 1
@@ -70,22 +68,31 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     return (corosync, Ports("dlm", (DLM_PORT,), others, "sctp" if links > 1 else "tcp"))
 
 
+@once
+def _every_address(site: Site, cluster: _Cluster) -> list[str]:
+    return [one for name in cluster.members for one in _addresses(cluster, site.resolved[name])]
+
+
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the variables of a member: the cluster, its members and their fencing devices."""
     cluster = _cluster_of(site, node)
-    if cluster is None:
-        return {}
+    return {} if cluster is None else _variables(site, cluster)
+
+
+@once
+def _variables(site: Site, cluster: _Cluster) -> dict[str, Any]:
     nodes = [site.resolved[name] for name in cluster.members]
     fencing = {one.name: fence_levels(one) for one in nodes if one.fence}
+    members = {
+        one.name: {"id": _number(site, cluster, one), "addresses": _addresses(cluster, one)}
+        for one in nodes
+    }
     return {
         "cluster_name": cluster.name,
-        "cluster_members": {
-            one.name: {"id": _number(site, cluster, one), "addresses": _addresses(cluster, one)}
-            for one in nodes
-        },
+        "cluster_members": shared_mapping("cluster_members", members),
         "cluster_token": cluster.token,
         "cluster_locks": cluster.locks,
-        "cluster_fencing": fencing,
+        "cluster_fencing": shared_mapping("cluster_fencing", fencing),
         **({"cluster_fence_delay": 0} if cluster.priority else _sbd(site)),
         "cluster_fence_passwords": passwords(nodes),
     }

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.inventory.roles.opennebula import CERTIFICATE, control_nodes
+from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.paths import DATABASE_DUMPS, TLS_FOLDER
 from b2ct.model.ports import NODE_EXPORTER_PORT, NRPE_PORT, SQUID_PORT, STATUS_PAGE_PORT
@@ -49,6 +50,10 @@ def site_variables(site: Site) -> dict[str, Any]:
     variables: dict[str, Any] = {"monitoring_enabled": section.enabled}
     if not section.enabled:
         return variables
+    targets = [
+        {"name": name, "address": node.address, "roles": [role.value for role in node.roles]}
+        for name, node in site.resolved.items()
+    ]
     variables |= {
         "monitoring_retention_days": section.retention_days,
         "monitoring_disk_percent": section.disk_percent,
@@ -58,14 +63,7 @@ def site_variables(site: Site) -> dict[str, Any]:
         "monitoring_page_networks": [*site.service_subnets, *map(str, section.readers)],
         "monitoring_page_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",
         "monitoring_nrpe_hosts": [str(address) for address in section.nagios],
-        "monitoring_targets": [
-            {
-                "name": name,
-                "address": node.address,
-                "roles": [role.value for role in node.roles],
-            }
-            for name, node in site.resolved.items()
-        ],
+        "monitoring_targets": shared_list("monitoring_targets", targets),
     }
     if section.nagios:
         variables["monitoring_nrpe_certificate"] = f"{TLS_FOLDER}/{NRPE_CERTIFICATE}"

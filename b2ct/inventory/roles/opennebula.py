@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.inventory.shared import once, shared_list
 from b2ct.model import OpenNebulaDatabase, ResolvedNode, Role, Site
 from b2ct.model.datastore_folders import folders
 from b2ct.model.pair import front_end_pair, front_url
@@ -23,6 +24,7 @@ from b2ct.model.vault_values import secret_keys, with_secrets
 CERTIFICATE = "opennebula"
 
 
+@once
 def control_nodes(site: Site) -> tuple[ResolvedNode, ...]:
     """Return the control nodes; the first one is the active front-end and has the CA."""
     return tuple(node for node in site.resolved.values() if Role.CONTROL in node.roles)
@@ -57,10 +59,12 @@ def _repository(site: Site, node: ResolvedNode, role: str) -> dict[str, Any]:
     } | ({"opennebula_repository_login": source.login} if source.login else {})
 
 
+@once
 def _peers(site: Site) -> list[str]:
     """Return the nodes between which OpenNebula uses ssh."""
     roles = {Role.CONTROL, Role.HYPERVISOR}
-    return [node.name for node in site.resolved.values() if roles & set(node.roles)]
+    names = [node.name for node in site.resolved.values() if roles & set(node.roles)]
+    return shared_list("opennebula_peers", names)
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:

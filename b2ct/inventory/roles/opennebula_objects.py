@@ -8,6 +8,7 @@ from typing import Any
 
 from b2ct.base.store import stored_image
 from b2ct.errors import B2ctError
+from b2ct.inventory.shared import shared_list
 from b2ct.inventory.virtual_networks import group_rules, network_variable
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.cloud import (
@@ -34,6 +35,7 @@ from b2ct.model.workers_resolved import own_networks, with_workers
 PASSWORDS = "vault_opennebula_user_passwords"
 #: The disk is a virtio device: the fastest, and all cloud images have its driver.
 _VIRTIO = {"DEV_PREFIX": "vd"}
+_HOSTS = "opennebula_objects_hosts"
 _OWNED = {"owner", "group", "mode", "attributes"}
 
 
@@ -42,7 +44,7 @@ def site_variables(site: Site) -> dict[str, Any]:
     cloud = with_workers(site)
     variables: dict[str, Any] = {
         "opennebula_objects_clusters": _named(cloud.clusters.items()),
-        "opennebula_objects_hosts": _hosts(site),
+        _HOSTS: _hosts(site),
         "opennebula_objects_datastores": _datastores(site),
         "opennebula_objects_networks": [
             network_variable(site, _plain(name, network, _OWNED), network)
@@ -64,9 +66,12 @@ def site_variables(site: Site) -> dict[str, Any]:
         "opennebula_objects_acls": [rule.model_dump(mode="json") for rule in cloud.acls],
         "opennebula_objects_hooks": _named(cloud.hooks.items()),
     }
-    return {
+    found = {
         name: [_with_secrets(one) for one in listed] for name, listed in variables.items() if listed
     }
+    if _HOSTS in found and not any("secret_attributes" in one for one in found[_HOSTS]):
+        found[_HOSTS] = shared_list(_HOSTS, found[_HOSTS])
+    return found
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:

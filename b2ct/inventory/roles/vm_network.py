@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Interface, IPv4Network
 from typing import Any
 
 from b2ct.inventory.roles import lvs
+from b2ct.inventory.shared import once, shared_list
 from b2ct.model import Link, ResolvedNode, Role, Site
 from b2ct.model.cloud import VXLAN
 from b2ct.model.cloud_resolved import NAT_BRIDGE, nat_network
@@ -18,6 +20,7 @@ from b2ct.model.service import Ports
 from b2ct.model.wiring import tunnel_links, wiring, wirings
 
 
+@once
 def members(site: Site) -> tuple[str, ...]:
     """Return the nodes that the network connects."""
     if nat_network(site) is None:
@@ -26,8 +29,13 @@ def members(site: Site) -> tuple[str, ...]:
     return tuple(name for name, node in site.nodes.items() if roles & set(node.roles))
 
 
+@once
+def _addresses(site: Site) -> list[str]:
+    return [site.resolved[name].address for name in members(site)]
+
+
 def _peers(site: Site, node: ResolvedNode) -> list[str]:
-    return [site.resolved[name].address for name in members(site) if name != node.name]
+    return shared_list("vm_network_peers", _addresses(site), without=[node.address])
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
@@ -35,25 +43,36 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     opened = _overlay_ports(site, node)
     if node.name not in members(site) or not (peers := _peers(site, node)):
         return opened
-    return (Ports("network of virtual machines", (VXLAN_PORT,), tuple(peers), "udp"), *opened)
+    return (Ports("network of virtual machines", (VXLAN_PORT,), peers, "udp"), *opened)
 
 
 def _overlay_ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     """Return what the virtual networks with OpenNebula's driver vxlan need on a hypervisor."""
     opened = []
-    for name, section in site.opennebula.virtual_networks.items():
-        if section.vn_mad != VXLAN:
-            continue
-        one = wiring(site, name, section)
-        links = tunnel_links(site, one.phydev)
-        if links.pop(node.name, None) is not None and links:
-            peers = tuple(dict.fromkeys(_sender(link) for link in links.values()))
-            opened.append(Ports("VXLAN of OpenNebula", (one.udp_port,), peers, "udp"))
+    for port, senders, counts, every in _overlays(site):
+        if node.name in senders and len(senders) > 1:
+            own = senders[node.name]
+            peers = shared_list("vxlan_senders", every, without=[own] if counts[own] == 1 else [])
+            if (ports := Ports("VXLAN of OpenNebula", (port,), peers, "udp")) not in opened:
+                opened.append(ports)
     if opened:
         # A switch stops sending a group's packets to a host that does not answer its queries,
         # whose sender may be 0.0.0.0.
         opened.append(Ports("multicast groups of VXLAN", (), (), "igmp"))
-    return tuple(dict.fromkeys(opened))
+    return tuple(opened)
+
+
+@once
+def _overlays(site: Site) -> list[tuple[int, dict[str, str], Counter[str], list[str]]]:
+    """Return of each such network: port, sender by node, nodes by sender, and all senders."""
+    found = []
+    for name, section in site.opennebula.virtual_networks.items():
+        if section.vn_mad == VXLAN:
+            one = wiring(site, name, section)
+            senders = {node: _sender(link) for node, link in tunnel_links(site, one.phydev).items()}
+            counts = Counter(senders.values())
+            found.append((one.udp_port, senders, counts, list(counts)))
+    return found
 
 
 def _sender(link: Link) -> str:
@@ -131,7 +150,8 @@ def open_ports(site: Site, opened: Iterable[tuple[ResolvedNode, Ports]]) -> list
 
 def admits(sources: Sequence[str], subnet: str) -> bool:
     """Whether the sources of a firewall's rule include all of an IPv4 subnet."""
-    known = (IPv4Network(one, strict=False) for one in sources if ipv4(one.partition("/")[0]))
+    subnets = [one for one in sources if "/" in one]  # the others can be all nodes' addresses
+    known = (IPv4Network(one, strict=False) for one in subnets if ipv4(one.partition("/")[0]))
     return not sources or any(IPv4Network(subnet).subnet_of(one) for one in known)
 
 

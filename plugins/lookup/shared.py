@@ -1,0 +1,84 @@
+"""The lookup ``b2ct.cloud.shared``: a long value that the inventory stores once for all hosts."""
+
+# Ansible expects the imports below the documentation.
+# ruff: noqa: E402
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+name: shared
+short_description: Returns a long value that many hosts of a site share
+version_added: "0.3.0"
+description:
+  - Some variables have an entry for each node, such as C(base_hosts). If they have more than 32,
+    the inventory plugin P(b2ct.cloud.site#inventory) sets them to a call of this lookup, so that
+    the inventory does not grow with the square of the nodes.
+  - In your own playbooks, use the variable, not this lookup.
+options:
+  _terms:
+    description: Name of the value.
+    type: list
+    elements: str
+    required: true
+  site:
+    description: Path of the C(site.yml).
+    type: str
+    required: true
+  variant:
+    description: Which one, if several values have the name.
+    type: int
+    default: 0
+  without:
+    description: Entries to leave out of a list, such as the host's own address.
+    type: list
+    elements: str
+    default: []
+author:
+  - The b2ct maintainers
+requirements:
+  - the Python package b2ct, in the same Python as Ansible
+"""
+
+EXAMPLES = r"""
+- name: Show what base_hosts stands for at a large site
+  ansible.builtin.debug:
+    msg: "{{ lookup('b2ct.cloud.shared', 'base_hosts', site=b2ct_site_file) }}"
+"""
+
+RETURN = r"""
+_raw:
+  description: The list or mapping.
+  type: list
+  elements: raw
+"""
+
+from pathlib import Path
+from typing import Any
+
+from ansible.errors import AnsibleLookupError
+from ansible.plugins.lookup import LookupBase
+
+
+class LookupModule(LookupBase):
+    """Reads the values that the inventory plugin has stored."""
+
+    def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[Any]:  # noqa: ANN401
+        """Return the value of each name."""
+        from b2ct.errors import B2ctError
+        from b2ct.inventory import inventory
+        from b2ct.inventory.shared import STORES
+        from b2ct.load import load_site
+
+        self.set_options(direct=kwargs)
+        site = str(self.get_option("site"))
+        try:
+            if site not in STORES:  # the inventory is the saved output of ansible-inventory
+                _, STORES[site] = inventory(load_site(Path(site))).with_references()
+            variant, without = self.get_option("variant"), self.get_option("without")
+            return [STORES[site].value(str(name), variant, without) for name in terms]
+        except B2ctError as error:
+            raise AnsibleLookupError(f"{site}: {error.message}; run b2ct check") from None
+        except LookupError:
+            raise AnsibleLookupError(
+                f"{site} has no shared value {', '.join(terms)}; use that file as the inventory"
+            ) from None
