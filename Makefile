@@ -136,6 +136,7 @@ fuzz: setup-test ## Run the property tests with new random input
 
 bench: setup-test ## Measure the speed of loading, rendering and making media
 	$(BIN)/python benchmarks/load.py
+	$(BIN)/python benchmarks/inventory.py
 	$(BIN)/python benchmarks/media.py
 	$(BIN)/python benchmarks/render.py
 

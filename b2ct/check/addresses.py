@@ -81,9 +81,12 @@ def other_machines(report: Report) -> None:
         for name, network in site.networks.items()
         for vip, address in network.service_addresses.items()
     ]
+    places: dict[Address | None, list[YamlPath]] = {}
+    for address, path in own:
+        places.setdefault(address, []).append(path)
     for text, title, where, cannot_be in _others(site):
         other = _address(text)
-        for path in (path for address, path in own if address == other):
+        for path in places.get(other, ()):
             message = f"{other} is {title} on line {report.line(where)}"
             if cannot_be is None or (path[0] == "nodes" and path[1] in cannot_be):
                 report.fault(path, message, "choose a free address", depends_on=[where])

@@ -1,4 +1,4 @@
-"""Values with an entry for each node that many hosts need: they are computed and stored once.
+"""Values with an entry for each node that many hosts need: they are stored once.
 
 Ansible repeats even the variables of a group for each host, in ``ansible-inventory --list`` and
 whenever it expands them. So the hosts get only a reference to a long value: a template with the
@@ -8,17 +8,11 @@ that are reached through ``hostvars`` have no ``hostvars`` themselves.
 
 from __future__ import annotations
 
-import functools
-from collections.abc import Callable, Hashable, Iterable, Mapping
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar
-
-from b2ct.model import Site
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
 
 #: Values with at most this many entries stay in the variables of their hosts.
 SHORT: Final = 32
-
-_Arguments = ParamSpec("_Arguments")
-_Result = TypeVar("_Result")
 
 
 class Shared:
@@ -51,26 +45,6 @@ def shared_mapping(name: str, whole: dict[str, Any]) -> dict[str, Any]:
     found = _SharedMapping(whole)
     found.name, found.whole = name, whole
     return found if len(whole) > SHORT else whole
-
-
-def once(
-    function: Callable[Concatenate[Site, _Arguments], _Result],
-) -> Callable[Concatenate[Site, _Arguments], _Result]:
-    """Remember a function's results for the latest site, so that not every node computes them."""
-    latest: tuple[Site | None, dict[Hashable, _Result]] = (None, {})
-
-    @functools.wraps(function)
-    def remembering(site: Site, /, *args: _Arguments.args, **kwargs: _Arguments.kwargs) -> _Result:
-        nonlocal latest
-        known, results = latest
-        if known is not site:
-            latest = _, results = site, {}
-        key = (args, *kwargs.items())
-        if key not in results:
-            results[key] = function(site, *args, **kwargs)
-        return results[key]
-
-    return remembering
 
 
 class Store:

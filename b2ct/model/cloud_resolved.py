@@ -6,6 +6,7 @@ from typing import Final
 
 from b2ct.model.cloud import CloudNetwork, CloudRange
 from b2ct.model.network import Network
+from b2ct.model.once import once
 from b2ct.model.site import Site
 from b2ct.model.types import Role
 
@@ -61,6 +62,7 @@ def address_ranges(site: Site, name: str, section: CloudNetwork) -> tuple[CloudR
     return tuple(CloudRange.model_validate(part) for part in found)
 
 
+@once
 def bridge_of(site: Site, network: str) -> str | None:
     """Return the bridge of the hypervisors on a network; None unless all use the same name."""
     if site.networks[network].nat:

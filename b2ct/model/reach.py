@@ -15,6 +15,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from b2ct.model.cloud_resolved import NAT_BRIDGE, address_ranges, nat_network, virtual_networks
+from b2ct.model.once import once
 from b2ct.model.ports import HTTP_PORT, HTTPS_PORT, NFS_PORT
 from b2ct.model.resolved import ResolvedNode
 from b2ct.model.site import Site
@@ -136,12 +137,17 @@ def guest_bridges(site: Site, node: ResolvedNode) -> list[str]:
     return [name for name in dict.fromkeys(bridges) if name and name not in addressed]
 
 
+@once
+def _guest_networks(site: Site) -> set[str | None]:
+    return {network_below(site, one) for one in wirings(site).values()}
+
+
 def guest_links(site: Site, node: ResolvedNode) -> list[str]:
     """Return the devices with which a node has an address among virtual machines.
 
     That of the service network is not among them: there they cannot be told from nodes.
     """
-    networks = {network_below(site, one) for one in wirings(site).values()}
+    networks = _guest_networks(site)
     service = node.service_link.interface if node.service_link else None
     return [
         link.interface

@@ -22,6 +22,7 @@ from b2ct.model.cloud_resolved import (
     virtual_networks,
 )
 from b2ct.model.interfaces import Interface, Layer, interfaces
+from b2ct.model.once import once
 from b2ct.model.ports import ONE_VXLAN_PORT
 from b2ct.model.resolved import Link
 from b2ct.model.site import Site
@@ -84,6 +85,7 @@ def options(text: str | None) -> dict[str, str]:
     return {key.strip(): value.strip() for key, sign, value in pairs if sign}
 
 
+@once
 def wirings(site: Site) -> dict[str, Wiring]:
     """Return every virtual network by its name."""
     return {name: wiring(site, name, one) for name, one in virtual_networks(site).items()}

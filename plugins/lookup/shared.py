@@ -8,7 +8,7 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 name: shared
 short_description: Returns a long value that many hosts of a site share
-version_added: "0.3.0"
+version_added: "0.1.0"
 description:
   - Some variables have an entry for each node, such as C(base_hosts). If they have more than 32,
     the inventory plugin P(b2ct.cloud.site#inventory) sets them to a call of this lookup, so that

@@ -13,7 +13,7 @@ The name of each variable begins with the role's name, and is declared in the ro
 are left to the role's defaults, so that ``group_vars`` and ``host_vars`` can set them.
 
 ``host_variables`` and ``ports`` run for each node, so they must not go through all nodes
-themselves: ``b2ct.inventory.shared`` has ``once`` for that, and marks the values that result.
+themselves: ``b2ct.model.once`` is for that, and ``b2ct.inventory.shared`` for the long values.
 """
 
 from __future__ import annotations
@@ -78,7 +78,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     )
     for role, service in _services(site, node):
         variables |= {
-            f"{role}_{name}": value for name, value in service.variables(site, node).items()
+            f"{role}_{name}": shared_list(f"{role}_{name}", value) if name == "members" else value
+            for name, value in service.variables(site, node).items()
         }
     if "vm_network_gateway" in variables:
         variables["vm_network_open_ports"] = vm_network.open_ports(site, all_open_ports(site))

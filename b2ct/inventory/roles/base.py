@@ -7,8 +7,9 @@ from itertools import count, filterfalse
 from typing import Any, Final
 
 from b2ct.inventory.roles.mariadb import database_members
-from b2ct.inventory.shared import once, shared_list
+from b2ct.inventory.shared import shared_list
 from b2ct.model import Family, Link, ResolvedNode, Role, Site
+from b2ct.model.once import once
 from b2ct.model.reach import guest_bridges, guest_links
 from b2ct.model.sources import PINNED, needs_opennebula, own_sources
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.inventory.shared import once
 from b2ct.model import ResolvedNode, Role, Site
+from b2ct.model.once import once
 from b2ct.model.ports import HTTP_PORT, SQUID_ICP_PORT, SQUID_PORT, SQUID_SNMP_PORT
 from b2ct.model.service import Ports
 

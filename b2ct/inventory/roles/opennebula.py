@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.inventory.shared import once, shared_list
+from b2ct.inventory.shared import shared_list
 from b2ct.model import OpenNebulaDatabase, ResolvedNode, Role, Site
 from b2ct.model.datastore_folders import folders
+from b2ct.model.once import once
 from b2ct.model.pair import front_end_pair, front_url
 from b2ct.model.paths import DATASTORES, TLS_FOLDER
 from b2ct.model.ports import (

@@ -8,11 +8,12 @@ from ipaddress import IPv4Interface, IPv4Network
 from typing import Any
 
 from b2ct.inventory.roles import lvs
-from b2ct.inventory.shared import once, shared_list
+from b2ct.inventory.shared import shared_list
 from b2ct.model import Link, ResolvedNode, Role, Site
 from b2ct.model.cloud import VXLAN
 from b2ct.model.cloud_resolved import NAT_BRIDGE, nat_network
 from b2ct.model.lvs_resolved import balanced_services
+from b2ct.model.once import once
 from b2ct.model.pair import front_end_pair
 from b2ct.model.ports import VXLAN_PORT
 from b2ct.model.reach import Endpoint, closed_subnets, endpoint, ipv4

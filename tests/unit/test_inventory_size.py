@@ -1,0 +1,116 @@
+"""The inventory of a large site grows with its nodes, and its hosts still get whole values."""
+
+from __future__ import annotations
+
+import base64
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from b2ct.inventory import Inventory, inventory
+from b2ct.inventory.shared import SHORT
+from b2ct.load import VaultOptions, load_site
+from b2ct.remote.fleet import fleet
+from benchmarks.sites import site_text
+from tests.unit.test_inventory import EXAMPLE, ansible
+
+NODES = SHORT + 8
+VXLAN = """\
+    overlay:
+      vn_mad: vxlan
+      attributes: {PHYDEV: eno1, VLAN_ID: 77}
+      ranges: [{type: IP4, ip: 10.60.0.10, size: 100}]
+"""
+
+
+def large_site(folder: Path, count: int) -> Path:
+    """Write a site with all that connects each hypervisor to the others: NAT, VXLAN, a SAN."""
+    text = site_text(count, nat=True)
+    for old, new in (
+        ("  nodes: [node1, node2]\n", ""),
+        (", journals: 4", ""),
+        ("release: debian-13", "release: almalinux-9"),
+        ("  virtual_networks:\n", f"  virtual_networks:\n{VXLAN}"),
+    ):
+        assert old in text
+        text = text.replace(old, new)
+    (folder / "site.yml").write_text(text)
+    return folder / "site.yml"
+
+
+def of_host(described: Inventory, name: str) -> dict[str, Any]:
+    return {**described.site_variables, **described.host_variables[name]}
+
+
+def test_a_hypervisor_has_no_more_to_store_at_a_larger_site(tmp_path: Path) -> None:
+    sizes = []
+    for count in (NODES, 2 * NODES):
+        described, _ = inventory(load_site(large_site(tmp_path, count))).with_references()
+        variables = of_host(described, "node1")
+        sizes.append(
+            {
+                key: len(json.dumps(value, default=lambda secret: secret.name))
+                for key, value in variables.items()
+            }
+        )
+    assert sizes[0] == sizes[1]
+
+
+def test_a_small_site_has_no_references() -> None:
+    _, store = inventory(load_site(EXAMPLE)).with_references()
+    assert store.references == {}
+
+
+def test_a_host_is_not_its_own_peer(tmp_path: Path) -> None:
+    variables = inventory(load_site(large_site(tmp_path, NODES))).host_variables["node1"]
+    rules = {rule["name"]: rule["sources"] for rule in variables["base_firewall_rules"]}
+    for peers in (variables["vm_network_peers"], rules["Corosync"], rules["VXLAN of OpenNebula"]):
+        assert "10.20.0.21" not in peers
+        assert {"10.20.0.22", f"10.20.4.{NODES - 6}"} <= set(peers)
+
+
+def shared_variables(file: Path, host: str) -> dict[str, Any]:
+    """Return the whole values of the variables for which the host has references."""
+    described = inventory(load_site(file))
+    stored = of_host(described.with_references()[0], host)
+    found = {
+        key: value
+        for key, value in of_host(described, host).items()
+        if "b2ct.cloud.shared" in str(stored[key])
+    }
+    assert {"base_hosts", "base_firewall_rules", "cluster_members", "san_members"} <= set(found)
+    return found
+
+
+def test_deploy_and_verify_get_the_whole_values(tmp_path: Path) -> None:
+    """Receipts hash them: a reference alone would hide a new node."""
+    file = large_site(tmp_path, NODES)
+    (tmp_path / "group_vars").mkdir()
+    (tmp_path / "group_vars/all.yml").write_text("mine: '{{ vm_network_peers }}'\n")
+    for target in fleet(file, ("node1", "node2"), VaultOptions()).targets:
+        expected = shared_variables(file, target.name)
+        assert {key: target.variables[key] for key in expected} == expected
+        assert target.variables["mine"] == expected["vm_network_peers"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["site.yml", "saved.yml"])
+def test_a_playbook_gets_the_whole_values(tmp_path: Path, source: str) -> None:
+    file = large_site(tmp_path, NODES)
+    if source == "saved.yml":
+        saving = ("--list", "--yaml", "--limit=node1", f"--output={source}")
+        assert ansible("ansible-inventory", "-i", "site.yml", *saving, cwd=tmp_path).returncode == 0
+    expected = shared_variables(file, "node1")
+    values = {
+        "own": {key: f"{{{{ {key} }}}}" for key in expected},
+        "by_hostvars": {key: f"{{{{ hostvars.node1.{key} }}}}" for key in expected},
+    }
+    task = {"debug": {"msg": "RESULT{{ found | to_json | b64encode }}"}, "vars": {"found": values}}
+    play = [{"hosts": "node1", "gather_facts": False, "tasks": [task]}]
+    (tmp_path / "play.yml").write_text(json.dumps(play))
+    done = ansible("ansible-playbook", "-i", source, "play.yml", cwd=tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr
+    found = json.loads(base64.b64decode(done.stdout.split("RESULT")[1].split('"')[0]))
+    assert found == {"own": expected, "by_hostvars": expected}
