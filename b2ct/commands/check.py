@@ -15,6 +15,7 @@ from b2ct.console import human_count
 from b2ct.errors import Fault, Note, Problem, ProblemsError
 from b2ct.image.age import age_notes
 from b2ct.load import LoadedSite, VaultOptions, check_vault, read_site, site_file
+from b2ct.load.variable_files import variable_notes
 
 EXIT_PROBLEMS = 2
 
@@ -78,6 +79,7 @@ def _check(site: Path, vault: VaultOptions) -> _Findings:
             else:
                 findings.notes.append(note)
         findings.notes += age_notes(findings.loaded.site)
+        findings.notes += variable_notes(path.parent, findings.loaded.site, vault)
     except ProblemsError as error:
         findings.problems += error.problems
     try:

@@ -23,8 +23,9 @@ description:
     P(b2ct.cloud.shared#lookup). Playbooks get the value; C(ansible-inventory) shows the call.
   - Adds the variables of the C(vault.yml) beside the C(site.yml) to the group C(all) when Ansible
     has a vault password. Without one they stay undefined, and a warning is shown.
-  - C(group_vars) and C(host_vars) beside the C(site.yml) work as with any inventory, and override
-    what this plugin sets.
+  - C(group_vars) and C(host_vars) beside the C(site.yml) override what this plugin sets, also under
+    the name that a group or variable had in an earlier release. C(group_vars) beside a playbook
+    do not override its host variables.
 author:
   - The b2ct maintainers
 version_added: "0.1.0"
@@ -77,6 +78,7 @@ nodes:
     addresses: {service: 10.20.0.11}
 """
 
+import functools
 import re
 from collections.abc import Mapping
 from pathlib import Path
@@ -85,6 +87,7 @@ from typing import Any
 from ansible.errors import AnsibleError, AnsibleParserError
 from ansible.plugins.inventory import BaseInventoryPlugin
 from ansible.utils.unsafe_proxy import wrap_var
+from ansible.vars.plugins import get_vars_from_inventory_sources
 
 try:
     from ansible.template import trust_as_template
@@ -101,6 +104,7 @@ try:
     from b2ct.inventory import inventory as inventory_of
     from b2ct.inventory.shared import SITE_FILE, STORES, Reference
     from b2ct.load import VAULT_FILE, load_site
+    from b2ct.old_names import Kind, renamed
 except ImportError as error:
     MISSING: ImportError | None = error
 else:
@@ -161,7 +165,8 @@ class InventoryModule(BaseInventoryPlugin):
             raise AnsibleParserError(f"{error.message}:\n{lines}") from None
         except B2ctError as error:
             raise AnsibleParserError(f"{error.message}; {error.hint}") from None
-        self._fill(described)
+        self._add_groups(described)
+        self._set_variables(described, path)
         if store.references:
             file = str(Path(path).absolute())
             STORES[file] = store
@@ -169,12 +174,9 @@ class InventoryModule(BaseInventoryPlugin):
         for name, value in self._vault(Path(path).parent / VAULT_FILE).items():
             self.inventory.set_variable("all", name, value)
 
-    def _fill(self, described: Inventory) -> None:
-        # Braces in a site file are plain text, never templates.
-        for name, variables in described.host_variables.items():
+    def _add_groups(self, described: Inventory) -> None:
+        for name in described.host_variables:
             self.inventory.add_host(name, group="all")
-            for key, value in variables.items():
-                self.inventory.set_variable(name, key, _plain(value))
         for group in described.groups:
             self.inventory.add_group(group.name)
             for host in group.hosts:
@@ -182,8 +184,45 @@ class InventoryModule(BaseInventoryPlugin):
         for group in described.groups:
             for child in group.children:
                 self.inventory.add_child(group.name, child)
+        for old, new in renamed(Kind.GROUP).items():
+            # Beside today's group, not within it: then the group_vars of today's name win.
+            self.inventory.add_group(old)
+            for parent in self.inventory.groups[new].parent_groups:
+                self.inventory.add_child(parent.name, old)
+            for host in self.inventory.groups[new].hosts:
+                self.inventory.add_child(old, host.name)
+
+    def _set_variables(self, described: Inventory, path: str) -> None:
+        """Set the variables, except those that the admin sets beside the site file.
+
+        Ansible ranks an inventory's host variables above all group_vars.
+        """
+        # Braces in a site file are plain text, never templates.
         for key, value in described.site_variables.items():
             self.inventory.set_variable("all", key, _plain(value))
+        aliases = renamed(Kind.VARIABLE)
+        set_beside = functools.cache(functools.partial(self._set_beside, path))
+        for name, variables in described.host_variables.items():
+            host = self.inventory.hosts[name]
+            of_groups = set[str]().union(*map(set_beside, host.get_groups()))
+            for key, value in variables.items():
+                if key not in of_groups:
+                    host.set_variable(key, _plain(value))
+            for old, new in aliases.items():
+                if old in set_beside(host) or (old in of_groups and new not in of_groups):
+                    host.set_variable(new, trust_as_template(f"{{{{ {old} }}}}"))
+
+    def _set_beside(self, path: str, entity: Any) -> frozenset[str]:  # noqa: ANN401
+        """Return the names of the variables that a group's or host's own files set."""
+        try:
+            return frozenset(
+                name
+                for stage in ("inventory", "task")  # each vars plugin runs in one, or in both
+                for name in get_vars_from_inventory_sources(self.loader, [path], [entity], stage)
+            )
+        except AnsibleError:
+            # Such as a missing vault password. Ansible fails with it when it needs the file.
+            return frozenset()
 
     def _vault(self, file: Path) -> Mapping[str, Any]:
         """Return the variables of vault.yml, decrypted with Ansible's vault passwords."""

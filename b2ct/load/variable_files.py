@@ -1,0 +1,235 @@
+"""Notes on ``group_vars`` and ``host_vars``: what has no effect, or another one than it seems."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any, Final
+
+import yaml
+
+from b2ct.check.report import short_list
+from b2ct.data import collection_folder
+from b2ct.errors import Note, ProblemsError
+from b2ct.inventory import Inventory, inventory
+from b2ct.load.vault_passwords import Vault, VaultOptions
+from b2ct.model import Site
+from b2ct.old_names import Kind, old_names, renamed
+from b2ct.suggest import did_you_mean, nearest
+
+_GROUPS: Final = "group_vars"
+_HOSTS: Final = "host_vars"
+#: Of a group or host, Ansible reads only the first file or folder with one of these.
+_SUFFIXES: Final = ("", ".yml", ".yaml", ".json")
+#: Files that nobody expects Ansible to read.
+_NOT_MEANT: Final = re.compile(r"^\.|^README|~$|\.(md|rst|txt|bak|old|orig|example|sample)$")
+_WORD: Final = re.compile(r"\w+")
+#: How similar a name without a role's prefix must be to a role's variable, to count as misspelt.
+_MISSPELT: Final = 0.9
+
+
+@dataclass(frozen=True)
+class _Setting:
+    """A variable in a file. ``hosts`` get it; ``value`` is a ``yaml.Node`` if it has a tag."""
+
+    file: Path
+    line: int
+    name: str
+    value: Any
+    of_group: bool
+    hosts: tuple[str, ...]
+
+
+def variable_notes(folder: Path, site: Site, options: VaultOptions) -> list[Note]:
+    """Return the notes on the variables beside a site file. They never show a value."""
+    if not any((folder / place).is_dir() for place in (_GROUPS, _HOSTS)):
+        return []
+    known = inventory(site)
+    reader = _Reader(options)
+    nodes = {name: (name,) for name in known.host_variables}
+    reader.read(folder / _GROUPS, "group", _members(known))
+    reader.read(folder / _HOSTS, "node", nodes | {"localhost": ()})
+    for file in (*folder.glob("checks/**/*.py"), *folder.glob("*.y*ml")):
+        if file.is_file():
+            reader.words.update(_WORD.findall(file.read_text("utf-8", "replace")))
+    return [
+        *reader.notes,
+        *_name_notes(reader.settings, reader.words),
+        *_override_notes(reader.settings, known),
+    ]
+
+
+def _members(known: Inventory) -> dict[str, tuple[str, ...]]:
+    """Return the hosts of each group, with those of its children."""
+    own = {group.name: group.hosts for group in known.groups}
+    members = {
+        group.name: (*group.hosts, *(host for child in group.children for host in own[child]))
+        for group in known.groups
+    }
+    return members | {"all": tuple(known.host_variables), "ungrouped": ()}
+
+
+class _Reader:
+    """Reads the files that Ansible reads, and notes those that it leaves out."""
+
+    def __init__(self, options: VaultOptions) -> None:
+        self._options = options
+        self._vault: Vault | None = None
+        self.notes: list[Note] = []
+        self.settings: list[_Setting] = []
+        #: How often each word stands in the admin's own files.
+        self.words: Counter[str] = Counter()
+
+    def read(self, folder: Path, kind: str, members: Mapping[str, tuple[str, ...]]) -> None:
+        aliases = renamed(Kind.GROUP) if kind == "group" else {}
+        for path in sorted(folder.iterdir()) if folder.is_dir() else ():
+            if _NOT_MEANT.search(path.name):
+                continue
+            name = path.stem if path.suffix in _SUFFIXES else path.name
+            hosts = members.get(aliases.get(name, name))
+            if hosts is None:
+                self._note(path, 0, *_unknown(name, kind, members))
+                continue
+            first = next(filter(Path.exists, (folder / f"{name}{end}" for end in _SUFFIXES)), path)
+            if first != path:
+                hint = f"move its variables into {first}"
+                self._note(path, 0, f"is ignored: Ansible reads only {first.name}", hint)
+                continue
+            if name in aliases:
+                message = f"the group {name} is now called {aliases[name]}"
+                self._note(path, 0, message, "the old name still works")
+            for file in _files(path):
+                self.settings += [
+                    _Setting(file, line, variable, value, kind == "group", hosts)
+                    for line, variable, value in self._variables(file)
+                ]
+
+    def _variables(self, file: Path) -> list[tuple[int, str, Any]]:
+        try:
+            raw = file.read_bytes()
+            if raw.startswith(b"$ANSIBLE_VAULT;"):
+                self._vault = self._vault or Vault(self._options, file)
+                raw = self._vault.decrypt(raw)
+            self.words.update(_WORD.findall(raw.decode("utf-8", "replace")))
+            return _parsed(raw)
+        except OSError as error:
+            self._note(file, 0, f"cannot be read: {error.strerror}")
+        except ProblemsError as error:
+            problem = error.problems[0]
+            self._note(
+                file, 0, f"{problem.message}, so it is not checked", problem.hint
+            )
+        except (yaml.YAMLError, ValueError, RecursionError) as error:
+            # Not YAML's own message, which quotes the file: it may hold passwords.
+            mark = getattr(error, "problem_mark", None)
+            message = "is not valid YAML with variables, so Ansible will stop"
+            self._note(file, mark.line + 1 if mark else 0, message, "write 'name: value' lines")
+        return []
+
+    def _note(self, file: Path, line: int, message: str, hint: str = "") -> None:
+        self.notes.append(Note(str(file), line, message, hint))
+
+
+def _unknown(name: str, kind: str, members: Mapping[str, object]) -> tuple[str, str]:
+    """Return the message and hint for a file whose name is not that of a group or node."""
+    short = name.partition(".")[0]
+    hint = f"call it {short}.yml" if short in members else did_you_mean(name, members, at_most=0)
+    return f"is ignored: the site has no {kind} {name!r}", hint or "rename or remove it"
+
+
+def _files(path: Path) -> Iterator[Path]:
+    """Iterate over a file, or over the files that Ansible reads in a folder."""
+    if not path.is_dir():
+        yield path
+        return
+    for one in sorted(path.iterdir()):
+        hidden = one.name.startswith(".") or one.name.endswith("~")
+        if not hidden and one.suffix in (("",) if one.is_dir() else _SUFFIXES):
+            yield from _files(one)
+
+
+class _Loader(yaml.SafeLoader):
+    """Leaves values with Ansible's tags, such as ``!vault``, as they are."""
+
+
+_Loader.add_multi_constructor("!", lambda loader, tag, node: node)
+
+
+def _parsed(raw: bytes) -> list[tuple[int, str, Any]]:
+    """Return line, name and value of each variable of a file."""
+    # Ansible tries JSON first, which unlike YAML may be indented with tabs.
+    loader = _Loader(raw.replace(b"\t", b" ") if raw.lstrip().startswith(b"{") else raw)
+    root = loader.get_single_node()
+    values = root and loader.construct_document(root)
+    if not values:
+        return []
+    if not isinstance(values, dict) or root is None:
+        raise ValueError("no mapping")
+    return [
+        (key.start_mark.line + 1, str(key.value), values.get(key.value)) for key, _ in root.value
+    ]
+
+
+@cache
+def _role_variables() -> dict[str, frozenset[str]]:
+    """Return the variables that each role declares."""
+    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+    found = {}
+    for file in collection_folder("roles").glob("*/meta/argument_specs.yml"):
+        specs = yaml.load(file.read_bytes(), loader)["argument_specs"]  # noqa: S506 - a safe loader
+        options = (name for entry in specs.values() for name in entry.get("options", ()))
+        found[file.parents[1].name] = frozenset(options)
+    return found
+
+
+def _name_notes(settings: list[_Setting], words: Counter[str]) -> Iterator[Note]:
+    """Note old names, and names like a role's that neither a role nor the admin's files use."""
+    old = {row.old: row for row in old_names(Kind.VARIABLE)}
+    declared = sorted(frozenset[str]().union(*_role_variables().values()))
+    prefixes = tuple(f"{role}_" for role in (*_role_variables(), *renamed(Kind.ROLE)))
+    uses = words - Counter(one.name for one in settings)
+    for one in settings:
+        if row := old.get(one.name):
+            message = f"{row.old} is now called {row.new}" if row.new else f"{row.old} is outdated"
+            hint = "the old name still works" if row.new else ""
+            yield Note(str(one.file), one.line, message, "; ".join(filter(None, (hint, row.note))))
+        elif one.name not in declared and not uses[one.name]:
+            of_role = one.name.startswith(prefixes)
+            near = nearest(one.name, [*declared, *old], likeness=0.8 if of_role else _MISSPELT)
+            if near is not None:
+                hint = f"did you mean {old[near].new or near if near in old else near!r}?"
+            elif of_role:
+                hint = "docs/reference/roles.md says where the variables of the roles are listed"
+            else:
+                continue
+            yield Note(str(one.file), one.line, f"no role reads {one.name}", hint)
+
+
+def _override_notes(settings: list[_Setting], known: Inventory) -> Iterator[Note]:
+    """Note the group variables that replace what site.yml gives for single nodes."""
+    aliases = renamed(Kind.VARIABLE)
+    own = {
+        (host, aliases.get(one.name, one.name))
+        for one in settings
+        if not one.of_group
+        for host in one.hosts
+    }
+    for one in settings:
+        name = aliases.get(one.name, one.name)
+        hosts = [
+            host
+            for host in one.hosts
+            if (host, name) not in own
+            and known.host_variables[host].get(name, one.value) != one.value
+        ]
+        if hosts:
+            yield Note(
+                str(one.file),
+                one.line,
+                f"{one.name} replaces the value that site.yml gives for {short_list(hosts)}",
+                "b2ct 0.2.0 ignored it, so see with b2ct plan what it changes",
+            )
