@@ -16,7 +16,7 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands._options import site_argument
 from b2ct.console import table
-from b2ct.errors import B2ctError, ProblemsError
+from b2ct.errors import B2ctError, Note, ProblemsError
 from b2ct.inventory import needed_secrets
 from b2ct.load import check_text, site_file
 from b2ct.model import Site
@@ -24,7 +24,7 @@ from b2ct.new.disk import check_disk
 from iso_builder.atomic import atomic_output
 
 if TYPE_CHECKING:
-    from b2ct.discover import Finding, Plan, ServerRecord
+    from b2ct.discover import Finding, Plan, ServerList, ServerRecord
 
 
 def _nodes(
@@ -38,6 +38,20 @@ def _nodes(
             raise click.BadParameter(f"{value!r} is not valid; write number and name: 7=node3")
         nodes[int(number)] = name
     return nodes
+
+
+def _columns(
+    _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
+) -> Mapping[str, str]:
+    """Read ``Service Tag=serial``: the header or number of a column, and what it is."""
+    columns: dict[str, str] = {}
+    for value in values:
+        header, _, meaning = (part.strip() for part in value.rpartition("="))
+        if not header or not meaning:
+            raise click.BadParameter(f"{value!r} is not valid; write header and meaning: NIC1=eno1")
+        if columns.setdefault(header, meaning) != meaning:
+            raise click.BadParameter(f"{header!r} is given two meanings")
+    return columns
 
 
 def _disk(_ctx: click.Context, _param: click.Parameter, value: str | None) -> str | None:
@@ -70,6 +84,18 @@ def _disk(_ctx: click.Context, _param: click.Parameter, value: str | None) -> st
     callback=_disk,
     help="Disk to install on, if not that of the copied node: type and size, such as 'ssd 480GB'.",
 )
+@click.option(
+    "--column",
+    "columns",
+    callback=_columns,
+    multiple=True,
+    metavar="HEADER=MEANING",
+    help="Say what a column of a list is, by its header or number: node, serial, model, address,"
+    " role, board, card, mac, ignore, or a network card of site.yml; may be given several times.",
+)
+@click.option(
+    "--sheet", metavar="NAME", help="Sheet of a workbook to read, if several have servers."
+)
 @click.option("--yes", is_flag=True, help="Ask nothing, and use the suggested values.")
 @click.option("--dry-run", is_flag=True, help="Show what would change in site.yml.")
 @click.option("--json", "as_json", is_flag=True, help="Report as JSON.")
@@ -80,6 +106,8 @@ def command(
     nodes: Mapping[int, str],
     like: str | None,
     disk: str | None,
+    columns: Mapping[str, str],
+    sheet: str | None,
     yes: bool,
     dry_run: bool,
     as_json: bool,
@@ -88,8 +116,9 @@ def command(
 
     A server that site.yml does not know and that boots an install key is noted on it, with a
     number, before the installer asks anything. KEY is that stick, its image, or the folder where
-    it is mounted. LIST is a file .csv with a line for each server and a column of MAC addresses
-    for each network card, such as eno1.
+    it is mounted. LIST is a CSV or .xlsx file with a row for each server and a column of MAC
+    addresses for each network card, such as eno1, or with a row for each card, as NetBox exports.
+    b2ct says which column it took for what.
 
     Nodes in site.yml without MAC addresses and serial number get those of the first servers. For
     further servers nodes are added: names and addresses continue those of the existing nodes,
@@ -102,8 +131,10 @@ def command(
       b2ct discover /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0 torino
       b2ct discover /media/ada/B2CT-TORINO torino --node 1=control2 --yes
       b2ct discover servers.csv torino --like node1 --dry-run
+      b2ct discover delivery.xlsx torino --column 'Port A=eno1' --column Owner=ignore
     """
-    from b2ct.discover import Wishes, compare, edited_site, plan_nodes, read_records
+    from b2ct.discover import Wishes, compare, edited_site, plan_nodes
+    from b2ct.discover.listed import differences
     from b2ct.load.document import parse
     from b2ct.load.site import check_document, read_bytes
     from b2ct.load.text import decode
@@ -117,7 +148,8 @@ def command(
         raise B2ctError(
             f"--like: site.yml has no node {like}", f"it has: {', '.join(before.nodes)}"
         )
-    findings = compare(before, read_records(source))
+    listed, records = _read(source, before, columns, sheet)
+    findings = compare(before, records)
     _check_numbers(nodes, findings)
     asks = not (yes or dry_run or as_json) and sys.stdin.isatty() and sys.stdout.isatty()
     plan = plan_nodes(
@@ -128,9 +160,16 @@ def command(
         _choose if asks else _suggested,
     )
     after = edited_site(text, plan, findings)
+    notes = [
+        note for finding in findings for note in differences(finding, _node(finding, plan), before)
+    ]
     if not as_json:
+        if listed:
+            click.echo("\n".join(_reading(listed, _cards(findings, plan, before))) + "\n")
         head = ("no.", "server", "serial number", "network card", "in site.yml")
         click.echo(table(head, [_row(finding, plan, before) for finding in findings]))
+        for note in notes:
+            click.echo(note)
     if dry_run and not as_json:
         lines = text.splitlines(keepends=True), after.splitlines(keepends=True)
         click.echo("\n" + "".join(difflib.unified_diff(*lines, str(file), str(file))), nl=False)
@@ -147,11 +186,86 @@ def command(
         _replace(file, raw, raw[: len(raw) - len(text.encode())] + after.encode())
     if as_json:
         rows = [_as_json(finding, plan) for finding in findings]
-        click.echo(json.dumps({"written": writes, "servers": rows}, indent=2))
+        report: dict[str, Any] = {"written": writes, "servers": rows}
+        if listed:
+            report["list"] = _list_as_json(listed, _cards(findings, plan, before), notes)
+        click.echo(json.dumps(report, indent=2))
     elif writes:
         click.echo("\n".join(_next_steps(file, before, new)))
     elif not dry_run:
         click.echo(f"\n{file} stays as it is.")
+
+
+def _read(
+    source: Path, site: Site, columns: Mapping[str, str], sheet: str | None
+) -> tuple[ServerList | None, Sequence[ServerRecord]]:
+    from b2ct.discover import is_list, read_list, read_records
+
+    if is_list(source):
+        listed = read_list(source, site, columns, sheet)
+        return listed, listed.servers
+    if columns or sheet is not None:
+        raise B2ctError(f"{source} is not a list of servers", "leave out --column and --sheet")
+    return None, read_records(source)
+
+
+def _cards(findings: Sequence[Finding], plan: Plan, site: Site) -> Mapping[str, Sequence[str]]:
+    """Return which cards of site.yml have or get the MAC addresses of each card of a list."""
+    written = [node.macs for node in site.nodes.values()]
+    written += [one.entries["macs"] for one in plan.placements]
+    written += [{card: new for card, (_, new) in one.changed.items() if new} for one in findings]
+    by_mac = {mac: card for macs in written for card, mac in macs.items()}
+    cards: dict[str, set[str]] = {}
+    for card in (card for finding in findings for card in finding.record.cards):
+        if card.mac in by_mac:
+            cards.setdefault(card.name, set()).add(by_mac[card.mac])
+    return {name: sorted(found) for name, found in cards.items()}
+
+
+def _reading(listed: ServerList, cards: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    """Say which column was taken for what, and what was left out."""
+    taken, left = [], []
+    for column in listed.columns:
+        if column.use == "ignore":
+            left.append(column.label + (f" ({column.why})" if column.why else ""))
+        elif column.card and column.card not in cards:
+            left.append(f"{column.label} (not used by site.yml)")
+        elif column.card:
+            taken.append((column.label, f"MAC address of {', '.join(cards[column.card])}"))
+        elif column.use == "card":
+            pairs = (
+                name if [name] == to else f"{name} as {', '.join(to)}" for name, to in cards.items()
+            )
+            taken.append((column.label, f"card: {', '.join(pairs)}"))
+        else:
+            taken.append((column.label, column.use.value))
+    yield f"{listed.name}:"
+    yield table(("column", "taken for"), taken)
+    if left:
+        yield f"  columns left out: {', '.join(left)}"
+    for why in dict.fromkeys(listed.left_out.values()):
+        lines = [str(line) for line, reason in listed.left_out.items() if reason == why]
+        yield f"  lines left out: {', '.join(lines)} ({why})"
+
+
+def _list_as_json(
+    listed: ServerList, cards: Mapping[str, Sequence[str]], notes: Sequence[Note]
+) -> Mapping[str, Any]:
+    columns = [
+        {
+            "number": column.index + 1,
+            "header": column.header,
+            "taken_for": column.use.value,
+            "cards": cards.get(column.card, []),
+            "reason": column.why,
+        }
+        for column in listed.columns
+    ]
+    return {
+        "columns": columns,
+        "lines_left_out": [{"line": line, "reason": why} for line, why in listed.left_out.items()],
+        "notes": [{"line": note.line, "message": note.message} for note in notes],
+    }
 
 
 def _replace(file: Path, before: bytes, after: bytes) -> None:
@@ -229,16 +343,24 @@ def _place(record: ServerRecord, plan: Plan, before: Site) -> str:
         old = before.nodes[one.node]
         history = "replaced" if old.macs or old.serial else "which had no MAC address"
         return f"{one.node}, {history}{erase}"
-    addresses = ", ".join(str(value) for value in one.entries["addresses"].values())
-    return f"new: {one.node}, {addresses}{erase}"
+    addresses = [
+        address
+        for value in one.entries["addresses"].values()
+        for address in (value.values() if isinstance(value, dict) else [value])
+    ]
+    roles = f" ({', '.join(one.entries['roles'])})" if getattr(record, "roles", ()) else ""
+    return f"new: {', '.join([one.node, *addresses])}{roles}{erase}"
+
+
+def _node(finding: Finding, plan: Plan) -> str:
+    return finding.node or next(one.node for one in plan.placements if one.record is finding.record)
 
 
 def _as_json(finding: Finding, plan: Plan) -> Mapping[str, Any]:
-    places = {one.record.number: one.node for one in plan.placements}
     record = finding.record
     return {
         **record.model_dump(mode="json", exclude={"node"}),
-        "node": finding.node or places[record.number],
+        "node": _node(finding, plan),
         "state": "changed" if finding.changed else "known" if finding.node else "new",
         "changed": {card: {"old": old, "new": new} for card, (old, new) in finding.changed.items()},
     }
@@ -250,4 +372,4 @@ def _next_steps(file: Path, before: Site, after: Site) -> Iterator[str]:
     for need in needed_secrets(after):
         if keys := [key for key in need.keys if (need.name, key) not in known]:
             yield f"  add to vault.yml: {need.name}: {{{', '.join(f'{key}: …' for key in keys)}}}"
-    yield f"  next: b2ct usb image {file.parent} --all -o {file.parent.name}.img"
+    yield f"  next: b2ct usb image {file.parent} --all -o {file.absolute().parent.name}.img"

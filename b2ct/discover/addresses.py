@@ -13,9 +13,9 @@ from b2ct.model import Site, as_addresses
 class FreeAddresses:
     """Hands out the addresses that a site file does not use, each once."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, reserved: Iterable[Address] = ()) -> None:
         self._site = site
-        self._taken: set[Address] = held_addresses(site)
+        self._taken: set[Address] = held_addresses(site) | set(reserved)
 
     def after(self, nodes: Iterable[str], network: str, version: int) -> Address:
         """Return the next free address after those of ``nodes`` on a network.

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from b2ct.discover.record import ServerRecord
-from b2ct.errors import Problem, ProblemsError
+from b2ct.errors import ProblemsError
 from b2ct.model import Site
 
 
@@ -37,7 +37,10 @@ def compare(site: Site, records: Iterable[ServerRecord]) -> tuple[Finding, ...]:
         if len(names) > 1:
             message = f"its MAC addresses and serial number are those of {', '.join(sorted(names))}"
             hint = "correct macs: and serial: of these nodes in site.yml"
-            problems.append(Problem(f"server {record.number}", 0, message, hint))
+            problems.append(record.problem(message, hint))
+        elif names and record.node in site.nodes and record.node not in names:
+            message = f"{record.node} has a MAC address or the serial number of {min(names)}"
+            problems.append(record.problem(message, "correct this line, or site.yml"))
         elif not names:
             findings.append(Finding(record))
         else:

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import itertools
 import re
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from b2ct.check.report import short_list
 from b2ct.console import human_count
 from b2ct.discover.addresses import FreeAddresses
-from b2ct.discover.record import RecordedDisk, ServerRecord
-from b2ct.errors import Problem, ProblemsError
+from b2ct.discover.listed import MisfitError, listed_addresses, listed_cards, may_be
+from b2ct.discover.record import ListedServer, RecordedDisk, ServerRecord
+from b2ct.errors import ProblemsError
 from b2ct.load.document import parse
 from b2ct.model import Disk, DiskType, Erase, ResolvedNode, Role, Site, as_addresses
 from b2ct.new.disk import disk_lines
@@ -57,16 +58,10 @@ class Plan:
     hardware: Mapping[str, Any]
 
 
-class _Misfit(Exception):  # noqa: N818 - becomes a Problem of its server
-    def __init__(self, message: str, hint: str) -> None:
-        super().__init__(message)
-        self.hint = hint
-
-
 def plan_nodes(
     site: Site,
     data: Mapping[str, Any],
-    servers: Iterable[ServerRecord],
+    servers: Sequence[ServerRecord],
     wishes: Wishes,
     choose: Choose,
 ) -> Plan:
@@ -77,42 +72,54 @@ def plan_nodes(
 
     :raises ProblemsError: each server that cannot become a node, and why.
     """
-    planner = _Planner(site, data, wishes, choose)
+    planner = _Planner(site, data, wishes, choose, servers)
     placements, problems = [], []
     for record in servers:
         try:
             placements.append(planner.place(record))
-        except _Misfit as misfit:
-            problems.append(Problem(f"server {record.number}", 0, str(misfit), misfit.hint))
+        except MisfitError as misfit:
+            problems.append(record.problem(str(misfit), misfit.hint))
     if problems:
         raise ProblemsError(problems)
     return Plan(tuple(placements), planner.hardware)
 
 
 class _Planner:
-    def __init__(self, site: Site, data: Mapping[str, Any], wishes: Wishes, choose: Choose) -> None:
+    def __init__(
+        self,
+        site: Site,
+        data: Mapping[str, Any],
+        wishes: Wishes,
+        choose: Choose,
+        servers: Sequence[ServerRecord],
+    ) -> None:
         self.site = site
         self.data = data
         self.wishes = wishes
         self.hardware: dict[str, Any] = {}
         self._choose = choose
         self._answers: dict[tuple[Any, ...], int] = {}
-        self._free = FreeAddresses(site)
+        listed = [one for one in servers if isinstance(one, ListedServer)]
+        self._free = FreeAddresses(site, (address for one in listed for address in one.addresses))
+        # A server without a name must not take that of a later one.
+        self._named = {wishes.nodes.get(one.number) or one.node or "" for one in servers}
         self._placed: set[str] = set()
         self._vacant = [
             name
             for name, node in site.nodes.items()
-            if not node.macs and not node.serial and name not in wishes.nodes.values()
+            if not node.macs and not node.serial and name not in self._named
         ]
         self._listed = short_list(self._vacant)
 
     def place(self, record: ServerRecord) -> Placement:
         """Return the node for a server."""
         name = self.wishes.nodes.get(record.number) or record.node
-        if name is None and self.wishes.like is None and self._vacant and self._is_vacant(record):
-            name = self._vacant.pop(0)
+        vacant = [one for one in self._vacant if may_be(record, self.site.nodes[one])]
+        if name is None and self.wishes.like is None and vacant and self._is_vacant(record):
+            name = vacant[0]
+            self._vacant.remove(name)
         if name in self._placed:
-            raise _Misfit(f"{name} is another new server", "give each a name of its own")
+            raise MisfitError(f"{name} is another new server", "give each a name of its own")
         if name in self.site.nodes:
             self._placed.add(name)
             return self._existing(record, name)
@@ -121,13 +128,15 @@ class _Planner:
         self._placed.add(name)
         raw = self.data["nodes"][like.name]
         entries: dict[str, Any] = {"roles": raw["roles"], "hardware": self._hardware(record, like)}
+        if _roles(record) and set(_roles(record)) != set(like.roles):
+            entries["roles"] = [role.value for role in _roles(record)]
         if "release" in raw:
             entries["release"] = raw["release"]
         erase = self._consent(record, entries["hardware"])
         if erase is Erase.BLANK:
             entries["disk"] = {"erase": erase.value}
         entries |= self._identity(record, like)
-        entries["addresses"] = self._addresses(like.name)
+        entries["addresses"] = self._addresses(like.name, listed_addresses(record, like, self.site))
         return Placement(record, name, True, entries, erase)
 
     def _consent(self, record: ServerRecord, hardware: str) -> Erase | None:
@@ -153,7 +162,7 @@ class _Planner:
         old = [f"macs.{card}" for card in node.macs if card not in entries["macs"]]
         old += ["serial"] if node.serial and "serial" not in entries else []
         if old:
-            raise _Misfit(
+            raise MisfitError(
                 f"it has nothing that replaces {', '.join(old)} of {name}",
                 "remove that from site.yml first",
             )
@@ -170,7 +179,8 @@ class _Planner:
         if self.wishes.like:
             return self.wishes.like
         series: dict[str, list[str]] = {}
-        for node in self.site.nodes:
+        same = [n for n, node in self.site.nodes.items() if set(node.roles) == set(_roles(record))]
+        for node in same or self.site.nodes:
             series.setdefault(_stem(node), []).append(node)
         # The plainest node of a series is its pattern: others have settings of their own.
         raw = self.data["nodes"]
@@ -198,17 +208,22 @@ class _Planner:
             for name in {*self.site.nodes, *self._placed}
             if re.fullmatch(rf"{re.escape(stem)}\d+", name)
         ]
-        return f"{stem}{max(used, default=1) + 1:0{len(digits)}}"
+        numbers = itertools.count(max(used, default=1) + 1)
+        names = (f"{stem}{number:0{len(digits)}}" for number in numbers)
+        return next(name for name in names if name not in self._named)
 
-    def _addresses(self, like: str) -> dict[str, Any]:
-        """Return addresses on the networks on which the copied node has some."""
+    def _addresses(self, like: str, listed: Mapping[str, Mapping[int, str]]) -> dict[str, Any]:
+        """Return the listed addresses, and others where the copied node has some."""
         series = [name for name in self.site.nodes if _stem(name) == _stem(like)]
         found: dict[str, Any] = {}
-        for network, value in self.site.nodes[like].addresses.items():
-            given = as_addresses(value)
+        copied = self.site.nodes[like].addresses
+        for network in dict.fromkeys([*copied, *listed]):
+            given = as_addresses(copied[network]) if network in copied else None
             both: dict[str, str] = {}
-            for version, address in ((4, given.ipv4), (6, given.ipv6)):
-                if isinstance(address, str):
+            for version, address in ((4, given and given.ipv4), (6, given and given.ipv6)):
+                if version in listed.get(network, ()):
+                    both[f"ipv{version}"] = listed[network][version]
+                elif isinstance(address, str):
                     both[f"ipv{version}"] = address
                 elif address is not None:
                     both[f"ipv{version}"] = str(self._free.after(series, network, version))
@@ -225,12 +240,14 @@ class _Planner:
         """
         used = node.used_cards
         macs = {card: record.macs[card] for card in (*used, *node.nics) if card in record.macs}
+        if isinstance(record, ListedServer):
+            macs |= listed_cards(record, node)
         rest = sorted(
             (c for c in record.cards if c.name not in macs), key=lambda card: not card.link
         )
         missing = [card for card in used if card not in macs]
         if len(missing) > len(rest):
-            raise _Misfit(
+            raise MisfitError(
                 f"it has {human_count(len(record.cards), 'network card')}, and {node.name} needs"
                 f" {len(used)}: {', '.join(used)}",
                 "name another node to copy with --like, or describe its hardware in site.yml",
@@ -286,7 +303,7 @@ class _Planner:
             if disk.size > needed:
                 kinds.setdefault(f"{disk.type} {disk.size / 10**9:.0f}GB", []).append(disk)
         if not kinds:
-            raise _Misfit(
+            raise MisfitError(
                 "no disk to install on is known",
                 "say which one the servers have, such as --disk 'ssd 480GB'",
             )
@@ -297,7 +314,7 @@ class _Planner:
             return {**selector, **kept}
         by_path = next((disk.by_path for disk in kinds[kind] if disk.by_path), "")
         if not by_path:
-            raise _Misfit(
+            raise MisfitError(
                 f"it has several disks like {kind}",
                 "name one of them with --disk, as below /dev/disk/by-path",
             )
@@ -322,6 +339,10 @@ def _section_name(model: str, taken: Container[str]) -> str:
     name = words if words[:1].isalpha() else f"server_{words}".rstrip("_")
     numbered = (f"{name}_{number}" for number in itertools.count(2))
     return next(one for one in itertools.chain([name], numbered) if one not in taken)
+
+
+def _roles(record: ServerRecord) -> tuple[Role, ...]:
+    return record.roles if isinstance(record, ListedServer) else ()
 
 
 def _stem(name: str) -> str:

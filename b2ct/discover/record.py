@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 import re
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from ipaddress import IPv4Address, IPv6Address
+from typing import TYPE_CHECKING, Annotated, Final
 
 from pydantic import AfterValidator, ConfigDict, Field, ValidationError
 
 from b2ct.errors import Problem, ProblemsError
-from b2ct.model import DiskType
+from b2ct.model import DiskType, Role
 from b2ct.model.types import PATTERNS, DeviceName, HostName, Mac, Model
 from b2ct.yaml_path import dotted
 
@@ -92,6 +93,24 @@ class ServerRecord(_Recorded):
         plain = " " not in self.serial and len(self.serial) <= 64
         return self.serial if plain and not _PLACEHOLDER.fullmatch(self.serial) else ""
 
+    def problem(self, message: str, hint: str) -> Problem:
+        """Return a problem of this server."""
+        return Problem(f"server {self.number}", 0, message, hint)
+
+
+class ListedServer(ServerRecord):
+    """A server of a list. ``empty_cards`` have a cell there, but no MAC address in it."""
+
+    file: str = Field(exclude=True)
+    line: int
+    roles: tuple[Role, ...] = ()
+    addresses: tuple[IPv4Address | IPv6Address, ...] = ()
+    empty_cards: tuple[str, ...] = Field((), exclude=True)
+
+    def problem(self, message: str, hint: str) -> Problem:
+        """Return a problem of this server, at its line."""
+        return Problem(self.file, self.line, message, hint)
+
 
 def parse_record(text: str, file: str) -> ServerRecord:
     """Read a record.
@@ -110,17 +129,13 @@ def parse_record(text: str, file: str) -> ServerRecord:
         raise ProblemsError([Problem(file, 0, "this is not the record of a server", again)])
     if version > FORMAT:
         hint = "update b2ct to the version that made the key"
-        raise ProblemsError([Problem(file, 0, f"this record has the newer format {version}", hint)])
-    return validated(data, file, 0, again)
-
-
-def validated(data: dict[str, Any], file: str, line: int, hint: str) -> ServerRecord:
-    """Return the record of these values; :class:`ProblemsError` with each that does not fit."""
+        message = f"this record has the newer format {version}; this b2ct reads format {FORMAT}"
+        raise ProblemsError([Problem(file, 0, message, hint)])
     try:
         return ServerRecord.model_validate(data)
     except ValidationError as error:
         raise ProblemsError(
-            Problem(file, line, f"{dotted(one['loc'])}: {_message(one)}", hint)
+            Problem(file, 0, f"{dotted(one['loc'])}: {_message(one)}", again)
             for one in error.errors(include_url=False)
             # Without its wrong entries, which are reported, a list may be empty.
             if one["type"] != "too_short" or not one["input"]

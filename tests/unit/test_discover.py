@@ -268,6 +268,19 @@ def test_all_bad_records_in_one_run(site: Path, noted) -> None:
     ]
 
 
+@pytest.mark.parametrize("newer", [record(2), {"number": 2, "ports": []}], ids=["same", "other"])
+def test_a_record_of_a_newer_format_is_refused(site: Path, noted, newer: dict) -> None:
+    """Whether or not its keys look like today's."""
+    key = noted(record(1), {**newer, "b2ct_server": 2})
+    before = (site / "site.yml").read_bytes()
+    done = discover(key, site, "--yes")
+    assert (done.exit_code, (site / "site.yml").read_bytes()) == (2, before)
+    assert done.stderr.splitlines()[0] == (
+        f"{key}/b2ct/servers/2.json: this record has the newer format 2; this b2ct reads format 1;"
+        " update b2ct to the version that made the key"
+    )
+
+
 def test_an_image_of_the_key(site: Path, tmp_path: Path) -> None:
     files = {"/ks.cfg": b"#", "/b2ct/servers/525400000001.json": json.dumps(record(1)).encode()}
     build_oemdrv(tmp_path / "key.img", files, kind="stick")
@@ -321,17 +334,20 @@ def test_bad_lines_of_a_list(site: Path, tmp_path: Path) -> None:
     file.write_text(LIST.replace("525400000002", "5.254E+11").replace("00:00:11", "00:0g:11"))
     done = discover(file, site, "--yes")
     assert done.exit_code == 2
-    assert f"{file}:2: cards[1].mac: '5.254E+11' is not a MAC address" in done.stderr
-    assert f"{file}:3: cards[0].mac: '52:54:00:00:0g:11' is not a MAC address" in done.stderr
+    assert f"{file}:2: ens1f0: '5.254E+11' is not a MAC address" in done.stderr
+    assert f"{file}:3: eno1: '52:54:00:00:0g:11' is not a MAC address" in done.stderr
     for content, told in (
-        ("serial,rack\nCZ1,3\n", "1: no column has MAC addresses; name each column"),
+        (
+            "serial,rack\nCZ1,3\n",
+            "1: no column has MAC addresses of network cards; name each column",
+        ),
         (
             "serial,\nCZ1,52:54:00:00:00:01\n",
-            "2: cards[0].name: '' is not valid: write a device name",
+            "1: column 2 has MAC addresses, but no header",
         ),
         (
             "serial,eno1\nCZ1,52:54:00:00:00:01\nCZ2,\n",
-            "3: cards: there is none; correct this line",
+            "3: no MAC address; enter one",
         ),
     ):
         file.write_text(content)

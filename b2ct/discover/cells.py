@@ -1,0 +1,137 @@
+"""Read one cell of a list of servers. A ValueError says what is wrong with it."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from ipaddress import IPv4Address, IPv6Address, ip_interface
+from typing import Final
+
+from pydantic import TypeAdapter, ValidationError
+
+from b2ct.model import Role
+from b2ct.model.types import HostName, Mac
+
+#: Stands for a formula of which the workbook has no result.
+NOT_CALCULATED: Final = "#NOT CALCULATED"
+_ERROR: Final = re.compile(r"#(?:N/A|NV|N/D|[A-Z/0]+[!?]|##+)")
+_NOTHING: Final = re.compile(r"-*|\?+|n/a|n\.a\.|none|null|tbd", re.IGNORECASE)
+_EXPONENT: Final = re.compile(r"\d(?:[.,]\d+)?E\+\d+|\d[.,]\d+E\d+", re.IGNORECASE)
+_DATE_OR_DECIMAL: Final = re.compile(r"\d{4}-\d\d-\d\d \d\d:.*|\d+[.,]0+|\d{1,3}(?:,\d{3})+")
+_RETYPE: Final = "format the column as text, and enter the value again"
+#: In pairs (BSD leaves out their zeros), in fours (Cisco), in halves (HPE), or in one word.
+_MAC: Final = re.compile(
+    r"(?<![\w:-])(?:X{1,2}(?::X{1,2}){5}|XX([. -])XX(?:\1XX){4}|X{4}([.: -])X{4}\2X{4}"
+    r"|X{6}[:-]X{6}|(?:0x)?X{12})(?![\w:-])".replace("X", "[0-9A-Fa-f]")
+)
+_ROLES: Final = {
+    Role.CONTROL: "control|controller|control node|front ?-?end",
+    Role.HYPERVISOR: "hypervisor|compute|compute node|kvm|kvm host",
+    Role.CACHE: "cache|cache node|squid",
+}
+
+
+def cleaned(cell: str) -> str:
+    """Return a cell without what typography adds, and what keeps a spreadsheet from changing it."""
+    text = re.sub("[\u00ad\u200b-\u200f\u202a-\u202e\u2060\ufeff]", "", cell)
+    text = re.sub("[\u2010-\u2015\u2212]", "-", unicodedata.normalize("NFKC", text))
+    text = " ".join(text.split())
+    marked = re.fullmatch(r"""="(.*)"|'(.*?)'?|[“„](.*)[”“]""", text)
+    return (marked[1] or marked[2] or marked[3] or "").strip() if marked else text
+
+
+def is_empty(cell: str) -> bool:
+    """Return whether a cell has nothing, or says so."""
+    return _NOTHING.fullmatch(cell) is not None
+
+
+def has_mac(text: str) -> bool:
+    """Return whether there is a MAC address somewhere in a text."""
+    return _MAC.search(text) is not None
+
+
+def is_mac(cell: str) -> bool:
+    """Return whether a cell is a MAC address, in any usual spelling."""
+    return _MAC.fullmatch(cell) is not None
+
+
+def is_surely_mac(cell: str) -> bool:
+    """Return whether a cell is a MAC address, and cannot be a serial or order number."""
+    return is_mac(cell) and not re.fullmatch(r"[0-9A-Fa-f]{12}|\d{4,}(?:[ -]\d+)+", cell)
+
+
+def may_be_mac(cell: str) -> bool:
+    """Return whether a cell has a MAC address, or what is left of one."""
+    damaged = _EXPONENT.fullmatch(cell) or re.fullmatch(r"\d{9,11}|\w\w(?:[:-]\w*){4,6}", cell)
+    return has_mac(cell) or damaged is not None
+
+
+def read_text(cell: str) -> str:
+    """Return a cell, unless it is the error of a formula."""
+    if cell == NOT_CALCULATED:
+        raise ValueError("this formula has no result; open the workbook and save it again")
+    if _ERROR.fullmatch(cell):
+        raise ValueError(f"{cell} is an error of the spreadsheet; correct the cell")
+    return cell
+
+
+def read_mac(cell: str) -> str:
+    """Return a MAC address in lower case with colons."""
+    if _EXPONENT.fullmatch(read_text(cell)) or re.fullmatch(r"\d{8,11}", cell):
+        raise ValueError(
+            f"{cell!r} is not a MAC address: the spreadsheet has made a number of it; {_RETYPE}"
+        )
+    if len(_MAC.findall(cell)) > 1:
+        raise ValueError("this cell has several MAC addresses; give each card a column or a row")
+    padded = ":".join(pair.zfill(2) for pair in cell.split(":")) if is_mac(cell) else cell
+    digits = re.sub(r"^0x|[:. -]", "", padded)
+    if re.fullmatch(r"[0-9A-Fa-f]{12}", digits):
+        cell = ":".join(re.findall("..", digits))
+    if set(cell) == {"0", ":"}:
+        raise ValueError(f"{cell} is not the address of a card; enter it, or empty the cell")
+    return _valid(_MAC_TYPE, cell)
+
+
+def read_serial(cell: str) -> str:
+    """Return a serial number, unless a spreadsheet has taken it for a number or a date."""
+    if _EXPONENT.fullmatch(read_text(cell)) or _DATE_OR_DECIMAL.fullmatch(cell):
+        raise ValueError(f"the spreadsheet has damaged the serial number {cell!r}; {_RETYPE}")
+    if is_surely_mac(cell) and ":" in cell:
+        raise ValueError(f"{cell} is a MAC address; look for a missing cell in this line")
+    return cell
+
+
+def read_node(cell: str, domain: str) -> str:
+    """Return the short name of a host in lower case."""
+    return _valid(_NAME_TYPE, read_text(cell).lower().rstrip(".").removesuffix(f".{domain}"))
+
+
+def read_addresses(cell: str) -> tuple[IPv4Address | IPv6Address, ...]:
+    """Return the IP addresses of a cell, without their prefix lengths."""
+    try:
+        return tuple(ip_interface(word).ip for word in re.split(r"[,; ]+", cell))
+    except ValueError:
+        raise ValueError(f"{cell!r} is not an IP address; write it like 10.20.0.21") from None
+
+
+def read_roles(cell: str) -> tuple[Role, ...]:
+    """Return the roles that a cell names."""
+    rest, roles = cell.lower(), []
+    for role, words in _ROLES.items():
+        longest_first = "|".join(sorted(words.split("|"), key=len, reverse=True))
+        rest, count = re.subn(rf"\b(?:{longest_first})s?\b", "", rest)
+        roles += [role] if count else []
+    if not roles or re.search(r"\w", rest.replace(" and ", "")):
+        raise ValueError(f"{cell!r} is not a role; write {', '.join(Role)}, or several of them")
+    return tuple(roles)
+
+
+_MAC_TYPE: Final = TypeAdapter[str](Mac)
+_NAME_TYPE: Final = TypeAdapter[str](HostName)
+
+
+def _valid(kind: TypeAdapter[str], cell: str) -> str:
+    try:
+        return kind.validate_python(cell)
+    except ValidationError as error:
+        raise ValueError(error.errors()[0]["msg"].removeprefix("Value error, ")) from None

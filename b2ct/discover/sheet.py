@@ -1,0 +1,238 @@
+"""Read the cells of a list as spreadsheets save it: text with separators, or an xlsx workbook."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import io
+import re
+import warnings
+import zipfile
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from b2ct.discover.cells import NOT_CALCULATED, cleaned, has_mac, is_mac
+from b2ct.errors import B2ctError, Problem, ProblemsError
+from b2ct.load.site import read_bytes
+
+_ENDINGS: Final = (".csv", ".tsv", ".txt", ".xlsx", ".xlsm", ".xls", ".xlsb", ".ods", ".numbers")
+_LARGEST_TEXT: Final = 1 << 20
+_LARGEST_WORKBOOK: Final = 16 << 20
+_ZIP: Final = b"PK\x03\x04"
+#: The container of .xls, and of every workbook with a password.
+_COMPOUND_FILE: Final = b"\xd0\xcf\x11\xe0"
+#: UTF-32 stands first: its mark begins with that of UTF-16.
+_MARKS: Final = (
+    (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+_SEPARATORS: Final = ",;\t|"
+_SAVE: Final = "open it in your spreadsheet program and save it as CSV or .xlsx"
+
+
+@dataclass(frozen=True)
+class Row:
+    """A row that is not empty, and the line where it begins."""
+
+    line: int
+    cells: tuple[str, ...]
+
+    def __getitem__(self, column: int) -> str:
+        return self.cells[column] if column < len(self.cells) else ""
+
+
+@dataclass(frozen=True)
+class Sheet:
+    """The rows of a list. ``name`` is the file, and in a workbook the sheet, for messages."""
+
+    name: str
+    rows: tuple[Row, ...]
+
+    def refusal(self, line: int, message: str, hint: str) -> ProblemsError:
+        """Return the error for a problem that ends the reading."""
+        return ProblemsError([Problem(self.name, line, message, hint)])
+
+
+def is_list(source: Path) -> bool:
+    """Return whether a file is a list of servers, and not a key or a folder of records."""
+    try:
+        if source.is_dir():
+            return False
+        if source.suffix.lower() in _ENDINGS:
+            return True
+        if not source.is_file() or source.suffix == ".json":
+            return False
+        with source.open("rb") as stream:
+            start = stream.read(4096)
+    except OSError:
+        return False  # the reader of keys says why
+    return start.startswith(_ZIP) or (b"\0" not in start and has_mac(start.decode("latin-1")))
+
+
+def read_sheet(source: Path, sheet: str | None = None) -> Sheet:
+    """Return the rows of a list; ``sheet`` names one of a workbook.
+
+    :raises B2ctError: the file is damaged, or of a kind that b2ct does not read.
+    """
+    hint = "save only the list of servers"
+    content = read_bytes(source, _LARGEST_WORKBOOK, hint)
+    ending = source.suffix.lower()
+    if content.startswith(_COMPOUND_FILE):
+        raise B2ctError(
+            f"{source} is an old Excel workbook (.xls), or one with a password",
+            f"{_SAVE}, without a password",
+        )
+    if ending in (".xls", ".xlsb", ".ods", ".numbers"):
+        raise B2ctError(f"{source}: b2ct does not read {ending} files", _SAVE)
+    if content.startswith(_ZIP) or ending in (".xlsx", ".xlsm"):
+        return _one_of(_workbook(content, source), source, sheet)
+    if sheet is not None:
+        raise B2ctError(f"--sheet: {source} is not a workbook", "leave the option out")
+    if len(content) > _LARGEST_TEXT:
+        raise B2ctError(f"{source} is larger than {_LARGEST_TEXT >> 20} MiB", hint)
+    return Sheet(str(source), _text_rows(_decoded(content, str(source)), str(source)))
+
+
+def _decoded(content: bytes, file: str) -> str:
+    encoding = next((name for mark, name in _MARKS if content.startswith(mark)), None)
+    if encoding is None and content.count(0) > len(content) / 3:
+        encoding = "utf-16-le" if content[0] else "utf-16-be"
+    try:
+        text = content.decode(encoding or "utf-8")
+    except UnicodeDecodeError:
+        if encoding:
+            raise B2ctError(f"{file} is damaged {encoding.upper()} text", _SAVE) from None
+        # Excel's "CSV" in the West. Names and addresses are ASCII, so the same in all code pages.
+        text = content.removeprefix(codecs.BOM_UTF8).decode("cp1252", "replace")
+    # Ctrl-Z ends the files of DOS programs.
+    text = re.sub(r"\r\n?", "\n", text.lstrip("\ufeff").rstrip("\x1a"))
+    if "\0" in text:
+        line = text.count("\n", 0, text.index("\0")) + 1
+        raise ProblemsError([Problem(file, line, "this is not text: it has a zero byte", _SAVE)])
+    return text
+
+
+def _text_rows(text: str, file: str) -> tuple[Row, ...]:
+    if named := re.match(r'"?sep=([^"\n]).*', text, re.IGNORECASE):  # Excel's way to name it
+        separator, text = named[1], text[named.end() :]
+    else:
+        separator = _separator(text.split("\n"))
+    rows = []
+    # The added empty lines are a row, unless a quote is still open.
+    lines = io.StringIO(text + "\n\n").readlines()
+    reader = csv.reader(lines, delimiter=separator, skipinitialspace=True)
+    line = 1
+    try:
+        for cells in reader:
+            if (cells and reader.line_num == len(lines)) or any(
+                _holds_a_row(cell, separator) for cell in cells
+            ):
+                raise csv.Error
+            rows.append(Row(line, tuple(map(cleaned, cells))))
+            line = reader.line_num + 1
+    except csv.Error:  # also a cell of more than 128 KiB
+        hint = 'add the missing ", or remove the one that begins the cell'
+        raise ProblemsError([Problem(file, line, "a quote is not closed", hint)]) from None
+    return tuple(row for row in rows if any(row.cells))
+
+
+def _separator(lines: list[str]) -> str:
+    """Return the separator that sets most MAC addresses apart; titles and notes have others."""
+    listed = [line for line in lines if has_mac(line)] or lines
+
+    def rank(separator: str) -> tuple[int, int]:
+        cells = [cell.strip(' "') for line in listed for cell in line.split(separator)]
+        return sum(is_mac(cleaned(cell)) for cell in cells), len(cells)
+
+    used = [one for one in _SEPARATORS if 2 * sum(one in line for line in listed) >= len(listed)]
+    if not used and all(is_mac(cleaned(line).strip('"')) for line in listed):
+        return ","  # one column
+    return max(used or " ", key=rank)
+
+
+def _holds_a_row(cell: str, separator: str) -> bool:
+    """Return whether a quote has swallowed the next servers, up to another quote."""
+    later = [line.split(separator) for line in cell.split("\n")[1:] if separator in line]
+    return separator != " " and any(is_mac(part.strip()) for parts in later for part in parts)
+
+
+def _workbook(content: bytes, source: Path) -> dict[str, tuple[bool, tuple[Row, ...]]]:
+    """Return each sheet by its title: whether it is visible, and its rows."""
+    import openpyxl
+
+    try:
+        with zipfile.ZipFile(io.BytesIO(content)) as archive:
+            size = sum(one.file_size for one in archive.infolist() if one.filename.endswith(".xml"))
+        if size > _LARGEST_WORKBOOK:
+            raise B2ctError(
+                f"{source} has more than {_LARGEST_WORKBOOK >> 20} MiB of cells",
+                "save only the list of servers",
+            )
+        with warnings.catch_warnings(action="ignore"):  # about styles and extensions
+            values = openpyxl.load_workbook(io.BytesIO(content), data_only=True)
+            formulas = openpyxl.load_workbook(io.BytesIO(content))
+        return {
+            one.title: (one.sheet_state == "visible", tuple(_sheet_rows(one, formulas[one.title])))
+            for one in values.worksheets
+        }
+    except B2ctError:
+        raise
+    except Exception:  # openpyxl passes on whatever zip, XML and its own classes raise
+        raise B2ctError(f"{source} is damaged, or is not an .xlsx workbook", _SAVE) from None
+
+
+def _sheet_rows(values: Any, formulas: Any) -> Iterator[Row]:  # noqa: ANN401 - openpyxl has no types
+    rows: dict[int, dict[int, str]] = {}
+    # iter_rows() would make each cell up to the last formatted one, which can be billions.
+    for (line, column), cell in values._cells.items():
+        is_formula = formulas.cell(line, column).data_type == "f"
+        unknown = is_formula and cell.value is None and cell.data_type == "n"
+        if text := NOT_CALCULATED if unknown else _shown(cell.value, cell.number_format):
+            rows.setdefault(line, {})[column] = text
+    # A merged cell holds for each of its rows, but is one column's.
+    for merged in values.merged_cells.ranges:
+        if text := rows.get(merged.min_row, {}).get(merged.min_col, ""):
+            for line in rows.keys() & range(merged.min_row, merged.max_row + 1):
+                rows[line][merged.min_col] = text
+    width = max((max(cells) for cells in rows.values()), default=0)
+    for line, cells in sorted(rows.items()):
+        yield Row(line, tuple(cells.get(column, "") for column in range(1, width + 1)))
+
+
+def _shown(value: object, number_format: str) -> str:
+    """Return a cell as text; a number that has lost digits is written with its exponent."""
+    if isinstance(value, int | float) and not isinstance(value, bool) and value == int(value):
+        # Spreadsheets keep 15 digits, and take the serial number 12E3 for 12000.
+        if abs(value) >= 10**15 or "E+" in number_format:
+            return f"{value:.5E}"
+        zeros = len(number_format) if set(number_format) == {"0"} else 0
+        return str(int(value)).zfill(zeros)
+    return "" if value is None else cleaned(str(value))
+
+
+def _one_of(
+    sheets: dict[str, tuple[bool, tuple[Row, ...]]], source: Path, wanted: str | None
+) -> Sheet:
+    if wanted is not None:
+        titles = [title for title in sheets if title.casefold() == wanted.casefold()]
+        if not titles:
+            raise B2ctError(f"{source} has no sheet {wanted!r}", f"it has: {', '.join(sheets)}")
+    else:
+        filled = {title: rows for title, (visible, rows) in sheets.items() if visible and rows}
+        titles = [
+            title
+            for title, rows in filled.items()
+            if any(has_mac(cell) for row in rows for cell in row.cells)
+        ] or list(filled)[:1]
+    if len(titles) > 1:
+        raise B2ctError(
+            f"{source} has several sheets with MAC addresses: {', '.join(titles)}",
+            f"name one: --sheet {titles[0]!r}",
+        )
+    if not titles:
+        return Sheet(str(source), ())
+    return Sheet(f"{source}[{titles[0]}]", sheets[titles[0]][1])

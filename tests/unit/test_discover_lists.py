@@ -1,0 +1,431 @@
+"""b2ct discover reads lists of servers as spreadsheets and NetBox save them, and never guesses."""
+
+from __future__ import annotations
+
+import io
+import json
+import zipfile
+from datetime import date
+from pathlib import Path
+from typing import Any
+
+import openpyxl
+import pytest
+import yaml
+from click.testing import CliRunner, Result
+
+from b2ct.cli import main
+
+SITE = """\
+plugin: b2ct.cloud.site
+site:
+  name: first
+  domain: cloud.example.org
+  label: FIRST
+  admins:
+    - name: ada
+      ssh_keys:
+        - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1mnM5oQ7XkqYbYlZTz9Hk7Vj0x2bq1mY0mWJ3l5m8a
+  dns: {servers: [192.0.2.53]}
+  time_servers: [ntp.example.org]
+networks:
+  service:
+    purpose: service
+    ipv4: {subnet: 10.20.0.0/24, gateway: 10.20.0.1}
+install: {release: debian-12}
+hardware:
+  server:
+    nics: [eno1, eno2]
+    attach:
+      service: {device: eno1}
+    disk:
+      rule: {type: any, min_size: 100GB}
+    volumes:
+      root: {size: 20GiB, mount: /}
+      images: {purpose: datastore, size: rest, mount: /var/lib/one}
+nodes:
+  control1:
+    roles: [control]
+    hardware: server
+    macs: {eno1: "52:54:00:20:00:11"}
+    addresses: {service: 10.20.0.11}
+  node1:
+    roles: [hypervisor]
+    hardware: server
+    macs: {eno1: "52:54:00:20:00:21"}
+    addresses: {service: 10.20.0.21}
+"""
+WITHOUT_MACS = "".join(line for line in SITE.splitlines(True) if "macs:" not in line)
+A, B, C, D = (f"52:54:00:20:01:{end}" for end in ("4a", "4b", "5a", "5b"))
+BOARD = "52:54:00:99:00:04"
+HEAD = "node,serial,rack,eno1,eno2\n"
+LIST = f"{HEAD}node4,CZ4,München,{A},{B}\nnode5,CZ5,R3,{C},{D}\n"
+ROWS = [line.split(",") for line in LIST.splitlines()]
+BOTH = {
+    "node4": ("CZ4", {"eno1": A, "eno2": B}, "10.20.0.22"),
+    "node5": ("CZ5", {"eno1": C, "eno2": D}, "10.20.0.23"),
+}
+
+
+class Admin:
+    """Runs the command in a folder with a site.yml."""
+
+    def __init__(self) -> None:
+        self.site = Path("site.yml")
+        self.site.write_text(SITE)
+
+    def run(self, content: str | bytes, *words: str, name: str = "list.csv") -> Result:
+        Path(name).write_bytes(content.encode() if isinstance(content, str) else content)
+        arguments = ["discover", name, "site.yml", "--yes", *words]
+        return CliRunner().invoke(main, arguments, catch_exceptions=False)
+
+    def nodes(self, content: str | bytes, *words: str, **name: str) -> dict[str, Any]:
+        """Return the nodes that a list adds or changes."""
+        before = yaml.safe_load(self.site.read_text())["nodes"]
+        done = self.run(content, *words, **name)
+        assert done.exit_code == 0, done.output
+        self.output = " ".join(done.output.split())
+        after = yaml.safe_load(self.site.read_text())["nodes"]
+        return {key: node for key, node in after.items() if node != before.get(key)}
+
+    def added(self, content: str | bytes, *words: str, **name: str) -> dict[str, Any]:
+        return {
+            key: (node.get("serial"), node["macs"], node["addresses"]["service"])
+            for key, node in self.nodes(content, *words, **name).items()
+        }
+
+    def refusal(self, content: str | bytes, *words: str, **name: str) -> str:
+        before = self.site.read_text()
+        done = self.run(content, *words, **name)
+        assert (done.exit_code, self.site.read_text()) == (2, before), done.output
+        return " ".join(done.stderr.split())
+
+
+@pytest.fixture
+def admin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Admin:
+    monkeypatch.chdir(tmp_path)
+    return Admin()
+
+
+def workbook(*merged: str, formats: dict[str, str] | None = None, **sheets: list[Any]) -> bytes:
+    book = openpyxl.Workbook()
+    book.remove(book.active)
+    for title, rows in sheets.items():
+        sheet = book.create_sheet(title)
+        sheet.sheet_state = "hidden" if title == "hidden" else "visible"
+        for row in rows:
+            sheet.append(row)
+        for cells in merged:
+            sheet.merge_cells(cells)
+        for cell, number_format in (formats or {}).items():
+            sheet[cell].number_format = number_format
+    content = io.BytesIO()
+    book.save(content)
+    return content.getvalue()
+
+
+def table(cases: dict[str, Any]) -> Any:
+    return pytest.mark.parametrize("case", cases.values(), ids=list(cases))
+
+
+@table(
+    {
+        "plain": LIST,
+        "Excel's Unicode text": LIST.replace(",", "\t").replace("\n", "\r\n").encode("utf-16"),
+        "UTF-16 without mark": LIST.encode("utf-16-be"),
+        "Windows-1252": LIST.replace(",", ";").encode("cp1252"),
+        "old Mac": LIST.replace("\n", "\r").encode("mac-roman"),
+        "bars": LIST.replace(",", " | "),
+        "spaces": LIST.replace(",", "   "),
+        "separator named": "sep=~\r\n" + LIST.replace(",", "~"),
+        "title": "Consegna server 2026;;;;\n;;;;\n" + LIST.replace(",", ";"),
+        "title with commas": "Rome, Turin, Bari, Pisa, a, b, c, d\n" + LIST.replace(",", ";"),
+        "title with known words": "Server,list\nName,Ada\n" + LIST,
+        "sum, comment, subtitle": LIST + f"#node6,,,{BOARD}\nRack 4,,,,\nTotal,2,,,\n",
+        "copied from a page": f"```csv\n{LIST}```\n",
+        "header again": LIST.replace("node5", HEAD + "node5"),
+        "empty first column": "".join(f",{line}\n" for line in LIST.splitlines()),
+        "capitals": LIST.upper(),
+        "usual words": LIST.replace(HEAD, "Host Name,S/N,Rack,MAC (eno1),eno2_mac\n"),
+        "header of two rows": LIST.replace(HEAD, "node,serial,rack,MAC,\n,,,eno1,eno2\n"),
+        "full names": LIST.replace("node4", "node4.cloud.example.org"),
+        "kept as text": LIST.replace("CZ4", '="CZ4"').replace("CZ5", "\u00a0'CZ5\u200b"),
+        "note of two lines": LIST.replace("R3", '"R3,\nbelow ""R2"""'),
+        "note after the last card": LIST.replace(B, f"{B},spare"),
+        "order number": LIST.replace("München", "202600000001").replace("R3", "202600000001"),
+    }
+)
+def test_the_same_list_in_other_forms(admin: Admin, case: str | bytes) -> None:
+    assert admin.added(case) == BOTH
+
+
+def test_a_list_with_another_ending(admin: Admin) -> None:
+    assert admin.added(LIST, name="export") == BOTH
+    assert admin.output.endswith(f"b2ct usb image . --all -o {Path.cwd().name}.img")
+
+
+@pytest.mark.parametrize(
+    "mac",
+    [
+        "52-54-00-20-01-4A",
+        "5254.0020.014a",
+        "5254-0020-014a",
+        "525400-20014a",
+        "52540020014A",
+        "52 54 00 20 01 4a",
+        "52:54:0:20:1:4a",
+    ],
+)
+def test_spellings_of_a_mac_address(admin: Admin, mac: str) -> None:
+    assert admin.nodes(f"node,MAC Address\nnode4,{mac}\n")["node4"]["macs"] == {"eno1": A}
+
+
+@table(
+    {
+        "board first": f"node,serial,iDRAC,NIC1,NIC2\nnode4,CZ4,{BOARD},{A},{B}",
+        "second card first": f"node,serial,LAN 2 MAC,LAN 1 MAC\nnode4,CZ4,{B},{A}",
+        "board and one card": f"node,serial,BMC MAC,MAC\nnode4,CZ4,{BOARD},{A}",
+        "board above": f",,iLO,Host\nnode,serial,MAC,MAC\nnode4,CZ4,{BOARD},{A}",
+        "OpenManage": "Device Name,Service Tag,Model,NIC.Embedded.1-1-1,NIC.Embedded.2-1-1\n"
+        f"node4,CZ4,PowerEdge R650,{A},{B}",
+        "port of a switch": f"node,serial,port,mac\nnode4,CZ4,Gi1/0/4,{A}",
+        "node beats name": f"name,node,serial,eno1\nada,node4,CZ4,{A}",
+    }
+)
+def test_the_right_card(admin: Admin, case: str) -> None:
+    assert admin.added(case) == {"node4": ("CZ4", {"eno1": A}, "10.20.0.22")}
+
+
+def test_names_decide_which_node_gets_an_address(admin: Admin) -> None:
+    admin.site.write_text(WITHOUT_MACS)
+    nodes = admin.nodes(f"hostname,eno1\nnode1,{A}\ncontrol1,{C}\n")
+    assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": A}, {"eno1": C})
+
+
+@pytest.mark.parametrize(
+    ("header", "cell"), [("role", "compute"), ("IP", "10.20.0.21"), ("node", "node1")]
+)
+def test_a_server_without_name_takes_no_other_ones_node(
+    admin: Admin, header: str, cell: str
+) -> None:
+    admin.site.write_text(WITHOUT_MACS)
+    nodes = admin.nodes(f"{header},eno1\n{cell},{A}\n,{C}\n")
+    assert (nodes["node1"]["macs"], nodes["control1"]["macs"]) == ({"eno1": A}, {"eno1": C})
+
+
+def test_names_under_an_unknown_header_are_not_passed_over(admin: Admin) -> None:
+    admin.site.write_text(WITHOUT_MACS)
+    content = f"Rechner,eno1\nnode1,{A}\ncontrol1,{C}\n"
+    assert "list.csv:1: 'Rechner' has names of nodes, such as node1" in admin.refusal(content)
+    assert admin.nodes(content, "--column", "rechner=node")["node1"]["macs"] == {"eno1": A}
+
+
+def test_numbers_and_addresses_leave_room_for_later_lines(admin: Admin) -> None:
+    added = admin.added(f"node,ip,eno1\n,,{A}\nnode2,10.20.0.22,{B}\nnode9,,{C}\n")
+    assert {name: one[2] for name, one in added.items()} == {
+        "node3": "10.20.0.23",
+        "node2": "10.20.0.22",
+        "node9": "10.20.0.24",
+    }
+
+
+def test_addresses_and_roles(admin: Admin) -> None:
+    nodes = admin.nodes(
+        "node,ip,role,Gateway IP,iDRAC IP,iDRAC password,eno1\n"
+        f"node4,10.20.0.104/24,Hypervisor,10.20.0.1,10.30.0.4,calvin,{A}\n"
+        f"cache1,10.20.0.31,cache,10.20.0.1,10.30.0.5,calvin,{C}\n"
+    )
+    assert {name: (node["roles"], node["addresses"]) for name, node in nodes.items()} == {
+        "node4": (["hypervisor"], {"service": "10.20.0.104"}),
+        "cache1": (["cache"], {"service": "10.20.0.31"}),
+    }
+    assert "management board 10.30.0.4" in admin.site.read_text()
+    assert "calvin" not in admin.site.read_text() + admin.output
+    assert "columns left out: Gateway IP, iDRAC password" in admin.output
+
+
+def test_a_node_of_the_site_keeps_its_address(admin: Admin) -> None:
+    assert admin.nodes("node,ip,eno1\nnode1,10.20.0.99,52:54:00:20:00:21\n") == {}
+    assert "list.csv:2: note: the list gives node1 the address 10.20.0.99" in admin.output
+
+
+def test_both_addresses_of_a_dual_stack_are_shown(admin: Admin) -> None:
+    text = SITE.replace("10.20.0.1}\n", '10.20.0.1}\n    ipv6: {subnet: "2001:db8::/64"}\n')
+    admin.site.write_text(text.replace("10.20.0.21", '{ipv4: 10.20.0.21, ipv6: "2001:db8::21"}'))
+    admin.nodes(LIST)
+    assert "new: node4, 10.20.0.22, 2001:db8::22 " in admin.output
+
+
+def test_it_says_how_it_read_the_list(admin: Admin) -> None:
+    content = f"Delivery\nHost,Rack,iDRAC,NIC1,NIC3\nnode4,R3,{BOARD},{A},{B}\n"
+    told = json.loads(admin.run(content, "--dry-run", "--json").stdout)["list"]
+    assert [(one["header"], one["taken_for"], one["cards"]) for one in told["columns"]] == [
+        ("Host", "node", []),
+        ("Rack", "ignore", []),
+        ("iDRAC", "ignore", []),
+        ("NIC1", "mac", ["eno1"]),
+        ("NIC3", "mac", []),
+    ]
+    assert told["lines_left_out"] == [{"line": 1, "reason": "above the header"}]
+    admin.nodes(content)
+    assert admin.output.startswith(
+        "list.csv: COLUMN TAKEN FOR Host node NIC1 MAC address of eno1 columns left out: Rack,"
+        " iDRAC (MAC address of the management board), NIC3 (not used by site.yml)"
+        " lines left out: 1 (above the header)"
+    )
+
+
+@table(
+    {
+        "NetBox's import of interfaces": "device,name,type,mac_address\n"
+        f"node4,idrac,1000base-t,{BOARD}\nnode4,eno1,1000base-t,{A}\nnode4,eno2,1000base-t,{B}",
+        "NetBox's interfaces": "ID,Name,Device,Enabled,Type,Management Only,MAC Addresses,"
+        f'Primary MAC,IP Addresses\n1,eno2,node4,True,1000BASE-T (1GE),False,"{B}, {D}",{B},\n'
+        f"2,eno1,node4,True,1000BASE-T (1GE),False,{A},{A},\n"
+        f"3,up,node4,True,Link Aggregation Group (LAG),False,{A},{A},10.20.0.22/24\n"
+        f"4,eth0,node4,True,1000BASE-T (1GE),True,{BOARD},{BOARD},10.30.0.4/24\n"
+        "5,eno3,node4,False,1000BASE-T (1GE),False,,,",
+        "NetBox's MAC addresses": "MAC Address,Primary,Parent,Interface,Description\n"
+        f"{C},False,node4,eno1,\n{A},True,node4,eno1,\n{B},True,node4,eno2,",
+        "first card without address": "device,name,mac\n"
+        f"node4,eno3,\nnode4,eno1,{A}\nnode4,eno2,{B}",
+        "merged cells as CSV": f"host,interface,mac\nnode4,eno1,{A}\n,eno2,{B}",
+    }
+)
+def test_a_row_for_each_card(admin: Admin, case: str) -> None:
+    assert admin.added(case) == {"node4": (None, {"eno1": A, "eno2": B}, "10.20.0.22")}
+
+
+@table(
+    {
+        "header": (f"Tag,Port B,Port A\nnode4,{B},{A}", "tag=node", "Port A=eno1"),
+        "numbers": (f"node4,{B},{A}", "1=node", "3=eno1"),
+        "card": (f"device,name,mac\nnode4,Gig B,{B}\nnode4,Gig A,{A}", "Gig A=eno1"),
+        "ignore": (f"node,ip,eno1\nnode4,192.0.2.4,{A}", "ip=ignore"),
+    }
+)
+def test_an_option_names_the_columns(admin: Admin, case: tuple[str, ...]) -> None:
+    content, *meanings = case
+    admin.refusal(content)
+    words = [word for meaning in meanings for word in ("--column", meaning)]
+    assert admin.added(content, *words) == {"node4": (None, {"eno1": A}, "10.20.0.22")}
+
+
+@pytest.mark.parametrize(
+    ("words", "told"),
+    [
+        (("--column", "Tag=serial"), "has no column 'Tag'"),
+        (("--column", "rack=eno9"), "'eno9' is neither a meaning nor a network card"),
+        (("--column", "rack"), "write header and meaning"),
+        (("--sheet", "one"), "list.csv is not a workbook"),
+    ],
+)
+def test_wrong_options(admin: Admin, words: tuple[str, ...], told: str) -> None:
+    assert told in admin.refusal(LIST, *words)
+
+
+OPEN_QUOTE = f'node,eno1,model\nnode4,{A},"R650\nnode5,{C},R650\n'
+WHICH = "2: the list does not say which card is eno1"
+
+
+@table(
+    {
+        "empty card": (f"node,eno1,eno2\nnode4,,{B}\nnode5,{C},{D}", "2: eno1 is empty"),
+        "empty port": (f"node,NIC1,NIC2\nnode4,-,{B}\nnode5,{C},{D}", "2: NIC1 is empty"),
+        "empty column": (f"node,eno1,MAC\nnode4,,{B}", "2: eno1 is empty"),
+        "only another card": (f"node,eno2\nnode4,{B}", WHICH),
+        "other names": (f"node,eth0,eth1\nnode4,{A},{B}", WHICH),
+        "counted from 0": (f"node,NIC0,NIC1\nnode4,{A},{B}", WHICH),
+        "only the board": (f"node,iLO MAC\nnode4,{BOARD}", "1: no column has MAC addresses"),
+        "exponent": (LIST.replace("CZ4", "1.23457E+11"), "2: serial: the spreadsheet has damaged"),
+        "lost zero": (LIST.replace(A, "1122334455"), "2: eno1: '1122334455' is not a MAC"),
+        "formula": (LIST.replace("CZ5", "#REF!"), "3: serial: #REF! is an error"),
+        "two in a cell": (LIST.replace(A, f"{A} {BOARD}"), "2: eno1: this cell has several"),
+        "open quote": (OPEN_QUOTE, "2: a quote is not closed"),
+        "long open quote": (OPEN_QUOTE + f"node9,{D},R650\n" * 5000, "2: a quote is not closed"),
+        "closed later": (OPEN_QUOTE + f'node6,{D},"R650"\n', "2: a quote is not closed"),
+        "cell too many": (f"eno1,model,serial\n{A},R650, 1U,CZ4", "2: this line has more cells"),
+        "cell missing": (f"node,serial,eno1,eno2\nnode4,{A},{B}", f"2: serial: {A} is a MAC"),
+        "no header": (f"node4,{A}\nnode5,{C}", "1: the list has no header"),
+        "two names": (f"name,host,eno1\na,b,{A}", "1: column 1 (name) and column 2 (host) can"),
+        "two cards": (f"node,eno1,eno1\nnode4,{A},{B}", "1: column 2 (eno1) and column 3 (eno1)"),
+        "node twice": (f"node,mac\nnode4,{A}\nnode4,{B}", "3: node node4 is also in line 2"),
+        "serial twice": (LIST.replace("CZ5", "CZ4"), "3: serial number CZ4 is also in line 2"),
+        "MAC twice": (LIST.replace(C, A), f"3: MAC address {A} is also in line 2"),
+        "card twice": (f"host,nic,mac\nn4,eno1,{A}\n,eno1,{B}", "3: the server of line 2 has eno1"),
+        "cards of nobody": (f"name,mac\neno1,{A}\neno2,{B}", "1: a list with a row for each card"),
+        "another node's": ("node,eno1\nnode1,52:54:00:20:00:11", "2: node1 has a MAC address or"),
+        "address in use": (f"ip,eno1\n10.20.0.11,{A}", "2: 10.20.0.11 is in use"),
+        "other network": (f"ip,eno1\n10.9.0.4,{A}", "2: 10.9.0.4 is on no network"),
+        "bad address": (f"ip,eno1\n10.200.104,{A}", "2: ip: '10.200.104' is not an IP address"),
+        "bad role": (f"role,eno1\ncache,{A}\nswitch,{B}", "3: role: 'switch' is not a role"),
+        "only a header": (HEAD, "1: there is no server below this header"),
+        "empty": ("\n", " this list is empty"),
+    }
+)
+def test_what_is_ambiguous_or_damaged_is_refused(admin: Admin, case: tuple[str, str]) -> None:
+    told = admin.refusal(case[0])
+    assert told.startswith(f"list.csv:{case[1]}")
+    assert told.endswith(" 1 problem found.")
+
+
+def test_a_workbook_with_title_and_other_sheets(admin: Admin) -> None:
+    content = workbook("A1:E1", notes=[["Hello"]], hidden=ROWS, servers=[["Delivery"], [], *ROWS])
+    assert admin.added(content, name="list.xlsx") == BOTH
+
+
+def test_several_sheets_with_servers(admin: Admin) -> None:
+    content = workbook(old=ROWS[:2], new=[ROWS[0], ROWS[2]])
+    assert "several sheets with MAC addresses: old, new" in admin.refusal(content, name="a.xlsx")
+    assert "it has: old, new" in admin.refusal(content, "--sheet", "x", name="a.xlsx")
+    assert list(admin.nodes(content, "--sheet", "new", name="a.xlsx")) == ["node5"]
+
+
+def test_numbers_and_merged_cells_of_a_workbook(admin: Admin) -> None:
+    rows = [
+        ["node", "serial", "role", "eno1"],
+        ["node4", 123456789012, "cache", 525400200141],
+        ["node5", 4711, None, 1122334455],
+    ]
+    content = workbook("C2:C3", formats={"B3": "000000", "D3": "0" * 12}, servers=rows)
+    nodes = admin.nodes(content, name="list.xlsx")
+    assert [(node["serial"], node["roles"], node["macs"]["eno1"]) for node in nodes.values()] == [
+        ("123456789012", ["cache"], "52:54:00:20:01:41"),
+        ("004711", ["cache"], "00:11:22:33:44:55"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("serial", "told"),
+    [
+        (1234567890123450000, "the spreadsheet has damaged"),
+        (date(2026, 3, 1), "the spreadsheet has damaged"),
+        ("=A2", "this formula has no result"),
+    ],
+)
+def test_damaged_cells_of_a_workbook(admin: Admin, serial: object, told: str) -> None:
+    content = workbook(servers=[["node", "serial", "eno1"], ["node4", serial, A]])
+    assert f"a.xlsx[servers]:2: serial: {told}" in admin.refusal(content, name="a.xlsx")
+
+
+def stub() -> bytes:
+    content = io.BytesIO()
+    with zipfile.ZipFile(content, "w") as archive:
+        archive.writestr("[Content_Types].xml", "<Types/>")
+        archive.writestr("xl/workbook.xml", "x")
+    return content.getvalue()
+
+
+@table(
+    {
+        "stub": ("a.xlsx", stub(), "is damaged, or is not an .xlsx workbook"),
+        "cut": ("a.xlsx", workbook(servers=ROWS)[:2000], "is damaged"),
+        "xls": ("a.xls", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "is an old Excel workbook"),
+        "ods": ("a.ods", stub(), "does not read .ods files"),
+        "binary": ("a.csv", b"\x89PNG\r\n\x1a\n\0", "this is not text"),
+    }
+)
+def test_files_that_cannot_be_read(admin: Admin, case: tuple[str, bytes, str]) -> None:
+    name, content, cause = case
+    told = admin.refusal(content, name=name)
+    assert cause in told and "save it as CSV" in told
