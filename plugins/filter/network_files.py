@@ -19,7 +19,7 @@ else:
 DOCUMENTATION = r"""
 name: network_files
 short_description: Writes the network files of a host
-version_added: "0.1.0"
+version_added: "0.2.0"
 description:
   - Makes the option C(files) of the module C(b2ct.cloud.network_stage) from the variables of the
     role C(network). The files are those that b2ct's install media write.

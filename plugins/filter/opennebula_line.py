@@ -11,7 +11,7 @@ from typing import Any
 DOCUMENTATION = r"""
 name: opennebula_line
 short_description: Returns the facts about a release line of OpenNebula
-version_added: "0.1.0"
+version_added: "0.3.0"
 description:
   - Returns the line's entry in C(meta/opennebula_lines.json) of this collection, with its systems,
     packages, units, configuration keys and drivers. The file describes each of them.

@@ -8,7 +8,7 @@ from typing import Any
 DOCUMENTATION = r"""
 name: pacemaker_fencing
 short_description: Converts fence devices into Pacemaker's configuration
-version_added: "0.1.0"
+version_added: "0.2.0"
 description:
   - Returns C(resources), C(secrets), C(locations) and C(levels) for the module
     C(b2ct.cloud.pacemaker_configuration) from the fence devices of a cluster's members.

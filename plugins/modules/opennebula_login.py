@@ -9,7 +9,7 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: opennebula_login
 short_description: Sets the password of the user that OpenNebula's own programs use
-version_added: "0.1.0"
+version_added: "0.2.0"
 description:
   - Sets a user's password in oned and in the file from which programs read this user's login.
   - Can be interrupted at any point. The next run finds out which login oned accepts and continues

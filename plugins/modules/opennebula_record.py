@@ -9,7 +9,7 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: opennebula_record
 short_description: Records what a site has in OpenNebula, and withdraws what it no longer grants
-version_added: "0.1.0"
+version_added: "0.3.0"
 description:
   - Runs before and after the modules that create a site's objects, and records these in a document
     in oned's database. Its first run takes up all listed objects that exist.

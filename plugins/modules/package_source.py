@@ -7,7 +7,7 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: package_source
 short_description: Configures a package repository for apt or dnf
-version_added: "0.1.0"
+version_added: "0.3.0"
 description:
   - Writes the file of a repository whose signatures are always verified. It calls neither apt nor
     dnf, so it also works while a wrong repository makes them fail.

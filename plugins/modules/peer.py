@@ -10,7 +10,7 @@ description:
   - For tasks with C(delegate_to). With any other module, a node that does not answer ends the play
     for the node that asks.
   - Changes nothing, with and without check mode.
-version_added: "0.1.0"
+version_added: "0.3.0"
 author:
   - The b2ct maintainers
 options:

@@ -7,7 +7,7 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 module: selinux
 short_description: Adapts SELinux's policy to a role's services
-version_added: "0.1.0"
+version_added: "0.2.0"
 description:
   - Switches booleans on, labels ports and folders, installs policy modules and restores labels.
   - Changes nothing when SELinux is disabled or not installed, as on Debian.

@@ -16,7 +16,7 @@ description:
   - Notes the present admins in C(/var/lib/b2ct/admins).
 author:
   - The b2ct maintainers
-version_added: "0.1.0"
+version_added: "0.3.0"
 options:
   admins:
     description: All admins, each with C(name) and C(ssh_keys). Without any, no admin is locked.

@@ -18,7 +18,9 @@ import pytest
 import yaml
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
+from packaging.version import Version
 
+from b2ct import __version__
 from b2ct.cli import COMMANDS
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -35,9 +37,9 @@ def test_ci_runs_the_command_of_the_readme() -> None:
 
 
 def test_collection_and_package_have_one_version() -> None:
-    namespace: dict[str, str] = {}
-    exec((ROOT / "b2ct/__init__.py").read_text(), namespace)
-    assert f"version: {namespace['__version__']}\n" in (ROOT / "galaxy.yml").read_text()
+    semantic = yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
+    assert semantic == re.sub(r"^(\d+\.\d+\.\d+)\.?(?=\D)", r"\1-", __version__)
+    assert Version(__version__) > Version("0.2.0"), "the last release"
 
 
 def locked(name: str) -> dict[str, str]:
