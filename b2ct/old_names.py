@@ -55,6 +55,8 @@ _PAIR: Final = ("address", "nodes", "units", "volumes")
 OLD_NAMES: Final[tuple[OldName, ...]] = (
     # The command line
     OldName(Kind.OPTION, "deploy", "--resume", "", "every deployment skips what is done"),
+    OldName(Kind.OPTION, "verify", "--workers", "--jobs", release="0.2.0"),
+    OldName(Kind.OPTION, "vm try", "--limit", "--timeout", release="0.2.0"),
     # Ansible
     OldName(Kind.ROLE, "", "heartbeat", "pair_heartbeat"),
     OldName(Kind.ROLE, "", "control_ha", "pair_pacemaker"),

@@ -73,6 +73,9 @@ def command(
     errors (Debian: debconf-set-selections). All problems are reported in one run; if there are any,
     nothing is written. Without -o a single text is printed.
 
+    With --json, "roles" are those of site.yml, and "kind" is the installer's profile: "hypervisor"
+    for a node with only this role, else "control".
+
     \b
     Example:
       b2ct kickstart torino -o kickstarts/
@@ -101,11 +104,11 @@ def command(
     if old is not None:
         _compare(texts, old)
     elif as_json:
-        click.echo(json.dumps([_row(text) for text in texts], indent=2))
+        click.echo(json.dumps([_row(text, loaded) for text in texts], indent=2))
     elif output is None and len(texts) == 1:
         click.echo(texts[0].text, nl=False)
     else:
-        _report(texts, output)
+        _report(texts, loaded, output)
     if output is not None and not nodes:
         _note_leftovers(texts, output)
 
@@ -126,9 +129,15 @@ def _write(texts: Sequence[Rendered], folder: Path) -> None:
             part.write_text(text.text, encoding="utf-8")
 
 
-def _row(text: Rendered) -> dict[str, str | None]:
+def _roles(text: Rendered, site: Site) -> list[str]:
+    """Return the roles of a text's node; none if it is for the whole site."""
+    return [role.value for role in site.resolved[text.name].roles] if text.kind else []
+
+
+def _row(text: Rendered, site: Site) -> dict[str, object]:
     return {
         "name": text.name,
+        "roles": _roles(text, site),
         "kind": text.kind.value if text.kind else None,
         "release": text.release.id.value,
         "path": text.path,
@@ -136,13 +145,12 @@ def _row(text: Rendered) -> dict[str, str | None]:
     }
 
 
-def _report(texts: Sequence[Rendered], folder: Path | None) -> None:
+def _report(texts: Sequence[Rendered], site: Site, folder: Path | None) -> None:
     width = max(len(text.path) for text in texts)
-    for text in texts:
-        kind = text.kind.value if text.kind else "all nodes"
-        click.echo(
-            f"{text.path:<{width}}  {kind:<10}  {text.release.title:<16}  {text.sha256[:16]}  valid"
-        )
+    roles = [", ".join(_roles(text, site)) or "all nodes" for text in texts]
+    for text, its in zip(texts, roles, strict=True):
+        start = f"{text.path:<{width}}  {its:<{max(10, *map(len, roles))}}"
+        click.echo(f"{start}  {text.release.title:<16}  {text.sha256[:16]}  valid")
     count = human_count(len(texts), "text")
     if folder is None:
         click.echo(f"{count} valid; write them with -o DIR")

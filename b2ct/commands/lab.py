@@ -23,7 +23,10 @@ _NODE = click.argument("node", metavar="NODE", shell_complete=_complete.nodes)
 
 @click.group()
 def command() -> None:
-    """Rehearse a site with virtual machines on this host.
+    """Run a site as ready-made virtual machines, to simulate failures.
+
+    A lab skips the installation, and deploys nothing itself. To try the whole way from the install
+    key to the acceptance report, use b2ct rehearse; these commands work on its machines, too.
 
     The nodes of site.yml become virtual machines with the same names, addresses, networks and
     accounts; a simulated power switch replaces their management boards. b2ct deploy and b2ct verify
@@ -132,7 +135,8 @@ def status_command(site: Path, *, as_json: bool) -> None:
 
 @command.command("inventory")
 @site_argument
-def inventory_command(site: Path) -> None:
+@click.option("--json", "as_json", is_flag=True, help="Report as JSON.")
+def inventory_command(site: Path, *, as_json: bool) -> None:
     """Print the path of a lab's inventory, for Ansible and b2ct.
 
     The folder has a copy of the current site.yml, and the ssh settings of each virtual machine.
@@ -145,7 +149,8 @@ def inventory_command(site: Path) -> None:
     from b2ct.lab.open import find
 
     lab = find(site)
-    click.echo(write_inventory(lab.folder, lab.running))
+    folder = str(write_inventory(lab.folder, lab.running))
+    click.echo(json.dumps({"inventory": folder}) if as_json else folder)
 
 
 @command.command("ssh", context_settings={"ignore_unknown_options": True})

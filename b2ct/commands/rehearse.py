@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import shlex
+import sys
 import time
+from contextlib import redirect_stdout
 from pathlib import Path
 
 import click
@@ -27,14 +30,20 @@ EXIT_FAILED = 1
     show_default=True,
     help="The last step.",
 )
+@click.option("--json", "as_json", is_flag=True, help="Report as JSON; all else goes to stderr.")
 @vault_options
-def command(site: Path, *, nodes: tuple[str, ...], until: str, vault: VaultOptions) -> None:
-    """Rehearse a site from its install key to b2ct verify, on virtual machines.
+def command(
+    site: Path, *, nodes: tuple[str, ...], until: str, as_json: bool, vault: VaultOptions
+) -> None:
+    """Install, deploy and verify a site on empty virtual machines.
 
     Each node, or each NODE, becomes an empty virtual server that boots the install key of the site
     and installs itself from the system image. Then b2ct deploy configures the servers, and b2ct
     verify checks them. Real servers are not touched: a simulated power switch replaces the fence
     devices, and sections of site.yml that need other nodes are left out.
+
+    To simulate failures without waiting for an installation, use b2ct lab up: its machines are
+    ready-made.
 
     The virtual servers go on running: b2ct lab ssh logs in to them, b2ct lab down removes them.
     Run the command again to continue after an interruption.
@@ -79,13 +88,19 @@ def command(site: Path, *, nodes: tuple[str, ...], until: str, vault: VaultOptio
     failed = ""
     for step in steps:
         since = time.monotonic()
-        code = _run([*words[step], *_vault_words(vault)])
+        with redirect_stdout(sys.stderr if as_json else sys.stdout):
+            code = _run([*words[step], *_vault_words(vault)])
         note(f"b2ct {step}", since)
         if code:
             failed = step
             break
     note("all", begun)
-    click.echo(table(("step", "time"), [(what, human_time(taken)) for what, taken in times]))
+    if as_json:
+        rows = [{"step": what, "seconds": round(taken, 1)} for what, taken in times]
+        result = {"steps": rows, "failed": failed or None, "inventory": folder}
+        click.echo(json.dumps(result, indent=2))
+    else:
+        click.echo(table(("step", "time"), [(what, human_time(taken)) for what, taken in times]))
     place = shlex.quote(str(site))
     say(f"Log in:      b2ct lab ssh {place} {lab.running.guests[0].name}")
     say(f"Remove all:  b2ct lab down {place}")

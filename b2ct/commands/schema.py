@@ -17,6 +17,7 @@ from iso_builder.atomic import atomic_output
     type=click.Path(path_type=Path),
     help="File to write. Default: standard output.",
 )
+@click.option("--json", is_flag=True, expose_value=False, help="The output is always JSON.")
 def command(output: Path | None) -> None:
     """Print the JSON Schema of site.yml, for editors.
 

@@ -29,7 +29,8 @@ FORMATS = ("text", "svg", "html", "json")
     type=click.Path(path_type=Path),
     help="File to write. Default: standard output.",
 )
-def command(site: Path, *, form: str | None, output: Path | None) -> None:
+@click.option("--json", "as_json", is_flag=True, help="The same as --format json.")
+def command(site: Path, *, form: str | None, output: Path | None, as_json: bool) -> None:
     """Show the nodes of a site, and a picture of its networks.
 
     The output is text for the terminal, an SVG picture, a web page, or JSON for programs, with all
@@ -40,7 +41,11 @@ def command(site: Path, *, form: str | None, output: Path | None) -> None:
       b2ct show torino
       b2ct show torino -o torino.html
     """
-    if form is None:
+    if as_json and form not in {None, "json"}:
+        raise click.UsageError(f"--json contradicts --format {form}: give only one of them")
+    if as_json:
+        form = "json"
+    elif form is None:
         ending = output.suffix.lstrip(".").lower() if output else ""
         form = ending if ending in FORMATS else "text"
     written = _write(load_site(site), form)

@@ -9,6 +9,7 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._options import login_options, site_argument, vault_options
+from b2ct.commands._renamed import RenamedOption
 from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -47,7 +48,10 @@ EXIT_FAILED = 1
     help="Sign the acceptance report with this gpg key; the signature is written to FILE.asc.",
 )
 @click.option(
-    "--workers",
+    "-j",
+    "--jobs",
+    cls=RenamedOption,
+    within="verify",
     type=click.IntRange(1, 256),
     default=8,
     show_default=True,
@@ -65,7 +69,7 @@ def command(
     json_file: Path | None,
     html: Path | None,
     sign: str | None,
-    workers: int,
+    jobs: int,
     quiet: bool,
     login: Login,
     vault: VaultOptions,
@@ -101,7 +105,7 @@ def command(
     fleet = verify.fleet(loaded.path, nodes, vault, login)
     warn_of_other_run(loaded, fleet.connection_to)
     with ProgressPrinter(unit="hosts") as progress:
-        limits = verify.Limits(workers=workers, narrow=bool(only))
+        limits = verify.Limits(workers=jobs, narrow=bool(only))
         report = verify.verify(loaded.site, fleet, areas, limits, progress)
     if any(area.name == "leftovers" for area in areas):
         silent = {check.host for check in report.failed if check.area == verify.CONNECTION}

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from b2ct.commands._renamed import RenamedOption
 from b2ct.commands._site import show, site_options
 from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
@@ -31,8 +32,10 @@ def command() -> None:
 )
 @click.option("--keep", is_flag=True, help="Leave the machine there, also if a step fails.")
 @click.option(
-    "--limit",
+    "--timeout",
     "limit_s",
+    cls=RenamedOption,
+    within="vm try",
     type=click.IntRange(10, 7200),
     default=600,
     show_default=True,

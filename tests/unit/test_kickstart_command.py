@@ -62,6 +62,15 @@ def test_json(site: Path) -> None:
     ]
 
 
+def test_a_cache_is_called_a_cache(site: Path) -> None:
+    assert b2ct(site, "cache1", "node3").stdout.splitlines()[1].split()[:2] == [
+        "cache1.preseed",
+        "cache",
+    ]
+    (row,) = json.loads(b2ct(site, "cache1", "--json").stdout)
+    assert (row["roles"], row["kind"]) == (["cache"], "control")
+
+
 def test_diff_tells_what_a_change_of_the_site_changes(site: Path, tmp_path: Path) -> None:
     out = tmp_path / "out"
     b2ct(site, "-o", out)

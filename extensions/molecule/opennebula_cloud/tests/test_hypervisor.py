@@ -38,7 +38,7 @@ def node2(machine):
 
 def test_a_trial_machine_lets_b2ct_in(node2):
     """Each step of `b2ct vm try` is done: from the scheduler to ssh with a key of the context."""
-    argv = ["b2ct", "vm", "try", str(SITE), "--template", "small", "--limit", "900", "--json"]
+    argv = ["b2ct", "vm", "try", str(SITE), "--template", "small", "--timeout", "900", "--json"]
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     print(json.dumps(json.loads(done.stdout)["steps"]))

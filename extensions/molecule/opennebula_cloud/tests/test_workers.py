@@ -54,7 +54,7 @@ def test_the_workers_user_sees_what_dirac_needs():
 @only_real
 def test_a_trial_machine_comes_as_far_as_the_drivers_pretend():
     """It is placed, copied and started; then nothing answers, and it is removed."""
-    told = b2ct("vm", "try", str(SITE), "--template", "machine", "--limit", "45")
+    told = b2ct("vm", "try", str(SITE), "--template", "machine", "--timeout", "45")
     assert [step["title"] for step in told["steps"]] == [
         "placed by the scheduler", "image copied", "started by the hypervisor",
     ]  # fmt: skip
