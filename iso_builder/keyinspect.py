@@ -15,6 +15,7 @@ from pathlib import Path
 from iso_builder import bootconfig
 from iso_builder.bootconfig import commandline
 from iso_builder.errors import MediaError
+from iso_builder.formats import refuse_newer
 from iso_builder.programs import run_limited, run_program
 
 _SECTOR = 512
@@ -217,6 +218,7 @@ def _manifest(volume: _Volume, lower: dict[str, str]) -> tuple[dict[str, str], t
         return {}, ()
     try:
         manifest = json.loads(volume.read(lower[_MANIFEST]))
+        refuse_newer(manifest, f"the manifest {_MANIFEST} on the key")
         kickstarts = dict(manifest["kickstarts"])
         images = tuple(map(str, manifest.get("images", ())))
     except (ValueError, KeyError, TypeError, AttributeError):

@@ -23,6 +23,7 @@ from b2ct.base.catalogue import BaseKind
 from b2ct.base.checksums import sha256_of
 from b2ct.errors import B2ctError
 from iso_builder.atomic import atomic_output
+from iso_builder.formats import refuse_newer
 from iso_builder.progress import Progress, silent
 
 
@@ -79,6 +80,7 @@ class Record:
     verified_at: str
     proof: str | None = None
     signed_at: datetime | None = None
+    format: int = 1
 
     @property
     def verified_by(self) -> str:
@@ -92,6 +94,12 @@ class Record:
 
 
 _RECORD: TypeAdapter[Record] = TypeAdapter(Record)
+
+
+def _read(path: Path) -> Record:
+    text = path.read_bytes()
+    refuse_newer(text, path, B2ctError)
+    return _RECORD.validate_json(text)
 
 
 def now() -> str:
@@ -132,7 +140,7 @@ class Store:
         readable: list[Record] = []
         for path in sorted(self._records.glob("*.json")):
             try:
-                readable.append(_RECORD.validate_json(path.read_bytes()))
+                readable.append(_read(path))
             except (OSError, ValidationError):
                 continue
         return tuple(sorted(readable, key=lambda record: record.verified_at, reverse=True))
@@ -148,13 +156,14 @@ class Store:
     def by_path(self, path: Path) -> Record | None:
         """Return the record of a file or folder."""
         try:
-            return _RECORD.validate_json(self._record_file(path.resolve()).read_bytes())
+            return _read(self._record_file(path.resolve()))
         except (OSError, ValidationError):
             return None
 
     def save(self, record: Record, documents: Documents | None = None) -> Record:
         """Write a record and the documents that prove it; return the record as written."""
         path = self._record_file(Path(record.path))
+        self.by_path(Path(record.path))  # refuses to replace the record of a newer b2ct
         self._make(self._records)
         if documents:
             proof = self._records / path.stem

@@ -17,6 +17,13 @@ from typing import Any, TypedDict
 
 Receipts = dict[str, dict[str, Any]]
 
+#: A text, because b2ct 0.2.0 looks into every value of the file, and fails at a number.
+FORMAT = "1"
+
+
+class NewerError(Exception):
+    """A file has another format, which is the argument."""
+
 
 class Unfinished(TypedDict):
     """What a run that did not end has done in a stage."""
@@ -29,7 +36,18 @@ class Unfinished(TypedDict):
 
 
 def answer(request: dict[str, Any]) -> dict[str, Any]:
-    """Carry out a request; ``file`` is where the receipts are, ``do`` one of the functions."""
+    """Carry out a request; ``file`` is where the receipts are, ``do`` one of the functions.
+
+    If a newer b2ct has written them, nothing is changed, and the answer is their ``format``.
+    """
+    try:
+        return carry_out(request)
+    except NewerError as error:
+        return {"format": error.args[0]}
+
+
+def carry_out(request: dict[str, Any]) -> dict[str, Any]:
+    """Return the answer to a request."""
     file = Path(request["file"])
     if request["do"] == "read":
         return {**about_host(), "receipts": checked(read(file))}
@@ -55,7 +73,7 @@ def answer(request: dict[str, Any]) -> dict[str, Any]:
                 if receipts.pop(role, None) == run and receipt["hash"]:
                     files = {path: state(path) for path in receipt["files"]}
                     receipts[role] = {"hash": receipt["hash"], "files": files}
-        write(file, receipts)
+        write(file, {"format": FORMAT, **receipts})
         os.fsync(folder)
     finally:
         os.close(folder)
@@ -138,10 +156,15 @@ def read(file: Path) -> Receipts:
         receipts = json.loads(text(file) or "{}")
     except ValueError:
         return {}
-    return receipts if isinstance(receipts, dict) else {}
+    if not isinstance(receipts, dict):
+        return {}
+    found = receipts.pop("format", FORMAT)
+    if str(found) != FORMAT:
+        raise NewerError(found)
+    return receipts
 
 
-def write(file: Path, receipts: Receipts) -> None:
+def write(file: Path, receipts: dict[str, Any]) -> None:
     """Replace the receipts, so that they are whole after a power failure, too."""
     part = file.with_suffix(".part")
     handle = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)

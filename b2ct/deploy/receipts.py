@@ -23,10 +23,12 @@ from b2ct import __version__
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
 from b2ct.deploy.stages import PRECHECK, StageRole, stage_roles
+from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite
 from b2ct.model.lines import TABLE
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import ANSWER_S, RemoteHosts
+from iso_builder.formats import refuse_newer
 
 #: Where a host keeps its receipts.
 FILE: Final = "/var/lib/b2ct/receipts.json"
@@ -233,6 +235,8 @@ class Receipts:
             commands[name] = shlex.join([program, "-c", inspect.getsource(on_host), text])
         results = self._remote.run_each(commands, timeout_s)
         answers = {name: json.loads(done.text) for name, done in results.items() if not done.code}
+        for name, answer in answers.items():
+            refuse_newer(answer, f"{FILE} on {name}", B2ctError)
         return answers, {name: done.reason for name, done in results.items() if done.code}
 
 

@@ -34,6 +34,7 @@ from b2ct.base.signature import SignatureError
 from b2ct.errors import B2ctError
 from b2ct.image.minisign import key_id, verify
 from b2ct.image.store import MANIFESTS, Image, Kind, Manifest
+from iso_builder.formats import refuse_newer
 from iso_builder.progress import Progress
 
 SIGNATURE: Final = "SHA256SUMS.minisig"
@@ -206,6 +207,7 @@ def system_sha256(manifest: Manifest) -> str:
 
 def _manifest(text: bytes, origin: str) -> Manifest | None:
     """Return a manifest; None for a kind of image that only a newer b2ct knows."""
+    refuse_newer(text, origin, B2ctError)
     try:
         if _ANY_MANIFEST.validate_json(text).kind not in set(Kind):
             return None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
@@ -14,6 +15,7 @@ from b2ct.image.store import Image, images, images_folder
 from b2ct.model import Site
 from b2ct.model.cloud import is_published
 from iso_builder.atomic import atomic_output
+from iso_builder.formats import refuse_newer
 
 
 @dataclass(frozen=True)
@@ -28,9 +30,12 @@ class Publisher:
     signed_at: datetime
     revoked: dict[str, str] = field(default_factory=dict)
     read_at: datetime | None = None
+    #: In each entry, because b2ct 0.2.0 takes every key of the file for a publisher.
+    format: int = 1
 
 
 _PUBLISHERS: TypeAdapter[dict[str, Publisher]] = TypeAdapter(dict[str, Publisher])
+_ANY_FORMAT: TypeAdapter[dict[str, Any]] = TypeAdapter(dict[str, Any])
 
 
 def publishers() -> dict[str, Publisher]:
@@ -39,7 +44,10 @@ def publishers() -> dict[str, Publisher]:
     :raises B2ctError: the file is damaged; without it, revoked images would be used again.
     """
     try:
-        return _PUBLISHERS.validate_json(_file().read_bytes())
+        text = _file().read_bytes()
+        for part in (text, *_ANY_FORMAT.validate_json(text).values()):
+            refuse_newer(part, _file(), B2ctError)
+        return _PUBLISHERS.validate_json(text)
     except FileNotFoundError:
         return {}
     except (OSError, ValidationError) as error:

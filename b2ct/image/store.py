@@ -14,6 +14,7 @@ from b2ct.base.checksums import sha256_of
 from b2ct.base.store import Store
 from b2ct.errors import B2ctError
 from b2ct.model import Release
+from iso_builder.formats import refuse_newer
 from iso_builder.progress import Progress, silent
 
 SYSTEM = "system.squashfs"
@@ -63,6 +64,7 @@ class Manifest:
     published: str = ""
     revoked: str = ""
     md5: str = ""
+    format: int = 1
 
 
 MANIFESTS = TypeAdapter(Manifest)
@@ -127,7 +129,9 @@ def images() -> tuple[Image, ...]:
     found = []
     for path in images_folder().glob(f"*/{MANIFEST}"):
         try:
-            found.append(Image(path.parent, MANIFESTS.validate_json(path.read_bytes())))
+            text = path.read_bytes()
+            refuse_newer(text, path, B2ctError)
+            found.append(Image(path.parent, MANIFESTS.validate_json(text)))
         except (OSError, ValidationError):
             continue
     return tuple(sorted(found, key=lambda image: image.manifest.date, reverse=True))

@@ -11,6 +11,7 @@ from typing import Any, Final
 from b2ct.errors import B2ctError
 from b2ct.process import Process
 from iso_builder.atomic import atomic_output
+from iso_builder.formats import refuse_newer
 
 RUNNING_FILE: Final = "lab.json"
 KEEPER_FILE: Final = "keeper.json"
@@ -75,6 +76,8 @@ def read(folder: Path) -> Running | None:
     """Return the lab of a folder; None if there is none, or it was not completed."""
     try:
         data = json.loads((folder / RUNNING_FILE).read_text(encoding="utf-8"))
+        refuse_newer(data, folder / RUNNING_FILE, B2ctError)
+        data.pop("format", None)  # format 1 is written without it: b2ct 0.2.0 refuses other keys
         guests = tuple(_guest(guest) for guest in data.pop("guests"))
         segments = tuple(tuple(names) for names in data.pop("segments"))
         gateway = tuple(data.pop("gateway", ()))

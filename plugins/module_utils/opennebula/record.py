@@ -62,6 +62,12 @@ class Record:
         number = min(documents)
         try:
             body = json.loads(base64.b64decode(text_of(documents[number], "TEMPLATE/RECORD")))
+            if "format" in body and body["format"] != 1:
+                raise OneError(
+                    f"the document {number}, in which b2ct records what it has made, was written"
+                    f" by a newer b2ct: it has format {body['format']}",
+                    "update b2ct",
+                )
             return cls(set(map(tuple, body["made"])), body["coming"], set(body["locked"]), number)
         except (ValueError, KeyError, TypeError):
             raise OneError(
@@ -73,7 +79,8 @@ class Record:
     def write(self) -> Step:
         """Return the one call that stores the record."""
         body = {"made": sorted(self.made), "coming": self.coming, "locked": sorted(self.locked)}
-        text = f'RECORD="{base64.b64encode(json.dumps(body).encode()).decode()}"'
+        marked = {"format": 1, **body}
+        text = f'RECORD="{base64.b64encode(json.dumps(marked).encode()).decode()}"'
         words = "record what b2ct makes"
         if self.number is None:
             return Step(words, "one.document.allocate", (f'NAME="b2ct"\n{text}', RECORD_TYPE))

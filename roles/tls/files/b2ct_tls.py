@@ -34,6 +34,8 @@ SERVICES = Path(os.environ.get("B2CT_TLS_SERVICES", "/etc/b2ct/tls"))
 AUTHORITY = Path(os.environ.get("B2CT_TLS_AUTHORITY", "/etc/b2ct/ca"))
 PUBLISHED = Path(os.environ.get("B2CT_TLS_PUBLISHED", "/var/lib/b2ct/tls"))
 DAY = 86400
+#: Of the authority's folder, in its file ``format``; a folder without that file has format 1.
+FORMAT = "1"
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 _DNS = re.compile(r"(?:\*\.)?[A-Za-z0-9-]+(?:\.[A-Za-z0-9-]+)*")
 _PEM = re.compile(r"-----BEGIN CERTIFICATE-----\n.+?\n-----END CERTIFICATE-----\n?", re.DOTALL)
@@ -82,9 +84,15 @@ def write(path: Path, text: str, mode: int, owner: str = "root", group: str = "r
 
 @contextlib.contextmanager
 def locked(folder: Path) -> Iterator[None]:
-    """Lock a folder, so that only one process at a time changes it."""
+    """Lock a folder, so that only one process at a time changes it; refuse a newer format."""
     with (folder / ".lock").open("w") as stream:
         fcntl.flock(stream, fcntl.LOCK_EX)
+        marker = folder / "format"
+        found = marker.read_text(errors="replace").strip() if marker.exists() else FORMAT
+        if found != FORMAT:
+            raise TlsError(
+                f"{folder} was written by a newer b2ct: it has format {found[:20]!r}; update b2ct"
+            )
         yield
 
 
@@ -197,6 +205,7 @@ def make_authority(options: argparse.Namespace) -> dict[str, Any]:
         if current and limits_of(current) == limits_of(text):
             return {"changed": False, "certificate": current}
         if not options.check:
+            write(AUTHORITY / "format", f"{FORMAT}\n", 0o644)
             write(certificate, text, 0o644)
     return {"changed": True, "certificate": text}
 

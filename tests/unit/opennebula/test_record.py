@@ -190,6 +190,9 @@ def test_a_users_document_is_not_the_record(site: Site) -> None:
         eve.call("one.document.update", int(record.findtext("ID", "")), 'RECORD=""', 0)
     site.client.call("one.document.update", int(record.findtext("ID", "")), 'RECORD="e30="', 0)
     assert "is damaged" in site.refusal()
+    newer = 'RECORD="eyJmb3JtYXQiOjJ9"'  # {"format":2}
+    site.client.call("one.document.update", int(record.findtext("ID", "")), newer, 0)
+    assert "by a newer b2ct: it has format 2" in site.refusal()
 
 
 def test_a_run_may_end_after_any_call(site: Site) -> None:
