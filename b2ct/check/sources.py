@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from b2ct.check.report import Report, short_list
-from b2ct.model import Family, Release, Role, Site
+from b2ct.model import Family, Release, Site
 from b2ct.model.lines import LINES, NEWEST, is_newer_than_table, published_for
 from b2ct.model.sources import needs_opennebula, split_login
 from b2ct.yaml_path import YamlPath
@@ -74,17 +74,11 @@ def published(report: Report) -> None:
         hint = f"choose another release: this one has {', '.join(published_for(release))}"
         if common:
             hint = f'write version: "{common[-1]}", or choose another release'
-        # Subscribers have these packages. If only some hypervisors need them, the rest of the cloud
-        # works, so other commands still take the site.
-        partly = (
-            release.group in cloud.line.subscriber_systems
-            and set(names).isdisjoint(site.with_role(Role.CONTROL))
-            and set(names) < set(site.with_role(Role.HYPERVISOR))
-        )
         if cloud.has_own_repository:
             hint = f"check that your repository has them; if not, {hint}"
         possible = cloud.has_own_repository or is_newer_than_table(cloud.version)
-        say = report.note if possible else report.fault if partly else report.problem
+        # Files without a version are older than this rule, and must open: the precheck stops them.
+        say = report.note if possible or "version" not in cloud.model_fields_set else report.fault
         say(_VERSION, message, hint, depends_on=[*_RELEASES, ("opennebula", "repository")])
 
 

@@ -120,9 +120,7 @@ class _Reader:
             self._note(file, 0, f"cannot be read: {error.strerror}")
         except ProblemsError as error:
             problem = error.problems[0]
-            self._note(
-                file, 0, f"{problem.message}, so it is not checked", problem.hint
-            )
+            self._note(file, 0, f"{problem.message}, so it is not checked", problem.hint)
         except (yaml.YAMLError, ValueError, RecursionError) as error:
             # Not YAML's own message, which quotes the file: it may hold passwords.
             mark = getattr(error, "problem_mark", None)

@@ -37,7 +37,6 @@ class Line:
 
     name: str
     systems: tuple[str, ...]
-    subscriber_systems: tuple[str, ...]
     frontend_packages: tuple[str, ...]
     node_packages: tuple[str, ...]
     core_units: tuple[str, ...]

@@ -35,13 +35,6 @@ PLACES = [
         " Etc/UTC",
     ),
     Apple(
-        "opennebula_without_packages",
-        "  release: almalinux-9",
-        "  release: rocky-10\nopennebula:\n  version: '6.10' #!",
-        "opennebula.version: OpenNebula 6.10 has no public packages for Rocky Linux 10, the release"
-        ' of control1 and node1; write version: "7.4", or choose another release',
-    ),
-    Apple(
         "keyboard",
         "keyboard: it",
         "keyboard: uk #!",

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.errors import B2ctError, ProblemsError
+from b2ct.errors import B2ctError, Fault
 from b2ct.image.el_worker import worker_kickstart
 from b2ct.image.worker import RELEASE, build_worker
 from b2ct.inventory import Secret, inventory, needed_secrets
@@ -22,7 +22,7 @@ from iso_builder.progress import silent
 from tests.opennebula.build import PUBLISHED
 from tests.opennebula.content import CONFIGURATIONS, packages
 from tests.unit.cloud_sites import checked, write_site
-from tests.unit.site_texts import BASE, notes, told
+from tests.unit.site_texts import BASE, notes
 
 CURRENT = [release for release in RELEASES.values() if not release.legacy]
 EXAMPLE = Path(__file__).parents[2] / "inventories/example/site.yml"
@@ -69,7 +69,8 @@ def test_roles_and_precheck_use_what_the_vendor_publishes(
 ) -> None:
     content = text(release.id, f"version: '{version}'")
     if vendors_folder(release) not in PUBLISHED[version]:
-        (problem,) = told(tmp_path, content)
+        (tmp_path / "site.yml").write_text(content)
+        (problem,), _ = checked(tmp_path / "site.yml")
         assert f"OpenNebula {version} has no public packages for {release.title}," in problem
         better = re.search(r'write version: "(.*?)"', problem)[1]
         assert vendors_folder(release) in PUBLISHED[better]
@@ -105,8 +106,6 @@ def test_a_site_without_version_keeps_7_0(tmp_path: Path) -> None:
     assert load(tmp_path, BASE).opennebula.version == "7.0"
     (note,) = read_site(tmp_path).notes
     assert note.message == "opennebula.version: it is not set, so the site gets OpenNebula 7.0"
-    with pytest.raises(ProblemsError):
-        load(tmp_path, text("debian-13", ""))
 
 
 @pytest.mark.parametrize(
@@ -131,14 +130,15 @@ def test_what_may_exist_gets_a_note(cloud: str, note: str, tmp_path: Path) -> No
     ],
 )
 def test_what_does_not_exist_is_a_problem(cloud: str, problem: str, tmp_path: Path) -> None:
-    (found,) = about(told(tmp_path, text("debian-13", cloud)))
+    (tmp_path / "site.yml").write_text(text("debian-13", cloud))
+    (found,), _ = checked(tmp_path / "site.yml")
     assert problem in found
 
 
 def test_one_of_several_hypervisors_without_packages(tmp_path: Path) -> None:
     node = CACHE.replace("[cache]", "[hypervisor]")
     assert about(notes(tmp_path, text("debian-12", "version: '7.0'", nodes=node)))
-    assert about(told(tmp_path, text("debian-12", "version: '6.10'", nodes=node)))
+    assert about(notes(tmp_path, text("debian-12", "version: '6.10'", nodes=node)))
 
 
 def test_a_cache_needs_no_packages_of_opennebula(tmp_path: Path) -> None:
@@ -245,6 +245,14 @@ def test_a_pair_on_el_is_told_the_lines_for_elrepo(tmp_path: Path) -> None:
     assert hosts["node3"]["base_repositories"] == [], "apt cannot read it"
     found = notes(tmp_path, EXAMPLE.read_text().replace("      family: el\n", ""))
     assert any("both apt and dnf will read 'elrepo'" in one for one in found)
+
+
+def test_a_site_from_before_the_key_version_opens_with_a_note(tmp_path: Path) -> None:
+    content = text("debian-13", "database: sqlite")
+    (tmp_path / "site.yml").write_text(content)
+    found = read_site(tmp_path).notes
+    (note,) = [one for one in found if "7.0 has no public packages for Debian 13" in str(one)]
+    assert not isinstance(note, Fault)
 
 
 def test_one_hypervisor_without_packages_stops_only_check(tmp_path: Path) -> None:
