@@ -106,5 +106,5 @@ def change_with_kills(
         killed = deploy(site, *words, kill=(point, chance.random() / 2))
         assert len(killed) < len(whole)
         after = deploy(site, *words)
-        assert reloads(whole) <= reloads(killed + after)
+        assert reloads(whole) - reloads(killed + after) == set()
         assert state(hosts) ^ states[number % 2] == set()

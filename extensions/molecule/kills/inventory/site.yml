@@ -25,6 +25,7 @@ opennebula:
   repository: https://packages.scenario.example.org/repo
   gpg_key: https://packages.scenario.example.org/repo/repo2.key
   names: [cloud.scenario.example.org]
+  settings: {MANAGER_TIMER: 15}
 
 monitoring: {enabled: true}
 

@@ -18,7 +18,7 @@ IN_A_CHANGE, IN_THE_FIRST = 5, 15
 #: Changes that only a reload or a restart puts into force.
 EDITS = {
     "time_servers: [10.89.0.5]": "time_servers: [10.89.0.5, 10.89.0.6]",
-    "  names:": "  settings: {MANAGER_TIMER: 20}\n  names:",
+    "MANAGER_TIMER: 15": "MANAGER_TIMER: 20",
     "monitoring: {enabled: true}": "monitoring: {enabled: true, retention_days: 20}",
     "memory: 64MiB": "memory: 65MiB",
 }
