@@ -23,8 +23,8 @@ class Kind(StrEnum):
     VARIABLE = "variable"  # today's role
     GROUP = "group"
     TAG = "tag"
-    PYTHON = "Python name"  # the module, or module:Class
-    ARGUMENT = "Python argument"  # module:function
+    PYTHON = "Python name"  # module, module:Class or module:Enum.MEMBER; empty for a module
+    ARGUMENT = "Python argument"  # module:Class or module:Class.method
     EXTRA = "extra"
 
 
@@ -42,6 +42,10 @@ class OldName:
     new: str
     note: str = ""
     release: str = "0.1.0"
+    #: Of a JSON key: it is true where today's key has this value, else false.
+    equals: str | None = None
+    #: Of a variable: today's value in Jinja. Of arguments that were added: their values in Python.
+    value: str = ""
 
 
 def _variables(old_role: str, role: str, *names: str) -> tuple[OldName, ...]:
@@ -50,13 +54,68 @@ def _variables(old_role: str, role: str, *names: str) -> tuple[OldName, ...]:
     )
 
 
+def _answers(within: str) -> tuple[OldName, ...]:
+    return (
+        OldName(Kind.JSON_KEY, within, "answers", "error", equals=""),
+        OldName(Kind.JSON_KEY, within, "said", "error"),
+    )
+
+
+def _checks(area: str, test: str, *pairs: tuple[str, str]) -> tuple[OldName, ...]:
+    """Return rows for checks that have become cases of one test."""
+    return tuple(OldName(Kind.CHECK, area, f"test_{old}", f"{test}[{case}]") for old, case in pairs)
+
+
 _PAIR: Final = ("address", "nodes", "units", "volumes")
+_BOOT_TABLE: Final = ("own place noted anew", "boot table updated")
 
 OLD_NAMES: Final[tuple[OldName, ...]] = (
     # The command line
     OldName(Kind.OPTION, "deploy", "--resume", "", "every deployment skips what is done"),
     OldName(Kind.OPTION, "verify", "--workers", "--jobs", release="0.2.0"),
     OldName(Kind.OPTION, "vm try", "--limit", "--timeout", release="0.2.0"),
+    # JSON
+    OldName(Kind.JSON_KEY, "verify:hosts.*.checks.*", "words", "title"),
+    OldName(Kind.JSON_KEY, "plan:hosts.*.changes.*", "words", "description"),
+    OldName(Kind.JSON_KEY, "ha status:nodes.*", "answers", "error", equals=""),
+    OldName(Kind.JSON_KEY, "ha status:nodes.*", "waits", "engine", equals="activating"),
+    *_answers("san status:members.*"),
+    *_answers("fence status:devices.*"),
+    *_answers("fence status:sbd.*"),
+    OldName(Kind.JSON_KEY, "iso inspect", "ways", "boot_methods"),
+    OldName(Kind.JSON_KEY, "b2ct.cloud.events:items.*", "told", "arguments"),
+    OldName(Kind.JSON_VALUE, "base list:*.state", "here", "ready"),
+    OldName(Kind.JSON_VALUE, "base list:*.state", "not here", "not downloaded"),
+    OldName(Kind.JSON_VALUE, "iso verify:changes.*.change", *_BOOT_TABLE),
+    # Checks
+    OldName(Kind.CHECK, "cluster", "test_starts_with_the_machine", "test_starts_at_boot"),
+    OldName(Kind.CHECK, "squid", "test_logs_are_turned", "test_logs_are_rotated"),
+    *_checks(
+        "ha",
+        "test_pair",
+        ("copies_are_connected", "both copies of every volume are connected and up to date"),
+        ("group_is_whole", "address and volumes are together on one node"),
+        ("group_is_whole", "the services run on the active node only"),
+        ("heartbeat_sees_the_other_node", "the engine runs, and sees the other node on every link"),
+        ("the_other_node_can_be_fenced", "each node can fence the other one"),
+    ),
+    *_checks(
+        "san",
+        "test_member",
+        ("mounted", "the file system is mounted and writable"),
+        ("paths", "every disk is seen on all its paths"),
+        ("room", "there is free space for images"),
+        ("volume_group", "the volume group is whole and shared with its cluster"),
+    ),
+    *_checks(
+        "sbd",
+        "test_member",
+        ("disks", "its disks are those of the site, with their times"),
+        ("slots", "every member has an empty slot on each disk"),
+        ("watchdog_is_held", "its watchdog is armed"),
+        ("runs_with_the_cluster", "its daemon runs"),
+    ),
+    OldName(Kind.CHECK, "sbd", "test_runs_with_the_cluster", "test_starts_with_the_cluster"),
     # Ansible
     OldName(Kind.ROLE, "", "heartbeat", "pair_heartbeat"),
     OldName(Kind.ROLE, "", "control_ha", "pair_pacemaker"),
@@ -73,9 +132,38 @@ OLD_NAMES: Final[tuple[OldName, ...]] = (
         "opennebula_frontend_host_failure",
         "opennebula_frontend_fenced_hosts",
         "a switch, not a list: false means no hosts, true the hosts that can be fenced",
+        # In an inventory without the list: all that have a fence device, but for the front-ends.
+        value="(opennebula_frontend_fenced_hosts or fence_nodes | default({})"
+        "\n| reject('in', [inventory_hostname] + opennebula_frontend_failover_hosts) | list)"
+        "\nif opennebula_frontend_host_failure | bool else []",
     ),
     # A site's own checks
     OldName(Kind.FIXTURE, "", "wanted", "variables"),
+    # Python
+    OldName(Kind.PYTHON, "", "b2ct.inventory.ports", "b2ct.model.service"),
+    OldName(Kind.PYTHON, "iso_builder.bootconfig.model", "plain", "printable_title"),
+    OldName(Kind.PYTHON, "iso_builder.bootconfig.model", "superfluous", "duplicate_checks"),
+    OldName(Kind.PYTHON, "iso_builder.inspection", "BootWay", "BootMethod"),
+    OldName(Kind.PYTHON, "iso_builder.inspection:IsoReport", "ways", "boot_methods"),
+    OldName(Kind.PYTHON, "iso_builder.mediacheck", "sum_up", "compute_implant"),
+    OldName(Kind.PYTHON, "iso_builder.sparse", "between", "gaps_between"),
+    OldName(Kind.PYTHON, "iso_builder.verification:FileChange", "is_meant", "is_expected"),
+    OldName(
+        Kind.PYTHON,
+        "iso_builder.verification:Change.BOOT",
+        *_BOOT_TABLE,
+        "`Change(text)` takes both; the member's value is today's",
+    ),
+    OldName(Kind.ARGUMENT, "b2ct.lab.lab:Lab.run", "typed", "stdin"),
+    OldName(Kind.ARGUMENT, "iso_builder.inspection:IsoReport", "ways", "boot_methods"),
+    OldName(
+        Kind.ARGUMENT,
+        "iso_builder.devices:BlockDevice",
+        "",
+        "slot, by_path",
+        "a call without both gets empty ones",
+        value='slot="", by_path=()',
+    ),
     # The package
     OldName(Kind.EXTRA, "", "test", "--group test"),
 )

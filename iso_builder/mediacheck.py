@@ -156,3 +156,7 @@ def check_medium(image: Image, *, progress: Progress = silent) -> CheckState:
     expected = compute_implant(image, progress=progress)
     same = implant.md5 == expected.md5 and implant.fragments in ("", expected.fragments)
     return CheckState.VALID if same else CheckState.WRONG
+
+
+# Written by tools/old-names: change b2ct/old_names.py.
+sum_up = compute_implant

@@ -11,6 +11,7 @@ import resource
 import shutil
 import signal
 import subprocess
+import threading
 from collections.abc import Mapping, Sequence
 from typing import BinaryIO, Final
 
@@ -43,14 +44,18 @@ def run_program(
     *,
     content: bytes = b"",
     files: Sequence[int] = (),
+    limit_s: float | None = None,
 ) -> str:
     """Run a program in the C locale and return what it wrote to standard output.
 
     :param content: what it reads from standard input.
     :param files: open files that it inherits, under the same numbers.
+    :param limit_s: seconds on the clock after which it counts as hanging.
     :raises MediaError: if it is not installed, fails (with its last messages), or does not finish.
     """
-    output = run_limited(argv, environment, _LARGEST_OUTPUT + 1, content=content, files=files)
+    output = run_limited(
+        argv, environment, _LARGEST_OUTPUT + 1, content=content, files=files, limit_s=limit_s
+    )
     if len(output) > _LARGEST_OUTPUT:
         raise MediaError(
             f"{argv[0]} did not finish: it wrote more than {_LARGEST_OUTPUT >> 20} MiB", _DAMAGED
@@ -65,6 +70,7 @@ def run_limited(
     *,
     content: bytes = b"",
     files: Sequence[int] = (),
+    limit_s: float | None = None,
 ) -> bytes:
     """Run a program as :func:`run_program` does, and end it after ``most`` bytes of output."""
     path = os.environ.get("PATH", os.defpath) + _SYSTEM_FOLDERS
@@ -79,23 +85,37 @@ def run_limited(
             pass_fds=files,
         ) as running:
             assert running.stdout is not None
+            late = threading.Event()
+            timer = threading.Timer(limit_s or 0, _end, (running, late))
             try:
+                if limit_s is not None:
+                    timer.start()
                 with contextlib.suppress(ProcessLookupError):
                     _, most_s = resource.getrlimit(resource.RLIMIT_CPU)
                     if most_s == resource.RLIM_INFINITY or most_s > _CPU_LIMIT_S:
                         most_s = _CPU_LIMIT_S
                     resource.prlimit(running.pid, resource.RLIMIT_CPU, (most_s, most_s))
                 output = running.stdout.read(most)
+                if len(output) == most:
+                    running.kill()
+                    return output
+                running.wait()
             except BaseException:
                 running.kill()
                 raise
-            if len(output) == most:
-                running.kill()
-                return output
+            finally:
+                timer.cancel()
+        if late.is_set():
+            raise MediaError(f"{argv[0]} did not end within {limit_s:g} seconds", _DAMAGED)
         if running.returncode != 0:
             errors.seek(0)
             raise _failure(argv[0], running.returncode, errors.read() or output)
     return output
+
+
+def _end(running: subprocess.Popen[bytes], late: threading.Event) -> None:
+    late.set()
+    running.kill()
 
 
 def _find(name: str, path: str) -> str:

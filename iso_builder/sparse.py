@@ -189,3 +189,7 @@ def copy_and_sum(
     implant = digest.implant()
     write_all(part, implant.area(), area_offset(volume.descriptor))
     return implant
+
+
+# Written by tools/old-names: change b2ct/old_names.py.
+between = gaps_between

@@ -34,7 +34,7 @@
   tags: [opennebula]
   roles:
     - role: b2ct.cloud.pair_pacemaker
-      tags: [pair_pacemaker]
+      tags: [pair_pacemaker, control_ha]
 
 - name: Set up the hypervisors
   hosts: hypervisor

@@ -13,6 +13,7 @@ from click.shell_completion import CompletionItem
 from b2ct.commands import _complete
 from b2ct.load import VaultOptions
 from b2ct.model.types import parse_size
+from b2ct.old_names import Kind, old_names
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 
@@ -169,3 +170,16 @@ def stage_options(command: _Command) -> _Command:
         shell_complete=_complete.stages,
         help="Run only this stage; may be given several times.",
     )(limited)
+
+
+def old_flags(name: str) -> Callable[[_Command], _Command]:
+    """Let a command accept, and ignore, the flags that it no longer needs."""
+
+    def add(command: _Command) -> _Command:
+        for row in old_names(Kind.OPTION, name):
+            if not row.new:
+                flag = click.option(row.old, is_flag=True, hidden=True, expose_value=False)
+                command = flag(command)
+        return command
+
+    return add

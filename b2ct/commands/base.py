@@ -9,6 +9,7 @@ from typing import TypeVar
 
 import click
 
+from b2ct.aliases import with_old_keys
 from b2ct.base.catalogue import (
     Entry,
     FileEntry,
@@ -100,7 +101,8 @@ def list_command(as_json: bool) -> None:
     """
     lines = listing(load_catalogue(), Store())
     if as_json:
-        click.echo(json.dumps([_listing_data(line) for line in lines], indent=2))
+        rows = with_old_keys("base list", [_listing_data(line) for line in lines])
+        click.echo(json.dumps(rows, indent=2))
         return
     rows = [("ID", "STATE", "MEDIUM", "VERIFIED BY"), *(_row(line) for line in lines)]
     click.echo("\n".join(aligned(rows)))

@@ -11,7 +11,13 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._options import login_options, site_argument, stage_options, vault_options
+from b2ct.commands._options import (
+    login_options,
+    old_flags,
+    site_argument,
+    stage_options,
+    vault_options,
+)
 from b2ct.console import human_count, human_time
 from b2ct.deploy.stages import STAGES
 from b2ct.load import VaultOptions
@@ -24,6 +30,7 @@ from b2ct.remote.fleet import Login
 @click.option("--full", is_flag=True, help="Also run roles for which nothing has changed.")
 @click.option("--json", "as_json", is_flag=True, help="Report as JSON, one object per line.")
 @click.option("-v", "--verbose", count=True, help="Log more of Ansible's output.")
+@old_flags("deploy")
 @login_options
 @vault_options
 def command(

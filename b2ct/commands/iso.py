@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from b2ct.aliases import with_old_keys
 from b2ct.commands import _complete
 from b2ct.commands._media import base_option, media_options, report_made
 from b2ct.commands._options import site_argument, vault_options
@@ -111,7 +112,7 @@ def inspect_command(iso: Path, *, full: bool, as_json: bool) -> None:
     with ProgressPrinter(as_json=as_json) as progress:
         report = inspect_iso(iso, full=full, progress=progress)
     if as_json:
-        click.echo(json.dumps(asdict(report), indent=2, default=str))
+        click.echo(json.dumps(with_old_keys("iso inspect", asdict(report)), indent=2, default=str))
     else:
         click.echo("\n".join(_lines(report)))
     _complain(iso, report.problems, "build it again, or download the base again")
@@ -144,7 +145,7 @@ def verify_command(iso: Path, *, base: str, as_json: bool) -> None:
     with ProgressPrinter(as_json=as_json) as progress:
         report = verify_against_base(iso, resolve_base(base, progress).path, progress=progress)
     if as_json:
-        click.echo(json.dumps(asdict(report), indent=2, default=str))
+        click.echo(json.dumps(with_old_keys("iso verify", asdict(report)), indent=2, default=str))
     else:
         click.echo("\n".join(_comparison(report)))
     _complain(iso, report.problems, "it was not built from this base, or it is damaged")

@@ -12,6 +12,7 @@ import os
 import platform
 import stat
 import sys
+import time
 from pathlib import Path
 from typing import Any, TypedDict
 
@@ -72,7 +73,7 @@ def carry_out(request: dict[str, Any]) -> dict[str, Any]:
                 # If another run has begun this role since, nobody knows what it has left.
                 if receipts.pop(role, None) == run and receipt["hash"]:
                     files = {path: state(path) for path in receipt["files"]}
-                    receipts[role] = {"hash": receipt["hash"], "files": files}
+                    receipts[role] = {"hash": receipt["hash"], "files": files, "time": time.time()}
         write(file, {"format": FORMAT, **receipts})
         os.fsync(folder)
     finally:
@@ -119,10 +120,11 @@ def about_host() -> dict[str, Any]:
 
 
 def checked(receipts: Receipts) -> Receipts:
-    """Return the hash of each receipt, and the first file that is not as the role left it."""
+    """Return hash and time of each receipt, and the first file that is not as the role left it."""
     return {
         role: {
             "hash": receipt["hash"],
+            "time": receipt.get("time", 0),
             "changed": next((p for p, was in receipt["files"].items() if state(p) != was), ""),
         }
         for role, receipt in receipts.items()

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from textwrap import indent
 
+from b2ct.aliases import with_old_keys
 from b2ct.console import human_count
 from b2ct.deploy.plan import Change, Plan, Risk
 from b2ct.deploy.stages import PRECHECK
@@ -92,7 +93,7 @@ def json_text(plan: Plan) -> str:
         "unknown": [asdict(found) for found in plan.unknown if not found.host],
         **report.as_json(plan.leftovers, plan.not_searched),
     }
-    return json.dumps(shown, indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(with_old_keys("plan", shown), indent=2, ensure_ascii=False) + "\n"
 
 
 def _row(change: Change) -> dict[str, object]:

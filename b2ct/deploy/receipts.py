@@ -14,6 +14,7 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
@@ -173,6 +174,16 @@ class Receipts:
                 if mine
             }
         )
+
+    def last_run(self, stage: str) -> datetime:
+        """Return when a role of a stage last ran, by the hosts' clocks; now, if it has no work."""
+        times = [
+            answer["receipts"][str(role)]["time"]
+            for role in stage_roles(stage)
+            for answer in self._answers.values()
+            if str(role) in answer["receipts"]
+        ]
+        return datetime.fromtimestamp(max(times), UTC) if times else datetime.now(UTC)
 
     def miss_a_host(self) -> None:
         """Write no more receipts of roles that depend on other hosts: one of them is missing."""

@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from typing import IO, Final, Protocol
 
@@ -54,6 +55,8 @@ class StageEnd:
     skipped: bool = False
     #: What the stage went on without: nodes that are left out from now on, and parts of its work.
     unfinished: tuple[Failure, ...] = ()
+    #: When a skipped stage last had something to do.
+    done_before: datetime | None = None
 
     @property
     def good(self) -> bool:
@@ -105,7 +108,8 @@ class Runner:
     def stage(self, stage: str) -> StageEnd:
         """Run one stage, and report its progress to the view."""
         if self._nothing_due(stage):
-            end = StageEnd(stage, 0.0, skipped=True)
+            done = self.receipts.last_run(stage) if self.receipts else None
+            end = StageEnd(stage, 0.0, skipped=True, done_before=done)
             self.view.ended(end)
             return end
         begun = time.monotonic()

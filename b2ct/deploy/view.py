@@ -223,6 +223,7 @@ class Json(View):
             seconds=round(end.seconds, 3),
             good=end.good,
             skipped=end.skipped,
+            done_before=end.done_before and end.done_before.isoformat(timespec="seconds"),
             failures=[
                 {"host": failed.host, "task": failed.task, "message": failed.message}
                 for failed in end.failures

@@ -25,6 +25,7 @@ from b2ct.lab.port import ask
 from b2ct.lab.qemu import PORT, QMP
 from b2ct.lab.running import Running, RunningGuest
 from b2ct.process import Process, tied
+from iso_builder import aliases
 from iso_builder.progress import Progress
 
 #: Time limit for a boot; an emulated machine on a busy host takes minutes.
@@ -359,3 +360,7 @@ def _host_key(guest: RunningGuest) -> str:
         f"{guest.name} is installed, but does not answer over ssh",
         f"see its console: {guest.folder}/console.log",
     )
+
+
+# Written by tools/old-names: change b2ct/old_names.py.
+aliases.old_argument(Lab, "run", "typed", "stdin")

@@ -27,6 +27,15 @@ class Ports:
     sources: Sequence[str]
     protocol: Literal["tcp", "udp", "sctp", "vrrp", "igmp"] = "tcp"
 
+    def as_rule(self) -> dict[str, Any]:
+        """Return it as an element of ``base_firewall_rules``."""
+        return {
+            "name": self.name,
+            "protocol": self.protocol,
+            "ports": [str(port) for port in self.ports],
+            "sources": list(self.sources),
+        }
+
 
 @dataclass(frozen=True)
 class Secret:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from b2ct.aliases import with_old_keys
 from b2ct.errors import B2ctError
 from b2ct.operate import sbd
 from b2ct.operate.cluster import ClusterMembers
@@ -58,7 +59,7 @@ class FenceStatus:
 
     def as_json(self) -> dict[str, Any]:
         """Return it as JSON's types."""
-        return {**asdict(self), "good": not self.problems}
+        return with_old_keys("fence status", {**asdict(self), "good": not self.problems})
 
     def as_text(self) -> str:
         """Return it in words."""
@@ -151,12 +152,14 @@ def status(
     progress("querying the devices", len(devices), len(devices))
     switch = members.run(speaker, "crm_attribute --query --name stonith-enabled --quiet")
     enabled = None if switch.error else switch.text == "true"
-    found = FenceStatus(members.site.site.name, enabled, tuple(answers), sbd.status(members, names))
+    judged = tuple(
+        replace(one, problems=tuple(sbd.problems(members.site, one)))
+        for one in sbd.status(members, names)
+    )
+    found = FenceStatus(members.site.site.name, enabled, tuple(answers), judged)
     problems = [problem for check in CHECKS.values() for problem in check(found)]
     # Several members report the same problem of a disk.
-    problems += dict.fromkeys(
-        problem for one in found.sbd for problem in sbd.problems(members.site, one)
-    )
+    problems += dict.fromkeys(problem for one in judged for problem in one.problems)
     return replace(found, problems=tuple(problems))
 
 

@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass
 from functools import cached_property
 from typing import Any, Final
 
+from b2ct.aliases import with_old_keys
 from b2ct.operate.pair_nodes import NodeStatus, PairNodes, question, read
 
 #: The state of a copy that has all data.
@@ -48,7 +49,7 @@ class PairStatus:
 
     def as_json(self) -> dict[str, Any]:
         """Return it as JSON's types."""
-        return {
+        report = {
             "site": self.site,
             "engine": self.engine,
             "address": self.address,
@@ -57,6 +58,7 @@ class PairStatus:
             "problems": list(self.problems),
             "nodes": {node.name: asdict(node) for node in self.nodes},
         }
+        return with_old_keys("ha status", report)
 
     def as_text(self) -> str:
         """Return it as text, with the problems."""

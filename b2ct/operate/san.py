@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
+from b2ct.aliases import with_old_keys
 from b2ct.model import San, SanDriver, Site, format_size
 from b2ct.operate.cluster import ClusterMembers
 from b2ct.remote.hosts import CommandResult, in_sections, sections
@@ -56,7 +57,7 @@ class SanStatus:
 
     def as_json(self) -> dict[str, Any]:
         """Return it as JSON's types."""
-        return {**asdict(self), "good": not self.problems}
+        return with_old_keys("san status", {**asdict(self), "good": not self.problems})
 
     def as_text(self) -> str:
         """Return it in words."""

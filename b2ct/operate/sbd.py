@@ -60,6 +60,8 @@ class SbdStatus:
     software: bool = False
     armed: bool = False
     timeout: int = 0
+    #: What `b2ct fence status` has found wrong with it.
+    problems: tuple[str, ...] = ()
 
     def as_text(self) -> str:
         """Return it as one line."""

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from b2ct.errors import B2ctError
+from b2ct.old_names import Kind, renamed
 from b2ct.suggest import did_you_mean
 
 #: The folder of the checks that come with b2ct.
@@ -87,7 +88,12 @@ def _area(file: Path) -> Area:
             'add a line such as: GROUPS = ("all",)',
         )
     units = _names(file, "UNITS", constants["UNITS"])
-    return Area(name, file, groups, units, _names(file, "ROLES", constants["ROLES"]))
+    roles = _names(file, "ROLES", constants["ROLES"])
+    return Area(name, file, _today(Kind.GROUP, groups), units, _today(Kind.ROLE, roles))
+
+
+def _today(kind: Kind, names: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(renamed(kind).get(name, name) for name in names)
 
 
 def _constants(tree: ast.Module) -> dict[str, object]:

@@ -9,6 +9,7 @@ from dataclasses import asdict
 from textwrap import indent, wrap
 from xml.etree import ElementTree as Xml
 
+from b2ct.aliases import with_old_checks, with_old_keys
 from b2ct.console import human_count, human_time
 from b2ct.leftovers import report as leftovers
 from b2ct.operate.machine_report import step_lines
@@ -113,21 +114,22 @@ def json_text(report: Report) -> str:
                 "address": host.address,
                 "groups": host.groups,
                 "accepted": host.good,
-                "checks": [
-                    {
-                        key: round(value, 3) if isinstance(value, float) else value
-                        for key, value in asdict(check).items()
-                        if key not in ("host", "trials")
-                    }
-                    for check in host.checks
-                ],
+                "checks": with_old_checks([_row(check) for check in host.checks]),
             }
             for host in report.hosts
         ],
         **leftovers.as_json(report.leftovers, report.not_searched),
         "reach": [asdict(one) for one in report.reach],
     }
-    return json.dumps(shown, indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(with_old_keys("verify", shown), indent=2, ensure_ascii=False) + "\n"
+
+
+def _row(check: Check) -> dict[str, object]:
+    return {
+        key: round(value, 3) if isinstance(value, float) else value
+        for key, value in asdict(check).items()
+        if key != "host"
+    }
 
 
 #: Characters that are not allowed in XML 1.0, not even escaped.

@@ -184,3 +184,8 @@ def kernel_lines(entries: Iterable[MenuEntry]) -> set[int]:
 def with_default(entry: MenuEntry, is_default: bool) -> MenuEntry:
     """Return the entry with another default flag."""
     return replace(entry, is_default=is_default)
+
+
+# Written by tools/old-names: change b2ct/old_names.py.
+plain = printable_title
+superfluous = duplicate_checks

@@ -29,6 +29,8 @@ from typing import Any
 
 from ansible.plugins.callback import CallbackBase
 
+from b2ct.aliases import with_old_keys
+
 #: Arguments of modules that say what is changed; nothing else of them is passed on.
 _REPORTED_ARGUMENTS = ("dest", "path", "name", "unit", "state", "enabled", "src", "key", "regexp")
 _DIFF_LIMIT = 200_000
@@ -123,7 +125,7 @@ class CallbackModule(CallbackBase):
                 for part in _parts(found)
                 if part.get("changed") or status not in {"changed"}
             ]
-        self._write(**event)
+        self._write(**with_old_keys(self.CALLBACK_NAME, event))
 
     def _write(self, **event: Any) -> None:  # noqa: ANN401
         if self._descriptor is None:

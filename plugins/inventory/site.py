@@ -190,7 +190,7 @@ class InventoryModule(BaseInventoryPlugin):
             for parent in self.inventory.groups[new].parent_groups:
                 self.inventory.add_child(parent.name, old)
             for host in self.inventory.groups[new].hosts:
-                self.inventory.add_child(old, host.name)
+                self.inventory.add_host(host.name, group=old)
 
     def _set_variables(self, described: Inventory, path: str) -> None:
         """Set the variables, except those that the admin sets beside the site file.
@@ -209,8 +209,12 @@ class InventoryModule(BaseInventoryPlugin):
                 if key not in of_groups:
                     host.set_variable(key, _plain(value))
             for old, new in aliases.items():
-                if old in set_beside(host) or (old in of_groups and new not in of_groups):
+                nearest = set_beside(host) if {old, new} & set_beside(host) else of_groups
+                if old in nearest and new not in nearest:
                     host.set_variable(new, trust_as_template(f"{{{{ {old} }}}}"))
+                elif new in variables or new in nearest:
+                    # For playbooks that read the old name; and the role lets the old name win.
+                    host.set_variable(old, trust_as_template(f"{{{{ {new} }}}}"))
 
     def _set_beside(self, path: str, entity: Any) -> frozenset[str]:  # noqa: ANN401
         """Return the names of the variables that a group's or host's own files set."""

@@ -20,6 +20,7 @@ from pathlib import Path
 
 import yaml
 
+from b2ct.old_names import Kind, renamed
 from tests.containers import el, images
 from tests.containers.places import CACHE, ROOT, SCENARIOS
 from tests.containers.session import Session, SessionError, admin_public_key, remove_dead
@@ -167,6 +168,7 @@ def run(names: Sequence[str], workers: int, *, whole: bool) -> int:
 def roles_without_scenario() -> list[str]:
     """Give the roles that no scenario's converge.yml uses, itself or through playbooks/."""
     used = {role for name in scenarios() for role in roles(SCENARIOS / name)}
+    used |= {old for old, new in renamed(Kind.ROLE).items() if new in used}
     # Roles that other roles include are run with these.
     for file in (ROOT / "roles").rglob("*.yml"):
         used.update(re.findall(r"\bname: b2ct\.cloud\.(\w+)$", file.read_text(), re.M))

@@ -17,6 +17,7 @@ import yaml
 from b2ct.deploy.stages import STAGES
 from b2ct.load import read_site
 from b2ct.load.document import parse
+from b2ct.old_names import Kind, renamed
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
@@ -64,7 +65,7 @@ def test_every_role_is_told_with_its_stage() -> None:
             role["role"].rpartition(".")[2] for play in plays for role in play.get("roles", ())
         }
         assert played <= known, f"roles.md misses a role of {stage}"
-    assert known == {role.name for role in (ROOT / "roles").iterdir()}
+    assert known | {*renamed(Kind.ROLE)} == {role.name for role in (ROOT / "roles").iterdir()}
 
 
 def test_pages_that_messages_name_exist() -> None:

@@ -20,7 +20,7 @@ from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS
 
 ROOT = Path(__file__).parents[2]
 #: Roles that nodes of EL never have: `b2ct check` refuses Heartbeat and Slurm's controller there.
-DEBIAN_ROLES = {"batch", "pair_heartbeat"}
+DEBIAN_ROLES = {"batch", "heartbeat", "pair_heartbeat"}
 #: Units that only Debian has, or that only Debian's roles use.
 DEBIAN_UNITS = {
     "chrony", "garb", "heartbeat", "munge", "nfs-server", "open-iscsi", "slurmctld", "ssh",

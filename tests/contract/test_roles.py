@@ -14,6 +14,7 @@ import yaml
 
 from b2ct.inventory import Secret, inventory
 from b2ct.load import load_site
+from b2ct.old_names import Kind, old_names
 
 ROOT = Path(__file__).resolve().parents[2]
 ROLES = sorted(path.name for path in (ROOT / "roles").iterdir() if path.is_dir())
@@ -90,6 +91,7 @@ def test_options_have_type_and_description(role: str) -> None:
         name
         for name, said in options(role).items()
         if name not in defaults(role) and not said.get("required")
+        if name not in {row.old for row in old_names(Kind.VARIABLE)}
     ]
     assert neither == [], "neither a default nor required: what does the role do without?"
 

@@ -58,3 +58,10 @@ def test_a_program_ends_with_b2ct_even_when_that_is_killed(tmp_path: Path) -> No
         caller.kill()
         caller.wait()
     until("it ended with its caller", lambda: not running.alive)
+
+
+def test_a_limit_on_the_clock() -> None:
+    assert run_program(["echo", "in time"], limit_s=600) == "in time\n"
+    for script in ("exec sleep 600", "exec sleep 600 >&-"):
+        with pytest.raises(MediaError, match=r"sh did not end within 0\.05 seconds"):
+            run_program(["sh", "-c", script], limit_s=0.05)

@@ -20,6 +20,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.old_names import Kind, renamed
 from b2ct.verify.job import JOB, WARNING, Job
 
 
@@ -51,3 +52,20 @@ def job(pytestconfig: pytest.Config) -> Job:
 def warn(record_property: Callable[[str, object], None]) -> Callable[[str], None]:
     """Return a function that adds a warning to the report; the check still passes."""
     return partial(record_property, WARNING)
+
+
+def _old_fixture(old: str, new: str) -> object:
+    """Return a fixture with an old name. Checks that ask for it know the old variables."""
+
+    @pytest.fixture(scope="session", name=old)
+    def alias(request: pytest.FixtureRequest) -> object:
+        value = request.getfixturevalue(new)
+        if not isinstance(value, Mapping):
+            return value
+        names = renamed(Kind.VARIABLE).items()
+        return {then: value[now] for then, now in names if now in value} | dict(value)
+
+    return alias
+
+
+globals().update({old: _old_fixture(old, new) for old, new in renamed(Kind.FIXTURE).items()})

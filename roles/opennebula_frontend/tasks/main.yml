@@ -1,4 +1,7 @@
 ---
+- name: Take over variables with old names
+  ansible.builtin.import_tasks: old_names.yml
+
 - name: Load the variables of this distribution
   ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
 

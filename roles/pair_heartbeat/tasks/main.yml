@@ -1,4 +1,7 @@
 ---
+- name: Take over variables with old names
+  ansible.builtin.import_tasks: old_names.yml
+
 - name: Check the settings
   ansible.builtin.include_tasks: validate.yml
 

@@ -74,12 +74,13 @@ def test_only_what_has_changed_runs(b2ct: Run, scratch: Path, site: Path) -> Non
     assert (plan.exit_code, file.read_text()) == (3, "by hand\n"), plan.output
     assert told in plan.output
     assert "control1: nothing to change" in plan.stdout
-    repaired = b2ct("deploy", "--json")
+    repaired = b2ct("deploy", "--json", "--resume")
     assert told in repaired.stderr
     rows = [json.loads(line) for line in repaired.stdout.splitlines()]
     assert {row["host"] for row in rows if row["event"] == "result"} == {"node1"}
     ends = {row["stage"]: row["skipped"] for row in rows if row["event"] == "end"}
     assert [stage for stage, skipped in ends.items() if not skipped] == ["base"]
+    assert {row["stage"]: bool(row["done_before"]) for row in rows if row["event"] == "end"} == ends
     assert file.read_text() == f"one\ntwo\n{SECRET}\n"
 
     full = b2ct("deploy", "--full")

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -118,7 +119,10 @@ LINES = {
     "san": (("journals: 4", "journals: 5"), {"storage/san": "node1 node2"}),
     "fence": (
         ("username: b2ct", "username: admin"),
-        {"ha/fence": PAIR, "ha/cluster": PAIR, "opennebula/fence": PAIR},
+        # The old switch of the front-end's hook reads the fence devices.
+        dict.fromkeys(
+            ("ha/fence", "ha/cluster", "opennebula/fence", "opennebula/opennebula_frontend"), PAIR
+        ),
     ),
     "drbd": (("volumes:\n", "verify_day: Mon\n  volumes:\n"), {"ha/drbd": PAIR}),
     "pair_pacemaker": (
@@ -176,6 +180,13 @@ def test_nothing_runs_where_nothing_changed(again: Again) -> None:
     assert not any(due.values())
     (line,) = reasons(due, due | {role: {"node1": ""} for role in due})
     assert line.startswith("All roles are left out, because nothing has changed; --full ")
+
+
+def test_a_stage_knows_when_it_last_ran(machines: Machines, example: Fleet) -> None:
+    before = datetime.now(UTC)
+    deploy(machines, example)
+    after = datetime.now(UTC)
+    assert before <= Receipts(machines, example, b"key").last_run("base") <= after
 
 
 def test_group_vars_count(again: Again, tmp_path: Path) -> None:

@@ -1,0 +1,19 @@
+"""The place where release 0.1.0 had these names. Nothing in b2ct uses this module."""
+
+from __future__ import annotations
+
+from b2ct.model import Site
+from b2ct.model.service import Ports
+
+__all__ = ["Ports", "service_subnets", "site_subnets"]
+
+
+def service_subnets(site: Site) -> tuple[str, ...]:
+    """Return the subnets of the service network."""
+    return site.service_subnets
+
+
+def site_subnets(site: Site) -> tuple[str, ...]:
+    """Return the subnets of all networks."""
+    sides = (side for network in site.networks.values() for side in (network.ipv4, network.ipv6))
+    return tuple(str(side.subnet) for side in sides if side is not None)

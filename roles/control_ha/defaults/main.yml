@@ -1,0 +1,3 @@
+---
+# Written by tools/old-names: change b2ct/old_names.py.
+{}

@@ -1,0 +1,97 @@
+"""What each release offered, and what users stored with it, still works.
+
+To add a release, see docs/developers/developing.md, Releases and old names. The passwords and keys
+in tests/releases protect nothing.
+"""
+
+from __future__ import annotations
+
+import json
+import lzma
+import shutil
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from b2ct.cli import main
+from b2ct.load import VaultOptions
+from b2ct.remote.fleet import fleet
+from tests.releases.interface import HERE, RELEASES, interface, stored
+
+CORRECTED = stored(HERE / "corrections.txt")
+SITES = sorted(HERE.glob("*/sites/*"))
+each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
+
+
+@pytest.fixture(scope="module")
+def today() -> set[str]:
+    return interface()
+
+
+def b2ct(release: Path, *words: object) -> Result:
+    variables = {"B2CT_VAULT_PASSWORD_FILE": str(release / "vault-password.example")}
+    return CliRunner().invoke(main, [str(word) for word in words], env=variables)
+
+
+@each_release
+def test_its_interface_is_kept(release: Path, today: set[str]) -> None:
+    offered = stored(release / "interface.txt")
+    assert offered
+    assert sorted(offered - today - CORRECTED) == [], "keep it: see b2ct/old_names.py"
+
+
+def test_only_what_is_lost_is_listed_as_corrected(today: set[str]) -> None:
+    offered = {line for release in RELEASES for line in stored(release / "interface.txt")}
+    assert CORRECTED - (offered - today) == set()
+
+
+@pytest.mark.parametrize("site", SITES, ids=lambda path: f"{path.parts[-3]}-{path.name}")
+def test_its_sites_are_accepted(site: Path, tmp_path: Path) -> None:
+    done = b2ct(site.parents[1], "check", site)
+    assert done.exit_code == 0, done.output
+    if (site / "vault.yml").exists():
+        done = b2ct(site.parents[1], "kickstart", site, "control1", "-o", tmp_path)
+        assert done.exit_code == 0, done.output
+        assert "$6$" in "".join(file.read_text() for file in tmp_path.glob("control1*"))
+
+
+@each_release
+@pytest.mark.parametrize(("command", "name"), [("usb", "oemdrv.img"), ("iso", "oemdrv.iso")])
+def test_its_media_are_read(release: Path, command: str, name: str, tmp_path: Path) -> None:
+    (tmp_path / name).write_bytes(lzma.decompress((release / f"media/{name}.xz").read_bytes()))
+    done = b2ct(release, command, "inspect", tmp_path / name, "--json")
+    assert done.exit_code == 0, done.output
+    assert "OEMDRV" in done.stdout
+
+
+@each_release
+def test_its_group_vars_and_host_vars_count(release: Path) -> None:
+    (target,) = fleet(release / "sites/ha2/site.yml", ("control1",), VaultOptions()).targets
+    assert target.variables["pair_heartbeat_deadtime"] == 45
+    assert target.variables["base_updates"] is False
+    assert target.variables["heartbeat_address"] == "10.77.0.5/24", "own playbooks read it"
+
+
+def test_an_old_variable_does_not_undo_today_s(tmp_path: Path) -> None:
+    """The role takes the old one over, so that must have the value that wins."""
+    site = Path(shutil.copytree(HERE / "0.2.0/sites/ha2", tmp_path / "ha2"))
+    (site / "group_vars/ha.yml").write_text("heartbeat_deadtime: 30\n")
+    (target,) = fleet(site / "site.yml", ("control1",), VaultOptions()).targets
+    assert int(target.variables["heartbeat_deadtime"]) == 45
+
+
+@each_release
+def test_its_own_checks_run(release: Path, tmp_path: Path) -> None:
+    site = Path(shutil.copytree(release / "sites/ha2", tmp_path / "ha2"))
+    for file in site.glob("checks/*.txt"):  # so named that pytest does not collect them here
+        file.rename(file.with_suffix(""))
+    with (site / "group_vars/all.yml").open("a") as variables:
+        variables.write("ansible_connection: local\nansible_become: false\n")
+    report = tmp_path / "report.json"
+    done = b2ct(
+        release, "verify", site, "control1", "--only", "mine", "--only", "pair", "--json", report
+    )
+    assert done.exit_code == 0, done.output
+    checks = json.loads(report.read_text())["hosts"][0]["checks"]
+    assert {"mine", "pair"} <= {one["area"] for one in checks if one["outcome"] == "passed"}
