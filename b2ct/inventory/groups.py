@@ -15,6 +15,7 @@ from b2ct.model import RELEASES, HaEngine, Role, Site
 from b2ct.model.lvs_resolved import lvs_members
 from b2ct.model.pair import pair
 from b2ct.model.site import SERVICES
+from b2ct.old_names import Kind, renamed
 
 #: Prefix of the groups of hardware: ``hardware_control`` must differ from the role ``control``.
 HARDWARE_PREFIX = "hardware_"
@@ -101,9 +102,15 @@ def groups(site: Site) -> tuple[Group, ...]:
     service addresses, ``vm_network`` the nodes that the network with ``nat`` connects. ``batch`` is
     the node of the Slurm controller.
     """
+    # An old name stands beside today's group, not within it: then the group_vars of today's win.
+    old_names = renamed(Kind.GROUP).items()
     return (
         *(Group(name, members(site)) for name, members in _MEMBERS.items()),
-        *(Group(name, (), children) for name, children in _CHILDREN.items()),
+        *(Group(old, _MEMBERS[new](site)) for old, new in old_names),
+        *(
+            Group(name, (), (*children, *(old for old, new in old_names if new in children)))
+            for name, children in _CHILDREN.items()
+        ),
         *_release_groups(site),
         *_hardware_groups(site),
     )

@@ -184,13 +184,6 @@ class InventoryModule(BaseInventoryPlugin):
         for group in described.groups:
             for child in group.children:
                 self.inventory.add_child(group.name, child)
-        for old, new in renamed(Kind.GROUP).items():
-            # Beside today's group, not within it: then the group_vars of today's name win.
-            self.inventory.add_group(old)
-            for parent in self.inventory.groups[new].parent_groups:
-                self.inventory.add_child(parent.name, old)
-            for host in self.inventory.groups[new].hosts:
-                self.inventory.add_host(host.name, group=old)
 
     def _set_variables(self, described: Inventory, path: str) -> None:
         """Set the variables, except those that the admin sets beside the site file.
