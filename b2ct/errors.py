@@ -67,3 +67,7 @@ class ProblemsError(B2ctError):
         self.problems = tuple(sorted(set(problems)))
         count = len(self.problems)
         super().__init__(f"{count} problem{'' if count == 1 else 's'} found")
+
+
+class NewerFormatError(ProblemsError):
+    """A file is for a newer b2ct, so nothing else that this one finds wrong need be wrong."""

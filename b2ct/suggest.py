@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import difflib
 import re
+import unicodedata
 from collections.abc import Iterable
+
+#: Words that people add to a key without meaning another one.
+_FILLERS = frozenset({"id", "name", "number", "list", "address", "default", "public"})
 
 
 def nearest(word: str, known: Iterable[str], *, likeness: float = 0.6) -> str | None:
@@ -19,6 +23,42 @@ def nearest(word: str, known: Iterable[str], *, likeness: float = 0.6) -> str | 
         by_plain.setdefault(_plain(name), name)
     found = difflib.get_close_matches(_plain(word[:64]), by_plain, n=1, cutoff=likeness)
     return by_plain[found[0]] if found else None
+
+
+def misspelt(word: str, known: Iterable[str]) -> str | None:
+    """Return the key that ``word`` is a slip or a short form of; None if it only looks similar.
+
+    Stricter than :func:`nearest`: ``netmask`` is not ``networks``, nor ``vlans`` ``lvs``.
+    """
+    names = list(known)
+    plain = _plain(word[:64])
+    slips = {name: distance(plain, _plain(name)) for name in names}
+    allowed = 0 if len(plain) < 3 else 1 if len(plain) < 7 else 2
+    best = min(names, key=slips.__getitem__, default=None)
+    if best is not None and slips[best] <= allowed:
+        return best
+    # A part of a key, or a key with one more word: keys for ssh_keys, vlan_id for vlan.
+    words = _words(plain)
+    parts = [name for name in names if words < _words(name) or words - _FILLERS == _words(name)]
+    return parts[0] if len(parts) == 1 else None
+
+
+def _words(name: str) -> set[str]:
+    return set(re.sub(r"(?:(?<=ss)es|(?<!s)s)(?=_|$)", "", name).split("_"))
+
+
+def distance(one: str, other: str) -> int:
+    """Return how many letters are added, missing, wrong or swapped with their neighbour."""
+    rows = [list(range(len(other) + 1))]
+    for i, letter in enumerate(one, 1):
+        row = [i]
+        for j, theirs in enumerate(other, 1):
+            cost = min(rows[-1][j] + 1, row[-1] + 1, rows[-1][j - 1] + (letter != theirs))
+            if i > 1 and j > 1 and (letter, one[i - 2]) == (other[j - 2], theirs):
+                cost = min(cost, rows[-2][j - 2] + 1)
+            row.append(cost)
+        rows.append(row)
+    return rows[-1][-1]
 
 
 def _with_its_number(word: str, known: list[str]) -> list[str]:
@@ -42,4 +82,4 @@ def did_you_mean(word: str, known: Iterable[str], *, at_most: int = 12) -> str:
 
 
 def _plain(name: str) -> str:
-    return name.lower().replace("-", "_").replace(" ", "_")
+    return unicodedata.normalize("NFKC", name).lower().replace("-", "_").replace(" ", "_")

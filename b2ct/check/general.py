@@ -8,6 +8,7 @@ from importlib import resources
 from typing import Final
 
 from b2ct.check.report import Report
+from b2ct.model.public_keys import public_key
 from b2ct.suggest import did_you_mean, nearest
 
 #: Names of console keymaps that people know, and the layout that X calls otherwise.
@@ -103,7 +104,7 @@ def _keys(report: Report, position: int) -> None:
     seen: dict[str, int] = {}
     for number, key in enumerate(report.site.site.admins[position].ssh_keys):
         path = ("site", "admins", position, "ssh_keys", number)
-        blob = key.split()[1]
+        blob = public_key(key).body
         if blob in seen:
             report.problem(
                 path, f"the same key as number {seen[blob] + 1} of this admin", "remove one"
@@ -121,7 +122,7 @@ def _keys(report: Report, position: int) -> None:
 
 def _legacy_keys(report: Report, position: int) -> None:
     # OpenSSH learnt ed25519 in 6.5 and security keys in 8.2; CentOS 6 has 5.3, CentOS 7 has 7.4.
-    types = {key.split()[0] for key in report.site.site.admins[position].ssh_keys}
+    types = {public_key(key).type for key in report.site.site.admins[position].ssh_keys}
     for release in report.site.releases:
         if not release.legacy:
             continue
@@ -138,15 +139,8 @@ def _legacy_keys(report: Report, position: int) -> None:
 
 
 def _rsa_bits(key: str) -> int | None:
-    import base64
-
-    kind, blob = key.split()[:2]
-    if kind != "ssh-rsa":
+    parsed = public_key(key)
+    if parsed.type != "ssh-rsa":
         return None
-    raw = base64.b64decode(blob)
-    parts = []
-    while raw:  # RFC 4253, 6.6: type, exponent, modulus
-        length = int.from_bytes(raw[:4], "big")
-        parts.append(raw[4 : 4 + length])
-        raw = raw[4 + length :]
+    parts = parsed.strings  # type, exponent, modulus
     return int.from_bytes(parts[2], "big").bit_length() if len(parts) > 2 else 0

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 from dataclasses import astuple, dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -12,8 +13,9 @@ import click
 
 from b2ct.commands._options import site_argument, vault_options
 from b2ct.console import human_count
-from b2ct.errors import Fault, Note, Problem, ProblemsError
+from b2ct.errors import Fault, NewerFormatError, Note, Problem, ProblemsError
 from b2ct.image.age import age_notes
+from b2ct.lab.settings import check_settings
 from b2ct.load import LoadedSite, VaultOptions, check_vault, read_site, site_file
 from b2ct.load.variable_files import variable_notes
 
@@ -28,13 +30,21 @@ class _Findings:
     problems: list[Problem] = field(default_factory=list)
     notes: list[Note] = field(default_factory=list)
 
+    def add(self, notes: Iterable[Note]) -> None:
+        """Add notes; for this command, faults are problems."""
+        for note in notes:
+            if isinstance(note, Fault):
+                self.problems.append(Problem(*astuple(note)))
+            else:
+                self.notes.append(note)
+
 
 @click.command()
 @site_argument
 @click.option("--json", "as_json", is_flag=True, help="Report as one JSON object.")
 @vault_options
 def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
-    """Check a site and its vault, and report all problems in one run.
+    """Check a site with its vault.yml and lab.yml, and report all problems in one run.
 
     Each problem is reported with its file and line, what is wrong and what to do. Notes are advice,
     for example about an old system image; they do not make the check fail. The secrets in vault.yml
@@ -73,21 +83,22 @@ def _check(site: Path, vault: VaultOptions) -> _Findings:
     path = site_file(site)
     try:
         findings.loaded = read_site(path)
-        for note in findings.loaded.notes:
-            if isinstance(note, Fault):
-                findings.problems.append(Problem(*astuple(note)))
-            else:
-                findings.notes.append(note)
+        findings.add(findings.loaded.notes)
         findings.notes += age_notes(findings.loaded.site)
         findings.notes += variable_notes(path.parent, findings.loaded.site, vault)
+    except NewerFormatError as error:
+        return _Findings(problems=list(error.problems))
     except ProblemsError as error:
         findings.problems += error.problems
-    try:
-        findings.notes += check_vault(
-            path.parent, findings.loaded.site if findings.loaded else None, vault
-        )
-    except ProblemsError as error:
-        findings.problems += error.problems
+    model = findings.loaded.site if findings.loaded else None
+    for check_file in (
+        partial(check_vault, path.parent, model, vault),
+        partial(check_settings, path, model),
+    ):
+        try:
+            findings.add(check_file())
+        except ProblemsError as error:
+            findings.problems += error.problems
     return findings
 
 

@@ -135,14 +135,13 @@ def command(
     """
     from b2ct.discover import Wishes, compare, edited_site, plan_nodes
     from b2ct.discover.listed import differences
-    from b2ct.load.document import parse
-    from b2ct.load.site import check_document, read_bytes
+    from b2ct.load.site import check_document, parse_site, read_bytes
     from b2ct.load.text import decode
 
     file = site_file(site)
     raw = read_bytes(file)
     text = decode(raw, str(file))
-    document = parse(text, str(file))
+    document = parse_site(text, str(file))
     before = check_document(document, file).site
     if like is not None and like not in before.nodes:
         raise B2ctError(

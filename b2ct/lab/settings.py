@@ -8,17 +8,22 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field, ValidationError
 
-from b2ct.errors import B2ctError, Problem, ProblemsError
-from b2ct.load.document import parse
+from b2ct.errors import Note, Problem, ProblemsError
+from b2ct.load.document import Document
+from b2ct.load.explain import explain
 from b2ct.load.site import read_bytes
 from b2ct.load.text import decode
-from b2ct.model.types import HostName, Model, SectionName, Size, matching
+from b2ct.load.typed import read_document
+from b2ct.model import Site
+from b2ct.model.types import Format, HostName, Model, SectionName, Size, matching
+from b2ct.suggest import did_you_mean
+from b2ct.yaml_path import YamlPath, dotted
 
 SETTINGS_FILE: Final = "lab.yml"
 #: The WWIDs that a disk of QEMU can have: eight bytes, in the notation of udev and multipath.
 WWID = re.compile(r"35[0-9a-f]{15}")
 Firmware = Literal["bios", "uefi"]
-_WWID = matching(f"^{WWID.pattern}$", "35 and 15 digits 0 to f, such as 350000b2c70000001", 17)
+_WWID = matching(f"^{WWID.pattern}$", "35 and 15 digits 0 to f, as a disk of QEMU has them")
 
 
 class Lun(Model):
@@ -37,6 +42,9 @@ class Lun(Model):
 class Settings(Model):
     """How large the machines of a lab are, and which disks they share."""
 
+    format: Format = Field(
+        1, description="Format of this file; b2ct refuses one newer than its own"
+    )
     memory: Annotated[int, Field(ge=384, le=65536)] = Field(768, description="MiB of each node")
     cpus: Annotated[int, Field(ge=1, le=16)] = Field(1, description="Processors of each node")
     nodes: tuple[HostName, ...] = Field((), description="Only these nodes; all if empty")
@@ -56,29 +64,49 @@ def read_settings(site_file: Path) -> Settings:
 
     :raises ProblemsError: with every problem of the file.
     """
+    return _read(site_file)[0]
+
+
+def check_settings(site_file: Path, site: Site | None) -> tuple[Note, ...]:
+    """Check the lab.yml beside a site.yml, if there is one; return notes about it.
+
+    :param site: None where site.yml has problems of its own.
+    :raises ProblemsError: with every problem of the file.
+    """
+    settings, document = _read(site_file)
+    lists: dict[YamlPath, tuple[str, ...]] = {
+        ("nodes",): settings.nodes,
+        ("watchdogs",): settings.watchdogs,
+        **{("luns", name, "nodes"): lun.nodes for name, lun in settings.luns.items()},
+    }
+    problems = [
+        Problem(
+            document.file,
+            document.line((*path, position)),
+            f"{dotted(path)}: {name!r} is not a node of the site",
+            did_you_mean(name, site.nodes),
+        )
+        for path, names in lists.items()
+        for position, name in enumerate(names)
+        if site is not None and name not in site.nodes
+    ]
+    if problems:
+        raise ProblemsError(problems)
+    return document.notes
+
+
+def _read(site_file: Path) -> tuple[Settings, Document]:
     file = site_file.parent / SETTINGS_FILE
-    if not file.exists():
-        return Settings.model_validate({})
-    document = parse(decode(read_bytes(file), str(file)), str(file))
-    if document.problems:
-        raise ProblemsError(document.problems)
-    if not isinstance(document.data, dict):
-        raise B2ctError(f"{file} has no settings", "add some, such as: memory: 768")
+    text = decode(read_bytes(file, hint="correct or remove it"), str(file)) if file.exists() else ""
+    document = read_document(text, str(file), Settings)
+    problems = list(document.problems)
+    if not isinstance(document.data, dict | None):
+        message, hint = "this file has no settings", "write lines such as: memory: 768"
+        raise ProblemsError([*problems, Problem(str(file), 1, message, hint)])
     try:
-        return Settings.model_validate(document.data)
+        settings = Settings.model_validate(document.data or {})
     except ValidationError as error:
-        raise ProblemsError(
-            Problem(
-                str(file),
-                document.line(tuple(fault["loc"])),
-                f"{'.'.join(map(str, fault['loc']))}: {_explained(fault['msg'])}",
-            )
-            for fault in error.errors(include_url=False)
-        ) from None
-
-
-def _explained(message: str) -> str:
-    for pattern, words in ((_WWID.pattern, "write 35 and 15 digits 0 to f"),):
-        if str(pattern) in message:
-            return f"not a WWID that a disk of QEMU can have; {words}"
-    return message.removeprefix("Value error, ")
+        problems += explain(error.errors(include_url=False), document, Settings)
+    if problems:
+        raise ProblemsError(problems)
+    return settings, document

@@ -17,7 +17,7 @@ from b2ct.lab.outside import cut_off, is_on_link
 from b2ct.lab.plan import guest_macs
 from b2ct.load import LoadedSite, check_text
 from b2ct.load.document import parse
-from b2ct.load.site import read_bytes
+from b2ct.load.site import parse_site, read_bytes
 from b2ct.load.text import decode
 from b2ct.model import SBD_AGENT, ResolvedNode, Site
 
@@ -54,7 +54,7 @@ def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) ->
         name: _hardware(site, node, rehearsal=rehearsal) for name, node in site.resolved.items()
     }
     left_out: tuple[str, ...] = ()
-    data = parse(text, file).data
+    data = parse_site(text, file).data
     outside = cut_off(site, data, guests)
     if outside or any(changes.values()):
         data["nodes"] = {name: node | changes[name] for name, node in data["nodes"].items()}

@@ -8,6 +8,7 @@ one silently winning. Anchors, aliases and merge keys work as in YAML 1.1.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -23,12 +24,13 @@ from yaml.events import (
     SequenceStartEvent,
 )
 
-from b2ct.errors import Problem, ProblemsError
+from b2ct.errors import Note, Problem, ProblemsError
 from b2ct.load.text import (
     CLOSING_QUOTES,
     CURLY_QUOTES,
     HARD_BLANK,
     HARD_BLANKS,
+    LINE_END,
     MAX_DEPTH,
     OPENING_QUOTES,
     TOO_DEEP,
@@ -42,6 +44,8 @@ _MERGE: Final = "<<"
 _CORE: Final = "tag:yaml.org,2002:"
 _CONVERTED: Final = frozenset({f"{_CORE}{kind}" for kind in ("int", "float", "bool", "null")})
 _TEXT_TAGS: Final = frozenset({"!", f"{_CORE}str"})
+#: ``key:value``, unlike an IPv6 or MAC address, a range of ports or a web address.
+_NO_SPACE: Final = re.compile(r"(?![\da-fA-F]{1,4}:[\da-fA-F:]+$)[^\W\d][\w.-]*:(?!//).")
 TagReader = Callable[[str], str]
 
 
@@ -49,19 +53,24 @@ TagReader = Callable[[str], str]
 class Document:
     """Plain data with the line of each value.
 
-    ``problems`` are faults that did not stop the parser: duplicate keys and
-    foreign tags.
+    ``written`` is the data as YAML reads it; so is ``data``, until ``typed`` has read it again.
+    ``problems`` are faults that did not stop the parser, such as duplicate keys and foreign tags;
+    ``reported`` are the paths whose values have one of them.
     """
 
     file: str
     data: Any
     problems: tuple[Problem, ...]
+    written: Any = field(repr=False)
     _lines: Mapping[int, dict[str | int, int]] = field(repr=False)
     _raw: Mapping[int, dict[str | int, str]] = field(repr=False)
+    _commas: Mapping[int, dict[str, list[str]]] = field(repr=False)
+    notes: tuple[Note, ...] = ()
+    reported: frozenset[YamlPath] = frozenset()
 
     def line(self, path: YamlPath) -> int:
         """Return the line of a key or list entry; of its nearest parent if it is not there."""
-        here, line = self.data, 1
+        here, line = self.written, 1
         for step in path:
             lines = self._lines.get(id(here), {})
             if step not in lines:
@@ -72,12 +81,20 @@ class Document:
 
     def raw(self, path: YamlPath) -> str | None:
         """Return the text of a number, truth value or null as it was written; None for others."""
-        here = self.data
+        here = self.written
         for step in path[:-1]:
             if step not in self._lines.get(id(here), {}):
                 return None
             here = here[step]
-        return self._raw.get(id(here), {}).get(path[-1]) if path else None
+        return self.texts(here).get(path[-1]) if path else None
+
+    def texts(self, container: object) -> Mapping[str | int, str]:
+        """Return the texts of the numbers, truth values and nulls in a part of ``written``."""
+        return self._raw.get(id(container), {})
+
+    def after_commas(self, mapping: object) -> Mapping[str, list[str]]:
+        """Return what follows each value without a key: b and c of ``{key: a,b,c}``."""
+        return self._commas.get(id(mapping), {})
 
 
 class _Stop(Exception):  # noqa: N818 - ends the parsing
@@ -86,35 +103,22 @@ class _Stop(Exception):  # noqa: N818 - ends the parsing
         self.problem = problem
 
 
+@dataclass(slots=True, eq=False)
 class _Frame:
     """A mapping or list that is still open."""
 
-    __slots__ = (
-        "anchor",
-        "as_key",
-        "container",
-        "key",
-        "key_line",
-        "line",
-        "lines",
-        "merges",
-        "merging",
-        "size",
-    )
-
-    def __init__(
-        self, container: dict[str, Any] | list[Any], line: int, anchor: str | None
-    ) -> None:
-        self.container = container
-        self.anchor = anchor
-        self.line = line
-        self.lines: dict[str | int, int] = {}
-        self.key: str | None = None
-        self.key_line = 0
-        self.size = 1
-        self.merging = False
-        self.merges: list[Any] = []
-        self.as_key = False
+    container: dict[str, Any] | list[Any]
+    line: int
+    anchor: str | None
+    flow: bool
+    lines: dict[str | int, int] = field(default_factory=dict)
+    key: str | None = None
+    key_line: int = 0
+    key_event: ScalarEvent | None = None
+    size: int = 1
+    merging: bool = False
+    merges: list[Any] = field(default_factory=list)
+    as_key: bool = False
 
     @property
     def wants_key(self) -> bool:
@@ -154,7 +158,10 @@ def _line(event: yaml.Event) -> int:
 
 
 class _Builder:
-    def __init__(self, file: str, tags: Mapping[str, TagReader]) -> None:
+    def __init__(self, text: str, file: str, tags: Mapping[str, TagReader]) -> None:
+        self.rows = LINE_END.split(text.removeprefix("\ufeff"))
+        self.commas: dict[int, dict[str, list[str]]] = {}
+        self.anchor_texts: dict[str, str] = {}
         self.file = file
         self.tags = tags
         self.scalars = _Scalars()
@@ -187,13 +194,17 @@ class _Builder:
         if frame is not None and frame.wants_key:
             if event.anchor:
                 self.anchors[event.anchor] = text
+                self.anchor_texts[event.anchor] = text
             self._key(frame, text, line, merge=plain and text == _MERGE)
+            frame.key_event = event
             return
         if plain and text[:1] in OPENING_QUOTES and text[-1:] in CLOSING_QUOTES:
             self.problem(line, *CURLY_QUOTES)
             text, plain = text[1:-1], False
         value: Any = text
         if plain and not text and frame is not None and frame.key is not None:
+            if self._after_comma(frame):
+                return
             # {key:value}: all of it is the key, and nothing its value.
             name, found, rest = frame.key.partition(":")
             if found and rest:
@@ -207,7 +218,20 @@ class _Builder:
             value = self._tagged_scalar(event.tag, text, line)
         if event.anchor:
             self.anchors[event.anchor] = value
+            self.anchor_texts[event.anchor] = text
         self._place(value, line, text)
+
+    def _after_comma(self, frame: _Frame) -> bool:
+        """Take a key without a colon, in braces, for the rest of the value before it."""
+        end = frame.key_event and frame.key_event.end_mark
+        if not (frame.flow and frame.lines and frame.key and end) or _NO_SPACE.match(frame.key):
+            return False
+        if ": " in frame.key or self.rows[end.line][end.column :].lstrip().startswith(":"):
+            return False
+        before = str(next(reversed(frame.lines)))
+        self.commas.setdefault(id(frame.container), {}).setdefault(before, []).append(frame.key)
+        frame.key = None
+        return True
 
     def _tagged_scalar(self, tag: str, text: str, line: int) -> Any:  # noqa: ANN401
         if tag in _CONVERTED:
@@ -226,7 +250,8 @@ class _Builder:
             )
         else:
             shown = tag.removeprefix(_CORE)
-            self.problem(line, f"the tag {shown!r} is not supported here", "write the plain value")
+            hint = "write the plain value, in quotes if it begins with !"
+            self.problem(line, f"the tag {shown!r} is not supported here", hint)
 
     def container(self, event: MappingStartEvent | SequenceStartEvent) -> None:
         line = _line(event)
@@ -235,7 +260,7 @@ class _Builder:
             self._foreign(event.tag, line)
         if len(self.open) >= MAX_DEPTH:
             raise self.stop(line, *TOO_DEEP)
-        frame = _Frame({} if mapping else [], line, event.anchor)
+        frame = _Frame({} if mapping else [], line, event.anchor, bool(event.flow_style))
         above = self.open[-1] if self.open else None
         frame.as_key = above is not None and above.wants_key
         self.keep.append(frame.container)
@@ -276,7 +301,8 @@ class _Builder:
             self._key(frame, str(target), line)
             return
         self._count(self.sizes.get(id(target), 1), line)
-        self._place(target, line)
+        scalar = not isinstance(target, dict | list)
+        self._place(target, line, self.anchor_texts[str(event.anchor)] if scalar else "")
 
     # -- putting values in their place
 
@@ -284,15 +310,13 @@ class _Builder:
         if HARD_BLANK.search(key):
             self.problem(line, *HARD_BLANKS)
             key = HARD_BLANK.sub(" ", key).strip()
-        if not merge and key in frame.lines:
-            where = ".".join(above.key for above in self.open[:-1] if above.key)
-            label = f"{where}: {key!r}" if where else repr(key)
-            self.problem(
-                line,
-                f"{label} is given twice, first on line {frame.lines[key]}",
-                "rename or remove one of them",
-            )
-        frame.key, frame.key_line, frame.merging = key, line, merge
+        frame.key, frame.key_line, frame.merging, frame.key_event = key, line, merge, None
+
+    def _duplicate(self, frame: _Frame, key: str) -> None:
+        where = ".".join(above.key for above in self.open[:-1] if above.key)
+        label = f"{where}: {key!r}" if where else repr(key)
+        message = f"{label} is given twice, first on line {frame.lines[key]}"
+        self.problem(frame.key_line, message, "rename or remove one of them")
 
     def _place(self, value: Any, line: int, text: str = "") -> None:  # noqa: ANN401
         if not self.open:
@@ -313,7 +337,8 @@ class _Builder:
                 self._note_merge(frame, value, line)
                 return
             if key in frame.lines:
-                return  # reported as a duplicate; the first one stays
+                self._duplicate(frame, key)  # the first one stays
+                return
             container[key] = value  # type: ignore[call-overload]
             frame.lines[key] = frame.key_line
         if text and type(value) is not str:
@@ -337,6 +362,8 @@ class _Builder:
                 container[key] = value
                 frame.lines[key] = lines[key]
                 frame.size += self.sizes.get(id(value), 1) if isinstance(value, dict | list) else 1
+                if pieces := self.commas.get(id(source), {}).get(key):
+                    self.commas.setdefault(id(container), {})[key] = pieces
                 if key in raw:
                     self.raw.setdefault(id(container), {})[key] = raw[key]
 
@@ -366,7 +393,7 @@ def parse(text: str, file: str, tags: Mapping[str, TagReader] | None = None) -> 
     :param tags: readers of scalars with custom tags, such as ``!vault``.
     :raises ProblemsError: the text is not valid YAML.
     """
-    builder = _Builder(file, tags or {})
+    builder = _Builder(text, file, tags or {})
     handlers: dict[type, Callable[[Any], None]] = {
         ScalarEvent: builder.scalar,
         MappingStartEvent: builder.container,
@@ -388,4 +415,5 @@ def parse(text: str, file: str, tags: Mapping[str, TagReader] | None = None) -> 
         raise ProblemsError([*builder.problems, *syntax_problems(error, text, file)]) from None
     except RecursionError:
         raise ProblemsError([Problem(file, 0, "nested too deep to be read")]) from None
-    return Document(file, builder.root, tuple(builder.problems), builder.lines, builder.raw)
+    root, problems = builder.root, tuple(builder.problems)
+    return Document(file, root, problems, root, builder.lines, builder.raw, builder.commas)

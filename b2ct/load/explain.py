@@ -6,12 +6,15 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from pydantic import BaseModel
+
 from b2ct.errors import Problem
 from b2ct.load import shape
 from b2ct.load.document import Document
+from b2ct.model import Site
 from b2ct.model.releases import ReleaseId, release_hint
-from b2ct.model.types import PATTERNS
-from b2ct.suggest import did_you_mean, nearest
+from b2ct.model.types import PATTERNS, decimal_comma
+from b2ct.suggest import did_you_mean, misspelt
 from b2ct.yaml_path import YamlPath, dotted
 
 _TEXT_TYPES = frozenset({"string_type", "enum", "literal_error", "is_instance_of"})
@@ -19,6 +22,7 @@ _LIST_TYPES = frozenset({"tuple_type", "list_type"})
 _MAP_TYPES = frozenset({"model_type", "dict_type", "model_attributes_type", "dataclass_type"})
 _NUMBER_TYPES = frozenset({"int_type", "int_parsing", "int_from_float", "int_parsing_size"})
 _TRUTH_TYPES = frozenset({"bool_type", "bool_parsing"})
+_MOST_KEYS = 24
 
 
 def data_path(location: Sequence[str | int], data: Any) -> YamlPath:  # noqa: ANN401 - raw YAML
@@ -39,40 +43,46 @@ def data_path(location: Sequence[str | int], data: Any) -> YamlPath:  # noqa: AN
     return tuple(path)
 
 
-def explain(errors: Sequence[Mapping[str, Any]], document: Document) -> list[Problem]:
+def explain(
+    errors: Sequence[Mapping[str, Any]], document: Document, root: type[BaseModel] = Site
+) -> list[Problem]:
     """Turn pydantic's errors into problems, one for each place of the file."""
     problems: dict[YamlPath, Problem] = {}
-    misspelt = {
-        (*path[:-1], nearest(str(path[-1]), shape.fields(path[:-1])))
+    meant = {
+        (*path[:-1], misspelt(str(path[-1]), shape.fields(path[:-1], root)))
         for path in (error["loc"] for error in errors if error["type"] == "extra_forbidden")
     }
     for error in errors:
-        if error["type"] == "missing" and error["loc"] in misspelt:
+        if error["type"] == "missing" and error["loc"] in meant:
             continue  # reported at the misspelt key
         if error["type"] == "too_short" and len(error["input"]) >= error["ctx"]["min_length"]:
             continue  # the entries are wrong, and each is reported
         location = error["loc"]
         path = data_path(location, document.data)
-        message, hint, path = _message(error, path, document)
+        if path in document.reported:
+            continue
+        message, hint, path = _message(error, path, document, root)
         text = message if path == ("plugin",) else f"{dotted(path)}: {message}"
         problems.setdefault(path, Problem(document.file, document.line(path), text, hint))
     return list(problems.values())
 
 
 def _message(
-    error: Mapping[str, Any], path: YamlPath, document: Document
+    error: Mapping[str, Any], path: YamlPath, document: Document, root: type[BaseModel]
 ) -> tuple[str, str, YamlPath]:
     kind: str = error["type"]
     context = error.get("ctx", {})
     if kind == "missing":
         name = str(error["loc"][-1])
-        return *_missing(path, name), (*path, name)
+        return *_missing(path, name, root), (*path, name)
     if kind == "extra_forbidden":
-        return *_unknown(path), path
+        return *_unknown(path, root), path
     if error["loc"] and error["loc"][-1] == "[key]":
         return *_bad_key(str(error["input"]), kind, context), path
     if kind == "value_error":
         return *_split(str(context["error"])), path
+    if error["input"] is None and path != ("plugin",):
+        return *_empty(path, document.raw(path), root), path
     return *_bad_value(kind, error["input"], context, path, document), path
 
 
@@ -88,8 +98,10 @@ def _bad_value(
             "plugin: this is the name of another inventory plugin",
             "write 'plugin: b2ct.cloud.site'",
         )
-    if value is None:
-        return _empty(path)
+    if path == ("format",):
+        return "this is not a format of this file", "write 'format: 1', or remove the line"
+    if kind in ("int_parsing", "float_parsing") and (comma := decimal_comma(str(value))):
+        return comma
     return _wrong_value(kind, value, context, document.raw(path))
 
 
@@ -99,8 +111,8 @@ def _split(text: str) -> tuple[str, str]:
     return message, hint
 
 
-def _missing(path: YamlPath, name: str) -> tuple[str, str]:
-    field = shape.fields(path).get(name)
+def _missing(path: YamlPath, name: str, root: type[BaseModel]) -> tuple[str, str]:
+    field = shape.fields(path, root).get(name)
     hint = field.description if field and field.description else ""
     if name == "plugin" and not path:
         return "the line that makes this file an Ansible inventory is missing", (
@@ -109,16 +121,34 @@ def _missing(path: YamlPath, name: str) -> tuple[str, str]:
     return "is missing", f"add it: {hint}" if hint else "add it"
 
 
-def _unknown(path: YamlPath) -> tuple[str, str]:
+def _unknown(path: YamlPath, root: type[BaseModel]) -> tuple[str, str]:
     name = str(path[-1])
-    known = [key for key in shape.fields(path[:-1]) if key != "plugin"]
-    near = nearest(name, known)
+    known = [key for key in shape.fields(path[:-1], root) if key != "plugin"]
+    near = misspelt(name, known)
     if near is not None:
         return f"unknown key {name!r}", f"did you mean {near!r}?"
-    paths = [one for one in shape.paths_by_key().get(name, ()) if one.count(".") <= len(path)]
-    if paths:
-        return f"key {name!r} does not belong here", f"write it as {' or '.join(paths[:3])}"
-    return f"unknown key {name!r}", did_you_mean(name, known, at_most=20)
+    places = _places(path, root)
+    if places:
+        return f"key {name!r} does not belong here", f"write it as {' or '.join(places[:3])}"
+    if len(known) > _MOST_KEYS:
+        return f"unknown key {name!r}", "see docs/reference/site.md for the keys"
+    return f"unknown key {name!r}", f"choose from: {', '.join(sorted(known))}"
+
+
+def _places(path: YamlPath, root: type[BaseModel]) -> list[str]:
+    """Return where a key belongs, if that is near: wrong indentation, or a forgotten section.
+
+    Far away, a key of the same name is about something else, unless there is no other.
+    """
+    here = [step for step in path[:-1] if isinstance(step, str)]
+    everywhere = shape.paths_by_key(root).get(str(path[-1]), ())
+    near = []
+    for place in everywhere:
+        there = place.split(".")[:-1]
+        in_line = all(step in (own, "<name>") for step, own in zip(there, here, strict=False))
+        if in_line and len(there) <= len(here) + 1:
+            near.append(place)
+    return near or [one for one in everywhere if len(everywhere) == 1 and one.count(".") == 1]
 
 
 def _bad_key(key: str, kind: str, context: Mapping[str, Any]) -> tuple[str, str]:
@@ -131,8 +161,10 @@ def _bad_key(key: str, kind: str, context: Mapping[str, Any]) -> tuple[str, str]
     return f"{key!r} is not a valid name here", ""
 
 
-def _empty(path: YamlPath) -> tuple[str, str]:
-    field = shape.at(path)[1]
+def _empty(path: YamlPath, raw: str | None, root: type[BaseModel]) -> tuple[str, str]:
+    if raw is not None and raw.isalpha():
+        return f"is empty: {raw} means no value", f'give a value; for the word, write "{raw}"'
+    field = shape.at(path, root)[1]
     if field is not None and not field.is_required():
         return "is empty", "give a value or remove the line"
     return "is empty", "give a value"
@@ -224,10 +256,4 @@ def _not_text(
     if isinstance(value, dict | list):
         what = "one of " + ", ".join(known) if known else "one text"
         return f"this must be {what}, not {_shown(value, raw)}", ""
-    written = raw if raw is not None else str(value)
-    if isinstance(value, str):
-        return f"{_shown(value, raw)} is not a valid value", _meant(written, known)
-    if known and nearest(written, known) is None:
-        return f"{_shown(value, raw)} is not a valid value", _meant(written, known)
-    what = "truth value" if isinstance(value, bool) else "number"
-    return f"YAML reads {written} as a {what}, not as text", f'put it in quotes: "{written}"'
+    return f"{_shown(value, raw)} is not a valid value", _meant(raw or str(value), known)

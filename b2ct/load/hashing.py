@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import hashlib
+import re
 from typing import Final
 
 #: sha512-crypt rounds: a guess takes about 40 ms, and all supported releases accept them.
@@ -12,6 +13,16 @@ ROUNDS: Final = 100_000
 _GRUB_ROUNDS: Final = 10_000
 _GRUB_BYTES: Final = 64
 _SALT_LETTERS: Final = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+#: Whole hashes in the formats of crypt(5): yescrypt, sha512 and sha256. Media take no weaker one.
+CRYPT_HASH: Final = re.compile(
+    r"""\$y\$[./\w]+\$[./\w]{0,86}\$[./\w]{43}
+    | \$6\$(?:rounds=\d+\$)?[./\w+=-]{1,16}\$[./\w]{86}
+    | \$5\$(?:rounds=\d+\$)?[./\w+=-]{1,16}\$[./\w]{43}""",
+    re.VERBOSE | re.ASCII,
+)
+GRUB_HASH: Final = re.compile(r"grub\.pbkdf2\.sha512\.\d+\.[0-9A-Fa-f]+\.[0-9A-Fa-f]{128}")
+#: How hashes begin, also cut and weak ones.
+LIKE_A_HASH: Final = re.compile(r"\$(?:[156]|2[aby]|y)\$[^$]+\$.{16}|grub\.pbkdf2\.")
 
 
 def _seed(site: str, account: str) -> bytes:
@@ -20,7 +31,12 @@ def _seed(site: str, account: str) -> bytes:
 
 @functools.cache
 def sha512_crypt(password: str, site: str, account: str) -> str:
-    """Return the hash ``$6$…``, with a salt made of the site's and the account's names."""
+    """Return the hash ``$6$…``, with a salt made of the site's and the account's names.
+
+    A password that is a hash already is returned as it is.
+    """
+    if CRYPT_HASH.fullmatch(password):
+        return password
     from passlib.hash import sha512_crypt as scheme
 
     salt = "".join(_SALT_LETTERS[byte & 63] for byte in _seed(site, account)[:16])
@@ -31,6 +47,8 @@ def sha512_crypt(password: str, site: str, account: str) -> str:
 @functools.cache
 def grub_pbkdf2(password: str, site: str) -> str:
     """Return the hash ``grub.pbkdf2.sha512.…``, with a salt made of the site's name."""
+    if GRUB_HASH.fullmatch(password):
+        return password
     salt = _seed(site, "bootloader")[:_GRUB_BYTES]
     digest = hashlib.pbkdf2_hmac("sha512", password.encode(), salt, _GRUB_ROUNDS, _GRUB_BYTES)
     return f"grub.pbkdf2.sha512.{_GRUB_ROUNDS}.{salt.hex().upper()}.{digest.hex().upper()}"

@@ -32,38 +32,39 @@ def section(annotation: Any) -> type[BaseModel] | None:  # noqa: ANN401 - a type
     return None
 
 
-def _step(annotation: Any, key: str | int) -> tuple[Any, FieldInfo | None]:  # noqa: ANN401 - types
+def step(annotation: Any, key: str | int) -> tuple[Any, FieldInfo | None]:  # noqa: ANN401 - types
+    """Return the type of a key or list entry within a type, and its field if it has one."""
     model = section(annotation)
     if model is not None:
         field = model.model_fields.get(str(key))
         return (field.annotation, field) if field else (None, None)
     for kind in alternatives(annotation):
-        if get_origin(kind) is dict:
+        if get_origin(kind) is dict and isinstance(key, str):
             return get_args(kind)[1], None
-        if get_origin(kind) in (tuple, list):
+        if get_origin(kind) in (tuple, list) and isinstance(key, int):
             return get_args(kind)[0], None
     return None, None
 
 
-def at(path: tuple[str | int, ...]) -> tuple[Any, FieldInfo | None]:
+def at(path: tuple[str | int, ...], root: type[BaseModel] = Site) -> tuple[Any, FieldInfo | None]:
     """Return the type annotation at a path of the site file, and its field if it has one."""
-    annotation: Any = Site
+    annotation: Any = root
     field = None
     for key in path:
-        annotation, field = _step(annotation, key)
+        annotation, field = step(annotation, key)
         if annotation is None:
             return None, None
     return annotation, field
 
 
-def fields(path: tuple[str | int, ...]) -> Mapping[str, FieldInfo]:
+def fields(path: tuple[str | int, ...], root: type[BaseModel] = Site) -> Mapping[str, FieldInfo]:
     """Return the fields of the section at a path; none if there is no section."""
-    model = section(at(path)[0])
+    model = section(at(path, root)[0])
     return model.model_fields if model is not None else {}
 
 
 @functools.cache
-def paths_by_key() -> Mapping[str, tuple[str, ...]]:
+def paths_by_key(root: type[BaseModel] = Site) -> Mapping[str, tuple[str, ...]]:
     """Return the paths of each key of the model; ``<name>`` stands for names that admins choose."""
     found: dict[str, list[str]] = {}
 
@@ -80,5 +81,5 @@ def paths_by_key() -> Mapping[str, tuple[str, ...]]:
             elif get_origin(kind) in (tuple, list):
                 walk(get_args(kind)[0], path)
 
-    walk(Site, ())
+    walk(root, ())
     return {name: tuple(paths) for name, paths in found.items()}

@@ -11,10 +11,11 @@ from pydantic import ValidationError
 
 from b2ct.check import Report, check
 from b2ct.errors import B2ctError, Note, Problem, ProblemsError
-from b2ct.load.document import Document, parse
+from b2ct.load.document import Document
 from b2ct.load.explain import explain
 from b2ct.load.repair import without_faults
 from b2ct.load.text import decode
+from b2ct.load.typed import read_document
 from b2ct.model import Site
 from b2ct.suggest import nearest
 
@@ -45,16 +46,21 @@ def load_site(path: Path) -> Site:
 def read_site(path: Path) -> LoadedSite:
     """Load and check a site, with the advice that :func:`load_site` leaves out."""
     file = site_file(path)
-    return check_document(parse(decode(read_bytes(file), str(file)), str(file)), file)
+    return check_document(parse_site(decode(read_bytes(file), str(file)), str(file)), file)
 
 
 def check_text(text: str, file: Path) -> Site:
     """Check the text of a site file that is not written yet."""
-    return check_document(parse(text, str(file)), file).site
+    return check_document(parse_site(text, str(file)), file).site
+
+
+def parse_site(text: str, file: str) -> Document:
+    """Parse the text of a site file; each value has the type of its key."""
+    return read_document(text, file, Site)
 
 
 def check_document(document: Document, file: Path) -> LoadedSite:
-    """Turn a document into a checked site; raise all its problems."""
+    """Turn a document of :func:`parse_site` into a checked site; raise all its problems."""
     problems = list(document.problems)
     if not isinstance(document.data, dict):
         empty = document.data is None
@@ -74,10 +80,10 @@ def check_document(document: Document, file: Path) -> LoadedSite:
         if rest is not None:
             site, broken = rest
     if site is not None:
-        report = Report(site, document.file, document, broken)
+        report = Report(site, document.file, document, broken | document.reported)
         check(report)
         problems += report.problems
-        notes = report.notes
+        notes = (*document.notes, *report.notes)
     if problems or site is None:
         raise ProblemsError(problems)
     return LoadedSite(site, file, notes)

@@ -11,6 +11,8 @@ from b2ct.errors import Problem, ProblemsError
 
 #: Control characters that YAML 1.1 allows nowhere (its 5.1); NUL would end libyaml's input.
 _FORBIDDEN: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff\ufffe\uffff]")
+#: Splits a text into the lines that libyaml counts, each with its end.
+LINE_END: Final = re.compile(r"(?<=[\n\x85\u2028\u2029])|(?<=\r)(?!\n)")
 
 
 def decode(raw: bytes, file: str) -> str:
@@ -65,6 +67,10 @@ _COMMON_MISTAKES: Final = (
             "an unresolved git merge conflict begins here",
             "keep one of the two versions, and remove the lines of <<<<<<<, ======= and >>>>>>>",
         ),
+    ),
+    (
+        re.compile(r"^```\w*[ \r]*$", re.MULTILINE),
+        ("this line is Markdown's mark around code", "remove it"),
     ),
     (
         re.compile(r"^[ ]*\t", re.MULTILINE),

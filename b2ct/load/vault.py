@@ -8,8 +8,8 @@ executable password files. ``B2CT_VAULT_PASSWORD_FILE`` works as well.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -27,15 +27,20 @@ from b2ct.inventory.secrets import (
 )
 from b2ct.leaves import leaves
 from b2ct.load.document import Document, parse
-from b2ct.load.hashing import grub_pbkdf2, sha512_crypt
+from b2ct.load.hashing import CRYPT_HASH, GRUB_HASH, LIKE_A_HASH, grub_pbkdf2, sha512_crypt
 from b2ct.load.text import decode
+from b2ct.load.typed import refuse_newer
 from b2ct.load.vault_passwords import HOW_TO_GIVE, Vault, VaultOptions
+from b2ct.load.vault_text import FORMAT_KEY, exact_text, unreadable
 from b2ct.model import Site
-from b2ct.suggest import did_you_mean, nearest
+from b2ct.model.releases import Family
+from b2ct.suggest import did_you_mean, distance, nearest
 
 VAULT_FILE: Final = "vault.yml"
 #: What marks a file that is encrypted as a whole.
 _HEADER: Final = b"$ANSIBLE_VAULT;"
+#: How the messages of the parser begin that quote a value.
+_QUOTING: Final = ("the tag ", "a space is missing")
 
 
 @dataclass(frozen=True)
@@ -99,7 +104,7 @@ def check_vault(
     except OSError as error:
         raise B2ctError(f"cannot read {file}: {error.strerror}", "check its permissions") from None
     if not raw.lstrip().startswith(_HEADER) and b"!vault" not in raw:
-        _document(raw, file, VaultOptions())  # raises: it is not encrypted
+        _document(raw, file, VaultOptions(), None)  # raises: it is not encrypted
         return ()
     vault = Vault(options or VaultOptions(), file)
     if vault.failures and not vault.has_passwords:
@@ -115,13 +120,19 @@ def check_vault(
         )
     if site is None:
         return ()
-    document = _document(raw, file, options or VaultOptions())
+    document = _document(raw, file, options or VaultOptions(), site)
     problems = _unfit(site, document, file)
     notes: list[Note] = []
-    if isinstance(document.data, dict) and document.data.keys() <= {ROOT, ADMINS, BOOTLOADER}:
+    if isinstance(document.data, dict) and document.data.keys() <= {
+        FORMAT_KEY,
+        ROOT,
+        ADMINS,
+        BOOTLOADER,
+    }:
         # A vault for the installation only is as good as none; the precheck demands the rest.
         notes = [Note(one.file, 0, f"for b2ct deploy, {one.message}", one.hint) for one in problems]
         problems = []
+    problems += _unusable_hashes(site, document)
     try:
         _secrets(document, site, notes)
     except ProblemsError as error:
@@ -147,6 +158,22 @@ def _unfit(site: Site, document: Document, file: Path) -> list[Problem]:
             need.name, data.get(need.name), str(file), need.keys, lines=need.lines
         )
     ]
+
+
+def _unusable_hashes(site: Site, document: Document) -> Iterator[Problem]:
+    """Iterate over hashes that a service would take for the password, or a release cannot read."""
+    data = document.data if isinstance(document.data, dict) else {}
+    # libxcrypt has yescrypt since 4.3; EL 8 has 4.1.
+    old = [one.title for one in site.releases if one.family is Family.EL and one.major < 9]
+    for name in SECRET_RULES.keys() & data.keys():
+        for text in filter(CRYPT_HASH.fullmatch, _texts(data[name])):
+            where = document.file, document.line((name,))
+            if name not in (ROOT, ADMINS, BOOTLOADER):
+                message = f"{name} holds a hash, which would become the password"
+                yield Problem(*where, message, "give the password itself")
+            elif old and text.startswith("$y$"):
+                message = f"{name} holds a hash of yescrypt, which {old[0]} cannot read"
+                yield Problem(*where, message, "make one with: openssl passwd -6")
 
 
 def _may_stand_elsewhere(need: NeededSecret, folder: Path) -> bool:
@@ -186,26 +213,15 @@ def load_secrets(folder: Path, site: Site, options: VaultOptions | None = None) 
         return Secrets(site.site.name)
     except OSError as error:
         raise B2ctError(f"cannot read {file}: {error.strerror}", "check its permissions") from None
-    return _secrets(_document(raw, file, options or VaultOptions()), site)
+    return _secrets(_document(raw, file, options or VaultOptions(), site), site)
 
 
-def _document(raw: bytes, file: Path, options: VaultOptions) -> Document:
+def _document(raw: bytes, file: Path, options: VaultOptions, site: Site | None) -> Document:
     name = str(file)
     if raw.lstrip().startswith(_HEADER):
         clear = Vault(options, file).decrypt(raw.strip())
-        try:
-            return parse(decode(clear, name), name, {})
-        except ProblemsError as error:
-            # The parser's words could repeat a piece of the secret text: give the lines only.
-            raise ProblemsError(
-                Problem(
-                    name,
-                    0,
-                    f"line {problem.line} of its decrypted text is not valid YAML",
-                    f"mend it with: b2ct vault edit {file}",
-                )
-                for problem in error.problems
-            ) from None
+        needed = [need.name for need in needed_secrets(site)] if site else []
+        return _without_pieces(parse(exact_text(clear, name, needed), name))
     vault: Vault | None = None
 
     def decrypt(text: str) -> str:
@@ -217,13 +233,27 @@ def _document(raw: bytes, file: Path, options: VaultOptions) -> Document:
         except UnicodeDecodeError:
             raise B2ctError(f"{file}: a decrypted value is not UTF-8 text") from None
 
-    document = parse(decode(raw, name), name, {"!vault": decrypt})
+    text = decode(raw, name)
+    refuse_newer(text, name, FORMAT_KEY)
+    document = parse(text, name, {"!vault": decrypt})
     if vault is None and document.data is not None:
         raise ProblemsError(
             [Problem(name, 0, "is not encrypted", f"encrypt it with: b2ct vault encrypt {file}")]
         )
     _refuse_clear_values(document, file)
     return document
+
+
+def _without_pieces(document: Document) -> Document:
+    """Report passwords that YAML has taken apart, by their line only."""
+    data = document.data if isinstance(document.data, dict) else {}
+    lines = [one.line for one in document.problems if one.message.startswith(_QUOTING)]
+    problems = [one for one in document.problems if one.line not in lines]
+    lines += [
+        document.line((name,)) for name in SECRET_RULES if document.after_commas(data.get(name))
+    ]
+    problems += [unreadable(document.file, line) for line in lines]
+    return replace(document, problems=tuple(problems))
 
 
 def _refuse_clear_values(document: Document, file: Path) -> None:
@@ -272,6 +302,15 @@ class _Reader:
                 return None
             line = self.document.line(path)
             self.notes.append(Note(self.document.file, line, fault.message, fault.hint))
+        whole, maker = (
+            (GRUB_HASH, "grub-mkpasswd-pbkdf2")
+            if path[0] == BOOTLOADER
+            else (CRYPT_HASH, "openssl passwd -6")
+        )
+        if LIKE_A_HASH.match(value) and not whole.fullmatch(value):
+            message = f"{'.'.join(path)} is a hash that is cut, weak or of another kind"
+            self.report(path, message, f"give the password, or all that {maker} prints")
+            return None
         return SecretStr(str(value))
 
 
@@ -298,7 +337,7 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
         near = None if name in SECRET_RULES else nearest(name, SECRET_RULES)
         if (
             near is not None
-            and _is_typo(name, near)
+            and distance(name.lower(), near) <= 2
             and all(need.name != name for need in needed_secrets(site))
         ):
             reader.report((name,), f"unknown variable {name!r}", f"did you mean {near!r}?")
@@ -330,17 +369,6 @@ def _admin_passwords(section: Any, site: Site, reader: _Reader) -> dict[str, Sec
         if password is not None:
             passwords[name] = password
     return passwords
-
-
-def _is_typo(name: str, known: str) -> bool:
-    """Return whether a name is a misspelt known one: at most two letters differ."""
-    row = list(range(len(known) + 1))
-    for position, letter in enumerate(name.lower(), 1):
-        above, row[0] = row[0], position
-        for column, other in enumerate(known, 1):
-            change = above + (letter != other)
-            above, row[column] = row[column], min(row[column] + 1, row[column - 1] + 1, change)
-    return row[-1] <= 2
 
 
 def _texts(value: Any) -> list[str]:  # noqa: ANN401 - raw YAML

@@ -7,6 +7,7 @@ but "not a valid address"; these take text only and say what is wrong.
 from __future__ import annotations
 
 import ipaddress
+import re
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Annotated, Any, Final, Literal
@@ -16,6 +17,7 @@ from pydantic import BeforeValidator
 from b2ct.model.types import matching
 
 _EXAMPLES: Final = {4: "10.20.0.11", 6: "2001:db8::11"}
+_RANGES: Final = {4: "10.20.0.200-10.20.0.249", 6: "2001:db8::100-2001:db8::1ff"}
 _SUBNETS: Final = {4: "10.20.0.0/24", 6: "2001:db8:20::/64"}
 
 
@@ -26,7 +28,7 @@ def _as_text(value: Any, example: str) -> str:  # noqa: ANN401 - raw YAML value
         raise ValueError(f"this must be one address; write it like {example}")
     if value is None:
         raise ValueError(f"this is empty; give an address such as {example} or remove the line")
-    raise ValueError(f"YAML read this address as a number; put it in quotes, like '{example}'")
+    return str(value)
 
 
 def _address(value: Any, version: int | None = None) -> IPv4Address | IPv6Address:  # noqa: ANN401
@@ -57,6 +59,19 @@ def bare_address(value: Any) -> IPv4Address | IPv6Address:  # noqa: ANN401 - raw
             f"{value.strip()!r} is not an address; write one like {_EXAMPLES[4]}, or dhcp"
         )
     return _address(value)
+
+
+def range_ends(value: Any, version: int) -> Any:  # noqa: ANN401 - raw YAML value
+    """Return the long form of ``first-last``; of an IPv4 address, the last number is enough."""
+    if not isinstance(value, str):
+        return value
+    ends = re.split(r"\s*[-\u2013\u2014]\s*", value.strip())
+    if len(ends) != 2:
+        raise ValueError(f"{value!r} is not a range; write it like {_RANGES[version]}")
+    first, last = ends
+    if version == 4 and last.isdecimal():
+        last = f"{first.rpartition('.')[0]}.{last}"
+    return {"first": str(_address(first, version)), "last": str(_address(last, version))}
 
 
 def _word_or_address(value: Any, version: int, word: str) -> Any:  # noqa: ANN401 - validator

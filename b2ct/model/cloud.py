@@ -6,7 +6,7 @@ import re
 from enum import StrEnum
 from typing import Annotated, Final, Literal
 
-from pydantic import Field
+from pydantic import AfterValidator, Field
 
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
@@ -49,9 +49,7 @@ CloudUser = Annotated[
         "a user's name without blanks and without & | : \\ \" ; / ' # { } $ < and >",
     ),
 ]
-Mode = Annotated[
-    str, matching(r"^[0-7]{3}$", "three octal digits in quotes: use 4, manage 2, admin 1")
-]
+Mode = Annotated[str, matching(r"^[0-7]{3}$", "three octal digits: use 4, manage 2, admin 1")]
 _Key = Annotated[
     str, matching(r"^[A-Z][A-Z0-9_]*$", "an attribute's name in capital letters, as OpenNebula's")
 ]
@@ -144,7 +142,7 @@ class CloudRange(Model):
     prefix_length: Annotated[int, Field(ge=1, le=128), NOT_A_BOOLEAN] | None = Field(
         None, description="Prefix length of the IPv6 addresses"
     )
-    mac: str | None = Field(None, description="First MAC address, in quotes")
+    mac: str | None = Field(None, description="First MAC address")
 
 
 class CloudNetwork(_Owned):
@@ -291,7 +289,9 @@ class SecurityRule(Model):
     direction: Literal["inbound", "outbound"] = Field(description="Direction of the traffic")
     ports: (
         Annotated[
-            str, matching(r"^(\d+(:\d+)?,)*\d+(:\d+)?$", "ports such as '22,8000:8080', in quotes")
+            str,
+            matching(r"^(\d+([:-]\d+)?, ?)*\d+([:-]\d+)?$", "ports such as '22,8000:8080'"),
+            AfterValidator(lambda ports: ports.replace("-", ":").replace(" ", "")),
         ]
         | None
     ) = Field(None, description="Ports of tcp and udp, such as '22,8000:8080'; all if absent")

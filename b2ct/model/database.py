@@ -21,7 +21,7 @@ class DatabaseBackup(Model):
     """The dumps that a timer makes."""
 
     time: Annotated[str, matching(r"^([01][0-9]|2[0-3]):[0-5][0-9]$", "a time such as 02:30")] = (
-        Field("02:30", description="When, each day; in quotes")
+        Field("02:30", description="When, each day")
     )
     keep: Annotated[int, Field(ge=1, le=366), NOT_A_BOOLEAN] = Field(
         14, description="How many dumps are kept"

@@ -7,6 +7,7 @@ from typing import Annotated
 from pydantic import Field
 
 from b2ct.model.addresses import AnyAddress
+from b2ct.model.public_keys import SshKey
 from b2ct.model.types import (
     NOT_IN_INSTALL_FILES,
     DomainName,
@@ -14,7 +15,6 @@ from b2ct.model.types import (
     HostName,
     HostOrAddress,
     Model,
-    SshKey,
     UserName,
     matching,
 )
@@ -27,12 +27,12 @@ class Admin(Model):
     full_name: Annotated[
         str,
         matching(
-            rf"^[^:\"'\\$`{NOT_IN_INSTALL_FILES}]*$",
-            "a name on one line, without tab, colon, quotes, braces, $, ` and backslash",
+            rf"^[^:\"\\$`{NOT_IN_INSTALL_FILES}]*$",
+            "a name on one line, without tab, colon, double quotes, braces, $, ` and backslash",
         ),
     ] = Field("", description="Name and contact, for the account's comment")
     ssh_keys: tuple[SshKey, ...] = Field(
-        min_length=1, description="ssh public keys, one line each, as in an id_*.pub file"
+        min_length=1, description="ssh public keys, as in an id_*.pub or authorized_keys file"
     )
 
 

@@ -139,8 +139,8 @@ _Setting = _Value | dict[_Attribute, _Value]
 class OpenNebula(CloudObjects):
     """The cloud's own software and what is kept inside it."""
 
-    version: Annotated[str, matching(r"^(6\.10|7\.\d{1,2})$", "6.10 or 7.x, in quotes")] = Field(
-        "7.0", description="Release line, in quotes: 6.10, 7.0, 7.2 or 7.4; `b2ct new` writes 7.4"
+    version: Annotated[str, matching(r"^(6\.10|7\.\d{1,2})$", "6.10 or 7.x")] = Field(
+        "7.0", description="Release line: 6.10, 7.0, 7.2 or 7.4; `b2ct new` writes 7.4"
     )
     repository: HttpsUrl = Field(_PUBLIC_REPOSITORY, description="Base address of the repository")
     repository_login: _VaultName | None = Field(

@@ -4,12 +4,21 @@ from __future__ import annotations
 
 import re
 from enum import StrEnum
+from functools import partial
 from typing import Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field
 
-from b2ct.model.addresses import Address4, Address6, AnyAddress, AnySubnet, Subnet4, Subnet6
-from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName
+from b2ct.model.addresses import (
+    Address4,
+    Address6,
+    AnyAddress,
+    AnySubnet,
+    Subnet4,
+    Subnet6,
+    range_ends,
+)
+from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, matching
 
 
 class Purpose(StrEnum):
@@ -34,12 +43,21 @@ class Range6(Model):
     last: Address6 = Field(description="Last address")
 
 
+_Dashed = Annotated[str, matching("^[0-9A-Fa-f:. ]+[-\u2013\u2014][0-9A-Fa-f:. ]+$", "first-last")]
+_Range4 = Annotated[
+    Range4, BeforeValidator(partial(range_ends, version=4), json_schema_input_type=Range4 | _Dashed)
+]
+_Range6 = Annotated[
+    Range6, BeforeValidator(partial(range_ends, version=6), json_schema_input_type=Range6 | _Dashed)
+]
+
+
 class IPv4(Model):
     """The IPv4 side of a network."""
 
     subnet: Subnet4 = Field(description="Such as 10.20.0.0/24, without host bits")
     gateway: Address4 | None = Field(None, description="The router, if the network has one")
-    vm_ranges: tuple[Range4, ...] = Field((), description="Addresses that virtual machines get")
+    vm_ranges: tuple[_Range4, ...] = Field((), description="Addresses that virtual machines get")
 
 
 class IPv6(Model):
@@ -49,7 +67,7 @@ class IPv6(Model):
     gateway: Address6 | None = Field(
         None, description="The router; without one, router advertisements are accepted"
     )
-    vm_ranges: tuple[Range6, ...] = Field((), description="Addresses that virtual machines get")
+    vm_ranges: tuple[_Range6, ...] = Field((), description="Addresses that virtual machines get")
 
 
 def _ports(value: Any) -> str:  # noqa: ANN401 - raw YAML value

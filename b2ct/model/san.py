@@ -18,6 +18,7 @@ from b2ct.model.types import (
     SectionName,
     Size,
     SizeText,
+    for_editors,
     matching,
     section,
 )
@@ -38,12 +39,6 @@ _PASTED: Final = re.compile(r"(?:wwn-|scsi-)?(?:0x|naa\.)([0-9a-fA-F]{16}(?:[0-9
 _HOW: Final = "as 'multipath -ll' or /usr/lib/udev/scsi_id -g -u DEVICE prints it"
 
 
-def _wwid_input(value: Any) -> Any:  # noqa: ANN401 - raw YAML scalar
-    if isinstance(value, int | float) and not isinstance(value, bool):
-        raise ValueError("YAML read this WWID as a number; put it in quotes")
-    return value
-
-
 def _wwid(value: str) -> str:
     if _WWID.fullmatch(value):
         return value
@@ -61,13 +56,8 @@ def _wwid(value: str) -> str:
 
 Wwid = Annotated[
     str,
-    BeforeValidator(
-        _wwid_input,
-        json_schema_input_type=Annotated[
-            str, matching(r"^[A-Za-z0-9._-]{8,60}$", "a WWID, in quotes")
-        ],
-    ),
     AfterValidator(_wwid),
+    for_editors(r"^[A-Za-z0-9._-]{8,60}$", "a WWID"),
 ]
 _IqnText = matching(
     r"^(iqn\.[0-9]{4}-[0-9]{2}\.[a-z0-9.:{}_-]+|eui\.[0-9A-Fa-f]{16}|naa\.[0-9A-Fa-f]{16,32})$",
@@ -141,7 +131,7 @@ class Iscsi(Model):
 class Lun(Model):
     """One disk of the SAN."""
 
-    wwid: Wwid = Field(description="World-wide identifier (WWID), such as 3600…; in quotes")
+    wwid: Wwid = Field(description="World-wide identifier (WWID), such as 3600…")
     paths: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] = Field(
         2, description="Paths over which each node must see the disk; b2ct refuses fewer"
     )

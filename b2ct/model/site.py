@@ -25,7 +25,7 @@ from b2ct.model.rocci import Rocci
 from b2ct.model.san import San, SanTransport
 from b2ct.model.service import Service
 from b2ct.model.tls import Tls
-from b2ct.model.types import HostName, Model, Role, SectionName, section
+from b2ct.model.types import Format, HostName, Model, Role, SectionName, section
 from b2ct.model.workers import Workers
 
 if TYPE_CHECKING:
@@ -37,6 +37,9 @@ class Site(Model):
 
     plugin: Literal["b2ct.cloud.site"] = Field(
         description="Makes this file an Ansible inventory; always b2ct.cloud.site"
+    )
+    format: Format = Field(
+        1, description="Format of this file; b2ct refuses one newer than its own"
     )
     site: General = Field(description="Settings for every machine")
     networks: dict[SectionName, Network] = Field(min_length=1, description="The networks, by name")

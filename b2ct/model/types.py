@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import base64
-import binascii
 import ipaddress
 import re
 from enum import StrEnum
@@ -18,6 +16,8 @@ from pydantic import (
     StringConstraints,
 )
 
+#: The newest format of site.yml, lab.yml and vault.yml. A file that names none has format 1.
+FORMAT: Final = 1
 #: Binary and decimal units, in bytes. A bare letter is binary, as in LVM and kickstart.
 _UNITS: Final = {
     "": 1,
@@ -66,12 +66,26 @@ def matching(pattern: str, what: str, max_length: int | None = None) -> StringCo
     return StringConstraints(pattern=pattern, max_length=max_length)
 
 
+def decimal_comma(text: str) -> tuple[str, str] | None:
+    """Return message and hint for a number like ``1,5 TB``; None for other texts."""
+    found = re.fullmatch(r"(\d+),(\d+) *([KMGTkmgt](?:i?[Bb])?)?", text.strip())
+    if found is None:
+        return None
+    whole, rest, unit = found.groups("")
+    hint = f"write {whole}.{rest}{unit}"
+    if len(rest) == 3 and int(whole):
+        hint += f" or {whole}{rest}{unit}, whichever you mean"
+    return f"{text!r} has a comma", hint
+
+
 def parse_size(value: Any) -> int:  # noqa: ANN401 - raw YAML scalar
     """Return the bytes of ``40 GiB``, ``40G`` (both binary) or ``480 GB`` (decimal)."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         raise ValueError("this is not a size; write a number with a unit, such as 40GiB or 480GB")
     if isinstance(value, str) and len(value) > 32:
         raise ValueError("this is not a size; write a number with a unit, such as 40GiB or 480GB")
+    if comma := decimal_comma(str(value)):
+        raise ValueError("; ".join(comma))
     match = _SIZE.fullmatch(str(value))
     if match is None or match[2].upper() not in _UNITS:
         raise ValueError(
@@ -96,13 +110,6 @@ def format_size(size: int) -> str:
             number = size / unit
             return f"{number:.0f} {name}" if number == int(number) else f"{number:.1f} {name}"
     return f"{size} B"
-
-
-def _mac_input(value: Any) -> Any:  # noqa: ANN401 - raw YAML scalar
-    # YAML 1.1 reads 52:54:00:12:34:56, all digits, as a number in base 60.
-    if isinstance(value, int):
-        raise ValueError("YAML read this MAC address as a number; put it in quotes")
-    return value
 
 
 def _mac(value: str) -> str:
@@ -161,56 +168,6 @@ def _fat_label(value: str) -> str:
 #: install file, and braces mark what its templates fill in.
 NOT_IN_INSTALL_FILES: Final = r"{}\x00-\x1f\x7f-\x9f\u2028\u2029"
 
-_SSH_KEY_TYPES: Final = frozenset(
-    {
-        "ssh-ed25519",
-        "ssh-rsa",
-        "ecdsa-sha2-nistp256",
-        "ecdsa-sha2-nistp384",
-        "ecdsa-sha2-nistp521",
-        "sk-ssh-ed25519@openssh.com",
-        "sk-ecdsa-sha2-nistp256@openssh.com",
-    }
-)
-
-
-_SSH_KEY_CUT: Final = "this ssh public key is cut or altered; copy the .pub file's line"
-
-
-def _ssh_key(value: str) -> str:
-    if "PRIVATE KEY" in value:
-        raise ValueError("this is a private ssh key; give the public one (the .pub file)")
-    if "\n" in value:
-        raise ValueError(
-            "this entry has several lines; write one ssh key on one line in each entry"
-        )
-    fields = value.split(None, 2)
-    if len(fields) < 2 or fields[0] not in _SSH_KEY_TYPES:
-        raise ValueError("this is not an ssh public key; paste the line of an id_*.pub file")
-    try:
-        blob = base64.b64decode(fields[1], validate=True)
-    except (binascii.Error, ValueError):
-        raise ValueError(
-            "this ssh public key is cut or altered; copy the .pub file's line"
-        ) from None
-    # RFC 4253, 6.6: the blob is a row of length-prefixed strings, its type first.
-    parts = []
-    while blob:
-        length = int.from_bytes(blob[:4], "big")
-        if len(blob) < 4 + length:
-            raise ValueError(_SSH_KEY_CUT)
-        parts.append(blob[4 : 4 + length])
-        blob = blob[4 + length :]
-    if len(parts) < 2 or parts[0].decode("ascii", "replace") != fields[0]:
-        raise ValueError(_SSH_KEY_CUT)
-    comment = " ".join(fields[2].split()) if len(fields) > 2 else ""
-    if re.search(f"[{NOT_IN_INSTALL_FILES}]", comment):
-        raise ValueError(
-            f"the comment of this ssh key, {comment!r}, holds braces or control characters;"
-            " write another comment, such as your name"
-        )
-    return " ".join(part for part in (*fields[:2], comment) if part)
-
 
 def _url(value: str) -> str:
     if not re.match(r"https?://[^\s/$.?#'\"]", value):
@@ -243,24 +200,15 @@ def _whole_number(value: Any) -> Any:  # noqa: ANN401 - raw YAML scalar
 
 #: For whole numbers: YAML's yes and on are none.
 NOT_A_BOOLEAN: Final = BeforeValidator(_whole_number)
+Format = Annotated[int, Field(ge=1, le=FORMAT), NOT_A_BOOLEAN]
 SizeText = Annotated[
     str,
     matching(r"^\s*\d+(\.\d+)?\s*([KMGTkmgt]([iI]?[bB])?)\s*$", "a size such as 40GiB or 480GB"),
 ]
 Size = Annotated[int, BeforeValidator(parse_size, json_schema_input_type=SizeText)]
-Mac = Annotated[
-    str,
-    BeforeValidator(
-        _mac_input,
-        json_schema_input_type=Annotated[
-            str, matching(r"^[0-9A-Fa-f]{2}([:-][0-9A-Fa-f]{2}){5}$", "a MAC address, in quotes")
-        ],
-    ),
-    AfterValidator(_mac),
-]
 
 
-def _for_editors(pattern: str, what: str) -> Any:  # noqa: ANN401 - pydantic's FieldInfo
+def for_editors(pattern: str, what: str) -> Any:  # noqa: ANN401 - pydantic's FieldInfo
     """Put a pattern into the JSON Schema only: the validator tells faults in better words."""
     PATTERNS[pattern] = what
     return Field(json_schema_extra={"pattern": pattern})
@@ -270,48 +218,47 @@ _DOMAIN_PATTERN: Final = r"^[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?(\.[A-Za-z0-9-
 HostName = Annotated[
     str,
     AfterValidator(_host_name),
-    _for_editors(r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", "a short host name"),
+    for_editors(r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", "a short host name"),
 ]
-DomainName = Annotated[str, AfterValidator(_domain), _for_editors(_DOMAIN_PATTERN, "a DNS domain")]
+DomainName = Annotated[str, AfterValidator(_domain), for_editors(_DOMAIN_PATTERN, "a DNS domain")]
 HostOrAddress = Annotated[
     str,
     AfterValidator(_host_or_address),
-    _for_editors(r"^[A-Za-z0-9][A-Za-z0-9.:-]*$", "a DNS name or an address"),
+    for_editors(r"^[A-Za-z0-9][A-Za-z0-9.:-]*$", "a DNS name or an address"),
+]
+Mac = Annotated[
+    str,
+    AfterValidator(_mac),
+    for_editors(r"^[0-9A-Fa-f]{2}([:-][0-9A-Fa-f]{2}){5}$", "a MAC address"),
 ]
 FatLabel = Annotated[
     str,
     AfterValidator(_fat_label),
-    _for_editors(
+    for_editors(
         r"^[A-Z0-9_-]{1,11}$", "a volume label: capital letters, digits, - and _, 11 at most"
     ),
-]
-SshKey = Annotated[
-    str,
-    AfterValidator(_ssh_key),
-    _for_editors(r"^(ssh|ecdsa|sk)-\S+ [A-Za-z0-9+/]+=*", "an ssh public key"),
 ]
 #: 42 bytes in base64: the algorithm "Ed", the key's ID and the key.
 MINISIGN_KEY: Final = r"^RW[Q-T][A-Za-z0-9+/]{53}$"
 MinisignKey = Annotated[
     str, matching(MINISIGN_KEY, "a public key of minisign: the second line of its .pub file")
 ]
-Fingerprint = Annotated[
-    str, matching(r"^[0-9A-F]{40}$", "the 40 digits of a fingerprint, in quotes")
-]
-Url = Annotated[str, AfterValidator(_url), _for_editors("^https?://", "a web address")]
+Fingerprint = Annotated[str, matching(r"^[0-9A-F]{40}$", "the 40 digits of a fingerprint")]
+Url = Annotated[str, AfterValidator(_url), for_editors("^https?://", "a web address")]
 HttpsUrl = Annotated[
-    str, AfterValidator(_https), _for_editors("^https://", "a web address with https")
+    str, AfterValidator(_https), for_editors("^https://", "a web address with https")
 ]
 #: With ``{major}`` and ``{arch}`` in it.
 RepositoryUrl = Annotated[
-    str, AfterValidator(_repository_url), _for_editors("^https://", "a web address with https")
+    str, AfterValidator(_repository_url), for_editors("^https://", "a web address with https")
 ]
 #: A user that useradd takes on every release.
+LOGIN: Final = r"^[a-z_](?:[a-z0-9_.-]{0,30}[a-z0-9_-])?$"
 UserName = Annotated[
     str,
     matching(
-        r"^[a-z_][a-z0-9_-]{0,31}$",
-        "a login name: small letters, digits, - and _, 32 at most, a letter first",
+        LOGIN,
+        "a login name: small letters, digits, -, _ and inner dots, 32 at most, a letter first",
     ),
 ]
 #: A network device as the kernel names it: IFNAMSIZ is 16 with the final NUL.

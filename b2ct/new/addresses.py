@@ -9,6 +9,7 @@ from ipaddress import IPv4Address, IPv4Network
 from typing import Final
 
 from b2ct.errors import Problem, ProblemsError
+from b2ct.model.addresses import range_ends
 
 #: The answer of a site without a range.
 NO_RANGE: Final = "none"
@@ -64,7 +65,7 @@ def parse_range(text: str) -> VmRange | None:
     if text.lower() == NO_RANGE:
         return None
     try:
-        first, last = (IPv4Address(part.strip()) for part in text.split("-"))
+        first, last = (IPv4Address(part) for part in range_ends(text, 4).values())
     except ValueError:
         raise ValueError(
             f"{text!r} is not a range; write the first and the last address, such as"

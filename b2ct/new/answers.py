@@ -14,6 +14,7 @@ from b2ct.check.general import keyboards, locales
 from b2ct.errors import Problem, ProblemsError
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.model.addresses import Address4, Subnet4
+from b2ct.model.public_keys import SshKey
 from b2ct.model.releases import release_hint
 from b2ct.model.types import (
     PATTERNS,
@@ -21,7 +22,6 @@ from b2ct.model.types import (
     DomainName,
     HostName,
     HostOrAddress,
-    SshKey,
     UserName,
 )
 from b2ct.new.addresses import (
@@ -36,7 +36,7 @@ from b2ct.new.addresses import (
     private_network,
     range_problem,
 )
-from b2ct.new.defaults import MachineDefaults
+from b2ct.new.defaults import MachineDefaults, read_text
 from b2ct.new.disk import ONLY, check_disk
 from b2ct.suggest import did_you_mean
 
@@ -94,9 +94,12 @@ def _fits_type(kind: Any) -> AnswerCheck:  # noqa: ANN401 - a type
 
 def _ssh_key(text: str) -> str:
     """Take a key, or the file that holds one."""
-    path = Path(text).expanduser()
-    if " " not in text.strip() and path.is_file():
-        text = path.read_text("utf-8", "replace").strip()
+    if "AAAA" not in text and ("/" in text or text.endswith(".pub") or Path(text[:255]).is_file()):
+        try:
+            text = read_text(Path(text).expanduser())
+        except (OSError, RuntimeError) as error:
+            reason = getattr(error, "strerror", None) or error
+            raise ValueError(f"cannot read {text}: {reason}; name an id_*.pub file") from None
     return _fits_type(SshKey)(text)
 
 

@@ -10,6 +10,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from b2ct.check.general import keyboards, locales
+from b2ct.model.types import LOGIN
 
 _ZONES = "zoneinfo/"
 
@@ -44,9 +45,15 @@ def read_defaults(home: Path, etc: Path = Path("/etc")) -> MachineDefaults:
     )
 
 
+def read_text(path: Path) -> str:
+    """Return the text of a file, also of one that Windows saved with a BOM or as UTF-16."""
+    raw = path.read_bytes()
+    return raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")
+
+
 def _lines(path: Path) -> list[str]:
     try:
-        return path.read_text("utf-8", "replace").splitlines()
+        return read_text(path).splitlines()
     except OSError:
         return []
 
@@ -58,7 +65,7 @@ def _domain() -> str:
 
 def _login() -> str:
     login = os.environ.get("SUDO_USER") or os.environ.get("USER") or ""
-    return login if re.fullmatch(r"[a-z_][a-z0-9_-]{0,31}", login) and login != "root" else ""
+    return login if re.fullmatch(LOGIN, login) and login != "root" else ""
 
 
 def _ssh_key(folder: Path) -> str:

@@ -119,6 +119,5 @@ def _label(name: str) -> str:
 
 
 def _password() -> str:
-
-    # A letter first: YAML must not take it for a number.
+    # A letter first: other programs that read YAML must not take it for a number.
     return "p" + secrets.token_hex(_PASSWORD_BYTES)

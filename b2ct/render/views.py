@@ -114,6 +114,11 @@ class Account:
     hashed: str | None
     ssh_keys: tuple[str, ...]
 
+    @property
+    def sudoers_file(self) -> str:
+        """The file with its rule; sudo skips files with a dot in their name."""
+        return f"/etc/sudoers.d/b2ct-{self.name.replace('.', '+')}"
+
 
 @dataclass(frozen=True)
 class InstallView:

@@ -100,10 +100,13 @@ except ImportError:  # before 2.19
 
 try:
     from b2ct.errors import B2ctError, ProblemsError
-    from b2ct.inventory import Inventory, Secret
+    from b2ct.inventory import Inventory, Secret, needed_secrets
     from b2ct.inventory import inventory as inventory_of
     from b2ct.inventory.shared import SITE_FILE, STORES, Reference
     from b2ct.load import VAULT_FILE, load_site
+    from b2ct.load.typed import refuse_newer
+    from b2ct.load.vault_text import FORMAT_KEY, exact_text
+    from b2ct.model import Site
     from b2ct.old_names import Kind, renamed
 except ImportError as error:
     MISSING: ImportError | None = error
@@ -111,7 +114,7 @@ else:
     MISSING = None
 
 #: The line that marks a file as an inventory of this plugin.
-_OURS = re.compile(rb"^plugin:\s*['\"]?b2ct\.cloud\.site\b", re.MULTILINE)
+_OURS = re.compile(rb"^(?:\xef\xbb\xbf)?plugin:\s*['\"]?b2ct\.cloud\.site\b", re.MULTILINE)
 
 
 def _plain(value: Any) -> Any:  # noqa: ANN401 - JSON's types
@@ -159,7 +162,9 @@ class InventoryModule(BaseInventoryPlugin):
                 " use the Ansible that comes with b2ct, see docs/how-to/install-b2ct.md"
             )
         try:
-            described, store = inventory_of(load_site(Path(path))).with_references()
+            site = load_site(Path(path))
+            described, store = inventory_of(site).with_references()
+            secrets = self._vault(Path(path).parent / VAULT_FILE, site)
         except ProblemsError as error:
             lines = "\n".join(f"  {problem}" for problem in error.problems)
             raise AnsibleParserError(f"{error.message}:\n{lines}") from None
@@ -171,7 +176,7 @@ class InventoryModule(BaseInventoryPlugin):
             file = str(Path(path).absolute())
             STORES[file] = store
             self.inventory.set_variable("all", SITE_FILE, _plain(file))
-        for name, value in self._vault(Path(path).parent / VAULT_FILE).items():
+        for name, value in secrets.items():
             self.inventory.set_variable("all", name, value)
 
     def _add_groups(self, described: Inventory) -> None:
@@ -221,7 +226,7 @@ class InventoryModule(BaseInventoryPlugin):
             # Such as a missing vault password. Ansible fails with it when it needs the file.
             return frozenset()
 
-    def _vault(self, file: Path) -> Mapping[str, Any]:
+    def _vault(self, file: Path, site: Site) -> Mapping[str, Any]:
         """Return the variables of vault.yml, decrypted with Ansible's vault passwords."""
         if not file.is_file():
             return {}
@@ -236,7 +241,14 @@ class InventoryModule(BaseInventoryPlugin):
                 f"{file} is encrypted and no vault password is given: its variables stay undefined"
             )
             return {}
-        variables = self.loader.load_from_file(str(file))
+        if whole:
+            # The same texts as the install media get: 0123 is not the number 83.
+            clear = self.loader._vault.decrypt(raw.strip())
+            text = exact_text(clear, str(file), [need.name for need in needed_secrets(site)])
+            variables = self.loader.load(text, file_name=str(file), show_content=False)
+        else:
+            refuse_newer(raw.decode("utf-8", "replace"), str(file), FORMAT_KEY)
+            variables = self.loader.load_from_file(str(file))
         if variables is None:
             return {}
         if not isinstance(variables, Mapping):

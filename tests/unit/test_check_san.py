@@ -187,12 +187,6 @@ APPLES = [
         " /usr/lib/udev/scsi_id -g -u DEVICE prints it",
     ),
     Apple(
-        "wwid_without_quotes",
-        '"3600508b400105e2100009000004a0000"}',
-        "36005080400105021000090000040000} #!",
-        "san.luns.disk2.wwid: YAML read this WWID as a number; put it in quotes",
-    ),
-    Apple(
         "consent_without_content",
         "  luns:\n",
         "  erase: [disk1] #!\n  luns:\n",

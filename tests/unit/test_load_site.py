@@ -58,30 +58,6 @@ APPLES = [
         "install: is empty; give a value",
     ),
     Apple(
-        "word_for_truth_value",
-        "domain: example.org",
-        "domain: no #!",
-        'site.domain: YAML reads no as a truth value, not as text; put it in quotes: "no"',
-    ),
-    Apple(
-        "version_read_as_number",
-        "install:",
-        "opennebula:\n  version: 6.10 #!\ninstall:",
-        'opennebula.version: YAML reads 6.10 as a number, not as text; put it in quotes: "6.10"',
-    ),
-    Apple(
-        "serial_read_as_number",
-        "serial: SN0001",
-        "serial: 0012 #!",
-        'nodes.control1.serial: YAML reads 0012 as a number, not as text; put it in quotes: "0012"',
-    ),
-    Apple(
-        "mac_read_in_base_60",
-        '{eno1: "52:54:00:20:00:11", ens1f0',
-        "{eno1: 52:54:00:20:00:11, #!\n      ens1f0",
-        "nodes.control1.macs.eno1: YAML read this MAC address as a number; put it in quotes",
-    ),
-    Apple(
         "mac_malformed",
         '"52:54:00:20:00:11"',
         '"52:54:00:20:00" #!\n      ',
@@ -120,8 +96,7 @@ APPLES = [
         "address_as_number",
         "gateway: 10.20.0.1",
         "gateway: 10 #!",
-        "networks.service.ipv4.gateway: YAML read this address as a number;"
-        " put it in quotes, like '10.20.0.11'",
+        "networks.service.ipv4.gateway: '10' is not an IPv4 address; write it like 10.20.0.11",
     ),
     Apple(
         "subnet_with_host_bits",
@@ -229,7 +204,7 @@ APPLES = [
         "    - name: ada",
         "    - name: Ada #!",
         "site.admins[0].name: 'Ada' is not valid; write a login name:"
-        " small letters, digits, - and _, 32 at most, a letter first",
+        " small letters, digits, -, _ and inner dots, 32 at most, a letter first",
     ),
     Apple(
         "label_too_long",
@@ -263,14 +238,14 @@ APPLES = [
         "    - name: ada",
         '    - name: ada\n      full_name: "Ada\\tExample" #!',
         "site.admins[0].full_name: 'Ada\\tExample' is not valid; write a name on one line,"
-        " without tab, colon, quotes, braces, $, ` and backslash",
+        " without tab, colon, double quotes, braces, $, ` and backslash",
     ),
     Apple(
         "braces_in_a_name",
         "    - name: ada",
         '    - name: ada\n      full_name: "Ada @{disk}" #!',
         "site.admins[0].full_name: 'Ada @{disk}' is not valid; write a name on one line,"
-        " without tab, colon, quotes, braces, $, ` and backslash",
+        " without tab, colon, double quotes, braces, $, ` and backslash",
     ),
     Apple(
         "braces_in_the_comment_of_a_key",
@@ -420,7 +395,7 @@ def test_the_example_is_sound() -> None:
 def test_all_faults_are_told_in_one_run(tmp_path: Path) -> None:
     text = BASE
     for apple in APPLES:
-        if apple.name in {"role_misspelt", "label_not_fat", "vlan", "serial_read_as_number"}:
+        if apple.name in {"role_misspelt", "label_not_fat", "vlan", "address_as_number"}:
             text = text.replace(apple.old, apple.new)
     assert len(told(tmp_path, text)) == 3
 

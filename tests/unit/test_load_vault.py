@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 from pathlib import Path
@@ -14,7 +15,9 @@ from b2ct.errors import B2ctError, ProblemsError
 from b2ct.inventory import needed_secrets
 from b2ct.inventory.secrets import check_needed, check_secret
 from b2ct.load import Secrets, VaultOptions, check_vault, load_secrets, load_site
+from b2ct.load.hashing import grub_pbkdf2
 from tests.unit.site_texts import BASE
+from tests.unit.test_inventory import ansible
 
 PASSWORD = "correct horse"
 CLEAR = """\
@@ -182,10 +185,6 @@ def test_a_later_password_may_fit(site: Path) -> None:
             encrypted("vault_admin_passwords: {adda: x}\n"),
             "vault_admin_passwords: 'adda' is not an admin of the site; did you mean 'ada'?",
         ),
-        (
-            encrypted("vault_root_password: 123456\n"),
-            "vault_root_password: YAML reads it as a number; put the password in quotes",
-        ),
         (encrypted("vault_root_password:\n"), "vault_root_password is empty"),
         (encrypted("vault_root_password: [x]\n"), "vault_root_password must be one text"),
         (encrypted('vault_root_password: "a\\nb"\n'), "holds a control character"),
@@ -266,7 +265,7 @@ DATABASE = "vault_opennebula_db_password: correct-horse\n"
         (DATABASE + "vault_oneadmin_password: <your password here>\n", "holds a blank"),
         (DATABASE + "vault_oneadmin_password: your-new-password\n", "is a placeholder"),
         (DATABASE + "vault_oneadmin_password: xxxxxxxxxxxxxxxx\n", "is a placeholder"),
-        (DATABASE + "vault_oneadmin_password: 123456789012\n", "in quotes"),
+        (DATABASE + "vault_oneadmin_password: 012345\n", "it has 6 characters"),
     ],
 )  # fmt: skip
 def test_what_a_role_will_want_is_judged(text: str, told: str, site: Path) -> None:
@@ -298,3 +297,82 @@ def test_a_secret_without_special_demands_is_asked_for_by_its_name() -> None:
     (fault,) = check_needed("vault_log_server_password", None, "vault.yml")
     assert fault.message == "vault_log_server_password is missing: the password of log server"
     assert list(check_needed("vault_log_server_password", "short", "vault.yml")) == []
+
+
+TYPED = ("01234567", "1e500000", "12:30:45", "1_000_000", "2024-01-01", "2024-99-99", "1234.5600")
+
+
+@pytest.mark.parametrize("typed", TYPED)
+def test_a_password_is_its_text(site: Path, typed: str) -> None:
+    text = f"vault_root_password: &p {typed} # é\nvault_admin_passwords: {{ada: *p}}\n"
+    secrets = load(site, encrypted(text))
+    assert secrets.plaintexts() == (typed,)
+    assert secrets.admin_passwords["ada"].get_secret_value() == typed
+
+
+@pytest.mark.slow
+def test_ansible_gets_the_same_texts(site: Path) -> None:
+    passwords = {f"n{number}": text for number, text in enumerate((*TYPED, "yes", "="))}
+    passwords |= {"no": "0123", "007": "0x1F"}
+    pairs = ", ".join(f"{name}: {text}" for name, text in {"é": "é", **passwords}.items())
+    text = f"vault_fence_passwords: {{{pairs}}}\r\nvault_own_password: 0123\nvault_on: false\n"
+
+    def listed(clear: str) -> subprocess.CompletedProcess[str]:
+        (site / "vault.yml").write_bytes(encrypted(clear))
+        words = ("-i", "site.yml", "--host", "node1", "--vault-password-file", "password")
+        return ansible("ansible-inventory", *words, cwd=site)
+
+    (site / "site.yml").write_text(BASE, encoding="utf-8-sig")
+    done = listed(text)
+    found = json.loads(done.stdout, object_hook=lambda one: one.get("__ansible_unsafe", one))
+    assert found["vault_fence_passwords"] == {"é": "é", **passwords}
+    assert (found["vault_own_password"], found["vault_on"]) == ("0123", False)
+    assert "has format 2" in listed("b2ct_vault_format: 2\n").stderr
+
+
+def test_hashes_are_not_hashed_again(site: Path) -> None:
+    hashed = sha512_crypt.using(rounds=5000).hash("the-root-password")
+    grub = grub_pbkdf2("the-boot-password", "elsewhere")
+    text = f"vault_root_password: {hashed}\nvault_admin_passwords:\n  ada: {hashed}\n"
+    secrets = load(site, encrypted(f"{text}vault_bootloader_password: {grub}\n"))
+    assert secrets.hashed("root") == secrets.hashed("ada") == hashed
+    assert secrets.bootloader_hash() == grub
+    for unfit in (hashed[:-1], grub, f"$1$saltsalt${'a' * 22}"):
+        told = refused(site, encrypted(f"vault_root_password: {unfit}\n"))
+        assert "is a hash that is cut, weak or of another kind" in told
+
+
+@pytest.mark.parametrize(
+    ("name", "told"),
+    [
+        ("vault_oneadmin_password", "holds a hash, which would become the password"),
+        ("vault_root_password", "yescrypt, which AlmaLinux 8 cannot read"),
+    ],
+)
+def test_a_hash_that_cannot_work_is_told(site: Path, name: str, told: str) -> None:
+    text = BASE.replace("almalinux-9", "almalinux-8") + "opennebula: {version: 6.10}"
+    (site / "site.yml").write_text(text)
+    loaded = load_site(site)
+    (site / "vault.yml").write_bytes(encrypted(f"{name}: $y$j9T${'a' * 22}${'b' * 43}\n"))
+    options = VaultOptions(password_files=(str(site / "password"),))
+    with pytest.raises(ProblemsError) as caught:
+        check_vault(site, loaded, options)
+    assert any(told in one.message for one in caught.value.problems)
+
+
+@pytest.mark.parametrize(
+    "line", ["vault_root_password: !hush-hush", "vault_admin_passwords: {ada: long-enough,hush}"]
+)
+def test_a_password_that_yaml_takes_apart_is_refused_unseen(site: Path, line: str) -> None:
+    told = refused(site, encrypted(line))
+    assert "put a password with signs in single quotes" in told
+    assert "hush" not in told
+
+
+def test_a_newer_format_is_refused(site: Path) -> None:
+    for content in (
+        encrypted("vault_root_password: [\nb2ct_vault_format: 2\n"),
+        f"b2ct_vault_format: 2\nvault_root_password: {inline('x')}\n",
+    ):
+        assert refused(site, content).endswith("reads only format 1; install a newer b2ct")
+    assert load(site, encrypted(f"b2ct_vault_format: 1\n{CLEAR}")).hashed("root")

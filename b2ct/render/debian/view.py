@@ -156,7 +156,7 @@ def _common_files(
         TargetFile("/etc/ssh/sshd_config.d/01-b2ct.conf", "0644", SSHD),
         *(
             TargetFile(
-                f"/etc/sudoers.d/b2ct-{admin.name}",
+                admin.sudoers_file,
                 "0440",
                 (f"{admin.name} ALL=(ALL) NOPASSWD: ALL",),
             )

@@ -112,7 +112,9 @@ def test_admins(host: Host, variables: Variables) -> None:
         assert keys.exists, f"{keys.path} is missing"
         assert (keys.user, keys.mode & 0o022) == (name, 0), f"{keys.path} is writable for others"
         text = keys.content_string
-        missing = [key for key in admin["ssh_keys"] if " ".join(key.split()[:2]) not in text]
+        # Options, type and key; the comment may differ.
+        bare = [re.sub(r"(\sAAAA\S+).*", r"\1", key) for key in admin["ssh_keys"]]
+        missing = [key for key in bare if key not in text]
         assert not missing, f"{name}: {len(missing)} of the site's keys are missing"
         may = host.run("sudo -n -l -U %s", name)
         assert re.search(r"\(ALL(?: : ALL)?\) (?:NOPASSWD: )?ALL", may.stdout), (
@@ -123,7 +125,8 @@ def test_admins(host: Host, variables: Variables) -> None:
 def test_former_admins(host: Host, variables: Variables) -> None:
     """Former admins cannot log in"""
     for name in variables.get("base_former_admins", ()):
-        assert not host.file(f"/etc/sudoers.d/b2ct-{name}").exists, f"{name} still has sudo"
+        sudoers = host.file("/etc/sudoers.d/b2ct-" + name.replace(".", "+"))
+        assert not sudoers.exists, f"{name} still has sudo"
         if host.user(name).exists:
             keys = host.file(f"{host.user(name).home}/.ssh/authorized_keys")
             assert not keys.exists, f"{name} still has keys"

@@ -71,8 +71,8 @@
           printf '%s\n' {{ admin.ssh_keys | map('quote') | join(' ') }} >/home/{{ admin.name }}/.ssh/authorized_keys
           chown {{ admin.name | quote }}: /home/{{ admin.name }}/.ssh/authorized_keys
           chmod 0600 /home/{{ admin.name }}/.ssh/authorized_keys
-          echo {{ (admin.name ~ ' ALL=(ALL) NOPASSWD: ALL') | quote }} >/etc/sudoers.d/b2ct-{{ admin.name }}
-          chmod 0440 /etc/sudoers.d/b2ct-{{ admin.name }}
+          echo {{ (admin.name ~ ' ALL=(ALL) NOPASSWD: ALL') | quote }} >/etc/sudoers.d/b2ct-{{ admin.name | replace('.', '+') }}
+          chmod 0440 /etc/sudoers.d/b2ct-{{ admin.name | replace('.', '+') }}
           {% endfor %}
           {% for unit, command in chronyd.items() %}
           mkdir -p /etc/systemd/system/{{ unit }}.service.d

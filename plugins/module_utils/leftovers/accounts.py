@@ -57,7 +57,8 @@ def _admins(site: dict[str, Any], accounts: dict[str, Account]) -> Iterator[Item
     """
     keys = {admin["name"]: admin["ssh_keys"] for admin in site["base_admins"]}
     users = {user["name"] for user in site.get("batch_users") or ()}
-    names = {file.name[len("b2ct-") :] for file in at("/etc/sudoers.d").glob("b2ct-*")}
+    files = at("/etc/sudoers.d").glob("b2ct-*")
+    names = {file.name[len("b2ct-") :].replace("+", ".") for file in files}
     for name in sorted(names | {file.name for file in at(ADMINS).glob("*")}):
         account = accounts.get(name)
         note = _note(name, account)
@@ -116,9 +117,14 @@ def _can_log_in(name: str, accounts: dict[str, Account]) -> bool:
     return _has_sudo(name) and bool(read(_keys(account)).strip())
 
 
+def _sudoers(name: str) -> Path:
+    # sudo skips files with a dot in their name.
+    return at("/etc/sudoers.d/b2ct-" + name.replace(".", "+"))
+
+
 def _has_sudo(name: str) -> bool:
     rule = rf"^{re.escape(name)} ALL=\(ALL\) (NOPASSWD: )?ALL$"
-    return bool(re.search(rule, read(at(f"/etc/sudoers.d/b2ct-{name}")), re.MULTILINE))
+    return bool(re.search(rule, read(_sudoers(name)), re.MULTILINE))
 
 
 def _is_open(account: Account, *, stays: bool) -> bool:
@@ -137,7 +143,7 @@ def _lock_admin(name: str, account: Account | None, *, stays: bool) -> None:
         # The second day of 1970: a login is refused also with a key.
         lock = () if stays else ("--lock", "--expiredate", "1970-01-02")
         run("usermod", *lock, "--groups", ",".join(sorted(account.groups - _SUDO_GROUPS)), name)
-    at(f"/etc/sudoers.d/b2ct-{name}").unlink(missing_ok=True)
+    _sudoers(name).unlink(missing_ok=True)
 
 
 def _lock_batch_user(name: str, *, expire: bool) -> None:

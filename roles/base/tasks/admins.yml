@@ -14,7 +14,8 @@
 - name: Let admins use sudo
   ansible.builtin.template:
     src: etc/sudoers.d/admin.j2
-    dest: /etc/sudoers.d/b2ct-{{ item.name }}
+    # sudo skips files with a dot in their name.
+    dest: /etc/sudoers.d/b2ct-{{ item.name | replace('.', '+') }}
     owner: root
     group: root
     mode: "0440"

@@ -28,7 +28,7 @@
 
 - name: Revoke the former admins' sudo rights
   ansible.builtin.file:
-    path: /etc/sudoers.d/b2ct-{{ item }}
+    path: /etc/sudoers.d/b2ct-{{ item | replace('.', '+') }}
     state: absent
   loop: "{{ base_former_admins }}"
 

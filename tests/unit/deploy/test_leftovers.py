@@ -282,3 +282,11 @@ def test_only_former_users_of_a_queue_are_locked(node: Node) -> None:
     assert (node.shadow("phys"), node.has("/etc/ssh/b2ct-batch/phys")) == (OPEN, True)
     assert (node.shadow("bob"), node.groups("bob")) == (OPEN, set())
     assert not node.has("/etc/sudoers.d/b2ct-bob")
+
+
+def test_a_former_admin_with_a_dot_loses_sudo(b2ct: Run, node: Node) -> None:
+    node.account("bob.example", "sudo", "users")
+    node.write("/etc/sudoers.d/b2ct-bob+example", "bob.example ALL=(ALL) NOPASSWD: ALL\n")
+    prune(b2ct, "--yes")
+    assert node.shadow("bob.example") == LOCKED
+    assert not node.has("/etc/sudoers.d/b2ct-bob+example")

@@ -88,12 +88,12 @@ def test_an_unknown_node_is_refused() -> None:
 @pytest.mark.parametrize(
     ("text", "told"),
     [
-        ("memory: 100\n", "lab.yml:1: memory: Input should be greater than or equal to 384"),
+        ("memory: 100\n", "lab.yml:1: memory: '100' is too small; the minimum is 384"),
         ("memory: 512\nluns:\n  a: {size: 1GiB, wwid: '3600a'}\n",
-         "lab.yml:3: luns.a.wwid: not a WWID that a disk of QEMU can have; write 35 and 15 digits"),
+         "lab.yml:3: luns.a.wwid: '3600a' is not valid; write 35 and 15 digits"),
         ("luns:\n  a: {size: 1, wwid: '350000b2c70000001'}\n",
          "lab.yml:2: luns.a.size: 1 has no unit"),
-        ("cpu: 2\n", "lab.yml:1: cpu: Extra inputs are not permitted"),
+        ("cpu: 2\n", "lab.yml:1: cpu: unknown key 'cpu'; did you mean 'cpus'?"),
         ("- 1\n", "has no settings"),
     ],
 )  # fmt: skip

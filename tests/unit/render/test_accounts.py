@@ -1,0 +1,75 @@
+"""A login with a dot, an apostrophe and a key with options arrive on the node as they are."""
+
+from __future__ import annotations
+
+import subprocess
+
+from pykickstart.parser import KickstartParser
+from pykickstart.version import makeVersion
+
+from b2ct.model import ReleaseId
+from b2ct.model.general import Admin
+from b2ct.render import render_node
+from tests.unit.site_texts import SSH_KEY
+
+from .cases import SomeHashes, case_site
+from .machine import script
+from .scratch import Scratch, make_programs
+from .test_preseed_acts import Installer, made, node1
+
+KEY = f'from="10.0.0.0/8",command="echo \\"$USER\'s #1\\"" {SSH_KEY} D\'Example'
+ADMIN = {"name": "ada.example", "full_name": "Ada D'Example", "ssh_keys": [KEY]}
+RULE = "ada.example ALL=(ALL) NOPASSWD: ALL\n"
+
+
+def kickstart(release):
+    site = case_site(release.value)
+    admins = (Admin.model_validate(ADMIN),)
+    site = site.with_sections(site=site.site.model_copy(update={"admins": admins}))
+    return render_node(site, site.resolved["control1"], SomeHashes())
+
+
+def sudo_reads(folder, tmp_path):
+    """Return the rules that sudo's own parser finds in a sudoers.d."""
+    (tmp_path / "sudoers").write_text(f"#includedir {folder}\n")
+    words = ["cvtsudoers", "-f", "sudoers", str(tmp_path / "sudoers")]
+    return subprocess.run(words, capture_output=True, text=True, check=True).stdout
+
+
+def test_anaconda_gets_them():
+    handler = makeVersion("RHEL9")
+    parser = KickstartParser(handler, missingIncludeIsFatal=False)
+    parser.readKickstartFromString(kickstart(ReleaseId.ALMALINUX_9).text)
+    (user,) = handler.user.userList
+    assert (user.name, user.gecos) == (ADMIN["name"], ADMIN["full_name"])
+    assert [(key.username, key.key) for key in handler.sshkey.sshUserList] == [(user.name, KEY)]
+
+
+def test_post_writes_keys_and_a_file_that_sudo_reads(tmp_path):
+    new = Scratch(tmp_path / "root")
+    new.fill(make_programs(tmp_path / "programs"))
+    new.write("etc/passwd", new.read("etc/passwd").replace("ada:", "ada.example:", 1))
+    new.write("etc/ssh/sshd_config", "Port 22\n")
+    new.write("tmp/post", script(kickstart(ReleaseId.CENTOS_7), "%post", 1))
+    done = new.run("/bin/sh", "/tmp/post")
+    assert done.returncode == 0, done.stderr
+    assert new.read("home/ada/.ssh/authorized_keys") == f"{KEY}\n"
+    assert new.read("etc/sudoers.d/b2ct-ada+example") == RULE
+    assert "ada.example ALL" in sudo_reads(new.path("etc/sudoers.d"), tmp_path)
+
+
+def test_debian_s_installer_gets_them(machine):
+    node1(machine)
+    installer = Installer(machine, made(site__admins=[ADMIN]), "busybox")
+    installer.act("early")
+    machine.disk("nvme0n1", 894)
+    installer.act("disk")
+    installer.act("late")
+    assert (machine.root / "target/etc/sudoers.d/b2ct-ada+example").read_text() == RULE
+    inside = (machine.root / "inside").read_text().splitlines()
+    calls = [line for line in inside if line.lstrip().startswith(("useradd ", "ssh_keys "))]
+    show = "".join(f'{name}() {{ printf "%s\\n" "$@"; }}\n' for name in ("useradd", "ssh_keys"))
+    done = subprocess.run(
+        ["dash", "-c", show + "\n".join(calls)], capture_output=True, text=True, check=True
+    )
+    assert done.stdout.splitlines()[-4:] == [ADMIN["full_name"], *[ADMIN["name"]] * 2, KEY]

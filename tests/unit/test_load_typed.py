@@ -1,0 +1,352 @@
+"""What people type into site.yml and lab.yml is read as they meant it."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import jsonschema
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from b2ct.cli import main
+from b2ct.errors import ProblemsError
+from b2ct.lab.settings import read_settings
+from b2ct.lab.site import lab_site
+from b2ct.load import check_text, read_site
+from b2ct.load.document import MAX_VALUES
+from b2ct.load.site import MAX_BYTES
+from b2ct.load.text import MAX_DEPTH
+from b2ct.schema import schema_text
+from tests.unit.site_texts import BASE, SSH_KEY
+
+RANGE = "{first: 10.30.1.0, last: 10.30.250.255}"
+ENDS = {"first": "10.30.1.0", "last": "10.30.250.255"}
+KEYS = f"ssh_keys: [{SSH_KEY}]"
+TCP = "protocol: tcp, direction: inbound"
+BODY = SSH_KEY.split()[1]
+PUTTY = (
+    '---- BEGIN SSH2 PUBLIC KEY ----\nComment: "ada"\n'
+    f"{BODY[:64]}\n{BODY[64:]}\n---- END SSH2 PUBLIC KEY ----\n"
+)
+RESTRICTED = f'from="10.0.0.0/8,::1",command="echo \\"it\'s ssh-rsa #1\\"",no-pty {SSH_KEY}'
+
+
+def changed(old: str, new: str) -> str:
+    assert BASE.count(old) == 1
+    return BASE.replace(old, new)
+
+
+def cloud(text: str) -> str:
+    return f"{BASE}opennebula:\n  {text}\n"
+
+
+def attributes(text: str) -> str:
+    return cloud(f"clusters: {{one: {{attributes: {{{text}}}}}}}")
+
+
+def with_key(text: str) -> str:
+    return changed(KEYS, "ssh_keys:\n        - " + text.strip().replace("\n", "\n          "))
+
+
+def value(text: str, path: str) -> Any:
+    here = check_text(text, Path("site.yml")).model_dump(mode="json")
+    for step in path.split("."):
+        here = here[int(step) if isinstance(here, list) else step]
+    return here
+
+
+def problems(text: str) -> list[str]:
+    with pytest.raises(ProblemsError) as caught:
+        check_text(text, Path("site.yml"))
+    return [f"{one.message}; {one.hint}" for one in caught.value.problems]
+
+
+def checked(folder: Path, site: str = BASE, lab: str | None = None) -> dict[str, list[str]]:
+    (folder / "site.yml").write_text(site)
+    if lab is not None:
+        (folder / "lab.yml").write_text(lab)
+    done = CliRunner().invoke(main, ["check", str(folder), "--json"])
+    report = json.loads(done.stdout)
+    assert done.exit_code == (2 if report["problems"] else 0)
+    return {
+        kind: [
+            f"{Path(o['file']).name}:{o['line']}: {o['message']}; {o['hint']}" for o in report[kind]
+        ]
+        for kind in ("problems", "notes")
+    }
+
+
+ACCEPTED = [
+    (changed("vlan: 30", "vlan: 030"), "networks.private.vlan", 30),
+    (changed("vlan: 30", "vlan: 089"), "networks.private.vlan", 89),
+    (changed("vlan: 30", "vlan: '30'"), "networks.private.vlan", 30),
+    (changed("keyboard: it", "keyboard: no"), "site.keyboard", "no"),
+    (changed("label: UNIT", "label: 007"), "site.label", "007"),
+    *(
+        (changed("SN0001", serial), "nodes.control1.serial", serial)
+        for serial in ("0012", "1e5", "1.10", "0x1F", "1_000", "12:30", "2024-01-01", "ON")
+    ),
+    (
+        changed("SN0001", "&a 0012") + "opennebula: {clusters: {one: {attributes: {A: *a}}}}",
+        "opennebula.clusters.one.attributes.A",
+        "0012",
+    ),
+    (
+        changed('"52:54:00:20:00:11"', "52:54:00:20:00:11"),
+        "nodes.control1.macs.eno1",
+        "52:54:00:20:00:11",
+    ),
+    (
+        changed("[192.0.2.53]", "[192.0.2.53, 2001:0:0:0:0:0:0:53]"),
+        "site.dns.servers.1",
+        "2001::53",
+    ),
+    (cloud("version: 6.10"), "opennebula.version", "6.10"),
+    (cloud("templates: {t: {mode: 640}}"), "opennebula.templates.t.mode", "640"),
+    (BASE + "mariadb: {backup: {time: 12:30}}", "mariadb.backup.time", "12:30"),
+    (changed("name: ada", "name: ada.example"), "site.admins.0.name", "ada.example"),
+    (
+        changed(KEYS, f"{KEYS}\n      full_name: Ada D'Example"),
+        "site.admins.0.full_name",
+        "Ada D'Example",
+    ),
+    (changed(RANGE, "10.30.1.0-10.30.250.255"), "networks.private.ipv4.vm_ranges.0", ENDS),
+    (changed(RANGE, "10.30.1.0 \u2013 10.30.250.255"), "networks.private.ipv4.vm_ranges.0", ENDS),
+    (changed(RANGE, "10.30.1.0-99"), "networks.private.ipv4.vm_ranges.0.last", "10.30.1.99"),
+    *(
+        (
+            cloud(f"security_groups: {{s: {{rules: [{{{TCP}, ports: {typed}}}]}}}}"),
+            "opennebula.security_groups.s.rules.0.ports",
+            ports,
+        )
+        for typed, ports in (("22", "22"), ("20:21", "20:21"), ("'22, 80-89'", "22,80:89"))
+    ),
+    (
+        with_key(RESTRICTED.replace(" #1", "")),
+        "site.admins.0.ssh_keys.0",
+        RESTRICTED.replace(" #1", ""),
+    ),
+    (with_key(f'"\\ufeff{SSH_KEY}"'), "site.admins.0.ssh_keys.0", SSH_KEY),
+    (with_key(f"|\n{PUTTY}"), "site.admins.0.ssh_keys.0", SSH_KEY),
+    (with_key(f">\n{PUTTY}"), "site.admins.0.ssh_keys.0", SSH_KEY),
+    (BASE + "format: 1", "format", 1),
+]
+
+
+@pytest.mark.parametrize(("text", "path", "expected"), ACCEPTED, ids=[case[1] for case in ACCEPTED])
+def test_the_key_decides_how_a_value_is_read(text: str, path: str, expected: Any) -> None:
+    assert value(text, path) == expected
+
+
+def test_editors_accept_the_same() -> None:
+    from ruamel.yaml import YAML
+
+    validator = jsonschema.Draft202012Validator(json.loads(schema_text()))
+    texts = [
+        case[0] for case in ACCEPTED if "2024-01-01" not in case[0] and "2001:0" not in case[0]
+    ]
+    for text in (*texts, cloud("users: {ada.example: {enabled: no}}")):
+        for data in (yaml.safe_load(text), YAML(typ="safe", pure=True).load(text)):  # 1.1 and 1.2
+            assert [error.message for error in validator.iter_errors(data)] == []
+
+
+@pytest.mark.parametrize(
+    ("key", "typed", "expected"),
+    [
+        *(
+            ("NOTE", text, text)
+            for text in ("22.10", "0101", "52:54:00:12:34:56", "1_000", "0x10", "+39", "no", "On")
+        ),
+        ("KEYMAP", "no", "no"),
+        ("CPU", "0.5", 0.5),
+        ("MEMORY", "1024", 1024),
+        ("MEMORY", "10_240", 10240),
+        ("NOTE", "true", True),
+        ("REPORT_READY", "yes", True),
+        ("ACPI", "off", False),
+    ],
+)
+def test_attributes_keep_their_text(key: str, typed: str, expected: Any) -> None:
+    text = attributes(f"{key}: {typed}, V: {{{key}: {typed}}}, L: [{{{key}: {typed}}}]")
+    found = value(text, "opennebula.clusters.one.attributes")
+    assert repr(found) == repr({key: expected, "V": {key: expected}, "L": [{key: expected}]})
+
+
+def test_settings_keep_their_text(tmp_path: Path) -> None:
+    text = cloud(
+        "settings: {DEFAULT_UMASK: 077, MAC_PREFIX: 12:00, VM_SUBMIT_ON_HOLD: yes, MAX_CONN: 1_000,"
+        " LOG: {USE_VMS_LOCATION: true}}"
+    )
+    assert value(text, "opennebula.settings") == {
+        "DEFAULT_UMASK": "077",
+        "MAC_PREFIX": "12:00",
+        "VM_SUBMIT_ON_HOLD": "YES",
+        "MAX_CONN": 1000,
+        "LOG": {"USE_VMS_LOCATION": 1},
+    }
+    (problem,) = checked(tmp_path, text)["problems"]
+    assert problem.endswith("as 1, which oned reads as NO; write YES")
+
+
+def test_a_number_that_was_octal_gets_a_note(tmp_path: Path) -> None:
+    found = checked(tmp_path, changed("vlan: 30", "vlan: 030"))
+    assert not found["problems"]
+    assert any("030 is read as 30; b2ct 0.2.0 and older read it as 24" in n for n in found["notes"])
+
+
+@pytest.mark.parametrize(("typed", "told"), [("1:30", "write 90"), ("1.000", "can mean 1 or 1000")])
+def test_an_ambiguous_number_loads_but_fails_the_check(
+    tmp_path: Path, typed: str, told: str
+) -> None:
+    (problem,) = checked(tmp_path, changed("vlan: 30", f"vlan: {typed}"))["problems"]
+    assert told in problem
+    read_site(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("text", "told"),
+    [
+        (
+            changed("min_size: 900GB", "min_size: 1,5 TB"),
+            "min_size: '1,5 TB' has a comma; write 1.5TB",
+        ),
+        (changed("size: 960GB", "size: 1,5 TB"), "size: '1,5 TB' has a comma; write 1.5TB"),
+        (changed("size: 960GB", "size: 1,500GB"), "write 1.500GB or 1500GB, whichever you mean"),
+        (
+            attributes("CPU: 0,5, VCPU: 1"),
+            'write 0.5, or put a value with a comma in quotes: "0,5"',
+        ),
+        (attributes("C: {DNS: 192.0.2.53,192.0.2.54, A: b}"), 'in quotes: "192.0.2.53,192.0.2.54"'),
+        (attributes("DNS: fd00::1,fd00::2"), 'in quotes: "fd00::1,fd00::2"'),
+        (attributes("A: X,Y,Y"), 'in quotes: "X,Y,Y"'),
+        (attributes("<<: {A: X,Y}"), 'in quotes: "X,Y"'),
+        (f"```yaml\n{BASE}", "Markdown's mark around code; remove it"),
+        (changed("purpose: service", "purpose: \uff53\uff45\uff52\uff56ice"), "mean 'service'?"),
+        (attributes("A: X, Y: "), "Y: is empty; give a value"),
+        (attributes("A: null"), 'for the word, write "null"'),
+        (changed(RANGE, "10.30.1.0"), "is not a range; write it like 10.20.0.200-10.20.0.249"),
+        (
+            changed(RANGE, "10.30.1.0-300"),
+            "'10.30.1.300' is not an IPv4 address; write it like 10.20.0.11",
+        ),
+        (
+            with_key(f'form="::1" {SSH_KEY}'),
+            'not an option that sshd knows; remove it, or write it like from="10.0.0.0/8"',
+        ),
+        (with_key("'PuTTY-User-Key-File-3: ssh-ed25519'"), "give what 'Save public key' writes"),
+        (with_key(f"ssh-dss {BODY}"), "not supported; make one with: ssh-keygen -t ed25519"),
+    ],
+    ids=lambda text: text[-30:],
+)
+def test_one_message_names_the_cause(text: str, told: str) -> None:
+    (problem,) = problems(text)
+    assert problem.endswith(told)
+
+
+@pytest.mark.parametrize(
+    ("before", "key", "hint"),
+    [
+        ("    vlan: 30", "vlan_id", "did you mean 'vlan'?"),
+        ("    vlan: 30", "gateway", "write it as networks.<name>.ipv4.gateway or"),
+        ("    vlan: 30", "name", "choose from"),
+        ("    vlan: 30", "netmask", "choose from"),
+        ("    vlan: 30", "type", "choose from"),
+        ("    serial: SN0001", "address", "did you mean 'addresses'?"),
+        ("    serial: SN0001", "mac", "did you mean 'macs'?"),
+        ("    serial: SN0001", "rack", "choose from"),
+        ("    serial: SN0001", "memory", "choose from"),
+        ("    serial: SN0001", "cores", "choose from"),
+        ("  label: UNIT", "hostname", "choose from"),
+        ("  label: UNIT", "email", "choose from"),
+        ("  label: UNIT", "timezoen", "did you mean 'timezone'?"),
+        ("install:", "vlans", "choose from"),
+        ("install:", "notes", "did you mean 'nodes'?"),
+        ("install:", "timezone", "write it as site.timezone"),
+    ],
+)
+def test_no_hint_points_to_an_unrelated_key(before: str, key: str, hint: str) -> None:
+    indent = before.removesuffix(before.lstrip())
+    (problem,) = problems(changed(f"\n{before}", f"\n{indent}{key}: x\n{before}"))
+    assert problem.partition("; ")[2].startswith(hint)
+
+
+def test_a_lab_gets_the_same_values(tmp_path: Path) -> None:
+    text = cloud("version: 6.10").replace("SN0001", "0012")
+    (tmp_path / "site.yml").write_text(text)
+    copy = lab_site(read_site(tmp_path), ["control1", "node1"], rehearsal=True).text
+    assert copy != text
+    assert value(copy, "opennebula.version") == "6.10"
+    assert value(copy, "nodes.control1.serial") == "0012"
+
+
+def test_lab_yml_is_read_like_site_yml(tmp_path: Path) -> None:
+    lab = "memory: 01000\nluns:\n  a: {size: 1GiB, wwid: 35000000000000001}\n"
+    assert checked(tmp_path, lab=lab)["problems"] == []
+    settings = read_settings(tmp_path / "site.yml")
+    assert (settings.memory, settings.luns["a"].wwid) == (1000, "35000000000000001")
+
+
+@pytest.mark.parametrize(
+    ("lab", "told"),
+    [
+        ("# nothing yet\n", []),
+        ("memroy: 768\n", ["lab.yml:1: memroy: unknown key 'memroy'; did you mean 'memory'?"]),
+        (
+            "cpus: 1\nnodes: [nod1]\n",
+            ["lab.yml:2: nodes: 'nod1' is not a node of the site; did you mean 'node1'?"],
+        ),
+    ],
+)
+def test_check_checks_lab_yml(tmp_path: Path, lab: str, told: list[str]) -> None:
+    assert checked(tmp_path, lab=lab)["problems"] == told
+
+
+def test_a_newer_format_is_the_only_problem(tmp_path: Path) -> None:
+    newer = "this file has format 2, and this b2ct reads only format 1; install a newer b2ct"
+    found = checked(tmp_path, "a: !new [\nformat: 2\n", lab="memroy: 1")
+    assert found["problems"] == [f"site.yml:2: {newer}"]
+    assert checked(tmp_path, lab="new: 1\nformat: 2")["problems"] == [f"lab.yml:2: {newer}"]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("content", [f"{SSH_KEY}\n", PUTTY], ids=["openssh", "putty"])
+def test_new_reads_key_files_of_windows(tmp_path: Path, content: str, encoding: str) -> None:
+    key = tmp_path / "my key.pub"
+    key.write_text(content, encoding=encoding, newline="\r\n")
+    words = [
+        "--domain",
+        "example.org",
+        "--admin",
+        "ada.example",
+        "--dns",
+        "192.0.2.53",
+        "--disk",
+        "only",
+        "--yes",
+    ]
+    done = CliRunner().invoke(main, ["new", str(tmp_path / "x"), *words, "--ssh-key", str(key)])
+    assert done.exit_code == 0, done.output
+    assert read_site(tmp_path / "x").site.site.admins[0].ssh_keys == (SSH_KEY,)
+
+
+def test_openssh_agrees_about_options_and_blocks(tmp_path: Path) -> None:
+    def keygen(option: str, text: str) -> str:
+        (tmp_path / "key").write_text(text)
+        words = ["ssh-keygen", option, "-f", str(tmp_path / "key")]
+        return subprocess.run(words, capture_output=True, text=True, check=True).stdout
+
+    line = value(with_key(json.dumps(RESTRICTED)), "site.admins.0.ssh_keys.0")
+    assert line == RESTRICTED
+    assert keygen("-l", line) == keygen("-l", SSH_KEY)
+    assert keygen("-i", PUTTY).split()[:2] == SSH_KEY.split()[:2]
+
+
+def test_the_reference_has_the_limits() -> None:
+    page = (Path(__file__).parents[2] / "docs/reference/site-file.md").read_text()
+    for limit in (f"{MAX_BYTES >> 20} MiB", f"{MAX_DEPTH} levels", f"{MAX_VALUES:,}"):
+        assert re.search(rf"\| {limit} \|", page)
