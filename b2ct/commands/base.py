@@ -101,8 +101,8 @@ def list_command(as_json: bool) -> None:
     """
     lines = listing(load_catalogue(), Store())
     if as_json:
-        rows = with_old_keys("base list", [_listing_data(line) for line in lines])
-        click.echo(json.dumps(rows, indent=2))
+        data = with_old_keys("base list", [_listing_data(line) for line in lines])
+        click.echo(json.dumps(data, indent=2))
         return
     rows = [("ID", "STATE", "MEDIUM", "VERIFIED BY"), *(_row(line) for line in lines)]
     click.echo("\n".join(aligned(rows)))

@@ -210,8 +210,8 @@ class InventoryModule(BaseInventoryPlugin):
                 nearest = set_beside(host) if {old, new} & set_beside(host) else of_groups
                 if old in nearest and new not in nearest:
                     host.set_variable(new, trust_as_template(f"{{{{ {old} }}}}"))
-                elif new in variables or new in nearest:
-                    # For playbooks that read the old name; and the role lets the old name win.
+                elif new in nearest:
+                    # Else the role would take the old name's value over.
                     host.set_variable(old, trust_as_template(f"{{{{ {new} }}}}"))
 
     def _set_beside(self, path: str, entity: Any) -> frozenset[str]:  # noqa: ANN401

@@ -73,6 +73,14 @@ def test_its_group_vars_and_host_vars_count(release: Path) -> None:
     assert target.variables["heartbeat_address"] == "10.77.0.5/24", "own playbooks read it"
 
 
+def test_group_vars_win_over_the_vault_s_passwords_of_users(tmp_path: Path) -> None:
+    shutil.copy(HERE.parents[1] / "inventories/example/site.yml", tmp_path)
+    (tmp_path / "group_vars").mkdir()
+    (tmp_path / "group_vars/all.yml").write_text("opennebula_objects_user_passwords: {belle: x}\n")
+    (target,) = fleet(tmp_path / "site.yml", ("control1",), VaultOptions()).targets
+    assert target.variables["opennebula_objects_user_passwords"] == {"belle": "x"}
+
+
 def test_an_old_variable_does_not_undo_today_s(tmp_path: Path) -> None:
     """The role takes the old one over, so that must have the value that wins."""
     site = Path(shutil.copytree(HERE / "0.2.0/sites/ha2", tmp_path / "ha2"))

@@ -44,6 +44,7 @@ from b2ct.inventory.secrets import needed_by_hosts
 from b2ct.inventory.shared import Shared, shared_list
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.service import Ports, Service
+from b2ct.old_names import Kind, renamed
 
 #: In the order of the stages.
 ROLES: Final[tuple[ModuleType, ...]] = (
@@ -83,6 +84,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         }
     if "vm_network_gateway" in variables:
         variables["vm_network_open_ports"] = vm_network.open_ports(site, all_open_ports(site))
+    # For playbooks that read them.
+    variables |= {
+        old: variables[new] for old, new in renamed(Kind.VARIABLE).items() if new in variables
+    }
     return variables | {
         "base_firewall_rules": [_firewall_rule(opened) for opened in _open_ports(site, node)],
         "precheck_secrets": [
