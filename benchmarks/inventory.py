@@ -2,7 +2,7 @@
 
     .venv/bin/python benchmarks/inventory.py [--rounds 3]
 
-Times are CPU seconds, the best of the rounds. The target is at most 12 times as much for 10 times
+Times are CPU seconds, the mean of the rounds. The target is at most 12 times as much for 10 times
 the nodes; the exit code is 1 if a figure misses it.
 """
 
@@ -16,10 +16,12 @@ import sys
 import tempfile
 import time
 from pathlib import Path
+from statistics import fmean
 
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from b2ct.garbage import collect_rarely  # noqa: E402
 from b2ct.inventory import inventory  # noqa: E402
 from b2ct.load import VaultOptions, load_site  # noqa: E402
 from b2ct.remote.fleet import fleet  # noqa: E402
@@ -52,6 +54,7 @@ def figures(file: Path) -> dict[str, float]:
 
 def main(rounds: int) -> int:
     """Print a Markdown table; the sizes alternate, so that other load affects both."""
+    collect_rarely()  # as the command b2ct does
     with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as folder:
         files = [Path(folder) / str(count) / "site.yml" for count in COUNTS]
         for count, file in zip(COUNTS, files, strict=True):
@@ -63,7 +66,7 @@ def main(rounds: int) -> int:
     print("|---|---|---|---|---|")
     missed = False
     for name in measured[0][0]:
-        small, large = (min(one[size][name] for one in measured) for size in (0, 1))
+        small, large = (fmean(one[size][name] for one in measured) for size in (0, 1))
         print(f"| {name} | {small:.2f} | {large:.2f} | {large / small:.1f} | ≤ {TARGET} |")
         missed |= large / small > TARGET
     return int(missed)

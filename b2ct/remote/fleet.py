@@ -298,18 +298,16 @@ class _NeedsAnsibleError(Exception):
 
 def _without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
     """Expand plain data and references. Ansible would copy the shared values for each host."""
+    if value is None or type(value) in {bool, int, float}:
+        return value
     if isinstance(value, str) and value in references:
         return references[value]
     if isinstance(value, dict) and all(isinstance(key, str) for key in value):
-        return {str(key): _without_ansible(part, references) for key, part in value.items()}
+        return {str.__str__(key): _without_ansible(one, references) for key, one in value.items()}
     if isinstance(value, list):
         return [_without_ansible(part, references) for part in value]
-    if (
-        value is None
-        or isinstance(value, int | float)
-        or (isinstance(value, str) and "{" not in value)
-    ):
-        return json.loads(json.dumps(value))  # without Ansible's subclasses
+    if isinstance(value, str) and "{" not in value:
+        return str.__str__(value)  # a plain str, without Ansible's marks
     raise _NeedsAnsibleError
 
 
