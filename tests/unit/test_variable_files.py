@@ -161,7 +161,7 @@ def test_a_locked_file_stops_only_those_who_need_it(tmp_path: Path) -> None:
             "replaces the value that site.yml gives for control1 and control2",
         ),
     ],
-    ids=lambda value: value[:30],
+    ids=lambda value: value[:24],  # the salt of an encrypted text follows
 )
 def test_note(tmp_path: Path, name: str, text: str, expected: str) -> None:
     (note,) = notes(tmp_path, {name: text})
