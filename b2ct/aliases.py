@@ -1,4 +1,4 @@
-"""Give JSON reports the keys, values and checks that earlier releases had."""
+"""Give JSON reports the keys and checks that earlier releases had."""
 
 from __future__ import annotations
 
@@ -13,19 +13,12 @@ _OUTCOMES = ("failed", "passed", "skipped")
 
 
 def with_old_keys(command: str, data: _Data) -> _Data:
-    """Add the old keys to a command's report, which is changed, and return it.
-
-    A value with an old wording gets that wording; today's moves to the key ``KEY_text``.
-    """
+    """Add the old keys to a command's report, which is changed, and return it."""
     for row, path in _rows(Kind.JSON_KEY, command):
         for one in _objects(data, path):
             if row.new in one:
                 value = one[row.new]
                 one[row.old] = value if row.equals is None else value == row.equals
-    for row, (*path, key) in _rows(Kind.JSON_VALUE, command):
-        for one in _objects(data, path):
-            if one.setdefault(f"{key}_text", one[key]) == row.new:
-                one[key] = row.old
     return data
 
 

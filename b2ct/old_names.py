@@ -16,7 +16,6 @@ class Kind(StrEnum):
 
     OPTION = "option"  # the command, without "b2ct"
     JSON_KEY = "JSON key"  # the command, a colon, and the path of the object that has the key
-    JSON_VALUE = "JSON value"  # the command, a colon, and the path of the key
     CHECK = "check"  # the area
     FIXTURE = "fixture"
     ROLE = "role"
@@ -67,7 +66,6 @@ def _checks(area: str, test: str, *pairs: tuple[str, str]) -> tuple[OldName, ...
 
 
 _PAIR: Final = ("address", "nodes", "units", "volumes")
-_BOOT_TABLE: Final = ("own place noted anew", "boot table updated")
 
 OLD_NAMES: Final[tuple[OldName, ...]] = (
     # The command line
@@ -84,9 +82,6 @@ OLD_NAMES: Final[tuple[OldName, ...]] = (
     *_answers("fence status:sbd.*"),
     OldName(Kind.JSON_KEY, "iso inspect", "ways", "boot_methods"),
     OldName(Kind.JSON_KEY, "b2ct.cloud.events:items.*", "told", "arguments"),
-    OldName(Kind.JSON_VALUE, "base list:*.state", "here", "ready"),
-    OldName(Kind.JSON_VALUE, "base list:*.state", "not here", "not downloaded"),
-    OldName(Kind.JSON_VALUE, "iso verify:changes.*.change", *_BOOT_TABLE),
     # Checks
     OldName(Kind.CHECK, "cluster", "test_starts_with_the_machine", "test_starts_at_boot"),
     OldName(Kind.CHECK, "squid", "test_logs_are_turned", "test_logs_are_rotated"),
@@ -151,7 +146,8 @@ OLD_NAMES: Final[tuple[OldName, ...]] = (
     OldName(
         Kind.PYTHON,
         "iso_builder.verification:Change.BOOT",
-        *_BOOT_TABLE,
+        "own place noted anew",
+        "boot table updated",
         "`Change(text)` takes both; the member's value is today's",
     ),
     OldName(Kind.ARGUMENT, "b2ct.lab.lab:Lab.run", "typed", "stdin"),

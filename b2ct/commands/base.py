@@ -9,7 +9,6 @@ from typing import TypeVar
 
 import click
 
-from b2ct.aliases import with_old_keys
 from b2ct.base.catalogue import (
     Entry,
     FileEntry,
@@ -101,8 +100,7 @@ def list_command(as_json: bool) -> None:
     """
     lines = listing(load_catalogue(), Store())
     if as_json:
-        data = with_old_keys("base list", [_listing_data(line) for line in lines])
-        click.echo(json.dumps(data, indent=2))
+        click.echo(json.dumps([_listing_data(line) for line in lines], indent=2))
         return
     rows = [("ID", "STATE", "MEDIUM", "VERIFIED BY"), *(_row(line) for line in lines)]
     click.echo("\n".join(aligned(rows)))

@@ -145,7 +145,7 @@ def verify_command(iso: Path, *, base: str, as_json: bool) -> None:
     with ProgressPrinter(as_json=as_json) as progress:
         report = verify_against_base(iso, resolve_base(base, progress).path, progress=progress)
     if as_json:
-        click.echo(json.dumps(with_old_keys("iso verify", asdict(report)), indent=2, default=str))
+        click.echo(json.dumps(asdict(report), indent=2, default=str))
     else:
         click.echo("\n".join(_comparison(report)))
     _complain(iso, report.problems, "it was not built from this base, or it is damaged")

@@ -17,7 +17,6 @@ from typing import Any
 import pytest
 import yaml
 
-from b2ct.aliases import with_old_keys
 from b2ct.old_names import OLD_NAMES, Kind, old_names, renamed
 from b2ct.operate import fencing, pair, san, sbd
 from b2ct.verify import formats
@@ -80,17 +79,6 @@ def test_old_keys_have_their_old_meaning() -> None:
         fenced["sbd"],
     ):
         assert [(one["answers"], one["said"]) for one in rows] == [(True, ""), (False, "no route")]
-
-
-def test_a_value_has_its_old_wording_and_today_s_beside_it() -> None:
-    rows = with_old_keys(
-        "base list", [{"state": one} for one in ("ready", "not downloaded", "partial")]
-    )
-    assert [one["state"] for one in rows] == ["here", "not here", "partial"]
-    assert [one["state_text"] for one in rows] == ["ready", "not downloaded", "partial"]
-    changes = (verification.FileChange("/isolinux.bin", False, verification.Change.BOOT, 1),)
-    report = with_old_keys("iso verify", {"changes": [dataclasses.asdict(one) for one in changes]})
-    assert report["changes"][0]["change"] == "own place noted anew"
 
 
 def test_an_old_check_has_the_worst_result_of_its_successors() -> None:

@@ -49,7 +49,7 @@ def test_json(site: Site) -> None:
         "total": len(ISO),
     }
     listed = {line["id"]: line for line in json.loads(b2ct("list", "--json").stdout)}
-    assert (listed["vendor-9"]["state"], listed["vendor-9"]["state_text"]) == ("here", "ready")
+    assert listed["vendor-9"]["state"] == "ready"
     assert listed["vendor-9"]["medium"]["path"] == medium["path"]
     assert listed["rocky-9"]["medium"] is None
     assert [m["id"] for m in json.loads(b2ct("verify", "--json").stdout)] == ["vendor-9"]
