@@ -44,6 +44,7 @@ class OldName:
     #: Of a JSON key: it is true where today's key has this value, else false.
     equals: str | None = None
     #: Of a variable: today's value in Jinja. Of arguments that were added: their values in Python.
+    #: Of a check: its title, which is its name in JUnit reports.
     value: str = ""
 
 
@@ -60,9 +61,8 @@ def _answers(within: str) -> tuple[OldName, ...]:
     )
 
 
-def _checks(area: str, test: str, *pairs: tuple[str, str]) -> tuple[OldName, ...]:
-    """Return rows for checks that have become cases of one test."""
-    return tuple(OldName(Kind.CHECK, area, f"test_{old}", f"{test}[{case}]") for old, case in pairs)
+def _check(area: str, old: str, title: str, *successors: str) -> tuple[OldName, ...]:
+    return tuple(OldName(Kind.CHECK, area, old, new, value=title) for new in successors)
 
 
 _PAIR: Final = ("address", "nodes", "units", "volumes")
@@ -83,34 +83,92 @@ OLD_NAMES: Final[tuple[OldName, ...]] = (
     OldName(Kind.JSON_KEY, "iso inspect", "ways", "boot_methods"),
     OldName(Kind.JSON_KEY, "b2ct.cloud.events:items.*", "told", "arguments"),
     # Checks
-    OldName(Kind.CHECK, "cluster", "test_starts_with_the_machine", "test_starts_at_boot"),
-    OldName(Kind.CHECK, "squid", "test_logs_are_turned", "test_logs_are_rotated"),
-    *_checks(
+    *_check(
+        "cluster",
+        "test_starts_with_the_machine",
+        "Pacemaker runs, and starts with the machine",
+        "test_starts_at_boot",
+    ),
+    *_check(
+        "squid",
+        "test_logs_are_turned",
+        "Squid's logs are turned, so that they never fill the disk",
+        "test_logs_are_rotated",
+    ),
+    *_check(
         "ha",
-        "test_pair",
-        ("copies_are_connected", "both copies of every volume are connected and up to date"),
-        ("group_is_whole", "address and volumes are together on one node"),
-        ("group_is_whole", "the services run on the active node only"),
-        ("heartbeat_sees_the_other_node", "the engine runs, and sees the other node on every link"),
-        ("the_other_node_can_be_fenced", "each node can fence the other one"),
+        "test_copies_are_connected",
+        "Both copies of every volume are connected, and up to date",
+        "test_pair[both copies of every volume are connected and up to date]",
     ),
-    *_checks(
+    *_check(
+        "ha",
+        "test_group_is_whole",
+        "Address, volumes and services are on one node, all together",
+        "test_pair[address and volumes are together on one node]",
+        "test_pair[the services run on the active node only]",
+    ),
+    *_check(
+        "ha",
+        "test_heartbeat_sees_the_other_node",
+        "Heartbeat runs, starts with the machine, and sees the other node on every link",
+        "test_pair[the engine runs, and sees the other node on every link]",
+    ),
+    *_check(
+        "ha",
+        "test_the_other_node_can_be_fenced",
+        "The other node's power can be asked for, so it can be switched off",
+        "test_pair[each node can fence the other one]",
+    ),
+    *_check(
         "san",
-        "test_member",
-        ("mounted", "the file system is mounted and writable"),
-        ("paths", "every disk is seen on all its paths"),
-        ("room", "there is free space for images"),
-        ("volume_group", "the volume group is whole and shared with its cluster"),
+        "test_mounted",
+        "The shared file system is mounted, and takes writes",
+        "test_member[the file system is mounted and writable]",
     ),
-    *_checks(
+    *_check(
+        "san",
+        "test_paths",
+        "Every disk of the SAN is seen on as many paths as it should be",
+        "test_member[every disk is seen on all its paths]",
+    ),
+    *_check(
+        "san",
+        "test_room",
+        "The shared file system has room",
+        "test_member[there is free space for images]",
+    ),
+    *_check(
+        "san",
+        "test_volume_group",
+        "The volume group is there, on all its disks, and shared as it should be",
+        "test_member[the volume group is whole and shared with its cluster]",
+    ),
+    *_check(
         "sbd",
-        "test_member",
-        ("disks", "its disks are those of the site, with their times"),
-        ("slots", "every member has an empty slot on each disk"),
-        ("watchdog_is_held", "its watchdog is armed"),
-        ("runs_with_the_cluster", "its daemon runs"),
+        "test_disks",
+        "Each disk of SBD is the one of the site file, with the times that are wanted",
+        "test_member[its disks are those of the site, with their times]",
     ),
-    OldName(Kind.CHECK, "sbd", "test_runs_with_the_cluster", "test_starts_with_the_cluster"),
+    *_check(
+        "sbd",
+        "test_slots",
+        "Every member has its slot on every disk of SBD, and no pill lies in it",
+        "test_member[every member has an empty slot on each disk]",
+    ),
+    *_check(
+        "sbd",
+        "test_watchdog_is_held",
+        "SBD holds the watchdog of this member, and it is armed with the time that is wanted",
+        "test_member[its watchdog is armed]",
+    ),
+    *_check(
+        "sbd",
+        "test_runs_with_the_cluster",
+        "SBD runs, and starts whenever Corosync does",
+        "test_member[its daemon runs]",
+        "test_starts_with_the_cluster",
+    ),
     # Ansible
     OldName(Kind.ROLE, "", "heartbeat", "pair_heartbeat"),
     OldName(Kind.ROLE, "", "control_ha", "pair_pacemaker"),
@@ -173,3 +231,8 @@ def old_names(kind: Kind, within: str | None = None) -> tuple[OldName, ...]:
 def renamed(kind: Kind, within: str | None = None) -> dict[str, str]:
     """Return today's name for each old one that is a plain alias, with the same meaning."""
     return {row.old: row.new for row in old_names(kind, within) if row.new and not row.note}
+
+
+def successors(area: str, check: str) -> tuple[str, ...]:
+    """Return the checks that an old check runs; none for a check of today."""
+    return tuple(row.new for row in old_names(Kind.CHECK, area) if row.old == check)

@@ -118,7 +118,7 @@ class Hosts:
         options = [word for area in areas for word in ("--only", area)]
         text, wall, cpu = self._run(["b2ct", "verify", self._site, "--json", *options], good=(0, 1))
         found = json.loads(text)
-        checks = [check for host in found["hosts"] for check in host["checks"]]
+        checks = [one for host in found["hosts"] for one in host["checks"] if "same_as" not in one]
         for check in checks:
             if check["outcome"] == "failed":
                 raise SystemExit(f"{what} found a fault: {check['title']}: {check['detail']}")

@@ -355,7 +355,7 @@ def failed_checks(loaded: LoadedSite, fleet: Fleet, sockets: Path) -> FailedChec
         )
         if not targets:
             return {}
-        limits = verify.Limits(narrow=True, explain=False)
+        limits = verify.Limits(narrow=True, explain=False, old_checks=False)
         checked = replace(fleet, targets=targets)
         report = verify.verify(loaded.site, checked, chosen, limits, shared=sockets)
         of_area = {area.name: area.roles for area in chosen}

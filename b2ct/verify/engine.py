@@ -19,6 +19,7 @@ from testinfra.host import Host
 from b2ct import __version__
 from b2ct.errors import B2ctError
 from b2ct.model import Site
+from b2ct.old_names import successors
 from b2ct.process import contained, lead_group
 from b2ct.remote.connection import NodeBackend, SessionBackend, socket_folder
 from b2ct.remote.fleet import Fleet
@@ -40,7 +41,7 @@ class Limits:
 
     ``narrow`` is for a selection of areas: hosts that they do not concern are left out. Otherwise
     a host without checks is a failure. Without ``explain``, a failed assertion does not show its
-    values, and the checks start sooner.
+    values, and the checks start sooner. ``old_checks`` also runs those with earlier names.
     """
 
     workers: int = 8
@@ -48,6 +49,7 @@ class Limits:
     explain: bool = True
     command_s: float = COMMAND_LIMIT_S
     host_s: float = HOST_LIMIT_S
+    old_checks: bool = True
 
 
 def find_areas(site_folder: Path, names: Iterable[str]) -> tuple[Area, ...]:
@@ -91,7 +93,7 @@ def verify(
         runs = []
         for target, mine in plan:
             host = Host(SessionBackend(target.connection, sockets, limits.command_s))
-            job = Job(site, target, mine, fleet, host, epoch, limits.explain)
+            job = Job(site, target, mine, fleet, host, epoch, limits.explain, limits.old_checks)
             runs.append(_Run(job, limits, log_out=not shared))
         with contained():
             _run_all(runs, limits, progress)
@@ -167,9 +169,9 @@ class _Run:
 
     def result(self) -> HostResult:
         target = self.target
-        return HostResult(
-            target.name, target.groups, target.connection.address, tuple(self._checks)
-        )
+        old = tuple(one for one in self._checks if successors(one.area, one.name))
+        checks = tuple(one for one in self._checks if one not in old)
+        return HostResult(target.name, target.groups, target.connection.address, checks, old)
 
 
 def _child(job: Job, pipe: Connection) -> None:

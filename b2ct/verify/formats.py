@@ -9,9 +9,10 @@ from dataclasses import asdict
 from textwrap import indent, wrap
 from xml.etree import ElementTree as Xml
 
-from b2ct.aliases import with_old_checks, with_old_keys
+from b2ct.aliases import with_old_keys
 from b2ct.console import human_count, human_time
 from b2ct.leftovers import report as leftovers
+from b2ct.old_names import successors
 from b2ct.operate.machine_report import step_lines
 from b2ct.verify.model import Check, HostResult, Outcome, Report
 
@@ -114,7 +115,7 @@ def json_text(report: Report) -> str:
                 "address": host.address,
                 "groups": host.groups,
                 "accepted": host.good,
-                "checks": with_old_checks([_row(check) for check in host.checks]),
+                "checks": [_row(check) for check in host.checks + host.old_checks],
             }
             for host in report.hosts
         ],
@@ -125,11 +126,12 @@ def json_text(report: Report) -> str:
 
 
 def _row(check: Check) -> dict[str, object]:
+    same_as = successors(check.area, check.name)
     return {
         key: round(value, 3) if isinstance(value, float) else value
         for key, value in asdict(check).items()
         if key != "host"
-    }
+    } | ({"same_as": same_as} if same_as else {})
 
 
 #: Characters that are not allowed in XML 1.0, not even escaped.
@@ -138,7 +140,8 @@ _FORBIDDEN = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff
 
 def junit(report: Report) -> str:
     """Return the report as JUnit XML."""
-    root = Xml.Element("testsuites", {"name": report.site, **_counts(report.checks)})
+    cases = (check for host in report.hosts for check in host.checks + host.old_checks)
+    root = Xml.Element("testsuites", {"name": report.site, **_counts(cases)})
     for host in report.hosts:
         root.append(_suite(host, report))
     Xml.indent(root)
@@ -146,16 +149,17 @@ def junit(report: Report) -> str:
 
 
 def _suite(host: HostResult, report: Report) -> Xml.Element:
+    cases = host.checks + host.old_checks
     suite = Xml.Element(
         "testsuite",
         {
             "name": host.host,
             "hostname": host.host,
             "timestamp": report.begun.strftime("%Y-%m-%dT%H:%M:%S"),
-            **_counts(host.checks),
+            **_counts(cases),
         },
     )
-    for check in host.checks:
+    for check in cases:
         case = Xml.SubElement(
             suite,
             "testcase",

@@ -27,6 +27,7 @@ class Job:
     host: Host
     epoch: float
     explain: bool = True
+    old_checks: bool = True
 
     @contextlib.contextmanager
     def open(self, kind: type[Hosts], names: Iterable[str]) -> Iterator[Hosts]:

@@ -107,12 +107,16 @@ class Check:
 
 @dataclass(frozen=True)
 class HostResult:
-    """All checks of one host, in the order in which they ran."""
+    """All checks of one host, in the order in which they ran.
+
+    ``old_checks`` repeat some of them under earlier names, for programs; they decide nothing.
+    """
 
     host: str
     groups: tuple[str, ...]
     address: str
     checks: tuple[Check, ...]
+    old_checks: tuple[Check, ...] = ()
 
     def count(self, outcome: Outcome) -> int:
         """Return how many checks ended so."""

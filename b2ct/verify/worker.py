@@ -20,6 +20,7 @@ from typing import Any, Final, cast
 
 import pytest
 
+from b2ct.old_names import successors
 from b2ct.operate.machine_report import Step
 from b2ct.redact import Redactor
 from b2ct.remote.connection import NotReachableError, TooSlowError
@@ -179,6 +180,12 @@ class _Plugin:
             text = "\n".join(report.longreprtext.splitlines()[-_DETAIL_LINES:])
             self._writer.add(area, "collect", title, Outcome.FAILED, detail=text)
         return report
+
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        if not self._job.old_checks:
+            items[:] = [
+                one for one in items if not successors(self._areas[one.path].name, one.name)
+            ]
 
     def pytest_runtest_setup(self) -> None:
         if self._lost:

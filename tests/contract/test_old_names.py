@@ -10,7 +10,6 @@ import runpy
 import shutil
 import subprocess
 import sys
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -19,8 +18,6 @@ import yaml
 
 from b2ct.old_names import OLD_NAMES, Kind, old_names, renamed
 from b2ct.operate import fencing, pair, san, sbd
-from b2ct.verify import formats
-from b2ct.verify.model import Check, HostResult, Outcome, Report
 from iso_builder import inspection, verification
 from iso_builder.devices import BlockDevice
 from tests.releases.interface import check_names
@@ -81,21 +78,9 @@ def test_old_keys_have_their_old_meaning() -> None:
         assert [(one["answers"], one["said"]) for one in rows] == [(True, ""), (False, "no route")]
 
 
-def test_an_old_check_has_the_worst_result_of_its_successors() -> None:
-    names = sorted(check_names())
-    assert {(row.within, row.new) for row in old_names(Kind.CHECK)} <= set(names)
-    bad = "test_pair[the services run on the active node only]"
-    checks = tuple(
-        Check("x", area, name, name, Outcome.FAILED if name == bad else Outcome.PASSED, 0, 0)
-        for area, name in names
-    )
-    report = Report("x", datetime.now(UTC), 1, "x", (HostResult("x", (), "x", checks),))
-    shown = json.loads(formats.json_text(report))
-    rows = shown["hosts"][0]["checks"]
-    failed = [(one["name"], one.get("same_as")) for one in rows if one["outcome"] == "failed"]
-    assert failed == [(bad, None), ("test_group_is_whole", bad)]
-    assert shown["counts"]["failed"] == 1
-    assert all(one["words"] == one["title"] for one in rows)
+def test_old_checks_and_their_successors_exist() -> None:
+    named = {(row.within, name) for row in old_names(Kind.CHECK) for name in (row.old, row.new)}
+    assert named <= set(check_names())
 
 
 def test_python_is_called_as_it_was() -> None:

@@ -178,3 +178,9 @@ def test_logs_are_rotated(host: Host, flavour: str) -> None:
     done = host.run("logrotate --debug /etc/logrotate.d/squid 2>&1")
     assert done.rc == 0, done.stdout[-300:]
     assert "error" not in done.stdout.lower(), done.stdout[-300:]
+
+
+# Written by tools/old-names: change b2ct/old_names.py.
+def test_logs_are_turned(host: Host, flavour: str) -> None:
+    """Squid's logs are turned, so that they never fill the disk."""
+    test_logs_are_rotated(host, flavour)

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 from testinfra.backend.base import CommandResult
 
 from b2ct.load import VaultOptions, load_site
+from b2ct.old_names import Kind, old_names
 from b2ct.operate import fencing, pair, san
 from b2ct.operate.cluster import ClusterMembers
 from b2ct.operate.pair_nodes import PairNodes
 from b2ct.remote.connection import NodeBackend
 from b2ct.remote.fleet import Fleet, fleet
 from b2ct.remote.hosts import Hosts
-from b2ct.verify import find_areas, verify
+from b2ct.verify import Limits, find_areas, html, json_text, junit, text, verify
 from tests.unit.operate import test_pair, test_sbd_status, test_storage
 from tests.unit.test_check_ha import SITE as PAIR
 from tests.unit.test_check_sbd import GOOD as CLUSTER
@@ -91,3 +94,58 @@ def test_of_shared_disks_and_fencing(site: Callable[[str, Reply], Path]) -> None
     assert "fencing is switched off: set stonith-enabled=true" in problems
     assert any("sees disk2 on 0 of" in problem for problem in problems)
     assert judged(hosts, file, "cluster", "san", "sbd") == problems
+
+
+@pytest.mark.parametrize(
+    ("written", "reply", "node", "areas", "failing"),
+    [
+        (PAIR, pair_reply, "control1", ("ha",), "test_copies_are_connected"),
+        (CLUSTER, cluster_reply, "node1", ("cluster", "san", "sbd"), "test_slots"),
+    ],
+    ids=["pair", "cluster"],
+)
+def test_an_old_check_fails_with_its_successor(
+    site: Callable[[str, Reply], Path],
+    written: str,
+    reply: Reply,
+    node: str,
+    areas: tuple[str, ...],
+    failing: str,
+) -> None:
+    file = site(written, reply)
+    loaded = load_site(file)
+    report = verify(loaded, fleet(file, [node], VaultOptions()), find_areas(file.parent, areas))
+    shown = json.loads(json_text(report))
+    rows = shown["hosts"][0]["checks"]
+    failed = {(one["area"], one["name"]) for one in rows if one["outcome"] == "failed"}
+    old = {one["name"]: one for one in rows if "same_as" in one}
+    assert set(old) == {row.old for row in old_names(Kind.CHECK) if row.within in areas}
+    assert old[failing]["outcome"] == "failed"
+    assert {one["outcome"] for one in old.values()} == {"passed", "failed"}
+    for one in old.values():
+        fails = any((one["area"], name) in failed for name in one["same_as"])
+        assert one["outcome"] == ("failed" if fails else "passed")
+    assert sum(shown["counts"].values()) == len(rows) - len(old)
+    title = old[failing]["words"]
+    cases = ElementTree.fromstring(junit(report))
+    assert cases.find(f".//testcase[@name='{title}']/failure") is not None
+    assert cases.get("tests") == str(len(rows))
+    assert title not in text(report) + html(report, loaded)
+
+
+def test_old_checks_of_the_pair_ask_nothing_and_can_be_left_out(
+    site: Callable[[str, Reply], Path], tmp_path: Path
+) -> None:
+    asked = tmp_path / "asked"  # a file, because the checks run in another process
+
+    def reply(address: str, line: str) -> str:
+        with asked.open("a") as stream:
+            stream.write(".")
+        return pair_reply(address, line)
+
+    file = site(PAIR, reply)
+    hosts, areas = fleet(file, ["control1"], VaultOptions()), find_areas(file.parent, ["ha"])
+    assert verify(load_site(file), hosts, areas).hosts[0].old_checks
+    commands = len(asked.read_text())
+    assert not verify(load_site(file), hosts, areas, Limits(old_checks=False)).hosts[0].old_checks
+    assert len(asked.read_text()) == 2 * commands
