@@ -6,6 +6,7 @@ docs/reference/old-names.md come from here. After a change, run ``tools/old-name
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -46,6 +47,8 @@ class OldName:
     #: Of a variable: today's value in Jinja. Of arguments that were added: their values in Python.
     #: Of a check: its title, which is its name in JUnit reports.
     value: str = ""
+    #: Of a variable that is no plain alias: makes the old value of today's.
+    from_today: Callable[[object], object] | None = None
 
 
 def _variables(old_role: str, role: str, *names: str) -> tuple[OldName, ...]:
@@ -186,9 +189,12 @@ OLD_NAMES: Final[tuple[OldName, ...]] = (
         "opennebula_frontend_fenced_hosts",
         "a switch, not a list: false means no hosts, true the hosts that can be fenced",
         # In an inventory without the list: all that have a fence device, but for the front-ends.
-        value="(opennebula_frontend_fenced_hosts or fence_nodes | default({})"
-        "\n| reject('in', [inventory_hostname] + opennebula_frontend_failover_hosts) | list)"
-        "\nif opennebula_frontend_host_failure | bool else []",
+        value="[] if not opennebula_frontend_host_failure | bool"
+        "\nelse opennebula_frontend_fenced_hosts if opennebula_frontend_fenced_hosts"
+        "\nor 'opennebula_frontend_fenced_hosts' in hostvars[inventory_hostname]"
+        "\nelse fence_nodes | default({})"
+        "\n| reject('in', [inventory_hostname] + opennebula_frontend_failover_hosts) | list",
+        from_today=bool,
     ),
     # A site's own checks
     OldName(Kind.FIXTURE, "", "wanted", "variables"),

@@ -18,6 +18,7 @@ from b2ct.errors import Note, ProblemsError
 from b2ct.inventory import Inventory, inventory
 from b2ct.load.vault_passwords import Vault, VaultOptions
 from b2ct.model import Site
+from b2ct.model.service import Secret
 from b2ct.old_names import Kind, old_names, renamed
 from b2ct.suggest import did_you_mean, nearest
 
@@ -210,6 +211,8 @@ def _name_notes(settings: list[_Setting], words: Counter[str]) -> Iterator[Note]
 def _override_notes(settings: list[_Setting], known: Inventory) -> Iterator[Note]:
     """Note the group variables that replace what site.yml gives for single nodes."""
     aliases = renamed(Kind.VARIABLE)
+    # A secret of the whole site counts too: b2ct 0.2.0 set it for single nodes.
+    secrets = {name: one for name, one in known.site_variables.items() if isinstance(one, Secret)}
     own = {
         (host, aliases.get(one.name, one.name))
         for one in settings
@@ -222,7 +225,7 @@ def _override_notes(settings: list[_Setting], known: Inventory) -> Iterator[Note
             host
             for host in one.hosts
             if (host, name) not in own
-            and known.host_variables[host].get(name, one.value) != one.value
+            and known.host_variables[host].get(name, secrets.get(name, one.value)) != one.value
         ]
         if hosts:
             yield Note(

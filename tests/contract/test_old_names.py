@@ -16,6 +16,8 @@ from typing import Any
 import pytest
 import yaml
 
+from b2ct.inventory import inventory
+from b2ct.load import load_site
 from b2ct.old_names import OLD_NAMES, Kind, old_names, renamed
 from b2ct.operate import fencing, pair, san, sbd
 from iso_builder import inspection, verification
@@ -83,6 +85,20 @@ def test_old_checks_and_their_successors_exist() -> None:
     assert named <= set(check_names())
 
 
+def test_the_inventory_sets_what_playbooks_could_read() -> None:
+    known = inventory(load_site(ROOT / "inventories/example"))
+    hosts, passwords = known.host_variables, "opennebula_objects_user_passwords"
+    assert hosts["control1"]["opennebula_frontend_host_failure"] is True
+    assert "opennebula_frontend_host_failure" not in hosts["node1"]
+    assert passwords in known.site_variables
+    needing = [
+        host
+        for host, variables in hosts.items()
+        if any(passwords in need["variables"] for need in variables["precheck_secrets"])
+    ]
+    assert needing == ["control1", "control2"]
+
+
 def test_python_is_called_as_it_was() -> None:
     from b2ct.inventory.ports import Ports
 
@@ -129,7 +145,7 @@ def _play(
             main = roles / role / "tasks/main.yml"
             show = {"debug": {"msg": "SEEN {{ lookup('vars', shown) | to_json }} END"}}
             main.write_text(yaml.safe_dump([yaml.safe_load(main.read_text())[0], show]))
-    hosts = {f"host{number}": None for number in range(len(plays))}
+    hosts = {f"host{number}": play.pop("inventory", None) for number, play in enumerate(plays)}
     given = {
         "pair_heartbeat_deadtime": 20,
         "opennebula_frontend_password": "x",
@@ -161,6 +177,7 @@ def test_old_roles_and_variables_in_somebody_s_own_playbook(tmp_path: Path) -> N
     dead, fenced = "pair_heartbeat_deadtime", "opennebula_frontend_fenced_hosts"
     front, switch = "opennebula_frontend", "opennebula_frontend_host_failure"
     pair_of = {"fence_nodes": {"peer": [], "node1": []}, f"{front}_failover_hosts": ["peer"]}
+    both = {switch: True, fenced: ["node2"]}
     cases = [
         (play("heartbeat", dead), 20),
         (play("heartbeat", dead, heartbeat_deadtime=45), 45),
@@ -171,6 +188,10 @@ def test_old_roles_and_variables_in_somebody_s_own_playbook(tmp_path: Path) -> N
         (play(front, fenced, **{switch: False, fenced: ["node1"]}), []),
         (play(front, fenced, {switch: True}, **{fenced: ["node2"]}), ["node2"]),
         (play(front, fenced, **{switch: True}, **pair_of), ["node1"]),
+        # The site's inventory sets both names, and the list decides.
+        (play(front, fenced, **pair_of) | {"inventory": {switch: True, fenced: []}}, []),
+        (play(front, fenced, **{fenced: []}, **pair_of) | {"inventory": both}, []),
+        (play(front, fenced, **pair_of) | {"inventory": both}, ["node2"]),
     ]
     wrong = play("pair_heartbeat", dead, heartbeat_deadtime="soon")
     done = _play(

@@ -182,9 +182,9 @@ def test_everything_follows_from_the_section() -> None:
     }
     hook = next(one for one in found["hooks"] if one["name"] == "finished_workers")
     assert "arguments" not in hook, "oned would store them, with the credentials of the jobs"
-    hosts = inventory(load_site(EXAMPLE)).host_variables
-    assert hosts["control1"]["opennebula_frontend_workers"] is True
-    passwords = hosts["control1"]["opennebula_objects_user_passwords"]
+    known = inventory(load_site(EXAMPLE))
+    assert known.host_variables["control1"]["opennebula_frontend_workers"] is True
+    passwords = known.site_variables["opennebula_objects_user_passwords"]
     assert passwords == Secret("vault_opennebula_user_passwords", keys=("belle",))
 
 

@@ -44,7 +44,7 @@ from b2ct.inventory.secrets import needed_by_hosts
 from b2ct.inventory.shared import Shared, shared_list
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.service import Ports, Service
-from b2ct.old_names import Kind, renamed
+from b2ct.old_names import Kind, old_names
 
 #: In the order of the stages.
 ROLES: Final[tuple[ModuleType, ...]] = (
@@ -86,7 +86,9 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         variables["vm_network_open_ports"] = vm_network.open_ports(site, all_open_ports(site))
     # For playbooks that read them.
     variables |= {
-        old: variables[new] for old, new in renamed(Kind.VARIABLE).items() if new in variables
+        row.old: row.from_today(variables[row.new]) if row.from_today else variables[row.new]
+        for row in old_names(Kind.VARIABLE)
+        if row.new in variables
     }
     return variables | {
         "base_firewall_rules": [_firewall_rule(opened) for opened in _open_ports(site, node)],
@@ -96,7 +98,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
                 "variables": list(need.variables),
                 "keys": shared_list("precheck_secrets", list(need.keys)),
             }
-            for need in needed_by_hosts([variables])
+            for need in needed_by_hosts([variables, opennebula_objects.secrets(site, node)])
         ],
     }
 

@@ -71,7 +71,26 @@ def site_variables(site: Site) -> dict[str, Any]:
     }
     if _HOSTS in found and not any("secret_attributes" in one for one in found[_HOSTS]):
         found[_HOSTS] = shared_list(_HOSTS, found[_HOSTS])
-    return found
+    return found | (_passwords(site) if site.with_role(Role.CONTROL) else {})
+
+
+def secrets(site: Site, node: ResolvedNode) -> dict[str, Secret]:
+    """Return the secrets among the site's variables that the role reads on a node."""
+    return _passwords(site) if Role.CONTROL in node.roles else {}
+
+
+def _passwords(site: Site) -> dict[str, Secret]:
+    with_password = tuple(
+        name
+        for name, user in with_workers(site).users.items()
+        if user.auth_driver == "core" and name not in OWN_USERS
+    )
+    if with_password:
+        return {"opennebula_objects_user_passwords": Secret(PASSWORDS, keys=with_password)}
+    if site.opennebula.users.keys() - set(OWN_USERS):
+        # Such as the subjects of certificates, which only a new user needs.
+        return {"opennebula_objects_user_passwords": Secret(PASSWORDS, optional=True)}
+    return {}
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
@@ -79,16 +98,6 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if Role.CONTROL not in node.roles:
         return {}
     variables: dict[str, Any] = {"opennebula_objects_whole_site": True}
-    with_password = tuple(
-        name
-        for name, user in with_workers(site).users.items()
-        if user.auth_driver == "core" and name not in OWN_USERS
-    )
-    if with_password:
-        variables["opennebula_objects_user_passwords"] = Secret(PASSWORDS, keys=with_password)
-    elif site.opennebula.users.keys() - set(OWN_USERS):
-        # Such as the subjects of certificates, which only a new user needs.
-        variables["opennebula_objects_user_passwords"] = Secret(PASSWORDS, optional=True)
     found = front_end_pair(site)
     if found is not None:
         return variables | {"opennebula_objects_failover_address": str(found.address.ip)}
