@@ -121,7 +121,7 @@ def collection() -> Iterator[str]:
         old = role / "tasks/old_names.yml"
         for task in read(old) if old.exists() else ():
             for new in task.get("ansible.builtin.set_fact", ()):
-                name = task["when"].split()[0]
+                name = task["name"].removeprefix("Take over ")
                 yield from (re.sub(rf"^variable {new}\b", f"variable {name}", one) for one in lines)
     for file in ROOT.glob("plugins/*/*.py"):
         if file.parent.name in ("modules", "inventory", "callback", "lookup"):
