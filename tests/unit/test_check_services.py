@@ -49,8 +49,7 @@ APPLES = [
         "fingerprint",
         "install:\n",
         'opennebula:\n  gpg_fingerprint: "906DC27C" #!\ninstall:\n',
-        "opennebula.gpg_fingerprint: '906DC27C' is not valid; write the 40 digits of a fingerprint,"
-        " in quotes",
+        "opennebula.gpg_fingerprint: '906DC27C' is not valid; write the 40 digits of a fingerprint",
     ),
 ]
 

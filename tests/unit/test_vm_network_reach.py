@@ -237,7 +237,7 @@ def test_the_guard_leaves_nat_alone(
         ("{to: '2001:db8::1'}", "to: a network with NAT has no IPv6; write an IPv4 address"),
         ("{to: 10.5.0.1, protocol: udp}", "protocol: without ports, all protocols would be open"),
         ("{to: 10.5.0.1, ports: []}", "ports: "),
-        ("{to: 10.5.0.1, ports: [70000]}", "70000 is not a port; write one like 443"),
+        ("{to: 10.5.0.1, ports: [70000]}", "'70000' is not a port; write one like 443"),
         ("{to: 10.5.0.1, ports: [90-80]}", "'90-80' is not a port"),
         ("{to: 10.5.0.1, ports: ['1 } accept']}", "is not a port"),
         ("{to: files.example.org}", "is not an IP address"),

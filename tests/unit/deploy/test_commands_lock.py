@@ -43,7 +43,7 @@ NOT_LOCKING = {
         new, check, show, schema, kickstart, base add, base fetch, base list, base remove,
         base verify, image build, image import, image list, image publish, image revoke,
         iso build, iso inspect, iso verify, usb image, usb inspect, usb list, usb write, oemdrv,
-        discover
+        discover, vault create, vault edit, vault encrypt, vault rekey, vault view
     """,
 }
 

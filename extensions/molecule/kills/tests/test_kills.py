@@ -1,6 +1,5 @@
 """After a kill at any task, the next deployment ends in the state of an undisturbed one."""
 
-import os
 import random
 import shutil
 import subprocess
@@ -10,7 +9,6 @@ import pytest
 
 from tests.containers import kills
 from tests.containers.places import SCENARIOS
-from tests.containers.runner import molecule
 
 SITE = SCENARIOS / "kills" / "inventory"
 HOSTS = ("control1", "node1")
@@ -43,9 +41,8 @@ def test_a_change_of_a_running_site(tmp_path):
 
 def test_the_first_deployment(undisturbed):
     count, expected = undisturbed
-    outside = {name: value for name, value in os.environ.items() if "MOLECULE" not in name}
-    for step in (["destroy"], ["create"], ["prepare", "--force"]):
-        subprocess.run(molecule(*step, "--scenario-name", "kills"), env=outside, check=True)
+    anew = ("shared/destroy.yml", "shared/create.yml", "opennebula/prepare.yml")
+    subprocess.run(["ansible-playbook", "-i", SITE, *(SCENARIOS / one for one in anew)], check=True)
     chance = random.Random(IN_THE_FIRST)
     points = [0, *sorted(chance.sample(range(1, count * 9 // 10), IN_THE_FIRST))]
     for last, point in pairwise(points):
