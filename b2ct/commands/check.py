@@ -17,6 +17,7 @@ from b2ct.errors import Fault, NewerFormatError, Note, Problem, ProblemsError
 from b2ct.image.age import age_notes
 from b2ct.lab.settings import check_settings
 from b2ct.load import LoadedSite, VaultOptions, check_vault, read_site, site_file
+from b2ct.load.site import SITE_FILE
 from b2ct.load.variable_files import variable_notes
 
 EXIT_PROBLEMS = 2
@@ -91,10 +92,11 @@ def _check(site: Path, vault: VaultOptions) -> _Findings:
     except ProblemsError as error:
         findings.problems += error.problems
     model = findings.loaded.site if findings.loaded else None
-    for check_file in (
-        partial(check_vault, path.parent, model, vault),
-        partial(check_settings, path, model),
-    ):
+    beside = [partial(check_vault, path.parent, model, vault)]
+    # A file of another name may be one of several drafts, which lab.yml need not fit.
+    if path.name == SITE_FILE:
+        beside.append(partial(check_settings, path, model))
+    for check_file in beside:
         try:
             findings.add(check_file())
         except ProblemsError as error:

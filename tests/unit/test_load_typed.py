@@ -306,6 +306,12 @@ def test_check_checks_lab_yml(tmp_path: Path, lab: str, told: list[str]) -> None
     assert checked(tmp_path, lab=lab)["problems"] == told
 
 
+def test_lab_yml_does_not_stop_the_check_of_a_draft(tmp_path: Path) -> None:
+    assert checked(tmp_path, lab="memroy: 1")["problems"]
+    draft = (tmp_path / "site.yml").rename(tmp_path / "draft.yml")
+    assert CliRunner().invoke(main, ["check", str(draft)]).exit_code == 0
+
+
 def test_a_newer_format_is_the_only_problem(tmp_path: Path) -> None:
     newer = "this file has format 2, and this b2ct reads only format 1; install a newer b2ct"
     found = checked(tmp_path, "a: !new [\nformat: 2\n", lab="memroy: 1")
