@@ -9,7 +9,7 @@ description: From bare servers to a running OpenNebula cloud with one USB key an
 license:
   - Apache-2.0
 tags: [cloud, opennebula, kvm, kickstart, infrastructure]
-repository: https://github.com/b2ct/b2ct
+repository: ""  # the project has no public address; ansible-lint demands the key
 # Include only the files that Ansible needs, because your inventories, images and password files are in this folder, too.
 # `ansible-galaxy collection build` reads this list with the Python package distlib.
 manifest:

@@ -29,8 +29,3 @@ html_static_path = ["static"]
 html_css_files = ["handbook.css"]
 html_copy_source = False
 html_show_copyright = False
-html_theme_options = {
-    "source_repository": "https://github.com/b2ct/b2ct/",
-    "source_branch": "main",
-    "source_directory": "docs/",
-}

@@ -87,6 +87,28 @@ def test_pages_that_messages_name_exist() -> None:
     assert named > 20
 
 
+#: Whoever registers one of these names could run code beside a site's vault.
+NOT_OURS = re.compile(
+    r"(git(hub|lab)\.com[/:]|pypi\.org/(project|simple)/)b2ct\b"
+    r"|\b(pip[3x]?|uv tool|uv pip) (install|download|run) (-\S+ )*['\"]?b2ct(?![-/\w])"
+    r"|ansible-galaxy collection install (-\S+ )*b2ct\.cloud\b"
+)
+
+
+def test_no_file_names_an_address_or_package_that_the_project_does_not_own() -> None:
+    """Users install from a checkout or a wheel: docs/how-to/install-b2ct.md."""
+    folders = (*PRODUCT, ".ci", "benchmarks", "docs", "extensions", "meta", "tools")
+    files = [path for folder in folders for path in (ROOT / folder).rglob("*")]
+    files += [*ROOT.glob("*.md"), *ROOT.glob("tests/*/README.md")]
+    files += [ROOT / name for name in ("Makefile", "galaxy.yml", "pyproject.toml")]
+    assert [
+        f"{file.relative_to(ROOT)}: {found[0]}"
+        for file in sorted(files)
+        if file.is_file() and file.suffix != ".pyc"
+        if (found := NOT_OURS.search(file.read_text(errors="replace")))
+    ] == []
+
+
 def test_the_yaml_traps_are_as_told() -> None:
     data = parse("a: 6.10\nb: 0012\nc: no\nd: 52:54:00:20:00:11\n", "f").data
     assert data == {"a": 6.1, "b": 10, "c": False, "d": data["d"]}
