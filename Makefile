@@ -72,11 +72,11 @@ update: setup-test ## Lock the newest Python packages that pyproject.toml allows
 demo: setup ## Check the example site, and make its install media
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo
 
-demo-server: setup ## Install a virtual server from the example site's key, and log in to it (about 5 minutes)
+demo-server: setup ## Install a virtual server from the example site's key, and log in to it
 	@tools/setup-system tools/apt-lab.txt
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo-server
 
-check: setup-test ## Run the quick tests: lint, types, unit, golden and contract tests (about 3 minutes)
+check: setup-test ## Run the quick tests: lint, types, unit, golden and contract tests
 	$(BIN)/ruff check . && $(BIN)/ruff format --check .
 	$(BIN)/codespell
 	$(BIN)/mypy
@@ -102,7 +102,7 @@ lab-own-test: setup-test ## Test the lab
 # takes longest, and often needs only one processor: the others run beside it, one after the other. Many short
 # tests come last, so that no processor is idle at the end.
 side-by-side-test: setup-test
-	@echo 'The next tests take 15 to 35 minutes. Each group prints its results when it ends.'
+	@echo 'The next tests run side by side, and take long. Each group prints its results when it ends.'
 	$(MAKE) --jobs=2 --output-sync=target rehearsal-test check role-test boot-test slow-test
 
 # It runs alone, because a busy host would delay heartbeats.
@@ -111,30 +111,30 @@ lab-quick-test: setup-test ## Test the failover pair on virtual machines
 
 test: side-by-side-test lab-quick-test ## Run the tests of CI: the quick ones, and a choice of the long ones
 
-test-all: check slow-test boot-test install-test lab-test molecule ## Run all tests that need nothing from you (about seven hours)
+test-all: check slow-test boot-test install-test lab-test molecule ## Run all tests that need nothing from you
 
 # tests/opennebula/README.md describes its variables.
 real-test: setup-test ## Take a new site to a running virtual machine, with OpenNebula's real packages
 	@tools/setup-system tools/apt-browser.txt
 	$(MOLECULE) first_cloud
 
-install-test: setup-test ## Run the long tests in QEMU: all media, Debian's own installer, images, rehearsals (three hours)
+install-test: setup-test ## Run the long tests in QEMU: all media, Debian's own installer, images, rehearsals
 	$(PYTEST) -s -m install
 
 # docs/developers/el-test.md describes its variables ISO, SHA256, MIRROR and TIME_SERVER.
 el-test: setup-test ## Install and check two servers from your ISO of Enterprise Linux: ISO=FILE
 	@$(BIN)/python -m tests.el
 
-lab-test: setup-test ## Test all clusters on virtual machines: power cuts, pulled cables, failing disks (two hours)
+lab-test: setup-test ## Test all clusters on virtual machines: power cuts, pulled cables, failing disks
 	$(LAB_TEST) -s
 
-molecule: setup-test ## Test all roles in containers, or one with SCENARIO=squid
+molecule: setup-test ## Run all scenarios of the roles in containers, or one with SCENARIO=squid
 	$(MOLECULE) $(SCENARIO)
 
 fuzz: setup-test ## Run the property tests with new random input
 	B2CT_HYPOTHESIS=fuzz $(PYTEST) -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit)
 
-bench: setup-test ## Measure the speed of loading, rendering and making media
+bench: setup-test ## Measure the speed of loading, the inventory, rendering and making media
 	$(BIN)/python benchmarks/load.py
 	$(BIN)/python benchmarks/inventory.py
 	$(BIN)/python benchmarks/media.py

@@ -69,7 +69,9 @@ class Repository(Model):
 class Mirror(Model):
     """Where the installer takes a release from, if not from its vendor."""
 
-    url: Url = Field(description="Base address; packages are verified by signature in any case")
+    url: Url = Field(
+        description="Base address; https:// for EL 8 to 10: Anaconda checks no signature"
+    )
     security: Url | None = Field(
         None, description="Base address of Debian's security updates; debian.org's if absent"
     )
