@@ -7,7 +7,7 @@ DOCUMENTATION = r"""
 module: config_file
 short_description: Writes a file from a template, unless only comments would change
 description:
-  - Works like M(ansible.builtin.template), for files whose change restarts a service.
+  - Works like C(ansible.builtin.template), for files whose change restarts a service.
   - If the file differs from the template only in empty lines and in lines that begin with C(#),
     its text is left as it is. The task then changes at most owner and mode, with and without check
     mode. The new comments arrive with the next change of a setting.

@@ -19,7 +19,7 @@ options:
     type: str
     default: ""
   gather_subset:
-    description: Facts to gather, as for M(ansible.builtin.setup); none if empty.
+    description: Facts to gather, as for C(ansible.builtin.setup); none if empty.
     type: list
     elements: str
     default: []

@@ -134,6 +134,13 @@ def test_the_handbook_builds_without_a_warning(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stderr
 
 
+def test_roles_and_modules_link_to_no_other_collection() -> None:
+    """The handbook has no page for it, which only `make docs` would notice: write C(…)."""
+    files = [*ROOT.glob("plugins/**/*.py"), *ROOT.glob("roles/*/meta/argument_specs.yml")]
+    foreign = re.compile(r"\b[MP]\((?!b2ct\.cloud\.)\w+\.\w+\.")
+    assert [str(file.relative_to(ROOT)) for file in files if foreign.search(file.read_text())] == []
+
+
 def test_roles_and_modules_are_documented(tmp_path: Path) -> None:
     """As ansible-doc, and the handbook, read them."""
     programs = Path(sys.executable).parent
