@@ -49,13 +49,13 @@ def state(hosts: Sequence[str]) -> set[str]:
     return lines
 
 
-def deploy(site: Path, *words: str, kill: tuple[int, float] | None = None) -> list[Result]:
+def deploy(site: Path, *words: str, kill: tuple[Result, float] | None = None) -> list[Result]:
     """Deploy, and return host, task and status of each result.
 
-    :param kill: after how many changes, and how many seconds more, b2ct gets SIGKILL.
+    :param kill: after which task of which host, and how many seconds more, b2ct gets SIGKILL.
     """
     results: list[Result] = []
-    output = ""
+    output, expected = "", -signal.SIGKILL if kill else 0
     with subprocess.Popen(
         [B2CT, "deploy", site, "--json", *words],
         stdout=subprocess.PIPE,
@@ -69,12 +69,12 @@ def deploy(site: Path, *words: str, kill: tuple[int, float] | None = None) -> li
                 output += line
                 continue
             results.append((row["host"], row["task"], row["status"]))
-            if kill and len(changes(results)) == kill[0]:
+            if kill and results[-1][:2] == kill[0][:2]:
                 time.sleep(kill[1])
                 os.kill(running.pid, signal.SIGKILL)
                 print(f"killed {kill[1]:.1f} s after {row['host']}: {row['task']}", flush=True)
                 kill = None
-    assert running.returncode in {0, -signal.SIGKILL}, output
+    assert running.returncode == expected, output
     return results
 
 
@@ -99,12 +99,10 @@ def change_with_kills(
     assert states[0] != states[1]
     assert reloads(whole)
     chance = random.Random(count)
-    # The last change is a handler, after which nothing is left to lose.
-    points = chance.sample(range(1, len(changes(whole))), count)
+    points = chance.sample(sorted(set(changes(whole)) - reloads(whole)), count)
     for number, point in enumerate(points):
         site = sites[number % 2]
         killed = deploy(site, *words, kill=(point, chance.random() / 2))
-        assert len(killed) < len(whole)
         after = deploy(site, *words)
         assert reloads(whole) - reloads(killed + after) == set()
         assert state(hosts) ^ states[number % 2] == set()

@@ -3,7 +3,6 @@
 import random
 import shutil
 import subprocess
-from itertools import pairwise
 
 import pytest
 
@@ -25,7 +24,7 @@ EDITS = {
 @pytest.fixture(scope="module")
 def undisturbed():
     results = kills.deploy(SITE)
-    return len(kills.changes(results)), kills.state(HOSTS)
+    return kills.changes(results), kills.state(HOSTS)
 
 
 @pytest.mark.usefixtures("undisturbed")
@@ -40,13 +39,15 @@ def test_a_change_of_a_running_site(tmp_path):
 
 
 def test_the_first_deployment(undisturbed):
-    count, expected = undisturbed
+    changes, expected = undisturbed
     anew = ("shared/destroy.yml", "shared/create.yml", "opennebula/prepare.yml")
     subprocess.run(["ansible-playbook", "-i", SITE, *(SCENARIOS / one for one in anew)], check=True)
     chance = random.Random(IN_THE_FIRST)
-    points = [0, *sorted(chance.sample(range(1, count * 9 // 10), IN_THE_FIRST))]
-    for last, point in pairwise(points):
-        kills.deploy(SITE, kill=(point - last, chance.random()))
+    # Each run goes on from the kill before it. A handler need not come again after one.
+    tasks = {change[1]: change for change in changes if change[1] not in kills.HANDLERS}
+    chosen = chance.sample(list(tasks), IN_THE_FIRST)
+    for task in (name for name in tasks if name in chosen):
+        kills.deploy(SITE, kill=(tasks[task], chance.random() / 2))
     kills.deploy(SITE)
     assert kills.state(HOSTS) ^ expected == set()
     assert kills.changes(kills.deploy(SITE, "--full")) == []
