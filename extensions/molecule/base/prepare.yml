@@ -9,7 +9,7 @@
         cmd: |
           set -eu
           for name in bob eve; do
-              useradd --create-home --password '$6$salt$hash' --groups "$(getent group sudo >/dev/null && echo sudo || echo wheel)" $name
+              useradd --create-home --password '$6$salt$hash' --groups "$(grep -q ^%wheel /etc/sudoers && echo wheel || echo sudo)" $name
               install -d -m 0700 -o $name /home/$name/.ssh
               install -m 0600 -o $name /home/ada/.ssh/authorized_keys /home/$name/.ssh/
           done
