@@ -1,3 +1,4 @@
 ---
-# The tests deploy the site themselves.
-[]
+# For work by hand: the tests deploy the site themselves.
+- name: Deploy the site
+  ansible.builtin.import_playbook: ../site/converge.yml
