@@ -104,5 +104,7 @@ def change_with_kills(
         site = sites[number % 2]
         killed = deploy(site, *words, kill=(point, chance.random() / 2))
         after = deploy(site, *words)
-        assert reloads(whole) - reloads(killed + after) == set()
-        assert state(hosts) ^ states[number % 2] == set()
+        lost = reloads(whole) - reloads(killed + after)
+        assert not lost, lost
+        differences = state(hosts) ^ states[number % 2]
+        assert not differences, sorted(differences)
