@@ -13,3 +13,5 @@ test_commands:
   - mkdir -p /etc/systemd/system/mariadb.service.d
   - printf '[Service]\nLimitNOFILE=16384\n' >/etc/systemd/system/mariadb.service.d/test.conf
 test_options: ["--tmpfs=/var/spool/squid:size=1536m,mode=0755", --security-opt=unmask=/proc/sys]
+# b2ct-metrics keeps only this one, to read oneadmin's login; podman does not give it by default.
+test_capabilities: [DAC_READ_SEARCH]
