@@ -72,7 +72,12 @@ def row(count: int, rounds: int) -> str:
         site = load_site(file)
     # As in b2ct.render.run: below 24 nodes, starting a process costs more than it saves.
     processes = min(len(os.sched_getaffinity(0)), count // 24)
-    texts = [(text.release.handler, text.text) for text in render_all(site, NoHashes())]
+    # Debian's preseeds have no handler of pykickstart.
+    texts = [
+        (text.release.handler, text.text)
+        for text in render_all(site, NoHashes())
+        if text.release.handler
+    ]
     ours, bare = [], []
     for _ in range(rounds):
         bare.append(timed(lambda: bare_parse_all(texts, processes)))
