@@ -1,4 +1,4 @@
-"""Give JSON reports the keys that earlier releases had."""
+"""Add the keys of earlier releases to JSON reports."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     help="Only these hosts: an Ansible host pattern.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show the leftovers.")
-@click.option("--yes", is_flag=True, help="Do not ask. This is no consent to delete data.")
+@click.option("--yes", is_flag=True, help="Do not ask. Data still needs --delete-data.")
 @click.option(
     "--delete-data",
     "consents",
