@@ -11,7 +11,7 @@ import click
 from b2ct import __version__
 from b2ct.console import replace_unencodable_text
 from b2ct.errors import B2ctError, ProblemsError
-from b2ct.garbage import collect_rarely
+from b2ct.gc_tuning import collect_rarely
 from iso_builder.errors import MediaError
 
 #: command -> module below b2ct.commands whose attribute ``command`` is the click command.

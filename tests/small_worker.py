@@ -17,7 +17,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from b2ct.image.disk import LABEL, write_disk
+from b2ct.image.workers.disk import LABEL, write_disk
 from iso_builder.cpio import newc
 from tests.containers.places import CACHE
 from tests.debs import unpack

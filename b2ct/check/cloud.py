@@ -112,7 +112,7 @@ def _cloud_image(report: Report, path: YamlPath, ident: str) -> None:
             )
         return
     # Only sites with cloud images need the catalogue.
-    from b2ct.base.catalogue import BaseKind, load_catalogue
+    from b2ct.vendor.catalogue import BaseKind, load_catalogue
 
     try:
         catalogue = load_catalogue()

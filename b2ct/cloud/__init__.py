@@ -1,1 +1,1 @@
-"""What runs inside the cloud: the workers of organisations."""
+"""All that talks to oned: images, the trial machine, and the workers of organisations."""

@@ -15,7 +15,7 @@ from typing import Any, Final
 from xml.etree import ElementTree
 
 from b2ct.cloud.access import Access
-from b2ct.cloud.room import HostSize, too_many
+from b2ct.cloud.capacity import HostSize, too_many
 from b2ct.console import human_count
 from b2ct.errors import B2ctError
 from b2ct.model.workers import Workers

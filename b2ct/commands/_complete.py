@@ -72,7 +72,7 @@ def workers(ctx: click.Context) -> Iterable[str]:
 @_completion
 def stages(_ctx: click.Context) -> Iterable[str]:
     """Return the stages of a deployment."""
-    from b2ct.deploy.stages import STAGES
+    from b2ct.collection.stages import STAGES
 
     return STAGES
 
@@ -88,7 +88,7 @@ def check_areas(ctx: click.Context) -> Iterable[str]:
 @_completion
 def catalogue(_ctx: click.Context) -> Iterable[str]:
     """Return the IDs of all base media in the catalogue."""
-    from b2ct.base.catalogue import load_catalogue
+    from b2ct.vendor.catalogue import load_catalogue
 
     return (entry.id for entry in load_catalogue().entries)
 
@@ -96,7 +96,7 @@ def catalogue(_ctx: click.Context) -> Iterable[str]:
 @_completion
 def downloaded(_ctx: click.Context) -> Iterable[str]:
     """Return the IDs of the base media that are downloaded."""
-    from b2ct.base.store import Store
+    from b2ct.vendor.store import Store
 
     return dict.fromkeys(record.id for record in Store().present() if record.id)
 
@@ -104,8 +104,8 @@ def downloaded(_ctx: click.Context) -> Iterable[str]:
 @_completion
 def media(_ctx: click.Context) -> Iterable[str]:
     """Return the IDs of the downloaded base media from which install media can be made."""
-    from b2ct.base.catalogue import BaseKind
-    from b2ct.base.store import Store
+    from b2ct.vendor.catalogue import BaseKind
+    from b2ct.vendor.store import Store
 
     found = (one for one in Store().present() if one.kind is not BaseKind.CLOUD_IMAGE)
     return dict.fromkeys(record.id for record in found if record.id)

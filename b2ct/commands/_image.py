@@ -19,7 +19,7 @@ def build_worker_image(
     site: Site, release: str | None, mirror: str | None, *, as_json: bool
 ) -> None:
     """Build the image of the site's virtual workers, and show it."""
-    from b2ct.image.worker import build_worker, worker_releases
+    from b2ct.image.workers.debian import build_worker, worker_releases
 
     possible = worker_releases(site)
     chosen = RELEASES[ReleaseId(release)] if release else possible[0]

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import click
 
+from b2ct.collection.stages import STAGES
 from b2ct.commands._options import (
     login_options,
     old_flags,
@@ -19,7 +20,6 @@ from b2ct.commands._options import (
     vault_options,
 )
 from b2ct.console import human_count, human_time
-from b2ct.deploy.stages import STAGES
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import Login
 
@@ -67,8 +67,8 @@ def command(
       b2ct deploy torino --stage cache --limit cache1
       b2ct deploy torino --full
     """
+    from b2ct.collection import stages
     from b2ct.commands._deploy import EXIT_FAILED, prepare
-    from b2ct.deploy import stages
     from b2ct.deploy.run import deploy
     from b2ct.deploy.view import view
     from b2ct.leftovers import report, sources

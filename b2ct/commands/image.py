@@ -223,8 +223,8 @@ def publish_command(
       b2ct image publish /srv/www/images --key torino.key
       b2ct image publish alma-belle.qcow2 /srv/www/images --key torino.key
     """
-    from b2ct.image.prepared import prepared_disk
-    from b2ct.image.publish import publish
+    from b2ct.image.sharing.publish import publish
+    from b2ct.image.sharing.qcow2 import prepared_disk
 
     *chosen, target = folders
     publisher = publisher or f"{getpass.getuser()}@{socket.gethostname()}"
@@ -267,7 +267,7 @@ def revoke_command(name: str, folder: Path, *, key: Path, reason: str) -> None:
       b2ct image revoke debian-13-20261219-0123456789ab /srv/www/images --key torino.key \\
         --reason "its openssh-server is vulnerable"
     """
-    from b2ct.image.publish import revoke
+    from b2ct.image.sharing.publish import revoke
 
     if not reason.strip() or not reason.isprintable():
         raise B2ctError("--reason is empty or has more than one line", "say what is wrong")
@@ -316,9 +316,9 @@ def import_command(
       b2ct image import https://www.example.org/images torino
       b2ct image import /media/stick/images torino --cloud
     """
-    from b2ct.image.disks import import_named
-    from b2ct.image.importer import import_images
-    from b2ct.image.published import place
+    from b2ct.image.sharing.folder import place
+    from b2ct.image.sharing.import_disks import import_named
+    from b2ct.image.sharing.import_systems import import_images
 
     if cloud and release:
         raise click.UsageError("--release is for images of servers; site.yml names the others.")
@@ -363,7 +363,7 @@ def _choose(folders: Sequence[Path], release: str | None) -> Image:
 
 
 def _list_published(source: str, *, as_json: bool) -> None:
-    from b2ct.image.published import place, read_images, read_list, system_sha256
+    from b2ct.image.sharing.folder import place, read_images, read_list, system_sha256
 
     where = place(source)
     listed = read_list(where, None)

@@ -55,8 +55,9 @@ def command(
       b2ct plan torino --stage network --diff
       b2ct plan torino --limit cache1 --json
     """
+    from b2ct.collection import stages
     from b2ct.commands._deploy import EXIT_FAILED, prepare
-    from b2ct.deploy import plan_text, stages
+    from b2ct.deploy import plan_text
     from b2ct.deploy.plan import Planner
     from b2ct.deploy.run import run_check_mode
     from b2ct.deploy.view import Quiet

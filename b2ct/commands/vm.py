@@ -70,8 +70,8 @@ def try_(
       b2ct vm try torino
       b2ct vm try torino --template worker --keep
     """
-    from b2ct.operate.frontend import open_cloud
-    from b2ct.operate.machine import try_machine
+    from b2ct.cloud.frontend import open_cloud
+    from b2ct.cloud.trial.machine import try_machine
 
     loaded = read_site(site)
     chosen = template or loaded.site.opennebula.test_template

@@ -80,8 +80,8 @@ def probe(
       b2ct workers probe torino --ask-vault-pass
     """
     from b2ct.cloud.access import chosen, read_access
+    from b2ct.cloud.capacity import host_sizes
     from b2ct.cloud.probe import Probes, probe
-    from b2ct.cloud.room import host_sizes
 
     loaded = read_site(site)
     workers = chosen(loaded.site, names)

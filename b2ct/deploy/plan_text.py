@@ -8,9 +8,9 @@ from dataclasses import asdict
 from textwrap import indent
 
 from b2ct.aliases import with_old_keys
+from b2ct.collection.stages import PRECHECK
 from b2ct.console import human_count
 from b2ct.deploy.plan import Change, Plan, Risk
-from b2ct.deploy.stages import PRECHECK
 from b2ct.leftovers import report
 
 _TAGS = {

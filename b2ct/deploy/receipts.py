@@ -21,9 +21,9 @@ from typing import Any, Final
 from uuid import uuid4
 
 from b2ct import __version__
+from b2ct.collection.stages import PRECHECK, StageRole, stage_roles
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
-from b2ct.deploy.stages import PRECHECK, StageRole, stage_roles
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite
 from b2ct.model.lines import TABLE

@@ -15,12 +15,13 @@ from datetime import datetime
 from pathlib import Path
 from typing import IO, Final, Protocol
 
-from b2ct.deploy import playbook, stages
+from b2ct.collection import stages
+from b2ct.collection.stages import PRECHECK
+from b2ct.deploy import playbook
 from b2ct.deploy.catch_up import WRITING
 from b2ct.deploy.events import Event, PlayBegun, Result, Status, TaskBegun
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.receipts import Due, Receipts
-from b2ct.deploy.stages import PRECHECK
 from b2ct.redact import Redactor
 
 #: Ansible's code for a run that a Ctrl-C ended.

@@ -10,7 +10,7 @@ from importlib import import_module
 from pathlib import Path
 
 from b2ct.deploy import catch_up, packed_modules
-from b2ct.garbage import collect_rarely
+from b2ct.gc_tuning import collect_rarely
 
 if __name__ == "__main__":
     collect_rarely()

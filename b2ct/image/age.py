@@ -19,7 +19,7 @@ def age_notes(site: Site, now: datetime | None = None) -> tuple[Note, ...]:
     if not stored and not site.opennebula.publishers:
         return ()
     # Most sites do not need it: it loads the network's modules.
-    from b2ct.image.publishers import published_names, revocation, revocations
+    from b2ct.image.sharing.revocations import published_names, revocation, revocations
 
     # The name ends with the beginning of the SHA256. Another machine may have the image itself.
     revoked = {sha256[:12]: reason for sha256, reason in revocations().items()}
@@ -54,7 +54,7 @@ def _used(site: Site, kinds: set[Kind]) -> Iterator[tuple[str, Image, str]]:
     # These load apt's modules and those of templates.
     from b2ct.image.build import existing
     from b2ct.image.recipe import recipe
-    from b2ct.image.worker import worker_image
+    from b2ct.image.workers.debian import worker_image
 
     used = {node.release.id: node.release for node in site.resolved.values()}
     for release in used.values():

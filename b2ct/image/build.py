@@ -9,15 +9,15 @@ from pathlib import Path
 from typing import ClassVar, Final, Protocol
 
 from b2ct import __version__
-from b2ct.base.checksums import sha256_of
-from b2ct.base.store import disk_errors, locked
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Archive, read_archive
 from b2ct.image.bootstrap import bootstrap, demand_programs, demand_room, workplace
-from b2ct.image.publishers import refuse_revoked
+from b2ct.image.sharing.revocations import refuse_revoked
 from b2ct.image.store import Image, Kind, Manifest, images, images_folder, main_file, store
 from b2ct.image.vulnerabilities import write_report
 from b2ct.model import Release
+from b2ct.vendor.checksums import sha256_of
+from b2ct.vendor.store import disk_errors, locked
 from iso_builder.progress import Progress
 
 #: Disk space in bytes for the unpacked system during the build.

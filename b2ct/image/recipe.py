@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import ClassVar, Final
 
-from b2ct.deploy.packages import service_packages
 from b2ct.errors import B2ctError
 from b2ct.image.bootstrap import mmdebstrap
+from b2ct.image.service_packages import service_packages
 from b2ct.image.store import SYSTEM, Kind
 from b2ct.model import Family, Release, ReleaseId, Role, Site
 from b2ct.render.debian.facts import keyboard, language, packages

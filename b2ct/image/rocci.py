@@ -15,13 +15,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from b2ct.base.checksums import sha256_of
-from b2ct.base.download import Client
-from b2ct.base.store import Store, disk_errors
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Archive, mirror_address, read_suites
 from b2ct.image.bootstrap import bootstrap, demand_programs, demand_room, mmdebstrap, workplace
 from b2ct.model import DEBIAN_RELEASES
+from b2ct.vendor.checksums import sha256_of
+from b2ct.vendor.download import Client
+from b2ct.vendor.store import Store, disk_errors
 from iso_builder.progress import Progress, silent
 
 #: The last Debian whose Ruby and Rails run rOCCI-server.

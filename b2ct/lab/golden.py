@@ -16,13 +16,13 @@ import time
 from pathlib import Path
 from typing import Final
 
-from b2ct.base.store import locked
 from b2ct.errors import B2ctError
 from b2ct.lab.image import Golden, Image, Say
 from b2ct.lab.lab import Lab
 from b2ct.lab.make import lay_out_saved
 from b2ct.lab.plan import Guest
 from b2ct.lab.qemu import PROGRAM, kernel_line
+from b2ct.vendor.store import locked
 
 _SAVE_LIMIT_S: Final = 300.0
 NAME: Final = "golden"

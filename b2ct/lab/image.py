@@ -1,7 +1,7 @@
 """Build the disk image of the guests from Debian packages; its folder has the hash of the recipe.
 
-``image/pack.sh`` writes the system into a file as ext4: without a loop device, a partition table or
-a mount. Kernel and initrd are beside it, for QEMU to load.
+``guest_files/pack.sh`` writes the system into a file as ext4: without a loop device, a partition
+table or a mount. Kernel and initrd are beside it, for QEMU to load.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from b2ct.base.store import locked
 from b2ct.image.archive import read_archive
 from b2ct.image.bootstrap import (
     as_root,
@@ -25,10 +24,11 @@ from b2ct.image.bootstrap import (
     workplace,
 )
 from b2ct.model import RELEASES, ReleaseId
+from b2ct.vendor.store import locked
 from iso_builder.progress import silent
 
 RELEASE: Final = RELEASES[ReleaseId.DEBIAN_12]
-RECIPE: Final = Path(__file__).parent / "image"
+RECIPE: Final = Path(__file__).parent / "guest_files"
 _SIZE: Final = "8G"
 #: Disk space that the tree and the image need during the build, in bytes.
 _ROOM: Final = 4 << 30

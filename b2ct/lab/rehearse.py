@@ -17,7 +17,6 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Final
 
-from b2ct.base.download import Client, Retries
 from b2ct.deploy import lock
 from b2ct.errors import B2ctError
 from b2ct.lab.identity import POWER_FILE, link_file, power_settings
@@ -32,6 +31,7 @@ from b2ct.lab.site import AGENT, lab_site
 from b2ct.load import LoadedSite, VaultOptions, load_secrets, read_site
 from b2ct.model import Role
 from b2ct.suggest import did_you_mean
+from b2ct.vendor.download import Client, Retries
 from iso_builder.progress import Progress
 
 #: What the installation prints on the console; see kickstart_templates/partials/image/.

@@ -32,7 +32,7 @@ from b2ct.lab.qemu import (
 from b2ct.lab.running import Running, RunningGuest
 from b2ct.lab.settings import Settings
 from b2ct.load import LoadedSite, Secrets
-from b2ct.media.image import fetch_keys
+from b2ct.media.image_key import fetch_keys
 from b2ct.media.make import make_usb_from_image
 from b2ct.media.request import MediumRequest
 from b2ct.model import DEBIAN_RELEASES, DiskType, ResolvedNode, Site

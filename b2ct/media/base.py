@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from b2ct.base.catalogue import BaseKind
-from b2ct.base.store import Store
 from b2ct.media.plan import select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, Release, Site
 from b2ct.render import choose_nodes
+from b2ct.vendor.catalogue import BaseKind
+from b2ct.vendor.store import Store
 
 
 def base_id(release: Release) -> str:

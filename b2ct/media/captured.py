@@ -7,7 +7,7 @@ from dataclasses import replace
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.image.capture import BOOT_LOADERS
 from b2ct.image.store import Image, captured_images
-from b2ct.media.image import image_path
+from b2ct.media.image_key import image_path
 from b2ct.media.plan import Selection, render_selection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, Role, Site

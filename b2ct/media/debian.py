@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from b2ct.base.resolve import NetbootFiles, VerifiedBase
 from b2ct.errors import B2ctError
 from b2ct.media.base import base_id
 from b2ct.media.manifest import Manifest
@@ -18,6 +17,7 @@ from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Site
 from b2ct.render import Rendered
 from b2ct.render.debian.facts import INSTALLER_ARGUMENTS, PRESEED_PATH, RESCUE_ARGUMENTS
+from b2ct.vendor.resolve import NetbootFiles, VerifiedBase
 from iso_builder.cpio import newc
 from iso_builder.plan import MediaPlan
 from iso_builder.progress import Progress, silent

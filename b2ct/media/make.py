@@ -6,13 +6,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from b2ct.base.catalogue import BaseKind
-from b2ct.base.checksums import sha256_of
-from b2ct.base.resolve import VerifiedBase
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image as SystemImage
 from b2ct.media.debian import build_debian_key, debian_plan, preseed_archive, select_debian
-from b2ct.media.image import build_image_key, demand_volumes, image_archive, image_path
+from b2ct.media.image_key import build_image_key, demand_volumes, image_archive, image_path
 from b2ct.media.manifest import Manifest, tool_versions, write_manifest
 from b2ct.media.plan import (
     KICKSTART_DIR,
@@ -30,6 +27,9 @@ from b2ct.media.plan import (
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Release, ReleaseId, Site
 from b2ct.render import Hashes, Rendered
+from b2ct.vendor.catalogue import BaseKind
+from b2ct.vendor.checksums import sha256_of
+from b2ct.vendor.resolve import VerifiedBase
 from iso_builder.build import build_iso
 from iso_builder.image import Image
 from iso_builder.layouts import read_medium
@@ -281,7 +281,7 @@ def make_worker_oemdrv(site: Site, release: Release, out: Path) -> FinishedMediu
     :raises B2ctError: the release is none for such an image, or the key of the CVMFS client's
         packages cannot be downloaded.
     """
-    from b2ct.image.el_worker import worker_kickstart
+    from b2ct.image.workers.el import worker_kickstart
 
     selection = Selection(site, (release,), nodes=(), whole_site=False)
     made = _write_oemdrv(selection, worker_kickstart(site, release), out, "iso")

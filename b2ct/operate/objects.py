@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element, fromstring
 
+from b2ct.cloud.frontend import ASK_ONED
 from b2ct.errors import B2ctError
-from b2ct.operate.frontend import ASK_ONED
 
 if TYPE_CHECKING:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import Comparison

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 from uuid import uuid4
 
-from b2ct.operate.frontend import ASK_ONED
+from b2ct.cloud.frontend import ASK_ONED
 from b2ct.remote.hosts import RemoteHosts
 
 #: Prints oned's enabled datastores, each with the hosts of its clusters that run real machines and

@@ -11,10 +11,10 @@ from typing import Final
 
 import jinja2
 
+from b2ct.cloud.trial.report import Step
 from b2ct.console import human_time
 from b2ct.errors import B2ctError
 from b2ct.model import Site
-from b2ct.operate.machine_report import Step
 from b2ct.show import picture, svg
 from b2ct.verify.model import Check, HostResult, Outcome, Report
 from iso_builder.atomic import atomic_output

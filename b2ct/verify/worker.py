@@ -20,8 +20,8 @@ from typing import Any, Final, cast
 
 import pytest
 
+from b2ct.cloud.trial.report import Step
 from b2ct.old_names import successors
-from b2ct.operate.machine_report import Step
 from b2ct.redact import Redactor
 from b2ct.remote.connection import NotReachableError, TooSlowError
 from b2ct.verify.areas import BUILTIN_CHECKS

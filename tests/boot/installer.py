@@ -21,16 +21,16 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from b2ct.base.catalogue import NetbootEntry, load_catalogue
-from b2ct.base.netboot import archive_address, fetch_netboot
-from b2ct.base.resolve import VerifiedBase, resolve_base
-from b2ct.base.store import Store
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.media.debian import build_debian_key
 from b2ct.media.make import prepare
 from b2ct.media.request import MediumRequest
 from b2ct.render import Hashes, Rendered
+from b2ct.vendor.catalogue import NetbootEntry, load_catalogue
+from b2ct.vendor.netboot import archive_address, fetch_netboot
+from b2ct.vendor.resolve import VerifiedBase, resolve_base
+from b2ct.vendor.store import Store
 from iso_builder.cpio import newc
 from tests.boot.archive import GATEWAY, Archive
 from tests.boot.installer_parts import supplement

@@ -25,7 +25,7 @@ from tests.el import __main__ as el_test
 from tests.el import machines
 from tests.el.machines import Server, Status, follow_installer
 from tests.el.site import NODES, write_site
-from tests.unit.base.server import serve
+from tests.unit.vendor.server import serve
 
 pytestmark = pytest.mark.boot
 

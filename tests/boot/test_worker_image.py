@@ -17,13 +17,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from b2ct.base.signature import extract_key
 from b2ct.cli import main
-from b2ct.image import cvmfs
 from b2ct.image.archive import Vendor
-from b2ct.image.worker import worker_image
+from b2ct.image.workers import cvmfs
+from b2ct.image.workers.debian import worker_image
 from b2ct.load import load_site
 from b2ct.model import Release, Site
+from b2ct.vendor.signature import extract_key
 from tests.boot.qemu import Drive, Firmware, Machine, MachineSpec, Network, free_port
 from tests.boot.ssh import Ssh
 from tests.boot.test_image_install import STORE

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.deploy.stages import STAGES
+from b2ct.collection.stages import STAGES
 from b2ct.load import read_site
 from b2ct.load.document import parse
 from b2ct.old_names import Kind, renamed

@@ -22,7 +22,7 @@ FORBIDDEN = {
     "b2ct/new": {"yaml", "click", "ansible", "pykickstart"},
     "b2ct/inventory": {"yaml", "jinja2", "click", "ansible", "iso_builder", "pykickstart"},
     "b2ct/media": {"yaml", "jinja2", "click", "ansible"},
-    "b2ct/image": {"yaml", "jinja2", "click", "ansible", "pykickstart"},
+    "b2ct/image": {"jinja2", "click", "ansible", "pykickstart"},
     "b2ct/remote": {"jinja2", "click"},
     "b2ct/operate": {"yaml", "jinja2", "click", "pytest"},
     "b2ct/leftovers": {"yaml", "jinja2", "click", "pytest"},
@@ -31,7 +31,7 @@ FORBIDDEN = {
 ALLOWED = {
     "model": {"model"},
     "remote": {"model", "inventory", "load", "remote"},
-    "operate": {"model", "load", "remote", "operate"},
+    "operate": {"model", "load", "remote", "operate", "cloud"},
     "leftovers": {"model", "load", "remote", "operate", "cloud", "inventory", "leftovers"},
 }
 

@@ -82,7 +82,7 @@ def too_new(text: str, oldest: tuple[int, int]) -> str:
     ("programs", "example"),
     [
         (role_scripts, "roles/fence/files/b2ct-fence"),
-        (sent_programs, "b2ct/operate/machine_oned.py"),
+        (sent_programs, "b2ct/cloud/trial/on_frontend.py"),
         (shell_programs, "roles/network/files/network-transaction"),
         (ansible_programs, "plugins/modules/network_stage.py"),
     ],

@@ -19,7 +19,6 @@ from pathlib import Path
 
 import click
 
-from b2ct.base.resolve import VerifiedBase
 from b2ct.cli import exit_with_error
 from b2ct.console import ProgressPrinter, human_size
 from b2ct.errors import B2ctError
@@ -30,6 +29,7 @@ from b2ct.media.make import make_usb_image
 from b2ct.media.request import MediumRequest
 from b2ct.process import contained
 from b2ct.render.el.facts import FACTS
+from b2ct.vendor.resolve import VerifiedBase
 from iso_builder.errors import MediaError
 from tests.boot.qemu import Machine, MachineError
 from tests.boot.ssh import Ssh

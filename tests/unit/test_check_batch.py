@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.image.worker import worker_recipe
+from b2ct.image.workers.debian import worker_recipe
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from tests.unit.site_texts import BASE, SSH_KEY, Apple, altered, notes, told

@@ -9,10 +9,10 @@ from types import SimpleNamespace
 import pytest
 from click.testing import CliRunner
 
-from b2ct.base.catalogue import BaseKind
-from b2ct.base.store import Store
 from b2ct.cli import main
-from b2ct.deploy.stages import STAGES
+from b2ct.collection.stages import STAGES
+from b2ct.vendor.catalogue import BaseKind
+from b2ct.vendor.store import Store
 from iso_builder.devices import Host
 from tests.media.fakehost import FakeHost
 

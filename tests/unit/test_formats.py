@@ -14,16 +14,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.base.catalogue import BaseKind
-from b2ct.base.store import Method, Record, Store
 from b2ct.deploy import on_host, receipts
 from b2ct.errors import B2ctError
-from b2ct.image import published, publishers
+from b2ct.image.sharing import folder as published
+from b2ct.image.sharing import revocations as publishers
 from b2ct.image.store import DISK, Manifest, images, images_folder, write_manifest
 from b2ct.lab import running
 from b2ct.media import manifest as media
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.vendor.catalogue import BaseKind
+from b2ct.vendor.store import Method, Record, Store
 from iso_builder import keyinspect
 from iso_builder.errors import MediaError
 

@@ -17,7 +17,7 @@ import trustme
 from ansible_collections.b2ct.cloud.plugins.module_utils.openpgp import KeyFileError, extract
 
 from tests.keys import Key, KeyMaker
-from tests.unit.base.server import WebServer, serve
+from tests.unit.vendor.server import WebServer, serve
 
 MADE_AT = "20200101T000000"
 

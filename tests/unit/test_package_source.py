@@ -23,7 +23,7 @@ import yaml
 from ansible_collections.b2ct.cloud.plugins.modules import precheck
 
 from tests.keys import Key, KeyMaker
-from tests.unit.base.server import serve
+from tests.unit.vendor.server import serve
 
 PASSWORD = "not-a-real:token#1"
 LOGIN = f"ada:{PASSWORD}"

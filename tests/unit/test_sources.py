@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from b2ct.errors import B2ctError, Fault
-from b2ct.image.el_worker import worker_kickstart
-from b2ct.image.worker import RELEASE, build_worker
+from b2ct.image.workers.debian import RELEASE, build_worker
+from b2ct.image.workers.el import worker_kickstart
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site, read_site
 from b2ct.model import RELEASES, Release, ReleaseId, Site
@@ -215,9 +215,11 @@ def test_no_worker_is_made_with_a_login(tmp_path: Path, monkeypatch: pytest.Monk
     mirrors = f"mirrors: {{debian-13: {{url: '{address}'}}}}"
     content = text("debian-13", "version: '7.4'", mirrors)
     site = load(tmp_path, f"{content}cvmfs: {{package_repository: '{address}'}}\n")
-    monkeypatch.setattr("b2ct.image.cvmfs.Client.get_small_file", lambda *_: b"")
-    monkeypatch.setattr("b2ct.image.cvmfs.extract_key", lambda *_, **__: b"key")
-    monkeypatch.setattr("b2ct.image.worker.read_archive", lambda *_: pytest.fail("it is built"))
+    monkeypatch.setattr("b2ct.image.workers.cvmfs.Client.get_small_file", lambda *_: b"")
+    monkeypatch.setattr("b2ct.image.workers.cvmfs.extract_key", lambda *_, **__: b"key")
+    monkeypatch.setattr(
+        "b2ct.image.workers.debian.read_archive", lambda *_: pytest.fail("it is built")
+    )
     with pytest.raises(B2ctError, match="has a password"):
         build_worker(site, RELEASE, None, silent)
     with pytest.raises(B2ctError, match="has a password"):

@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any
 
-from b2ct.base.store import stored_image
 from b2ct.errors import B2ctError
 from b2ct.inventory.shared import shared_list
 from b2ct.inventory.virtual_networks import group_rules, network_variable
@@ -30,6 +29,7 @@ from b2ct.model.pair import front_end_pair
 from b2ct.model.service import Secret
 from b2ct.model.vault_values import secret_keys, with_secrets
 from b2ct.model.workers_resolved import own_networks, with_workers
+from b2ct.vendor.store import stored_image
 
 #: The variable of the vault that maps users to their passwords.
 PASSWORDS = "vault_opennebula_user_passwords"
@@ -173,14 +173,16 @@ def _image(site: Site, name: str, image: CloudImage) -> dict[str, Any]:
 def _file(site: Site, cloud_image: str) -> dict[str, Any]:
     """Return the file of a cloud image and its SHA256, if this machine has it."""
     if cloud_image == WORKER_IMAGE:
-        from b2ct.image.worker import worker_image  # which reads the variables of other roles
+        from b2ct.image.workers.debian import (
+            worker_image,  # which reads the variables of other roles
+        )
 
         with suppress(B2ctError):
             found = worker_image(site)
             return {"file": str(found.system), "sha256": found.sha256}
         return {}
     if is_published(cloud_image):
-        from b2ct.image.publishers import published_image  # which few sites need
+        from b2ct.image.sharing.revocations import published_image  # which few sites need
 
         image = published_image(cloud_image)
         return {"file": str(image.system), "sha256": image.sha256} if image is not None else {}

@@ -10,10 +10,10 @@ from urllib.parse import urlsplit
 import pytest
 from testinfra.host import Host
 
+from b2ct.cloud.frontend import is_active
 from b2ct.model import Role, ports
 from b2ct.model.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.operate.frontend import is_active
 from b2ct.verify import clients
 from b2ct.verify.job import Job
 

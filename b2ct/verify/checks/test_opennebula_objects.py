@@ -20,8 +20,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import n
 from testinfra.host import Host
 
 from b2ct.check.leases import held_addresses
+from b2ct.cloud.frontend import is_active
 from b2ct.model.cloud import DIRECTORY_DRIVERS
-from b2ct.operate.frontend import is_active
 from b2ct.operate.objects import probe, read_answer
 from b2ct.verify.job import Job
 from b2ct.verify.objects import AGAIN, Cloud

@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.cloud.frontend import is_active
+from b2ct.cloud.trial import on_hypervisor
 from b2ct.model import Site
 from b2ct.model.reach import SSH_PORT, Endpoint, equipment, ipv4, spare_address
-from b2ct.operate import machine_ssh
-from b2ct.operate.frontend import is_active
 from b2ct.verify.job import TRIAL, Job
 from b2ct.verify.model import Trial
 
@@ -28,7 +28,7 @@ ROLES = ()
 KNOCK = (
     "import ctypes, errno, json, os, select, signal, socket, subprocess, sys, time\n"
     "_CLONE_NEWNET = 0x40000000\n"
-    + inspect.getsource(machine_ssh.join)
+    + inspect.getsource(on_hypervisor.join)
     + r"""
 signal.alarm(25)
 bridge, own, gateway = sys.argv[1:4]

@@ -11,9 +11,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
+from b2ct.collection.stages import STAGES
 from b2ct.data import collection_folder
 from b2ct.deploy import receipts
-from b2ct.deploy.stages import STAGES
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 from tests.unit.site_texts import BASE
 

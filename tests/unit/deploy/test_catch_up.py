@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from b2ct.collection.stages import stage_roles
 from b2ct.deploy import receipts
 from b2ct.deploy.catch_up import WRITING
-from b2ct.deploy.stages import stage_roles
 from tests.unit.deploy.conftest import EMPTY, ROOT, Run
 
 PLAYS = """\

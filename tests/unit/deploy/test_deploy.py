@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.deploy.stages import PRECHECK, STAGES, playbook
+from b2ct.collection.stages import PRECHECK, STAGES, playbook
 from b2ct.errors import B2ctError
 from b2ct.process import process
 from tests.unit.deploy.conftest import PASSWORD, SECRET, Run
@@ -185,7 +185,7 @@ def slow_deploy(site: Path, stages: Path, tmp_path: Path) -> Iterator[subprocess
     """Deploy a stage that takes long, in a process of its own; go on when its task runs."""
     (stages / "base.yml").write_text(SLOW_STAGE)
     script = (
-        "import pathlib, signal, b2ct.deploy.stages as stages\n"
+        "import pathlib, signal, b2ct.collection.stages as stages\n"
         # A shell lets what it starts in the background ignore Ctrl-C, the tests among it.
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
         f"stages.playbook = lambda stage: pathlib.Path({str(stages)!r}) / f'{{stage}}.yml'\n"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.deploy.packages import _plays, service_packages
+from b2ct.image.service_packages import _plays, service_packages
 from b2ct.load import load_site
 from b2ct.model import RELEASES, ReleaseId, Role
 from tests.contract.test_roles import tasks

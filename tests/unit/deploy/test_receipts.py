@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
+from b2ct.collection.stages import PRECHECK, STAGES, stage_roles
 from b2ct.deploy import on_host
 from b2ct.deploy.receipts import Due, Receipts, key_from, reasons
-from b2ct.deploy.stages import PRECHECK, STAGES, stage_roles
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import Fleet, fleet
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts

@@ -1,6 +1,6 @@
 """The fixtures for downloads: a web server with TLS, and a store of the test's own."""
 
-from tests.unit.base.conftest import (
+from tests.unit.vendor.conftest import (
     alone,
     authority,
     maker,

@@ -17,19 +17,19 @@ import testinfra
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.deploy.cloud_images import fetch_image, missing_images
+from b2ct.cloud.images import fetch_image, missing_images
 from b2ct.errors import ProblemsError
-from b2ct.image import disks
-from b2ct.image.publishers import published_image
+from b2ct.image.sharing import import_disks as disks
+from b2ct.image.sharing.revocations import published_image
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.verify.checks.test_revoked_images import test_no_image_is_revoked as check
 from iso_builder.progress import silent
-from tests.unit.base.server import WebServer
 from tests.unit.image.test_published import b2ct, make_key, public
 from tests.unit.opennebula.conftest import Cloud, cloud
 from tests.unit.site_texts import BASE
+from tests.unit.vendor.server import WebServer
 
 __all__ = ["cloud"]
 

@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from b2ct.image import cvmfs
+from b2ct.image.workers import cvmfs
 from b2ct.load import load_site
 from b2ct.model import RELEASES, ReleaseId
 from tests.keys import Key

@@ -19,15 +19,15 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from b2ct.base import download
 from b2ct.cli import main
 from b2ct.image.build import digest, existing
-from b2ct.image.published import Folder, read_list
 from b2ct.image.recipe import Recipe, recipes
+from b2ct.image.sharing.folder import Folder, read_list
 from b2ct.image.store import STARTERS, SYSTEM, Image, Manifest, images_folder, store
 from b2ct.load import load_site
 from b2ct.model import ReleaseId
-from tests.unit.base.server import WebServer
+from b2ct.vendor import download
+from tests.unit.vendor.server import WebServer
 from tests.waiting import until
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"

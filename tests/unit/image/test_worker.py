@@ -13,9 +13,10 @@ from click.testing import CliRunner, Result
 
 from b2ct.cli import main
 from b2ct.errors import B2ctError
-from b2ct.image import cvmfs, worker
 from b2ct.image.archive import Archive, Vendor
-from b2ct.image.worker import worker_image, worker_recipe
+from b2ct.image.workers import cvmfs
+from b2ct.image.workers import debian as worker
+from b2ct.image.workers.debian import worker_image, worker_recipe
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
 from b2ct.model import Release, Site

@@ -87,7 +87,7 @@ def test_the_same_recipe_has_the_same_name() -> None:
 def test_another_recipe_is_another_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     before = image.recipe_hash()
     copy = tmp_path / "image"
-    shutil.copytree(Path(image.__file__).parent / "image", copy)
+    shutil.copytree(Path(image.__file__).parent / "guest_files", copy)
     with (copy / "packages.txt").open("a") as stream:
         stream.write("cowsay\n")
     monkeypatch.setattr(image, "RECIPE", copy)

@@ -11,14 +11,14 @@ from types import ModuleType
 import pytest
 from click.testing import CliRunner
 
-from b2ct.base.catalogue import BaseKind
-from b2ct.base.store import Method, Record, Store, now, stamp
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.media.base import choose_base
 from b2ct.media.request import MediumRequest
 from b2ct.model import ReleaseId
+from b2ct.vendor.catalogue import BaseKind
+from b2ct.vendor.store import Method, Record, Store, now, stamp
 from tests.media import fattools
 from tests.media.bases import cached_base
 

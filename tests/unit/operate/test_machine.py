@@ -20,10 +20,10 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
+from b2ct.cloud.trial import machine
+from b2ct.cloud.trial.machine import STEPS, try_machine
+from b2ct.cloud.trial.report import MachineReport
 from b2ct.errors import B2ctError
-from b2ct.operate import machine
-from b2ct.operate.machine import STEPS, try_machine
-from b2ct.operate.machine_report import MachineReport
 from b2ct.ssh_keys import new_key
 from tests.oned import Fate, Fault
 from tests.oned import attributes as at
@@ -33,7 +33,7 @@ from tests.waiting import FAR_S, until
 
 pytestmark = pytest.mark.slow
 
-PROGRAM = Path(machine.__file__).with_name("machine_ssh.py")
+PROGRAM = Path(machine.__file__).with_name("on_hypervisor.py")
 EXAMPLE = Path(__file__).parents[3] / "inventories/example"
 
 
@@ -243,8 +243,8 @@ import sys
 signal.signal(signal.SIGINT, signal.default_int_handler)
 from pathlib import Path
 from b2ct.load import load_site
-from b2ct.operate.frontend import Frontend
-from b2ct.operate.machine import try_machine
+from b2ct.cloud.frontend import Frontend
+from b2ct.cloud.trial.machine import try_machine
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import RemoteHosts
 site, endpoint, auth_file, sockets = sys.argv[1:]
@@ -356,7 +356,7 @@ def test_ssh_from_a_bridge_without_an_address(sshd: Path, tmp_path: Path) -> Non
     assert "b2ct" not in done.stdout
 
 
-@pytest.mark.parametrize("program", ["machine_oned.py", "machine_ssh.py"])
+@pytest.mark.parametrize("program", ["on_frontend.py", "on_hypervisor.py"])
 def test_the_programs_are_those_of_an_old_python(program: str) -> None:
     """Enterprise Linux 8 has Python 3.6."""
     ast.parse(PROGRAM.with_name(program).read_text(), feature_version=(3, 6))

@@ -9,8 +9,8 @@ import pytest
 from pykickstart.parser import KickstartParser
 from pykickstart.version import makeVersion
 
-from b2ct.image import cvmfs
-from b2ct.image.el_worker import WORKER_RELEASES, worker_kickstart
+from b2ct.image.workers import cvmfs
+from b2ct.image.workers.el import WORKER_RELEASES, worker_kickstart
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import Rendered
 from b2ct.render.el import text_problems

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from b2ct.deploy.stages import STAGES
+from b2ct.collection.stages import STAGES
 from tests.containers.places import SCENARIOS
 
 SITE = SCENARIOS / "site" / "inventory"

@@ -1,6 +1,0 @@
-"""The vendors' install ISOs, Debian's packaged installer and cloud images, verified before use."""
-
-from b2ct.base.catalogue import BaseKind
-from b2ct.base.resolve import NetbootFiles, VerifiedBase, resolve_base
-
-__all__ = ["BaseKind", "NetbootFiles", "VerifiedBase", "resolve_base"]

@@ -1,0 +1,93 @@
+"""Download the cloud images that a deployment is going to import into OpenNebula."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Callable
+from typing import Final
+
+from b2ct.cloud.frontend import ASK_ONED, open_cloud
+from b2ct.errors import B2ctError
+from b2ct.load import LoadedSite, VaultOptions
+from b2ct.model import Site
+from b2ct.model.cloud import WORKER_IMAGE, is_published
+from b2ct.remote.fleet import Login
+from b2ct.vendor.catalogue import load_catalogue
+from b2ct.vendor.store import Store, stored_image
+from iso_builder.progress import Progress
+
+#: Prints the names of OpenNebula's images, on the machine of oned.
+NAMES: Final = f"""{ASK_ONED}
+images = ask("one.imagepool.info", -2, -1, -1)
+print(json.dumps([name.text for name in images.findall("IMAGE/NAME")]))
+"""
+
+
+def missing_images(site: Site, in_cloud: Callable[[], set[str]]) -> tuple[str, ...]:
+    """Return the cloud images that a deployment needs, and that are not on this machine.
+
+    :param in_cloud: returns the names of the images that OpenNebula has; it needs no file for them.
+    """
+    absent = {
+        name: image.cloud_image
+        for name, image in site.opennebula.images.items()
+        if image.cloud_image is not None and not _is_here(site, image.cloud_image)
+    }
+    if not absent:
+        return ()
+    present = in_cloud()
+    return tuple(sorted({ident for name, ident in absent.items() if name not in present}))
+
+
+def _is_here(site: Site, ident: str) -> bool:
+    if ident == WORKER_IMAGE:
+        from b2ct.image.workers.debian import worker_image  # which loads the modules of apt
+
+        try:
+            worker_image(site)
+        except B2ctError:
+            return False
+        return True
+    if is_published(ident):
+        from b2ct.image.sharing.revocations import published_image  # which few sites need
+
+        return published_image(ident) is not None
+    return stored_image(ident) is not None
+
+
+def images_in_cloud(loaded: LoadedSite, vault: VaultOptions, login: Login) -> set[str]:
+    """Return the names of OpenNebula's images; none if it does not answer, or does not run yet."""
+    try:
+        with open_cloud(loaded, vault, login) as (hosts, front):
+            words = ["python3", "-c", NAMES, front.endpoint, front.auth_file, front.ca_file]
+            done = hosts.run(front.name, shlex.join(words))
+    except B2ctError:
+        return set()
+    return set() if done.code else set(json.loads(done.text))
+
+
+def fetch_image(site: Site, ident: str, progress: Progress) -> None:
+    """Download a cloud image, from its vendor or from who has published it for the site.
+
+    :raises B2ctError: it cannot be downloaded or verified.
+    """
+    if is_published(ident):
+        from b2ct.image.sharing.import_disks import import_disks
+
+        import_disks(site, [ident], progress=progress)
+        return
+    # Imported here, because most deployments download nothing.
+    from b2ct.vendor.download import Client
+    from b2ct.vendor.fetch import fetch_file
+    from b2ct.vendor.proof import Overrides
+
+    try:
+        entry = load_catalogue().get_file(ident)
+        fetch_file(entry, Overrides(), Store(), Client(), progress=progress)
+    except B2ctError as error:
+        raise B2ctError(
+            f"OpenNebula needs this cloud image: {error.message}",
+            f"add the file: b2ct base add FILE --id {ident}; other stages can run without it, with"
+            " --stage",
+        ) from error

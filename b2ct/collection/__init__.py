@@ -1,0 +1,1 @@
+"""What the packaged roles and playbooks declare."""

@@ -1,0 +1,1 @@
+"""Images for other sites and from them: signed folders, and the marketplace."""

@@ -1,0 +1,1 @@
+"""Disk images of the virtual workers of organisations."""

@@ -1,0 +1,209 @@
+"""Build a USB key that installs Debian from a system image on it.
+
+The key boots with the image's own kernel, initrd and signed boot loaders; with those of the newest
+one, if it has images of several releases. An archive for each image, loaded after the initrd, has
+the files of the site: the preseed with its script, and the scripts that check the image and install
+it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+
+from b2ct.errors import B2ctError
+from b2ct.image.build import ensure
+from b2ct.image.recipe import recipe
+from b2ct.image.sharing.revocations import refuse_revoked
+from b2ct.image.store import Image
+from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
+from b2ct.media.request import MediumRequest
+from b2ct.model import DEBIAN_RELEASES, RELEASES, Family, ReleaseId, Site
+from b2ct.model.sources import media_sources
+from b2ct.render import Rendered, choose_nodes
+from b2ct.render.debian.facts import BOOT_MIB, EFI_MIB, PRESEED_PATH
+from b2ct.render.debian.sources import key_addresses
+from b2ct.render.debian.storage import least_mib
+from b2ct.render.environment import raw
+from b2ct.render.quoting import shell_quote
+from b2ct.vendor.download import Client, Retries
+from iso_builder.cpio import newc
+from iso_builder.plan import MediaPlan
+from iso_builder.progress import Progress, silent
+from iso_builder.sources import Source, whole_file
+from iso_builder.usb import UsbResult, build_usb_from_files
+
+#: The path where the signed GRUB of an installed Debian reads its configuration.
+_GRUB_CONFIG = "/EFI/debian/grub.cfg"
+#: The space that an installed system needs, as a multiple of its files' size.
+_SPARE = 1.2
+_SYSTEM_FOLDERS = ("/", "/usr", "/var")
+#: The folder where the initrd mounts the key.
+_KEY = "/run/b2ct/key"
+
+
+def image_path(image: Image) -> str:
+    """Return the path of a system image on a key."""
+    return f"{image_folder(image)}/{image.system.name}"
+
+
+def image_folder(image: Image) -> str:
+    """Return the folder of an image on a key."""
+    return f"{KICKSTART_DIR}/{image.manifest.release}"
+
+
+def image_archive(
+    selection: Selection,
+    rendered: Rendered,
+    image: Image,
+    keys: Mapping[str, bytes],
+    kernel_arguments: Sequence[str],
+) -> bytes:
+    """Return the archive with what the initrd needs to install an image.
+
+    :param keys: the signing keys of further package repositories, by address.
+    """
+    site = selection.site
+    # A server that is not in site.yml gets the site's own release, if that is on the key.
+    usual = next((r for r in selection.releases if r.id is site.install.release), selection.release)
+    common = {"LABEL": site.site.label, "USUAL_RELEASE": usual.id}
+    facts = {
+        "IMAGE": f"{_KEY}{image_path(image)}",
+        "IMAGE_SHA256": image.sha256,
+        "IMAGE_BYTES": image.manifest.unpacked,
+        "EFI_MIB": EFI_MIB,
+        "BOOT_MIB": BOOT_MIB,
+        "KERNEL_ARGUMENTS": " ".join(kernel_arguments),
+    }
+    own = {
+        PRESEED_PATH: rendered.text.encode(),
+        "image": _assignments(facts),
+        "install.sh": raw("partials/image/install.sh").encode(),
+        "keep.sh": raw("partials/image/keep.sh").encode(),
+        "keys/.keep": b"",
+    }
+    for name, address in key_addresses(media_sources(site, rendered.release)).items():
+        if address in keys:
+            own[f"keys/{name}"] = keys[address]
+    return newc(
+        {
+            "scripts/b2ct": raw("partials/image/initrd.sh").encode(),
+            "b2ct/key": _assignments(common),
+            **{f"b2ct/{rendered.release.id}/{path}": data for path, data in own.items()},
+        }
+    )
+
+
+def _assignments(values: Mapping[str, object]) -> bytes:
+    return "".join(f"{name}={shell_quote(value)}\n" for name, value in values.items()).encode()
+
+
+def build_image_key(
+    images: Sequence[Image],
+    out: Path,
+    plan: MediaPlan,
+    kernel_arguments: Sequence[str],
+    *,
+    size: int | None = None,
+    progress: Progress = silent,
+) -> UsbResult:
+    """Build the key of ``plan`` with some images on it. It boots the first one."""
+    image = images[0]
+    folder = image_folder(image)
+    kernel, initrd = f"{folder}/vmlinuz", f"{folder}/initrd.img"
+    files: dict[str, Source] = {
+        kernel: whole_file(image.folder / "vmlinuz"),
+        initrd: whole_file(image.folder / "initrd.img"),
+        **{image_path(one): whole_file(one.system) for one in images},
+        "/EFI/BOOT/BOOTX64.EFI": whole_file(image.folder / "shimx64.efi"),
+        "/EFI/BOOT/grubx64.efi": whole_file(image.folder / "grubx64.efi"),
+    }
+    return build_usb_from_files(
+        files,
+        out,
+        plan,
+        kernel=kernel,
+        initrd=initrd,
+        grub_config=_GRUB_CONFIG,
+        arguments=" ".join(["boot=b2ct", "quiet", *kernel_arguments]),
+        plain_entry=False,
+        size=size,
+        progress=progress,
+    )
+
+
+def installs_debian(site: Site, request: MediumRequest) -> bool:
+    """Return whether a chosen node is installed with Debian, whose images need no boot ISO."""
+    nodes = choose_nodes(site, request.nodes or None)
+    return any(
+        node.release.family is Family.DEBIAN
+        for node in nodes
+        if request.release in (None, node.release.id)
+    )
+
+
+def choose_images(
+    site: Site, request: MediumRequest, progress: Progress = silent
+) -> tuple[Image, ...]:
+    """Return the newest image of each release of the chosen nodes, the newest release first.
+
+    An image that is not in the store is built.
+
+    :raises B2ctError: for unknown nodes, for nodes of Enterprise Linux, and if an image cannot be
+        built or was revoked.
+    """
+    releases = select_nodes(
+        site,
+        request.nodes,
+        everything=request.everything,
+        release=request.release,
+        among=DEBIAN_RELEASES,
+        several=True,
+    ).releases
+    images = tuple(ensure(recipe(site, release), progress) for release in releases)
+    for image in images:
+        refuse_revoked(image)
+    return images
+
+
+def demand_volumes(selection: Selection, image: Image) -> None:
+    """Raise an error for nodes whose volumes are too small for the image."""
+    needed = int(image.manifest.unpacked * _SPARE) >> 20
+    small = []
+    for node in selection.nodes:
+        if node.release.id != image.manifest.release:
+            continue
+        holding = [volume for volume in node.volumes.values() if volume.mount in _SYSTEM_FOLDERS]
+        if (size := sum(map(least_mib, holding))) < needed:
+            small.append(f"{node.name} ({size} MiB)")
+    if small:
+        raise B2ctError(
+            f"the system image needs {needed} MiB on / (with /usr and /var), which is more than"
+            f" these nodes have: {', '.join(small)}",
+            "give the volume on / a larger size in site.yml",
+        )
+
+
+def fetch_keys(site: Site, images: Iterable[Image]) -> tuple[dict[str, bytes], tuple[str, ...]]:
+    """Download the signing keys of the site's further package repositories.
+
+    Return them by address, and a sentence about each that cannot be downloaded.
+    """
+    client = Client(Retries(attempts=1))
+    # Releases can have the same key.
+    names: dict[str, str] = {}
+    for image in images:
+        release = RELEASES[ReleaseId(image.manifest.release)]
+        for name, address in key_addresses(media_sources(site, release)).items():
+            names.setdefault(address, name)
+    keys: dict[str, bytes] = {}
+    missing: list[str] = []
+    for address, name in names.items():
+        try:
+            keys[address] = client.get_small_file(address)
+        except B2ctError as error:
+            missing.append(
+                "a package repository stays disabled, for lack of its signing key:"
+                f" {name}: {error.message}"
+            )
+    return keys, tuple(missing)
