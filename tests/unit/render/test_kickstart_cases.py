@@ -40,24 +40,26 @@ def shortened(text: str) -> str:
     )
 
 
+def similar(release):
+    """The release from which the golden files of this one hold only the differences."""
+    if release.startswith(REBUILDS):
+        return f"almalinux-{release.rpartition('-')[2]}"
+    return "almalinux-9" if release in ("almalinux-8", "almalinux-10") else None
+
+
 def golden_name(release, kind):
-    suffix = "diff" if release.startswith(REBUILDS) else "ks"
+    suffix = "diff" if similar(release) else "ks"
     return f"{release}-{kind.value if kind else 'site'}.{suffix}"
 
 
 @pytest.mark.parametrize(("release", "kind"), CASES)
 def test_text(release, kind, compare_golden):
-    """The text is the golden one, and nothing is wrong with it.
-
-    Of a rebuild the golden file holds what differs from AlmaLinux.
-    """
+    """The text is the golden one, and nothing is wrong with it."""
     ks = rendered(release, kind)
     assert problems(ks) == ()
     text = shortened(ks.text)
     assert text.count(".sh]") >= 11, "the constant parts are not in the text as they stand"
-    base = None
-    if release.startswith(REBUILDS):
-        base = shortened(rendered(f"almalinux-{ks.release.major}", kind).text)
+    base = shortened(rendered(similar(release), kind).text) if similar(release) else None
     compare_golden(f"kickstart/{golden_name(release, kind)}", text, base)
 
 
