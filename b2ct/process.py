@@ -11,14 +11,14 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NoReturn
 
 from iso_builder.programs import tied
 
-__all__ = ["Process", "contained", "lead_group", "process", "tied"]
+__all__ = ["Deadline", "Process", "contained", "lead_group", "process", "tied"]
 
 _TICKS: Final = os.sysconf("SC_CLK_TCK")
 #: Options of prctl(2).
@@ -54,6 +54,15 @@ class Process:
             return 0.0
         return (int(stat[11]) + int(stat[12])) / _TICKS
 
+    @property
+    def waited_s(self) -> float:
+        """Seconds for which it has waited for a processor: those of its thread that waited most."""
+        longest_ns = 0
+        with contextlib.suppress(OSError):  # a thread has just ended
+            for thread in Path(f"/proc/{self.pid}/task").glob("*/schedstat"):
+                longest_ns = max(longest_ns, int(thread.read_text().split()[1]))
+        return longest_ns / 1e9
+
     def send_signal(self, number: signal.Signals) -> None:
         """Send a signal; do nothing if the process has ended, or belongs to another user."""
         if self.alive:
@@ -66,6 +75,28 @@ class Process:
         while self.alive and time.monotonic() < deadline:
             self.send_signal(signal.SIGKILL)
             time.sleep(_LOOK_EVERY_S)
+
+
+class Deadline:
+    """A time limit for a process, which does not run while the process waits for a processor.
+
+    :param current: returns the process, which may start later or be replaced.
+    """
+
+    def __init__(self, limit_s: float, current: Callable[[], Process | None]) -> None:
+        self._current = current
+        self._longest_s = 0.0
+        self._end = self._now() + limit_s
+
+    @property
+    def over(self) -> bool:
+        """Whether the process has had its time."""
+        return self._now() > self._end
+
+    def _now(self) -> float:
+        if running := self._current():
+            self._longest_s = max(self._longest_s, running.waited_s)
+        return time.monotonic() - self._longest_s
 
 
 def process(pid: int) -> Process | None:

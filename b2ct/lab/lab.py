@@ -24,11 +24,11 @@ from b2ct.lab.monitor import qmp
 from b2ct.lab.port import ask
 from b2ct.lab.qemu import PORT, QMP
 from b2ct.lab.running import Running, RunningGuest
-from b2ct.process import Process, tied
+from b2ct.process import Deadline, Process, tied
 from iso_builder import aliases
 from iso_builder.progress import Progress
 
-#: Time limit for a boot; an emulated machine on a busy host takes minutes.
+#: Time limit for a boot, without the time for which the machine waits for a processor.
 BOOT_LIMIT_S: Final = 900.0
 _TELL_LIMIT_S: Final = 300.0
 _KEEPER_LIMIT_S: Final = 60.0
@@ -134,8 +134,23 @@ class Lab:
         lines = known.read_text().splitlines() if known.exists() else []
         if not any(line.startswith(f"{guest.name} ") for line in lines):
             with known.open("a") as stream:
-                stream.write(f"{guest.name} {_host_key(guest)}\n")
+                stream.write(f"{guest.name} {self._host_key(guest)}\n")
         self.await_ssh(guest)
+
+    def _host_key(self, guest: RunningGuest) -> str:
+        """Return the ssh host key of a server. Its port on the loopback identifies it."""
+        scan = ["ssh-keyscan", "-T", "60", "-t", "ed25519", "-p", str(guest.ssh_port), "127.0.0.1"]
+        deadline = self.deadline(guest, BOOT_LIMIT_S)
+        while not deadline.over:
+            done = subprocess.run(scan, capture_output=True, text=True, check=False)
+            for line in done.stdout.splitlines():
+                if not line.startswith("#"):
+                    return line.partition(" ")[2]
+            time.sleep(0.5)
+        raise B2ctError(
+            f"{guest.name} is installed, but does not answer over ssh",
+            f"see its console: {guest.folder}/console.log",
+        )
 
     def _each(
         self,
@@ -154,8 +169,12 @@ class Lab:
     def greet(self, guest: RunningGuest) -> None:
         """Wait until a guest has booted."""
         self._resumed(guest)
-        what = f"{guest.name} boots"
-        ask(guest.sockets / PORT, {"do": "hello"}, limit_s=BOOT_LIMIT_S, what=what)
+        deadline = self.deadline(guest, BOOT_LIMIT_S)
+        ask(guest.sockets / PORT, {"do": "hello"}, deadline, what=f"{guest.name} boots")
+
+    def deadline(self, guest: RunningGuest, limit_s: float) -> Deadline:
+        """Return a time limit for a guest, which a busy host makes longer."""
+        return Deadline(limit_s, lambda: self.process(guest.name))
 
     def _resumed(self, guest: RunningGuest) -> None:
         """Wait for QEMU's monitor, and continue a machine that was saved."""
@@ -182,7 +201,7 @@ class Lab:
         identity["clock"] = time.time()
         request = {"do": "become", "identity": identity}
         what = f"{guest.name} becomes a node of the lab"
-        ask(guest.sockets / PORT, request, limit_s=_TELL_LIMIT_S, what=what)
+        ask(guest.sockets / PORT, request, self.deadline(guest, _TELL_LIMIT_S), what=what)
         (guest.folder / _BECAME).touch()
 
     def _open_journal(self, guest: RunningGuest) -> None:
@@ -193,17 +212,17 @@ class Lab:
 
     def await_ssh(self, guest: RunningGuest, limit_s: float = BOOT_LIMIT_S) -> None:
         """Wait until a guest accepts ssh logins."""
-        deadline = time.monotonic() + limit_s
+        deadline = self.deadline(guest, limit_s)
         while True:
             try:
-                done = self.run(guest.name, "true", limit_s=max(deadline - time.monotonic(), 1))
+                done = self.run(guest.name, "true", limit_s=min(limit_s, _TELL_LIMIT_S))
                 reason = done.stderr.strip()
             except B2ctError as error:
                 reason = error.message
             else:
                 if done.returncode == 0:
                     return
-            if time.monotonic() > deadline:
+            if deadline.over:
                 raise B2ctError(f"{guest.name} does not answer over ssh: {reason}")
             time.sleep(0.5)
 
@@ -344,22 +363,6 @@ class Lab:
         if verdict != "OK":
             raise B2ctError(answer or "the lab's keeper gave no answer")
         return answer
-
-
-def _host_key(guest: RunningGuest) -> str:
-    """Return the ssh host key of a server. Its port on the loopback identifies it."""
-    command = ["ssh-keyscan", "-T", "60", "-t", "ed25519", "-p", str(guest.ssh_port), "127.0.0.1"]
-    deadline = time.monotonic() + BOOT_LIMIT_S
-    while time.monotonic() < deadline:
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        for line in done.stdout.splitlines():
-            if not line.startswith("#"):
-                return line.partition(" ")[2]
-        time.sleep(0.5)
-    raise B2ctError(
-        f"{guest.name} is installed, but does not answer over ssh",
-        f"see its console: {guest.folder}/console.log",
-    )
 
 
 # Written by tools/old-names: change b2ct/old_names.py.

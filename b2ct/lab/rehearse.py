@@ -205,18 +205,17 @@ def _install(
     lab.power(guest.name, "off")
     console.unlink(missing_ok=True)
     lab.power(guest.name, "begin")
-    length, changed = 0, time.monotonic()
+    length, silence = 0, lab.deadline(guest, _SILENCE_LIMIT_S)
     while not ended.wait(_LOOK_EVERY_S):
         on = lab.power(guest.name, "status") == "on"
         text = console.read_text("utf-8", "replace") if console.exists() else ""
         if len(text) != length:
-            length, changed = len(text), time.monotonic()
+            length, silence = len(text), lab.deadline(guest, _SILENCE_LIMIT_S)
         percents[guest.name] = max(map(int, _PERCENT.findall(text)), default=0)
         if not on and _READY in text:
             (guest.folder / INSTALLED).touch()
             return time.monotonic() - begun
-        silent = time.monotonic() - changed > _SILENCE_LIMIT_S
-        if not on or silent or _FAILED.search(text):
+        if not on or silence.over or _FAILED.search(text):
             time.sleep(_LOOK_EVERY_S)  # for the rest of the message
             lab.power(guest.name, "off")
             raise B2ctError(_failure(guest, console))

@@ -13,6 +13,7 @@ uses it where it works.
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import re
 import shutil
@@ -31,7 +32,7 @@ from typing import Any, Literal, Self
 from b2ct.errors import B2ctError
 from b2ct.lab import monitor
 from b2ct.lab.make import free_ports
-from b2ct.process import tied
+from b2ct.process import Deadline, process, tied
 
 #: "uefi-secure" enforces Secure Boot with the keys that servers are delivered with.
 Firmware = Literal["bios", "uefi", "uefi-secure"]
@@ -103,32 +104,6 @@ class MachineSpec:
     cpu: str = _CPU
     efi_variables: Path | None = None
     extra: tuple[str, ...] = ()
-
-
-class Deadline:
-    """The end of a time limit of a machine.
-
-    What the machine waits for a processor of the host does not count: on a busy host it may take
-    as much longer.
-    """
-
-    def __init__(self, threads: Path, limit_s: float) -> None:
-        self._threads = threads  #: /proc/PID/task
-        self._longest_ns = 0
-        self._end = time.monotonic() + limit_s - self._waited_s()
-
-    @property
-    def over(self) -> bool:
-        """Whether the machine has had its time."""
-        return time.monotonic() > self._end + self._waited_s()
-
-    def _waited_s(self) -> float:
-        """Return how long that thread waited for a processor which waited longest."""
-        for thread in self._threads.glob("*/schedstat"):
-            # When the machine ends, its threads end one by one.
-            with contextlib.suppress(OSError):
-                self._longest_ns = max(self._longest_ns, int(thread.read_text().split()[1]))
-        return self._longest_ns / 1e9
 
 
 class Machine:
@@ -229,7 +204,7 @@ class Machine:
     def deadline(self, limit_s: float) -> Deadline:
         """Return the end of a time limit that starts now."""
         assert self._process
-        return Deadline(Path(f"/proc/{self._process.pid}/task"), limit_s)
+        return Deadline(limit_s, functools.partial(process, self._process.pid))
 
     def rest(self, seconds: float) -> None:
         """Let the guest run for some seconds, for work that it does not report."""

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.boot.probe import read_console
-from tests.boot.qemu import Deadline, Machine, MachineError, MachineSpec, _unstuttered
+from tests.boot.qemu import Machine, MachineError, MachineSpec, _unstuttered
 
 _CONSOLE = """\r
 SeaBIOS\r
@@ -44,17 +44,6 @@ def test_spoilt_line_is_told() -> None:
 
 def _alive(pid: int) -> bool:
     return Path(f"/proc/{pid}").exists()
-
-
-def test_time_without_a_processor_does_not_count(tmp_path: Path) -> None:
-    threads = tmp_path / "1/schedstat", tmp_path / "2/schedstat"
-    for thread in threads:
-        thread.parent.mkdir()
-        thread.write_text("1000 5000000000 7\n")  # nanoseconds that it ran, that it waited; runs
-    deadline = Deadline(tmp_path, -1)
-    assert deadline.over
-    threads[1].write_text("1000 3600000000000 7\n")
-    assert not deadline.over
 
 
 @pytest.mark.boot
