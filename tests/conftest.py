@@ -12,6 +12,7 @@ from ansible.plugins.loader import init_plugin_loader
 from hypothesis import settings
 
 from tests.boot import qemu
+from tests.checkout import Guard
 
 # Tests import modules of the collection and run Ansible in the same process. The first import
 # must go through Ansible's loader, else Ansible does not find the collection later.
@@ -28,6 +29,11 @@ settings.load_profile(os.environ.get("B2CT_HYPOTHESIS", "b2ct"))
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Let a deliberate change of a text rewrite its golden file; read the diff afterwards."""
     parser.addoption("--update-golden", action="store_true", help="write golden files anew")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if not hasattr(config, "workerinput"):  # not in each process of xdist
+        config.pluginmanager.register(Guard(config.rootpath))
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -36,7 +36,9 @@ __all__ = ["cloud"]
 
 def disk(path: Path, *options: str) -> Path:
     subprocess.run(
-        ["qemu-img", "create", "-q", "-f", "qcow2", *options, str(path), "64M"], check=True
+        ["qemu-img", "create", "-q", "-f", "qcow2", *options, str(path), "64M"],
+        check=True,
+        cwd=path.parent,  # where it creates a data_file
     )
     return path
 
