@@ -20,17 +20,15 @@ from pathlib import Path
 
 import yaml
 
-from b2ct.old_names import Kind, renamed
 from tests.containers import el, images
 from tests.containers.places import CACHE, ROOT, SCENARIOS
 from tests.containers.session import Session, SessionError, admin_public_key, remove_dead
-from tests.containers.verify import roles
 from tests.opennebula import which
 
 _EL = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
 _LOGS = ROOT / "build" / "molecule"
 #: It needs the real OpenNebula, so it runs only when it is named: `make real-test`.
-_REAL = "first_cloud"
+REAL = "first_cloud"
 
 
 @dataclass
@@ -138,7 +136,7 @@ def _reason(log: Path) -> str:
     return f"see {log.relative_to(ROOT)}"
 
 
-def run(names: Sequence[str], workers: int, *, whole: bool) -> int:
+def run(names: Sequence[str], workers: int) -> int:
     """Run scenarios side by side; print a table; say 1 when one of them failed."""
     if not names:
         print("there is no scenario in extensions/molecule")
@@ -159,20 +157,7 @@ def run(names: Sequence[str], workers: int, *, whole: bool) -> int:
     )
     for name in failed:
         print(f"  again, step by step: tools/molecule up {name}")
-    if whole and (bare := roles_without_scenario()):
-        print(f"no scenario runs these roles: {', '.join(bare)}")
-        return 1
     return 1 if failed else 0
-
-
-def roles_without_scenario() -> list[str]:
-    """Give the roles that no scenario's converge.yml uses, itself or through playbooks/."""
-    used = {role for name in scenarios() for role in roles(SCENARIOS / name)}
-    used |= {old for old, new in renamed(Kind.ROLE).items() if new in used}
-    # Roles that other roles include are run with these.
-    for file in (ROOT / "roles").rglob("*.yml"):
-        used.update(re.findall(r"\bname: b2ct\.cloud\.(\w+)$", file.read_text(), re.M))
-    return sorted({path.name for path in (ROOT / "roles").iterdir() if path.is_dir()} - used)
 
 
 def _row(outcome: Outcome) -> str:
@@ -213,12 +198,12 @@ def main(arguments: Sequence[str]) -> int:
     _check_machine()
     remove_dead()
     if options.command == "test":
-        every = [name for name in scenarios() if name != _REAL]
+        every = [name for name in scenarios() if name != REAL]
         names = [options.scenario, *options.rest] if options.scenario else every
-        if _REAL in names:
+        if REAL in names:
             which.guest_image()  # says at once what is missing
         workers = int(os.environ.get("WORKERS") or os.cpu_count() or 1)
-        return run(_known(names), workers, whole=not options.scenario)
+        return run(_known(names), workers)
     if options.command == "images":
         images.ensure(list(images.ALL))
         return 0

@@ -1,18 +1,147 @@
-"""The site files of the molecule scenarios, most of which `make test` does not run."""
+"""The molecule scenarios, most of which `make test` does not run, and which roles they run."""
 
 from __future__ import annotations
 
+import functools
+import re
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
+from ansible.inventory.manager import InventoryManager
+from ansible.parsing.dataloader import DataLoader
 
+from b2ct.inventory import Inventory, inventory
 from b2ct.load import load_site
+from b2ct.old_names import Kind, renamed
+from tests.containers import el, runner, verify
+from tests.containers.places import ROOT, SCENARIOS
+from tests.containers.session import admin_public_key
 
-SCENARIOS = Path(__file__).resolve().parents[2] / "extensions" / "molecule"
+#: The roles that need a kernel of their own: the lab's test of each, with its site and playbook.
+IN_THE_LAB = {
+    "drbd": ("test_ha", "ha2", "ha"),
+    "pair_heartbeat": ("test_ha", "ha2", "ha"),
+    "pair_pacemaker": ("test_ha", "ha2p", "ha"),
+    "san": ("test_san", "san3", "storage"),
+    "lvs": ("test_lvs", "lvs4", "lvs"),
+}
+#: Without this variable, a role only removes what it once set up.
+SWITCHES = {
+    "fence": "fence_nodes",
+    "monitoring": "monitoring_enabled",
+    "rocci": "rocci_enabled",
+    "wpad": "wpad_proxies",
+}
+
+
+@functools.cache
+def inventory_of(site: Path) -> Inventory:
+    return inventory(load_site(site / "site.yml"))
+
+
+def plays(playbook: Path) -> Iterator[dict]:
+    if "[b2ct, deploy," in playbook.read_text():
+        playbook = ROOT / "playbooks/site.yml"
+    for play in yaml.safe_load(playbook.read_text()):
+        imported = play.get("ansible.builtin.import_playbook", "")
+        if imported.startswith("b2ct.cloud."):
+            yield from plays(ROOT / "playbooks" / f"{imported.rpartition('.')[2]}.yml")
+        elif imported:
+            yield from plays(playbook.parent / imported)
+        else:
+            yield play
+
+
+def roles_at_work(playbook: Path, site: Path) -> set[str]:
+    """Return the roles of a playbook for which a site has a host, on which they are switched on."""
+    given = inventory_of(site)
+    hosts = InventoryManager(DataLoader(), parse=False)
+    for name in ("outside", *(group.name for group in given.groups)):
+        hosts.add_group(name)
+    for group in given.groups:
+        for name in group.hosts:
+            hosts.add_host(name, group.name)
+        for child in group.children:
+            hosts.groups[group.name].add_child_group(hosts.groups[child])
+    hosts.reconcile_inventory()
+    roles = set()
+    for play in plays(playbook):
+        for role in (entry["role"].rpartition(".")[2] for entry in play.get("roles", ())):
+            for host in hosts.get_hosts(play["hosts"]):
+                variables = {**given.site_variables, **given.host_variables[host.name]}
+                if role not in SWITCHES or (variables | play.get("vars", {})).get(SWITCHES[role]):
+                    roles.add(role)
+    return roles
+
+
+def with_included(roles: set[str]) -> set[str]:
+    tasks = [file.read_text() for role in roles for file in ROOT.glob(f"roles/{role}/tasks/*.yml")]
+    more = set(re.findall(r"\bname: b2ct\.cloud\.(\w+)$", "\n".join(tasks), re.M)) - roles
+    return with_included(roles | more) if more else roles
+
+
+def test_every_role_runs_in_a_scenario_but_for_those_of_the_lab() -> None:
+    folders = [SCENARIOS / name for name in runner.scenarios() if name != runner.REAL]
+    at_work = [roles_at_work(folder / "converge.yml", folder / "inventory") for folder in folders]
+    roles = {path.name for path in (ROOT / "roles").iterdir()} - set(renamed(Kind.ROLE))
+    assert roles - with_included(set().union(*at_work)) == set(IN_THE_LAB)
+
+
+def test_a_role_without_hosts_or_switched_off_does_not_count() -> None:
+    roles = roles_at_work(SCENARIOS / "site/converge.yml", SCENARIOS / "site/inventory")
+    assert "opennebula_frontend" in roles
+    assert not roles & {"drbd", "rocci"}
+
+
+def test_every_switch_of_a_role_is_known() -> None:
+    for file in ROOT.glob("roles/*/defaults/main.yml"):
+        role, defaults = file.parents[1].name, yaml.safe_load(file.read_text()) or {}
+        if isinstance(defaults.get(f"{role}_enabled"), bool):
+            assert SWITCHES[role] == f"{role}_enabled"
+        assert role not in SWITCHES or SWITCHES[role] in defaults
+
+
+@pytest.mark.parametrize("role", IN_THE_LAB)
+def test_the_lab_runs_the_other_roles(role: str) -> None:
+    test, site, playbook = IN_THE_LAB[role]
+    lab = ROOT / "tests/lab"
+    assert role in roles_at_work(ROOT / f"playbooks/{playbook}.yml", lab / "sites" / site)
+    text = (lab / f"{test}.py").read_text()
+    assert f'"{site}"' in text and ".play(" in text
+    helpers = re.findall(r"^from tests\.lab\.(\w+) import", text, re.M)
+    text += "".join((lab / f"{name}.py").read_text() for name in helpers)
+    assert f'"playbooks" / "{playbook}.yml"' in text
 
 
 @pytest.mark.parametrize(
-    "scenario", sorted(file.parents[1].name for file in SCENARIOS.glob("*/inventory/site.yml"))
+    "page", ["README.md", "docs/developers/developing.md", "docs/evidence/index.md"]
 )
-def test_the_site_file_has_no_problems(scenario: str) -> None:
-    load_site(SCENARIOS / scenario / "inventory" / "site.yml")
+def test_the_docs_name_the_roles_of_the_lab(page: str) -> None:
+    (names,) = re.findall(r"The roles (.*?) run (?:only|in no)", (ROOT / page).read_text())
+    assert set(re.findall(r"`(\w+)`", names)) == set(IN_THE_LAB)
+
+
+@pytest.mark.parametrize("scenario", runner.scenarios())
+def test_a_scenario_can_start_and_checks_something(scenario: str) -> None:
+    folder = SCENARIOS / scenario
+    inventory_of(folder / "inventory")
+    assert runner.images_of(scenario)
+    assert admin_public_key().rpartition(" ")[0] in (folder / "inventory/site.yml").read_text()
+    checks = [verify.CHECKS / f"test_{role}.py" for role in verify.roles(folder)]
+    assert any(file.exists() for file in (*checks, *folder.glob("tests/test_*.py")))
+
+
+def test_the_packages_of_the_el_like_image_can_be_built() -> None:
+    packages = el.recipes()
+    carried = [debian for package in packages.values() for debian in package.from_]
+    assert sorted(carried) == sorted(set(carried)), "a Debian package is carried twice"
+    for package in packages.values():
+        assert set(package.requires) <= set(packages), f"{package.name} requires what is not there"
+
+
+def test_skipped_tests_do_not_make_a_scenario_pass(tmp_path: Path) -> None:
+    report = tmp_path / "verify-own.xml"
+    report.write_text('<testsuite><testcase name="a"><skipped/></testcase></testsuite>')
+    assert runner._tests(report) == 0
