@@ -37,7 +37,6 @@ def test_a_disk_that_holds_something_is_refused(san: San) -> None:
     assert "labelled home" in words
     assert "If that may be lost, write under san in site.yml: erase: {lun0: 'ext" in words
     # The cluster is there, and nothing was written on the disk.
-    assert "labelled" not in san.said("node2", "blkid -p -o value -s LABEL /dev/sdb")
     assert san.said("node2", "blkid -p -o value -s LABEL /dev/sdb") == "home"
     assert san.said("node1", "vgs --noheadings -o vg_name").split() == []
 

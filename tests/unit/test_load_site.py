@@ -377,8 +377,8 @@ def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
         found = [entry.partition(": ")[2] for entry in found]
         expected = apple.told
     assert expected in found
-    # A fault of form draws no second message after it; two of the table have two faults.
-    assert len(found) == (2 if apple.name in {"secret_in_the_site_file"} else 1), found
+    # A fault of form draws no second message after it; one row of the table has two faults.
+    assert len(found) == (2 if apple.name == "secret_in_the_site_file" else 1), found
 
 
 def test_the_base_of_the_table_is_sound(tmp_path: Path) -> None:
@@ -394,10 +394,12 @@ def test_the_example_is_sound() -> None:
 
 def test_all_faults_are_told_in_one_run(tmp_path: Path) -> None:
     text = BASE
-    for apple in APPLES:
-        if apple.name in {"role_misspelt", "label_not_fat", "vlan", "address_as_number"}:
-            text = text.replace(apple.old, apple.new)
-    assert len(told(tmp_path, text)) == 3
+    apples = {apple.name: apple for apple in APPLES}
+    names = ("role_misspelt", "label_not_fat", "number_too_large", "address_as_number")
+    for name in names:
+        assert apples[name].old in text
+        text = text.replace(apples[name].old, apples[name].new)
+    assert len(told(tmp_path, text)) == len(names)
 
 
 def test_anchors_and_merge_keys_work(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from tests.oned import Fault, Oned
-from tests.unit.opennebula.test_machines import Client
+from tests.unit.opennebula.client import Client
 from tests.waiting import until
 
 FILE = Path(__file__).parents[3] / "roles" / "batch" / "files" / "b2ct-batch"

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.oned import Fate, Fault, Oned
-from tests.unit.opennebula.test_machines import Client
+from tests.unit.opennebula.client import Client
 from tests.waiting import until
 
 FILE = Path(__file__).parents[3] / "roles" / "opennebula_frontend" / "files" / "finished_workers"

@@ -27,10 +27,10 @@ from b2ct.model import Site
 from b2ct.model.workers import StartedBy
 from tests.oned import Fault, Oned
 from tests.oned.server import _Server
+from tests.unit.opennebula.client import Client
 from tests.unit.opennebula.conftest import Cloud
 from tests.unit.opennebula.dirac import Dirac
 from tests.unit.opennebula.test_finished_workers import installed
-from tests.unit.opennebula.test_machines import Client
 from tests.unit.opennebula.test_role import BELLE, EXAMPLE, played
 from tests.waiting import until
 
