@@ -9,12 +9,13 @@ from typing import Final
 
 from b2ct.cloud.frontend import ASK_ONED, open_cloud
 from b2ct.errors import B2ctError
+from b2ct.image.local import local_files
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Site
-from b2ct.model.cloud import WORKER_IMAGE, is_published
+from b2ct.model.cloud import is_published
 from b2ct.remote.fleet import Login
 from b2ct.vendor.catalogue import load_catalogue
-from b2ct.vendor.store import Store, stored_image
+from b2ct.vendor.store import Store
 from iso_builder.progress import Progress
 
 #: Prints the names of OpenNebula's images, on the machine of oned.
@@ -29,31 +30,16 @@ def missing_images(site: Site, in_cloud: Callable[[], set[str]]) -> tuple[str, .
 
     :param in_cloud: returns the names of the images that OpenNebula has; it needs no file for them.
     """
+    here = local_files(site)
     absent = {
         name: image.cloud_image
         for name, image in site.opennebula.images.items()
-        if image.cloud_image is not None and not _is_here(site, image.cloud_image)
+        if image.cloud_image is not None and image.cloud_image not in here
     }
     if not absent:
         return ()
     present = in_cloud()
     return tuple(sorted({ident for name, ident in absent.items() if name not in present}))
-
-
-def _is_here(site: Site, ident: str) -> bool:
-    if ident == WORKER_IMAGE:
-        from b2ct.image.workers.debian import worker_image  # which loads the modules of apt
-
-        try:
-            worker_image(site)
-        except B2ctError:
-            return False
-        return True
-    if is_published(ident):
-        from b2ct.image.sharing.revocations import published_image  # which few sites need
-
-        return published_image(ident) is not None
-    return stored_image(ident) is not None
 
 
 def images_in_cloud(loaded: LoadedSite, vault: VaultOptions, login: Login) -> set[str]:

@@ -25,6 +25,8 @@ from b2ct.collection.stages import PRECHECK, StageRole, stage_roles
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
 from b2ct.errors import B2ctError
+from b2ct.inventory import LOCAL_FILES
+from b2ct.leaves import leaves
 from b2ct.load import LoadedSite
 from b2ct.model.lines import TABLE
 from b2ct.remote.fleet import Fleet
@@ -79,6 +81,7 @@ class Receipts:
         self._key = key
         self._run = uuid4().hex
         self._targets = {target.name: target for target in fleet.targets}
+        self._local = fleet.targets[0].variables.get(LOCAL_FILES, {}) if fleet.targets else {}
         self._answers, _ = self._ask({name: {"do": "read"} for name in self._targets})
         #: Of what hosts know each other by; empty unless all hosts of the site have answered.
         self._others = ""
@@ -208,7 +211,7 @@ class Receipts:
         expected = self._hash(role, name)
         if expected is None:
             return FACTS
-        if not hmac.compare_digest(receipt["hash"], expected):
+        if not hmac.compare_digest(receipt["hash"][: len(expected)], expected):
             return CHANGED
         return f"{receipt['changed']} is not as it left it" if receipt["changed"] else ""
 
@@ -221,9 +224,17 @@ class Receipts:
             return None
         answer = self._answers[name]
         host = [name, answer["system"], answer["identity"], self._others if source.others else ""]
-        return self._keyed([str(role), _release(), source.hash, host, values])
+        # A workstation's system for the role follows the hash: without one, any receipt's fits.
+        system: str = self._local.get(f"roles/{role.name}", {}).get("sha256", "")
+        return self._keyed([str(role), _release(), source.hash, host, values]) + system
 
     def _keyed(self, content: object) -> str:
+        """Hash values without those from this workstation: receipts hold for every admin."""
+        local = list(leaves(self._local))
+        content = json.loads(
+            json.dumps(content),
+            object_pairs_hook=lambda pairs: {key: one for key, one in pairs if one not in local},
+        )
         text = json.dumps(content, sort_keys=True)
         return hmac.new(self._key, text.encode(), hashlib.sha256).hexdigest()
 
@@ -232,7 +243,9 @@ class Receipts:
         target = self._targets[name]
         if target.unknown & words:
             return None
-        return _for_every_admin({key: target.variables[key] for key in words & {*target.variables}})
+        # An empty text is the default of those that only some workstations set.
+        given = target.variables
+        return {key: given[key] for key in words & {*given} if given[key] != ""}
 
     def _ask(
         self, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
@@ -249,19 +262,6 @@ class Receipts:
         for name, answer in answers.items():
             refuse_newer(answer, f"{FILE} on {name}", B2ctError)
         return answers, {name: done.reason for name, done in results.items() if done.code}
-
-
-def _for_every_admin(values: dict[str, Any]) -> dict[str, Any]:
-    """Leave out what the inventory takes from the workstation's cache.
-
-    The file of a cloud image matters only until OpenNebula has the image.
-    """
-    values.pop("rocci_system", None)  # rocci_sha256 tells its contents
-    if images := values.get("opennebula_objects_images"):
-        values["opennebula_objects_images"] = [
-            {**one, "file": "", "sha256": ""} if "cloud_image" in one else one for one in images
-        ]
-    return values
 
 
 def reasons(due: Due, every: Due) -> list[str]:

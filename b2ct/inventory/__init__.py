@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final, TypedDict
 
 from b2ct.inventory import roles
 from b2ct.inventory.facts import host_facts, site_facts
@@ -19,6 +19,18 @@ from b2ct.model import Site
 from b2ct.model.service import Secret
 
 __all__ = ["Group", "Inventory", "NeededSecret", "Secret", "inventory", "needed_secrets"]
+
+#: The variable with the files of the workstation, if it has any.
+LOCAL_FILES: Final = "__b2ct_local_files"
+#: Among them, the system of a role has the role's folder as its name.
+ROCCI_SYSTEM: Final = "roles/rocci"
+
+
+class LocalFile(TypedDict):
+    """A file on the workstation."""
+
+    file: str
+    sha256: str
 
 
 @dataclass(frozen=True)
@@ -36,11 +48,18 @@ class Inventory:
         return Inventory(self.groups, *variables), store
 
 
-def inventory(site: Site) -> Inventory:
-    """Return the inventory of a site."""
+def inventory(site: Site, local: Mapping[str, LocalFile] | None = None) -> Inventory:
+    """Return the inventory of a site, with the files that ``b2ct.image.local`` has found."""
+    variables = {**site_facts(site), **roles.site_variables(site)}
+    if local:
+        variables[LOCAL_FILES] = local
+        for image in variables.get("opennebula_objects_images", ()):
+            image.update(local.get(image.get("cloud_image"), {}))
+        if system := local.get(ROCCI_SYSTEM):
+            variables |= {"rocci_system": system["file"], "rocci_sha256": system["sha256"]}
     return Inventory(
         groups=groups(site),
-        site_variables={**site_facts(site), **roles.site_variables(site)},
+        site_variables=variables,
         host_variables={
             name: {**host_facts(node), **roles.host_variables(site, node)}
             for name, node in site.resolved.items()

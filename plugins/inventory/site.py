@@ -100,6 +100,7 @@ except ImportError:  # before 2.19
 
 try:
     from b2ct.errors import B2ctError, ProblemsError
+    from b2ct.image.local import local_files
     from b2ct.inventory import Inventory, Secret, needed_secrets
     from b2ct.inventory import inventory as inventory_of
     from b2ct.inventory.shared import SITE_FILE, STORES, Reference
@@ -163,7 +164,7 @@ class InventoryModule(BaseInventoryPlugin):
             )
         try:
             site = load_site(Path(path))
-            described, store = inventory_of(site).with_references()
+            described, store = inventory_of(site, local_files(site)).with_references()
             secrets = self._vault(Path(path).parent / VAULT_FILE, site)
         except ProblemsError as error:
             lines = "\n".join(f"  {problem}" for problem in error.problems)

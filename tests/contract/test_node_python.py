@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import vermin
 
-from b2ct.operate.objects import probe
+from b2ct.cloud.objects import probe
 
 ROOT = Path(__file__).resolve().parents[2]
 SYSTEM, ANSIBLE = (3, 6), (3, 9)
@@ -31,7 +31,7 @@ def role_scripts() -> Iterator[tuple[str, str, tuple[int, int]]]:
 
 def sent_programs() -> Iterator[tuple[str, str, tuple[int, int]]]:
     """Yield what b2ct gives to ``python3 -c``: its constants that are Python, and some files."""
-    yield "b2ct/operate/objects.py", probe(), SYSTEM
+    yield "b2ct/cloud/objects.py", probe(), SYSTEM
     for file in sorted(ROOT.glob("b2ct/**/*.py")):
         name, text = str(file.relative_to(ROOT)), file.read_text()
         tree = ast.parse(text)

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
+from b2ct.image.local import local_files
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from tests.unit.site_texts import BASE, altered, told
@@ -33,16 +34,16 @@ def test_its_node_gets_the_system_that_was_built(
     (tmp_path / "site.yml").write_text(text)
     variables = inventory(load_site(tmp_path)).host_variables
     assert variables["control1"]["rocci_enabled"] is True
-    assert variables["control1"]["rocci_system"] == ""
     assert variables["control1"]["rocci_clients"] == ["10.20.0.0/24"]
     assert not [name for name in variables["node1"] if name.startswith("rocci_")]
 
     built = tmp_path / "store/rocci" / f"rocci-{SHA256}.tar.gz"
     built.parent.mkdir(parents=True)
     built.touch()
-    variables = inventory(load_site(tmp_path)).host_variables
-    assert variables["control1"]["rocci_system"] == str(built)
-    assert variables["control1"]["rocci_sha256"] == SHA256
+    site = load_site(tmp_path)
+    assert "rocci_system" not in inventory(site).site_variables
+    variables = inventory(site, local_files(site)).site_variables
+    assert (variables["rocci_system"], variables["rocci_sha256"]) == (str(built), SHA256)
 
 
 def test_check_refuses_another_node(tmp_path: Path) -> None:

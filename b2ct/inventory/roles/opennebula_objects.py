@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 from typing import Any
 
-from b2ct.errors import B2ctError
 from b2ct.inventory.shared import shared_list
 from b2ct.inventory.virtual_networks import group_rules, network_variable
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.cloud import (
     DIRECTORY_DRIVERS,
     OWN_USERS,
-    WORKER_IMAGE,
     CloudAccount,
     CloudHost,
     CloudImage,
     CloudObjects,
     Quota,
-    is_published,
 )
 from b2ct.model.cloud_resolved import (
     virtual_networks,
@@ -29,7 +25,6 @@ from b2ct.model.pair import front_end_pair
 from b2ct.model.service import Secret
 from b2ct.model.vault_values import secret_keys, with_secrets
 from b2ct.model.workers_resolved import own_networks, with_workers
-from b2ct.vendor.store import stored_image
 
 #: The variable of the vault that maps users to their passwords.
 PASSWORDS = "vault_opennebula_user_passwords"
@@ -54,9 +49,7 @@ def site_variables(site: Site) -> dict[str, Any]:
             {**_plain(name, group, _OWNED | {"description"}), "rules": group_rules(group.rules)}
             for name, group in cloud.security_groups.items()
         ],
-        "opennebula_objects_images": [
-            _image(site, name, image) for name, image in cloud.images.items()
-        ],
+        "opennebula_objects_images": [_image(name, image) for name, image in cloud.images.items()],
         "opennebula_objects_templates": _named(cloud.templates.items()),
         "opennebula_objects_groups": [
             _plain(name, group, {"admins", "attributes"}) for name, group in cloud.groups.items()
@@ -159,35 +152,14 @@ def _hosts(site: Site) -> list[dict[str, Any]]:
     ]
 
 
-def _image(site: Site, name: str, image: CloudImage) -> dict[str, Any]:
-    """Return an image; one from a cloud image with the file that this machine's store has."""
+def _image(name: str, image: CloudImage) -> dict[str, Any]:
+    """Return an image, with its size in MiB."""
     plain = _plain(name, image)
     if image.size is not None:
         plain["size"] = image.size >> 20
     if image.cloud_image is not None:
         plain["attributes"] = {**_VIRTIO, **plain.get("attributes", {})}
-        plain |= _file(site, image.cloud_image)
     return plain
-
-
-def _file(site: Site, cloud_image: str) -> dict[str, Any]:
-    """Return the file of a cloud image and its SHA256, if this machine has it."""
-    if cloud_image == WORKER_IMAGE:
-        from b2ct.image.workers.debian import (
-            worker_image,  # which reads the variables of other roles
-        )
-
-        with suppress(B2ctError):
-            found = worker_image(site)
-            return {"file": str(found.system), "sha256": found.sha256}
-        return {}
-    if is_published(cloud_image):
-        from b2ct.image.sharing.revocations import published_image  # which few sites need
-
-        image = published_image(cloud_image)
-        return {"file": str(image.system), "sha256": image.sha256} if image is not None else {}
-    record = stored_image(cloud_image)
-    return {"file": record.path, "sha256": record.sha256} if record is not None else {}
 
 
 def _default_quotas(site: Site) -> list[dict[str, Any]]:

@@ -34,13 +34,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         return {}
     if not site.rocci.enabled or rocci_node(site) != node.name:
         return {"rocci_enabled": False}
-    from b2ct.image.rocci import rocci_system  # most sites do not need it
-
-    system = rocci_system()
     return {
         "rocci_enabled": True,
-        "rocci_system": str(system or ""),
-        "rocci_sha256": system.name.partition(".")[0].rpartition("-")[2] if system else "",
         "rocci_names": front_names(site, node),
         "rocci_port": site.rocci.port,
         "rocci_clients": [*site.service_subnets, *map(str, site.rocci.clients)],

@@ -21,8 +21,8 @@ from testinfra.host import Host
 
 from b2ct.check.leases import held_addresses
 from b2ct.cloud.frontend import is_active
+from b2ct.cloud.objects import probe, read_answer
 from b2ct.model.cloud import DIRECTORY_DRIVERS
-from b2ct.operate.objects import probe, read_answer
 from b2ct.verify.job import Job
 from b2ct.verify.objects import AGAIN, Cloud
 

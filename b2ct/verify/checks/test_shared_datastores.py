@@ -10,7 +10,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.cloud.frontend import Frontend, is_active
-from b2ct.operate.shared_datastores import DATASTORES, problems, shared
+from b2ct.cloud.shared_datastores import DATASTORES, problems, shared
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -347,20 +348,36 @@ def test_damaged_receipts_are_none(machines: Machines, again: Again) -> None:
     assert shown(again())["cache/squid"] == "cache1"
 
 
-def test_the_cache_of_a_workstation_does_not_count(machines: Machines, example: Fleet) -> None:
-    def of_admin(home: str, system: str = "a", **image: str) -> Fleet:
-        own = {
-            "rocci_system": f"{home}/rocci.tar.gz",
-            "rocci_sha256": system,
-            "opennebula_objects_images": [{"name": "w", "cloud_image": "worker", **image}],
-        }
-        targets = [replace(one, variables={**one.variables, **own}) for one in example.targets]
-        return replace(example, targets=tuple(targets))
+WITH_FILES = (
+    ("\n  images:\n", "\n  images:\n    first: {cloud_image: debian-12-cloud}\n"),
+    ("\ninstall:\n", "\nrocci: {enabled: true}\ninstall:\n"),
+)
+
+
+def test_the_cache_of_a_workstation_does_not_count(
+    machines: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def of_admin(home: str, system: str = "", build: str = "", *edits: tuple[str, str]) -> Fleet:
+        """Read the site on a workstation with a system of rOCCI and a build of a cloud image."""
+        store = tmp_path / home
+        monkeypatch.setenv("B2CT_BASE_DIR", str(store))
+        (store / "rocci").mkdir(parents=True)
+        if system:
+            (store / "rocci" / f"rocci-{system * 64}.tar.gz").touch()
+        record = SimpleNamespace(path=f"{store}/disk.qcow2", sha256=build * 64) if build else None
+        monkeypatch.setattr("b2ct.image.local.stored_image", lambda ident: record)
+        site = read(store / "site", *WITH_FILES, *edits)
+        variables = site.targets[0].variables
+        assert (str(store) in variables["rocci_system"]) is bool(system)
+        assert (str(store) in str(variables["opennebula_objects_images"])) is bool(build)
+        return site
 
     def due(site: Fleet) -> set[str]:
         return set(shown(Receipts(machines, site, b"key").due(STAGES, nothing_fails)))
 
-    deploy(machines, of_admin("/home/ada", file="/home/ada/w.qcow2", sha256="a"))
-    assert due(of_admin("/home/bob")) == set()
-    assert due(of_admin("/home/ada", "b")) == {"occi/rocci"}, "a new system must be installed"
-    assert due(of_admin("/home/ada", cloud_image="other")) == {"opennebula/opennebula_objects"}
+    deploy(machines, of_admin("ada", "a", "1"))
+    assert due(of_admin("bob", "a", "2")) == set()
+    assert due(of_admin("ci")) == set(), "without the archive, the node keeps its system"
+    assert due(of_admin("eve", "b", "1")) == {"occi/rocci"}, "a new system must be installed"
+    other = ("debian-12-cloud", "debian-13-cloud")
+    assert due(of_admin("joe", "a", "1", other)) == {"opennebula/opennebula_objects"}

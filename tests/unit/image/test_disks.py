@@ -19,9 +19,10 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.cloud.images import fetch_image, missing_images
 from b2ct.errors import ProblemsError
+from b2ct.image.local import local_files
 from b2ct.image.sharing import import_disks as disks
 from b2ct.image.sharing.revocations import published_image
-from b2ct.inventory.roles.opennebula_objects import site_variables
+from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.verify.checks.test_revoked_images import test_no_image_is_revoked as check
@@ -117,7 +118,7 @@ def test_a_revoked_image_is_found_where_it_is_used(
     assert missing_images(site, lambda: {"belle"}) == (), "OpenNebula has it"
     assert missing_images(site, set) == (name,)
     fetch_image(site, name, silent)
-    (image,) = site_variables(site)["opennebula_objects_images"]
+    (image,) = inventory(site, local_files(site)).site_variables["opennebula_objects_images"]
     assert Path(image["file"]).read_bytes() == (kek.tmp_path / "alma-belle.qcow2").read_bytes()
     # Caches may keep the disk, but not the signature.
     asked = {Path(request.path).suffix: request.cache_control for request in kek.web.asked}
@@ -148,7 +149,7 @@ def test_a_revoked_image_is_found_where_it_is_used(
     assert "There may be more: kek: its list was last read 0 days ago (" in verified(site)
     # It is neither imported again nor used.
     assert published_image(name) is None
-    assert "file" not in site_variables(site)["opennebula_objects_images"][0]
+    assert local_files(site) == {}
     kek.upload()
     with pytest.raises(ProblemsError) as caught:
         fetch_image(site, name, silent)

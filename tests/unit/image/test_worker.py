@@ -14,10 +14,11 @@ from click.testing import CliRunner, Result
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Archive, Vendor
+from b2ct.image.local import local_files
 from b2ct.image.workers import cvmfs
 from b2ct.image.workers import debian as worker
 from b2ct.image.workers.debian import worker_image, worker_recipe
-from b2ct.inventory.roles.opennebula_objects import site_variables
+from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Release, Site
 from iso_builder.image import Image
@@ -199,7 +200,7 @@ def test_a_deployment_gets_the_file(tmp_path: Path, monkeypatch) -> None:
 
 
 def images_of(loaded: Site) -> list[dict[str, Any]]:
-    return site_variables(loaded)["opennebula_objects_images"]
+    return inventory(loaded, local_files(loaded)).site_variables["opennebula_objects_images"]
 
 
 def test_check_warns_of_an_old_image(monkeypatch) -> None:

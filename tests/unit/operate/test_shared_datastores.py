@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.operate.shared_datastores import DATASTORES, SharedDatastore, problems, shared
+from b2ct.cloud.shared_datastores import DATASTORES, SharedDatastore, problems, shared
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 from tests.unit.opennebula.conftest import Cloud, cloud  # noqa: F401 - a fixture
 
