@@ -94,6 +94,12 @@ def atomic_output(target: Path, *, mode: int = 0o644) -> Iterator[Path]:
         os.close(handle)
 
 
+def write_atomically(target: Path, content: str | bytes, *, mode: int = 0o644) -> None:
+    """Write a whole file through :func:`atomic_output`; a text as UTF-8."""
+    with atomic_output(target, mode=mode) as part:
+        part.write_bytes(content.encode() if isinstance(content, str) else content)
+
+
 def medium_output(
     target: Path, *, base: Path | None = None, mode: int = 0o644
 ) -> contextlib.AbstractContextManager[Path]:

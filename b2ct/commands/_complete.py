@@ -51,22 +51,16 @@ def _site_file(ctx: click.Context) -> Path:
     return next(folder / "site.yml" for folder in folders if (folder / "site.yml").exists())
 
 
-@_completion
-def nodes(ctx: click.Context) -> Iterable[str]:
-    """Return the nodes of the site."""
+def _names(section: str, ctx: click.Context) -> Iterable[str]:
+    """Return the names in a section of site.yml."""
     from b2ct.load.document import parse
 
     file = _site_file(ctx)
-    return map(str, parse(file.read_text(encoding="utf-8"), str(file)).data["nodes"])
+    return map(str, parse(file.read_text(encoding="utf-8"), str(file)).data[section])
 
 
-@_completion
-def workers(ctx: click.Context) -> Iterable[str]:
-    """Return the names of the site's workers."""
-    from b2ct.load.document import parse
-
-    file = _site_file(ctx)
-    return map(str, parse(file.read_text(encoding="utf-8"), str(file)).data["workers"])
+nodes = _completion(functools.partial(_names, "nodes"))
+workers = _completion(functools.partial(_names, "workers"))
 
 
 @_completion

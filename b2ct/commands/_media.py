@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, cast
 
 import click
 
 from b2ct.commands import _complete
+from b2ct.commands._options import Command, json_option
 from b2ct.console import human_size
 from b2ct.media.request import MediumRequest
 from b2ct.model import Release, ReleaseId, ResolvedNode
 
 if TYPE_CHECKING:
     from b2ct.media.make import FinishedMedium
-
-_Command = TypeVar("_Command", bound=Callable[..., Any])
 
 
 base_option = click.option(
@@ -27,48 +26,30 @@ base_option = click.option(
 )
 
 
-def media_options(what: str) -> Callable[[_Command], _Command]:
+def media_options(what: str) -> Callable[[Command], Command]:
     """Add ``[NODE…]``, ``--all``, ``--release`` and ``--json`` to a command.
 
     The function gets ``request: MediumRequest`` and ``as_json: bool``. ``what`` names the medium.
     """
 
-    def decorate(command: _Command) -> _Command:
+    def decorate(command: Command) -> Command:
+        @click.argument("nodes", nargs=-1, metavar="[NODE]…", shell_complete=_complete.nodes)
+        @click.option("--all", "everything", is_flag=True, help=f"Make one {what} for all nodes.")
+        @click.option(
+            "--release",
+            type=click.Choice([ident.value for ident in ReleaseId]),
+            metavar="ID",
+            help="Only for nodes of this release, if the site has several.",
+        )
+        @json_option("Print the manifest as JSON, and progress as JSON lines to stderr.")
         @functools.wraps(command)
         def collected(
-            *args: Any,  # noqa: ANN401 - passed through
-            nodes: tuple[str, ...],
-            everything: bool,
-            release: str | None,
-            **kwargs: Any,  # noqa: ANN401
-        ) -> Any:  # noqa: ANN401
+            *, nodes: tuple[str, ...], everything: bool, release: str | None, **others: object
+        ) -> None:
             request = MediumRequest(nodes, everything, ReleaseId(release) if release else None)
-            return command(*args, request=request, **kwargs)
+            command(request=request, **others)
 
-        for option in reversed(
-            (
-                click.argument(
-                    "nodes", nargs=-1, metavar="[NODE]…", shell_complete=_complete.nodes
-                ),
-                click.option(
-                    "--all", "everything", is_flag=True, help=f"Make one {what} for all nodes."
-                ),
-                click.option(
-                    "--release",
-                    type=click.Choice([ident.value for ident in ReleaseId]),
-                    metavar="ID",
-                    help="Only for nodes of this release, if the site has several.",
-                ),
-                click.option(
-                    "--json",
-                    "as_json",
-                    is_flag=True,
-                    help="Print the manifest as JSON, and progress as JSON lines to stderr.",
-                ),
-            )
-        ):
-            collected = option(collected)
-        return collected  # type: ignore[return-value]
+        return cast(Command, collected)
 
     return decorate
 

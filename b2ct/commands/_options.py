@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import click
 from click.shell_completion import CompletionItem
@@ -14,8 +14,9 @@ from b2ct.commands import _complete
 from b2ct.load import VaultOptions
 from b2ct.model.types import parse_size
 from b2ct.old_names import Kind, old_names
+from iso_builder.atomic import write_atomically
 
-_Command = TypeVar("_Command", bound=Callable[..., Any])
+Command = TypeVar("Command", bound=Callable[..., Any])
 
 #: The folder of all sites, below the working folder. A site can be given by its name there.
 INVENTORIES = Path("inventories")
@@ -74,7 +75,7 @@ class SizeType(click.ParamType):  # type: ignore[type-arg] # not generic in olde
             self.fail(str(error), param, ctx)
 
 
-def site_argument(command: _Command) -> _Command:
+def site_argument(command: Command) -> Command:
     """Add the argument ``SITE`` to a command; its function gets ``site: Path``.
 
     Pass it to :func:`b2ct.load.load_site` and :func:`b2ct.load.load_secrets` as it is.
@@ -82,86 +83,90 @@ def site_argument(command: _Command) -> _Command:
     return click.argument("site", type=SitePath(), metavar="SITE")(command)
 
 
-def vault_options(command: _Command) -> _Command:
+def json_option(text: str = "Report as JSON.") -> Callable[[Command], Command]:
+    """Return the flag ``--json`` with this help; a command's function gets ``as_json: bool``."""
+    return click.option("--json", "as_json", is_flag=True, help=text)
+
+
+limit_option = click.option(
+    "--limit",
+    metavar="PATTERN",
+    shell_complete=_complete.nodes,
+    help="Only these hosts: an Ansible host pattern.",
+)
+output_option = click.option(
+    "-o",
+    "--output",
+    type=click.Path(path_type=Path),
+    help="File to write. Default: standard output.",
+)
+
+
+def write_output(file: Path | None, text: str) -> None:
+    """Write a text to a file, and say so; without a file, to standard output."""
+    if file is None:
+        click.echo(text, nl=False)
+        return
+    write_atomically(file, text)
+    click.echo(f"wrote {file}", err=True)
+
+
+def vault_options(command: Command) -> Command:
     """Add Ansible's vault options to a command; its function gets ``vault: VaultOptions``."""
 
+    @click.option(
+        "--vault-id",
+        multiple=True,
+        metavar="ID@SOURCE",
+        help="Vault ID and the source of its password: a file, a program, or prompt.",
+    )
+    @click.option(
+        "--vault-password-file",
+        "--vault-pass-file",
+        multiple=True,
+        metavar="FILE",
+        help="File with the vault password, or a program that prints it"
+        " [env: B2CT_VAULT_PASSWORD_FILE].",
+    )
+    @click.option(
+        "-J",
+        "--ask-vault-pass",
+        "--ask-vault-password",
+        is_flag=True,
+        help="Ask for the vault password.",
+    )
     @functools.wraps(command)
     def collected(
-        *args: Any,  # noqa: ANN401 - passed through
+        *,
         vault_id: tuple[str, ...],
         vault_password_file: tuple[str, ...],
         ask_vault_pass: bool,
-        **kwargs: Any,  # noqa: ANN401
-    ) -> Any:  # noqa: ANN401
-        options = VaultOptions(vault_id, vault_password_file, ask_vault_pass)
-        return command(*args, vault=options, **kwargs)
+        **others: object,
+    ) -> None:
+        command(vault=VaultOptions(vault_id, vault_password_file, ask_vault_pass), **others)
 
-    for option in reversed(
-        (
-            click.option(
-                "--vault-id",
-                multiple=True,
-                metavar="ID@SOURCE",
-                help="Vault ID and the source of its password: a file, a program, or prompt.",
-            ),
-            click.option(
-                "--vault-password-file",
-                "--vault-pass-file",
-                multiple=True,
-                metavar="FILE",
-                help="File with the vault password, or a program that prints it"
-                " [env: B2CT_VAULT_PASSWORD_FILE].",
-            ),
-            click.option(
-                "-J",
-                "--ask-vault-pass",
-                "--ask-vault-password",
-                is_flag=True,
-                help="Ask for the vault password.",
-            ),
-        )
-    ):
-        collected = option(collected)
-    return collected  # type: ignore[return-value]
+    return cast(Command, collected)
 
 
-def login_options(command: _Command) -> _Command:
+def login_options(command: Command) -> Command:
     """Add Ansible's login options to a command; its function gets ``login: Login``."""
 
+    @click.option("-u", "--user", metavar="NAME", help="Log in as this user.")
+    @click.option("-K", "--ask-become-pass", is_flag=True, help="Ask for the sudo password.")
     @functools.wraps(command)
-    def collected(
-        *args: Any,  # noqa: ANN401 - passed through
-        user: str | None,
-        ask_become_pass: bool,
-        **kwargs: Any,  # noqa: ANN401
-    ) -> Any:  # noqa: ANN401
+    def collected(*, user: str | None, ask_become_pass: bool, **others: object) -> None:
         from b2ct.remote.fleet import Login
 
         password = None
         if ask_become_pass:
             password = click.prompt("sudo password", hide_input=True, err=True)
-        return command(*args, login=Login(user, password), **kwargs)
+        command(login=Login(user, password), **others)
 
-    for option in reversed(
-        (
-            click.option("-u", "--user", metavar="NAME", help="Log in as this user."),
-            click.option(
-                "-K", "--ask-become-pass", is_flag=True, help="Ask for the sudo password."
-            ),
-        )
-    ):
-        collected = option(collected)
-    return collected  # type: ignore[return-value]
+    return cast(Command, collected)
 
 
-def stage_options(command: _Command) -> _Command:
+def stage_options(command: Command) -> Command:
     """Add ``--stage`` and ``--limit`` to a command; its function gets ``names`` and ``limit``."""
-    limited = click.option(
-        "--limit",
-        metavar="PATTERN",
-        shell_complete=_complete.nodes,
-        help="Only these hosts: an Ansible host pattern.",
-    )(command)
     return click.option(
         "--stage",
         "names",
@@ -169,13 +174,13 @@ def stage_options(command: _Command) -> _Command:
         metavar="STAGE",
         shell_complete=_complete.stages,
         help="Run only this stage; may be given several times.",
-    )(limited)
+    )(limit_option(command))
 
 
-def old_flags(name: str) -> Callable[[_Command], _Command]:
+def old_flags(name: str) -> Callable[[Command], Command]:
     """Let a command accept, and ignore, the flags that it no longer needs."""
 
-    def add(command: _Command) -> _Command:
+    def add(command: Command) -> Command:
         for row in old_names(Kind.OPTION, name):
             if not row.new:
                 flag = click.option(row.old, is_flag=True, hidden=True, expose_value=False)

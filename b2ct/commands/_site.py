@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import click
 
-from b2ct.commands._options import login_options, site_argument, vault_options
+from b2ct.commands._options import Command, json_option, login_options, site_argument, vault_options
 
 EXIT_PROBLEMS = 1
-
-_Command = TypeVar("_Command", bound=Callable[..., Any])
 
 
 class Report(Protocol):
@@ -22,10 +19,9 @@ class Report(Protocol):
     def as_text(self) -> str: ...
 
 
-def site_options(command: _Command) -> _Command:
+def site_options(command: Command) -> Command:
     """Add the parameters ``site``, ``as_json``, ``login`` and ``vault`` to a command."""
-    json_option = click.option("--json", "as_json", is_flag=True, help="Report as JSON.")
-    return site_argument(json_option(login_options(vault_options(command))))
+    return site_argument(json_option()(login_options(vault_options(command))))
 
 
 def show(report: Report, *, as_json: bool, good: bool = True) -> None:

@@ -10,6 +10,7 @@ from typing import TypeVar
 import click
 
 from b2ct.commands import _complete
+from b2ct.commands._options import json_option
 from b2ct.console import ProgressPrinter, aligned, human_size
 from b2ct.errors import B2ctError
 from b2ct.vendor.catalogue import (
@@ -68,9 +69,7 @@ _older_option = click.option(
     is_flag=True,
     help="Accept a medium that is older than the one that was verified before.",
 )
-_json_option = click.option(
-    "--json", "as_json", is_flag=True, help="Results as JSON; progress as JSON lines on stderr."
-)
+_json_option = json_option("Results as JSON; progress as JSON lines on stderr.")
 
 
 @click.group()

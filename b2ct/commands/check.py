@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from b2ct.commands._options import site_argument, vault_options
+from b2ct.commands._options import json_option, site_argument, vault_options
 from b2ct.console import human_count
 from b2ct.errors import Fault, NewerFormatError, Note, Problem, ProblemsError
 from b2ct.image.age import age_notes
@@ -42,7 +42,7 @@ class _Findings:
 
 @click.command()
 @site_argument
-@click.option("--json", "as_json", is_flag=True, help="Report as one JSON object.")
+@json_option("Report as one JSON object.")
 @vault_options
 def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
     """Check a site with its vault.yml and lab.yml, and report all problems in one run.

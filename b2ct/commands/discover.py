@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import site_argument
+from b2ct.commands._options import json_option, site_argument
 from b2ct.console import table
 from b2ct.errors import B2ctError, Note, ProblemsError
 from b2ct.inventory import needed_secrets
@@ -98,7 +98,7 @@ def _disk(_ctx: click.Context, _param: click.Parameter, value: str | None) -> st
 )
 @click.option("--yes", is_flag=True, help="Ask nothing, and use the suggested values.")
 @click.option("--dry-run", is_flag=True, help="Show what would change in site.yml.")
-@click.option("--json", "as_json", is_flag=True, help="Report as JSON.")
+@json_option()
 def command(
     source: Path,
     site: Path,

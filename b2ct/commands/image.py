@@ -9,13 +9,12 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import asdict
 from pathlib import Path
-from typing import Any, TypeVar
 
 import click
 
 from b2ct.commands import _complete
 from b2ct.commands._image import build_rocci_system, build_worker_image, contents, report
-from b2ct.commands._options import site_argument
+from b2ct.commands._options import Command, json_option, site_argument
 from b2ct.commands._site import site_options
 from b2ct.console import ProgressPrinter, human_size
 from b2ct.errors import B2ctError
@@ -24,7 +23,6 @@ from b2ct.load import VaultOptions, load_site, read_site
 from b2ct.model import DEBIAN_RELEASES, ReleaseId
 from b2ct.remote.fleet import Login
 
-_Command = TypeVar("_Command", bound=Callable[..., Any])
 _DEBIAN = [release.id.value for release in DEBIAN_RELEASES]
 _key_option = click.option(
     "--key",
@@ -33,12 +31,10 @@ _key_option = click.option(
     required=True,
     help="Your secret key of minisign; its .pub file must be beside it.",
 )
-_json_option = click.option(
-    "--json", "as_json", is_flag=True, help="Result as JSON; progress as JSON lines."
-)
+_json_option = json_option("Result as JSON; progress as JSON lines.")
 
 
-def _release_option(text: str) -> Callable[[_Command], _Command]:
+def _release_option(text: str) -> Callable[[Command], Command]:
     """Return the option that names a release with images; ``text`` is its help."""
     return click.option("--release", type=click.Choice(_DEBIAN), metavar="ID", help=text)
 
@@ -72,12 +68,7 @@ def command() -> None:
 @click.option("--worker", is_flag=True, help="Build the image for the site's virtual workers.")
 @click.option("--rocci", is_flag=True, help="Build the system in which rOCCI-server runs.")
 @click.option("--mirror", metavar="URL", help="The Debian mirror from which to take the packages.")
-@click.option(
-    "--json",
-    "as_json",
-    is_flag=True,
-    help="Print the manifests as JSON, and progress as JSON lines.",
-)
+@json_option("Print the manifests as JSON, and progress as JSON lines.")
 def build_command(
     site: Path, *, release: str | None, worker: bool, rocci: bool, mirror: str | None, as_json: bool
 ) -> None:
@@ -159,7 +150,7 @@ def capture_command(
 
 @command.command("list")
 @click.argument("source", metavar="[URL|FOLDER]", required=False)
-@click.option("--json", "as_json", is_flag=True, help="Print the manifests as JSON.")
+@json_option("Print the manifests as JSON.")
 def list_command(source: str | None, *, as_json: bool) -> None:
     """List the system images on this machine, or those that are published at URL or in FOLDER.
 

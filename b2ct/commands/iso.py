@@ -13,7 +13,7 @@ import click
 from b2ct.aliases import with_old_keys
 from b2ct.commands import _complete
 from b2ct.commands._media import base_option, media_options, report_made
-from b2ct.commands._options import site_argument, vault_options
+from b2ct.commands._options import json_option, site_argument, vault_options
 from b2ct.console import ProgressPrinter, human_count, human_size
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
@@ -23,7 +23,6 @@ from iso_builder.inspection import IsoReport, inspect_iso
 from iso_builder.verification import Change, VerifyReport, verify_against_base
 
 _FILE = click.Path(path_type=Path)
-_json_option = click.option("--json", "as_json", is_flag=True, help="Report as JSON.")
 
 
 @click.group()
@@ -94,7 +93,7 @@ def build_command(
 @command.command("inspect")
 @click.argument("iso", type=_FILE)
 @click.option("--full", is_flag=True, help="Read the whole ISO and check its implanted MD5.")
-@_json_option
+@json_option()
 def inspect_command(iso: Path, *, full: bool, as_json: bool) -> None:
     """Show how an ISO boots, whether b2ct built it or not.
 
@@ -127,7 +126,7 @@ def inspect_command(iso: Path, *, full: bool, as_json: bool) -> None:
     shell_complete=_complete.media,
     help="Base medium: an ID of b2ct base list, or a verified ISO.",
 )
-@_json_option
+@json_option()
 def verify_command(iso: Path, *, base: str, as_json: bool) -> None:
     """Compare an ISO with its base medium.
 

@@ -10,13 +10,13 @@ from pathlib import Path
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import site_argument, vault_options
+from b2ct.commands._options import json_option, site_argument, vault_options
 from b2ct.console import ProgressPrinter, human_count
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
-from b2ct.model import ResolvedNode, Site
+from b2ct.model import Site
 from b2ct.render import Rendered, choose_nodes, render_all, render_site
-from iso_builder.atomic import atomic_output
+from iso_builder.atomic import write_atomically
 
 EXIT_DIFFERS = 1
 #: Password hashes are in every text.
@@ -52,7 +52,7 @@ _SUFFIXES = (".ks", ".preseed")
     type=click.IntRange(min=1),
     help="Number of processes; by default one for each core.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Report as JSON.")
+@json_option()
 @vault_options
 def command(
     site: Path,
@@ -92,10 +92,8 @@ def command(
             err=True,
         )
     if whole_site:
-        texts = [
-            render_site(_narrowed(loaded, chosen), release, secrets)
-            for release in _narrowed(loaded, chosen).releases
-        ]
+        narrowed = loaded.narrowed({node.name for node in chosen})
+        texts = [render_site(narrowed, release, secrets) for release in narrowed.releases]
     else:
         with ProgressPrinter(as_json=as_json, unit="nodes") as progress:
             texts = render_all(loaded, secrets, [node.name for node in chosen], jobs, progress)
@@ -113,10 +111,6 @@ def command(
         _note_leftovers(texts, output)
 
 
-def _narrowed(site: Site, nodes: Sequence[ResolvedNode]) -> Site:
-    return site.narrowed({node.name for node in nodes})
-
-
 def _write(texts: Sequence[Rendered], folder: Path) -> None:
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -125,8 +119,7 @@ def _write(texts: Sequence[Rendered], folder: Path) -> None:
             f"cannot create the folder {folder}: {error.strerror}", "choose another one with -o"
         ) from error
     for text in texts:
-        with atomic_output(folder / text.path, mode=_MODE) as part:
-            part.write_text(text.text, encoding="utf-8")
+        write_atomically(folder / text.path, text.text, mode=_MODE)
 
 
 def _roles(text: Rendered, site: Site) -> list[str]:

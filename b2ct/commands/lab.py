@@ -8,16 +8,18 @@ import shlex
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import site_argument
+from b2ct.commands._options import json_option, site_argument
 from b2ct.console import ProgressPrinter, aligned, human_time
 
-_json_option = click.option(
-    "--json", "as_json", is_flag=True, help="Results as JSON; progress as JSON lines on stderr."
-)
+if TYPE_CHECKING:
+    from b2ct.lab.lab import Lab
+
+_json_option = json_option("Results as JSON; progress as JSON lines on stderr.")
 _NODE = click.argument("node", metavar="NODE", shell_complete=_complete.nodes)
 
 
@@ -85,6 +87,12 @@ def up_command(site: Path, *, resume: bool, as_json: bool) -> None:
     click.echo(f"Deploy:  b2ct deploy {shlex.quote(str(done.inventory))}", err=True)
 
 
+def _find(site: Path) -> Lab:
+    from b2ct.lab.open import find
+
+    return find(site)
+
+
 def _notes(as_json: bool) -> Callable[[str], None]:
     """Return a function that prints a note to stderr."""
 
@@ -106,10 +114,9 @@ def status_command(site: Path, *, as_json: bool) -> None:
     Example:
       b2ct lab status torino
     """
-    from b2ct.lab.open import find
     from b2ct.lab.status import status
 
-    report = status(find(site))
+    report = status(_find(site))
     if as_json:
         click.echo(json.dumps(dataclasses.asdict(report), indent=2, default=str))
     else:
@@ -135,7 +142,7 @@ def status_command(site: Path, *, as_json: bool) -> None:
 
 @command.command("inventory")
 @site_argument
-@click.option("--json", "as_json", is_flag=True, help="Report as JSON.")
+@json_option()
 def inventory_command(site: Path, *, as_json: bool) -> None:
     """Print the path of a lab's inventory, for Ansible and b2ct.
 
@@ -146,9 +153,8 @@ def inventory_command(site: Path, *, as_json: bool) -> None:
       ansible-playbook -i "$(b2ct lab inventory torino)/site.yml" b2ct.cloud.site
     """
     from b2ct.lab.inventory import write_inventory
-    from b2ct.lab.open import find
 
-    lab = find(site)
+    lab = _find(site)
     folder = str(write_inventory(lab.folder, lab.running))
     click.echo(json.dumps({"inventory": folder}) if as_json else folder)
 
@@ -167,9 +173,7 @@ def ssh_command(site: Path, node: str, words: tuple[str, ...]) -> None:
       b2ct lab ssh torino node1
       b2ct lab ssh torino node1 sudo dmesg
     """
-    from b2ct.lab.open import find
-
-    done = subprocess.run([*find(site).ssh_argv(node), *words], check=False)
+    done = subprocess.run([*_find(site).ssh_argv(node), *words], check=False)
     click.get_current_context().exit(done.returncode)
 
 
@@ -184,9 +188,7 @@ def power_command(site: Path, node: str, action: str) -> None:
     Example:
       b2ct lab power torino node1 off
     """
-    from b2ct.lab.open import find
-
-    click.echo(f"{node}: {find(site).power(node, action)}")
+    click.echo(f"{node}: {_find(site).power(node, action)}")
 
 
 @command.command("cable")
@@ -201,9 +203,7 @@ def cable_command(site: Path, node: str, card: str, action: str) -> None:
     Example:
       b2ct lab cable torino node1 eno2 pull
     """
-    from b2ct.lab.open import find
-
-    lab = find(site)
+    lab = _find(site)
     (lab.pull if action == "pull" else lab.plug)(node, card)
     click.echo(f"{node}: {card} {'pulled' if action == 'pull' else 'plugged in'}")
 
@@ -224,9 +224,7 @@ def disk_command(site: Path, node: str, disk: str, action: str) -> None:
     Example:
       b2ct lab disk torino node1 lun0-path1 break
     """
-    from b2ct.lab.open import find
-
-    lab = find(site)
+    lab = _find(site)
     (lab.break_disk if action == "break" else lab.mend_disk)(node, disk)
     click.echo(f"{node}: {disk} {'fails' if action == 'break' else 'works'}")
 
@@ -243,9 +241,7 @@ def freeze_command(site: Path, node: str, *, thaw: bool) -> None:
       b2ct lab freeze torino node1
       b2ct lab freeze torino node1 --thaw
     """
-    from b2ct.lab.open import find
-
-    lab = find(site)
+    lab = _find(site)
     (lab.thaw if thaw else lab.freeze)(node)
     click.echo(f"{node}: {'running' if thaw else 'frozen'}")
 
@@ -259,9 +255,7 @@ def down_command(site: Path) -> None:
     Example:
       b2ct lab down torino
     """
-    from b2ct.lab.open import find
-
-    lab = find(site)
+    lab = _find(site)
     lab.down()
     click.echo(f"{lab.running.name}: removed", err=True)
 

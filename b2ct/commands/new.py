@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, TypeVar
 
 import click
 
-from b2ct.commands._options import site_argument, vault_options
+from b2ct.commands._options import Command, site_argument, vault_options
 from b2ct.errors import B2ctError
 from b2ct.inventory import needed_secrets
 from b2ct.inventory.secrets import ADMINS, ROOT
@@ -27,10 +26,8 @@ from b2ct.new import (
 )
 from b2ct.new.disk import ONLY
 
-_Command = TypeVar("_Command", bound=Callable[..., Any])
 
-
-def _field_options(command: _Command) -> _Command:
+def _field_options(command: Command) -> Command:
     for field in reversed(FIELDS):
         option = click.option(field.option, field.key, metavar="TEXT", help=field.help)
         command = option(command)

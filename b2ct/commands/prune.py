@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands import _complete
+from b2ct.commands._options import limit_option
 from b2ct.commands._site import EXIT_PROBLEMS, site_options
 from b2ct.console import human_count
 from b2ct.errors import B2ctError
@@ -26,12 +26,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@click.option(
-    "--limit",
-    metavar="PATTERN",
-    shell_complete=_complete.nodes,
-    help="Only these hosts: an Ansible host pattern.",
-)
+@limit_option
 @click.option("--dry-run", is_flag=True, help="Only show the leftovers.")
 @click.option("--yes", is_flag=True, help="Do not ask. Data still needs --delete-data.")
 @click.option(

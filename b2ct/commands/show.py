@@ -7,10 +7,9 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._options import site_argument
+from b2ct.commands._options import json_option, output_option, site_argument, write_output
 from b2ct.load import load_site
 from b2ct.model import Site
-from iso_builder.atomic import atomic_output
 
 FORMATS = ("text", "svg", "html", "json")
 
@@ -23,13 +22,8 @@ FORMATS = ("text", "svg", "html", "json")
     type=click.Choice(FORMATS),
     help="Format. Default: the ending of the output file's name, else text.",
 )
-@click.option(
-    "-o",
-    "--output",
-    type=click.Path(path_type=Path),
-    help="File to write. Default: standard output.",
-)
-@click.option("--json", "as_json", is_flag=True, help="The same as --format json.")
+@output_option
+@json_option("The same as --format json.")
 def command(site: Path, *, form: str | None, output: Path | None, as_json: bool) -> None:
     """Show the nodes of a site, and a picture of its networks.
 
@@ -48,13 +42,7 @@ def command(site: Path, *, form: str | None, output: Path | None, as_json: bool)
     elif form is None:
         ending = output.suffix.lstrip(".").lower() if output else ""
         form = ending if ending in FORMATS else "text"
-    written = _write(load_site(site), form)
-    if output is None:
-        click.echo(written, nl=False)
-        return
-    with atomic_output(output) as part:
-        part.write_text(written, encoding="utf-8")
-    click.echo(f"wrote {output}", err=True)
+    write_output(output, _write(load_site(site), form))
 
 
 def _write(site: Site, form: str) -> str:

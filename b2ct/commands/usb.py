@@ -12,7 +12,7 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._media import base_option, media_options, report_made
-from b2ct.commands._options import SizeType, site_argument, vault_options
+from b2ct.commands._options import SizeType, json_option, site_argument, vault_options
 from b2ct.console import ProgressPrinter, human_count, human_size, human_time
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
@@ -87,8 +87,8 @@ def image_command(
     from b2ct.media.make import make_usb_from_image, make_usb_image
     from b2ct.vendor.resolve import resolve_base
 
-    loaded = load_site(site)
-    debian_image = installs_debian(loaded, request) and (
+    model = load_site(site)
+    debian_image = installs_debian(model, request) and (
         source == "image" or (source is None and base is None)
     )
     if debian_image and base:
@@ -96,14 +96,14 @@ def image_command(
             "--base names a medium that installs from a mirror, not from a system image",
             "leave out --base or --from image",
         )
-    secrets = load_secrets(site, loaded, vault)
+    secrets = load_secrets(site, model, vault)
     with ProgressPrinter(as_json=as_json) as progress:
         if debian_image:
             with ProgressPrinter(as_json=as_json, unit="%") as building:
-                images = choose_images(loaded, request, building)
-            keys, missing = fetch_keys(loaded, images)
+                images = choose_images(model, request, building)
+            keys, missing = fetch_keys(model, images)
             made = make_usb_from_image(
-                loaded, secrets, request, images, output, keys=keys, size=size, progress=progress
+                model, secrets, request, images, output, keys=keys, size=size, progress=progress
             )
         else:
             missing = ()
@@ -111,10 +111,14 @@ def image_command(
             if source == "image":
                 from b2ct.media.captured import choose_captured
 
-                captured = choose_captured(loaded, request)
-            medium = resolve_base(base or choose_base(loaded, request, kind="usb"), progress)
+                captured = choose_captured(model, request)
+            medium = resolve_base(base or choose_base(model, request, kind="usb"), progress)
             made = make_usb_image(
-                *(loaded, secrets, request, medium, output),
+                model,
+                secrets,
+                request,
+                medium,
+                output,
                 image=captured,
                 size=size,
                 progress=progress,
@@ -128,7 +132,7 @@ def image_command(
 
 @command.command("inspect")
 @click.argument("image", type=_FILE)
-@click.option("--json", "as_json", is_flag=True, help="Report as JSON.")
+@json_option()
 def inspect_command(image: Path, *, as_json: bool) -> None:
     """Show how a key boots, and check its boot menu.
 
@@ -148,7 +152,7 @@ def inspect_command(image: Path, *, as_json: bool) -> None:
 
 @command.command("list")
 @click.option("--all", "everything", is_flag=True, help="Show every disk, and why b2ct refuses it.")
-@click.option("--json", "as_json", is_flag=True, help="Report as JSON.")
+@json_option()
 @click.pass_context
 def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None:
     """List the USB sticks, and whether they can be written to.
@@ -192,7 +196,7 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
     metavar="GB",
     help="Refuse larger devices: they are rarely USB sticks.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Result as JSON; progress as JSON lines.")
+@json_option("Result as JSON; progress as JSON lines.")
 @click.pass_context
 def write_command(
     ctx: click.Context,
@@ -218,14 +222,11 @@ def write_command(
       b2ct usb write torino.img /dev/disk/by-id/usb-… --confirm "Ultra 4C53"
     """
 
-    def confirmed(stick: BlockDevice) -> bool:
-        return _confirmed(stick, confirm)
-
     with ProgressPrinter(as_json=as_json) as progress:
         result = write_image(
             image,
             device,
-            confirm=confirmed,
+            confirm=lambda stick: _confirmed(stick, confirm),
             progress=progress,
             dry_run=dry_run,
             size_limit=max_size * 10**9,
@@ -271,7 +272,7 @@ def _host(ctx: click.Context) -> Host:
 def _confirmed(stick: BlockDevice, phrase: str | None) -> bool:
     """Compare model and serial number with ``phrase``, or ask for them."""
     if phrase is not None:
-        if _words(phrase) != _words(stick.phrase):
+        if phrase.split() != stick.phrase.split():
             raise B2ctError(
                 f"--confirm says {phrase!r}, but the stick is {stick.phrase!r}",
                 "look at b2ct usb list: is it the right stick?",
@@ -291,7 +292,7 @@ def _confirmed(stick: BlockDevice, phrase: str | None) -> bool:
             f"  servers noted on it: {noted} (b2ct discover adds them to site.yml)", err=True
         )
     typed = click.prompt(f'Type its model and serial number, "{stick.phrase}"', err=True)
-    return _words(typed) == _words(stick.phrase)
+    return typed.split() == stick.phrase.split()
 
 
 def _noted_servers(stick: Path) -> int:
@@ -302,10 +303,6 @@ def _noted_servers(stick: Path) -> int:
         return len(key_records(stick))
     except MediaError:
         return 0
-
-
-def _words(text: str) -> list[str]:
-    return text.split()
 
 
 def _report(image: Path, result: WriteResult) -> None:

@@ -8,13 +8,12 @@ from pathlib import Path
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import login_options, site_argument, vault_options
+from b2ct.commands._options import login_options, site_argument, vault_options, write_output
 from b2ct.commands._renamed import RenamedOption
 from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
-from iso_builder.atomic import atomic_output
 
 EXIT_FAILED = 1
 
@@ -112,24 +111,17 @@ def command(
         asked = tuple(target for target in fleet.targets if target.name not in silent)
         found = sources.search(loaded.site, replace(fleet, targets=asked))
         report = replace(report, leftovers=tuple(found.leftovers), not_searched=found.unknown)
-    to_stdout = json_file is not None and str(json_file) == "-"
-    if to_stdout:
+    if str(json_file) == "-":
         click.echo(verify.json_text(report), nl=False)
     else:
         click.echo(verify.text(report, verbose=not quiet), nl=False)
-    if json_file is not None and not to_stdout:
-        _write(json_file, verify.json_text(report))
+        if json_file is not None:
+            write_output(json_file, verify.json_text(report))
     if junit is not None:
-        _write(junit, verify.junit(report))
+        write_output(junit, verify.junit(report))
     if html is not None:
-        _write(html, verify.html(report, loaded.site))
+        write_output(html, verify.html(report, loaded.site))
         if sign is not None:
             click.echo(f"wrote {verify.sign(html, sign)}", err=True)
     if not report.good:
         click.get_current_context().exit(EXIT_FAILED)
-
-
-def _write(file: Path, text: str) -> None:
-    with atomic_output(file) as part:
-        part.write_text(text, encoding="utf-8")
-    click.echo(f"wrote {file}", err=True)

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from b2ct import __version__
-from iso_builder.atomic import atomic_output
+from iso_builder.atomic import write_atomically
 
 FORMAT = 1
 _LIBRARIES = ("ansible-core", "jinja2", "pycdlib", "pykickstart")
@@ -72,8 +72,7 @@ def manifest_path(output: Path) -> Path:
 def write_manifest(manifest: Manifest, output: Path) -> Path:
     """Write the manifest beside ``output`` and return its path."""
     path = manifest_path(output)
-    with atomic_output(path) as part:
-        part.write_text(manifest.text())
+    write_atomically(path, manifest.text())
     return path
 
 

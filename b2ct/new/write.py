@@ -19,7 +19,7 @@ from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.model.lines import published_for
 from b2ct.new.answers import Answers
 from b2ct.new.disk import disk_lines
-from iso_builder.atomic import atomic_output
+from iso_builder.atomic import write_atomically
 from iso_builder.errors import MediaError
 
 _LABEL_LENGTH = 11
@@ -91,12 +91,10 @@ def write_site(answers: Answers, file: Path, shown: str, vault: Vault | None) ->
         ) from None
     written = [file]
     if cipher is not None:
-        with atomic_output(vault_file, mode=0o600) as part:
-            part.write_bytes(cipher)
+        write_atomically(vault_file, cipher, mode=0o600)
         written.append(vault_file)
     try:
-        with atomic_output(file) as part:
-            part.write_text(text, encoding="utf-8")
+        write_atomically(file, text)
     except MediaError:  # such as a full disk: the next run must not find half a site
         if cipher is not None:
             vault_file.unlink()

@@ -285,11 +285,15 @@ def test_it_writes_over_nothing(existing: str, surroundings: Path) -> None:
 def test_a_full_disk_leaves_no_vault_without_a_site(
     surroundings: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def full(path: Path, *_: object, **__: object) -> None:
-        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+    write = Path.write_bytes
+
+    def full(path: Path, content: bytes) -> None:
+        if "vault.yml" not in path.name:
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        write(path, content)
 
     (surroundings / "password").write_text("x")
-    monkeypatch.setattr(Path, "write_text", full)
+    monkeypatch.setattr(Path, "write_bytes", full)
     options = ("torino", *NEEDED, "--vault-password-file", "password")
     done = new(*options)
     assert (done.exit_code, "No space left on device" in done.stderr) == (2, True)

@@ -37,7 +37,7 @@ from b2ct.vendor.add import copy_verified
 from b2ct.vendor.checksums import sha256_of
 from b2ct.vendor.signature import SignatureError
 from b2ct.vendor.store import locked
-from iso_builder.atomic import atomic_output, remove_litter
+from iso_builder.atomic import remove_litter, write_atomically
 from iso_builder.progress import Progress, silent
 
 #: Files of images and lists, which b2ct may remove when the signed list no longer needs them.
@@ -82,7 +82,7 @@ def publish(
             if not draft.has(f"{name}.{file}"):
                 copy_verified(image.folder / file, target / f"{name}.{file}", sha256, progress)
         if not draft.has(f"{name}.json"):
-            _write(target / f"{name}.json", described)
+            write_atomically(target / f"{name}.json", described)
         draft.finish()
     return name
 
@@ -102,7 +102,7 @@ def revoke(name: str, target: Path, key: Path, reason: str) -> None:
         # First, so that this machine never makes a key from an image that its owner has revoked.
         revoked = {system_sha256(images[name]): reason}
         remember(public_key(key), Publisher(datetime.min.replace(tzinfo=UTC), revoked))
-        _write(target / f"{name}.revoked.json", text)
+        write_atomically(target / f"{name}.revoked.json", text)
         draft.finish()
 
 
@@ -159,9 +159,9 @@ class _Draft:
 
     def finish(self) -> None:
         """Put the list into force, and remove what it does not need."""
-        _write(self._target / self._name, self._text)
+        write_atomically(self._target / self._name, self._text)
         self._write_marketplace()
-        _write(self._target / SIGNATURE, self._signature)
+        write_atomically(self._target / SIGNATURE, self._signature)
         # Somebody may have read the former signature, and ask for its list now.
         needed = {*self.files, self._name, self._former.name if self._former else ""}
         for path in self._target.iterdir():
@@ -175,7 +175,7 @@ class _Draft:
         if listed is None:
             path.unlink(missing_ok=True)
         else:
-            _write(path, listed)
+            write_atomically(path, listed)
 
 
 @contextmanager
@@ -202,8 +202,3 @@ def _replaces(new: Manifest, old: Manifest) -> bool:
 def _md5(path: Path) -> str:
     with path.open("rb") as file:
         return hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).hexdigest()
-
-
-def _write(path: Path, content: bytes) -> None:
-    with atomic_output(path) as part:
-        part.write_bytes(content)

@@ -14,7 +14,7 @@ from b2ct.image.store import Image, images, images_folder
 from b2ct.model import Site
 from b2ct.model.cloud import is_published
 from b2ct.vendor.store import disk_errors, locked
-from iso_builder.atomic import atomic_output
+from iso_builder.atomic import write_atomically
 from iso_builder.formats import refuse_newer
 
 
@@ -72,8 +72,7 @@ def remember(key: str, seen: Publisher) -> None:
                 revoked=former.revoked | seen.revoked,
                 read_at=datetime.now(UTC),
             )
-            with atomic_output(_file()) as part:
-                part.write_bytes(_PUBLISHERS.dump_json(known, indent=1) + b"\n")
+            write_atomically(_file(), _PUBLISHERS.dump_json(known, indent=1) + b"\n")
 
 
 def revocations() -> dict[str, str]:
