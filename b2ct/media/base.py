@@ -15,9 +15,7 @@ def base_id(release: Release) -> str:
     return f"{release.id}-netboot" if release.family is Family.DEBIAN else str(release.id)
 
 
-def choose_base(
-    site: Site, request: MediumRequest, *, kind: str, store: Store | None = None
-) -> str:
+def choose_base(site: Site, request: MediumRequest, *, kind: str) -> str:
     """Return the default of the option ``--base``: the medium of the chosen nodes' release.
 
     If they have several releases, it is the one whose medium is in the store. If there is none, a
@@ -26,20 +24,14 @@ def choose_base(
     :param kind: ``usb`` or ``iso``: an ISO installs Enterprise Linux only.
     :raises B2ctError: for unknown nodes, or if several media are possible.
     """
-    store = store or Store()
+    store = Store()
     among = [r for r in RELEASES.values() if kind == "usb" or r.family is Family.EL]
     used = {node.release.id for node in choose_nodes(site, request.nodes or None)}
     asked = used if request.release is None else used & {request.release}
     here = [r for r in among if r.id in asked and store.by_id(base_id(r)) is not None]
     if len(here) == 1:
         return base_id(here[0])
-    selection = select_nodes(
-        site,
-        request.nodes,
-        everything=request.everything,
-        release=request.release,
-        among=among,
-    )
+    selection = select_nodes(site, request, among=among)
     vouched = [r for r in store.present() if r.id is None and r.kind is BaseKind.ISO]
     if selection.release.family is Family.EL and len(vouched) == 1:
         return vouched[0].path

@@ -25,9 +25,7 @@ def choose_captured(site: Site, request: MediumRequest) -> Image:
     :raises B2ctError: there is none; the message names the packages that the newest one lacks.
     """
     among = [release for release in RELEASES.values() if release.family is Family.EL]
-    selection = select_nodes(
-        site, request.nodes, everything=request.everything, release=request.release, among=among
-    )
+    selection = select_nodes(site, request, among=among)
     release = selection.release
     captured = captured_images(release)
     if not captured:

@@ -6,13 +6,11 @@ The preseed is in a second archive that is loaded after the installer's initrd: 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from pathlib import Path
 
 from b2ct.errors import B2ctError
 from b2ct.media.base import base_id
-from b2ct.media.manifest import Manifest
-from b2ct.media.plan import KICKSTART_DIR, MANIFEST_PATH, Selection, menu, select_nodes
+from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Site
 from b2ct.render import Rendered
@@ -41,8 +39,8 @@ def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> Sel
             f"use --base {base_id(RELEASES[request.release])}",
         )
     if request.everything:
-        return select_nodes(site, (), everything=True, release=release)
-    selection = select_nodes(site, request.nodes, everything=False)
+        return select_nodes(site, MediumRequest(everything=True, release=release))
+    selection = select_nodes(site, MediumRequest(request.nodes))
     if selection.release.id is not release:
         raise B2ctError(
             f"the base is {base.id}, but {selection.nodes[0].name} is installed with "
@@ -60,28 +58,6 @@ def archive_path(rendered: Rendered) -> str:
 def preseed_archive(rendered: Rendered) -> bytes:
     """Return the archive with the preseed, which the kernel unpacks over the installer's initrd."""
     return newc({PRESEED_PATH: rendered.text.encode()})
-
-
-def debian_plan(
-    selection: Selection, manifest: Manifest, archives: Sequence[tuple[Rendered, bytes]]
-) -> MediaPlan:
-    """Return the plan of a key that boots into the rendered preseeds.
-
-    :param archives: each preseed with the archive that contains it, to be loaded after the initrd.
-
-    The preseeds are also there as text files, so that an admin can read them.
-    """
-    install = selection.site.install
-    loaded = {archive_path(rendered): archive for rendered, archive in archives}
-    texts = {f"{KICKSTART_DIR}/{rendered.path}": rendered.text.encode() for rendered, _ in archives}
-    return MediaPlan(
-        label=selection.site.site.label,
-        title=selection.title,
-        entries=menu(selection, None, tuple(loaded)),
-        files={**loaded, **texts, MANIFEST_PATH: manifest.text().encode()},
-        timeout_s=install.menu_timeout,
-        serial=install.serial_console,
-    )
 
 
 def build_debian_key(

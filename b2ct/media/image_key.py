@@ -152,14 +152,7 @@ def choose_images(
     :raises B2ctError: for unknown nodes, for nodes of Enterprise Linux, and if an image cannot be
         built or was revoked.
     """
-    releases = select_nodes(
-        site,
-        request.nodes,
-        everything=request.everything,
-        release=request.release,
-        among=DEBIAN_RELEASES,
-        several=True,
-    ).releases
+    releases = select_nodes(site, request, among=DEBIAN_RELEASES, several=True).releases
     images = tuple(ensure(recipe(site, release), progress) for release in releases)
     for image in images:
         refuse_revoked(image)

@@ -8,14 +8,13 @@ from pathlib import Path
 
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image as SystemImage
-from b2ct.media.debian import build_debian_key, debian_plan, preseed_archive, select_debian
+from b2ct.media.debian import archive_path, build_debian_key, preseed_archive, select_debian
 from b2ct.media.image_key import build_image_key, demand_volumes, image_archive, image_path
 from b2ct.media.manifest import Manifest, tool_versions, write_manifest
 from b2ct.media.plan import (
-    KICKSTART_DIR,
     OEMDRV_KICKSTART,
     Selection,
-    kickstart_plan,
+    media_plan,
     menu,
     oemdrv_files,
     oemdrv_releases,
@@ -23,6 +22,7 @@ from b2ct.media.plan import (
     render_selection,
     require_release,
     select_nodes,
+    text_path,
 )
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Release, ReleaseId, Site
@@ -39,6 +39,14 @@ from iso_builder.plan import MediaPlan
 from iso_builder.progress import Progress, silent
 from iso_builder.sources import Source, whole_file
 from iso_builder.usb import build_usb_image
+
+#: The programs that build each kind of medium.
+_PROGRAMS = {
+    "usb": ("mtools", "syslinux"),
+    "iso": ("xorriso", "mtools"),
+    "oemdrv-iso": ("xorriso",),
+    "oemdrv-stick": (),
+}
 
 
 @dataclass(frozen=True)
@@ -83,7 +91,7 @@ def prepare(
     release = request.release
     if release is None and base.id in set(ReleaseId):
         release = ReleaseId(base.id)
-    selection = select_nodes(site, request.nodes, everything=request.everything, release=release)
+    selection = select_nodes(site, replace(request, release=release))
     if base.kind is not BaseKind.ISO:
         raise B2ctError(
             f"{base.name} is not a boot ISO, but {selection.release.title} is installed from one",
@@ -91,7 +99,6 @@ def prepare(
         )
     require_release(selection, base.id, None if base.id else _major(base.path))
     refuse_kept_volumes(selection, request)
-    images = {}
     if image is None:
         rendered = render_selection(selection, hashes)
     else:
@@ -100,23 +107,9 @@ def prepare(
 
         demand_volumes(selection, image)
         rendered = render_with_image(selection, hashes, image)
-        images[image_path(image)] = image.sha256
-    path = f"{KICKSTART_DIR}/{rendered.path}"
-    manifest = Manifest(
-        kind=kind,
-        site=site.site.name,
-        release=selection.release.id,
-        label=site.site.label,
-        nodes=tuple(node.name for node in selection.nodes),
-        kickstarts={path: rendered.sha256},
-        images=images,
-        arguments={entry.ident: entry.arguments for entry in menu(selection, path)},
-        base=_base_facts(base),
-        tools=tool_versions(_programs(kind)),
-    )
-    return PreparedMedium(
-        selection, rendered, kickstart_plan(selection, rendered, manifest), manifest
-    )
+    manifest = _manifest(kind, selection, [rendered], _base_facts(base), [image] if image else [])
+    plan = media_plan(selection, manifest, [rendered], {})
+    return PreparedMedium(selection, rendered, plan, manifest)
 
 
 def _prepare_debian(
@@ -125,28 +118,31 @@ def _prepare_debian(
     selection = select_debian(site, request, base)
     refuse_kept_volumes(selection, request)
     rendered = render_selection(selection, hashes)
-    manifest = _debian_manifest(selection, [rendered], _base_facts(base))
-    plan = debian_plan(selection, manifest, [(rendered, preseed_archive(rendered))])
+    manifest = _manifest("usb", selection, [rendered], _base_facts(base))
+    plan = media_plan(
+        selection, manifest, [rendered], {archive_path(rendered): preseed_archive(rendered)}
+    )
     return PreparedMedium(selection, rendered, plan, manifest)
 
 
-def _debian_manifest(
+def _manifest(
+    kind: str,
     selection: Selection,
     texts: Iterable[Rendered],
     base: Mapping[str, str | int | None],
     images: Iterable[SystemImage] = (),
 ) -> Manifest:
     return Manifest(
-        kind="usb",
+        kind=kind,
         site=selection.site.site.name,
         release=" ".join(release.id for release in selection.releases),
         label=selection.site.site.label,
         nodes=tuple(node.name for node in selection.nodes),
-        kickstarts={f"{KICKSTART_DIR}/{rendered.path}": rendered.sha256 for rendered in texts},
+        kickstarts={text_path(rendered): rendered.sha256 for rendered in texts},
         images={image_path(image): image.sha256 for image in images},
         arguments={entry.ident: entry.arguments for entry in menu(selection, None)},
         base=base,
-        tools=tool_versions(_programs("usb")),
+        tools=tool_versions(_PROGRAMS[kind]),
     )
 
 
@@ -198,9 +194,7 @@ def make_usb_from_image(
     :param keys: the signing keys of the site's further package repositories, by address.
     """
     given = {RELEASES[ReleaseId(image.manifest.release)]: image for image in images}
-    selection = select_nodes(
-        site, request.nodes, everything=request.everything, among=given, several=True
-    )
+    selection = select_nodes(site, replace(request, release=None), among=given, several=True)
     chosen = {release: given[release] for release in selection.releases}
     for image in chosen.values():
         demand_volumes(selection, image)
@@ -213,13 +207,13 @@ def make_usb_from_image(
         "name": f"the system image of {' and that of '.join(made)}",
         "verified_by": "apt: Debian's signature on InRelease, SHA256 of each package",
     }
-    manifest = _debian_manifest(selection, texts, facts, chosen.values())
+    manifest = _manifest("usb", selection, texts, facts, chosen.values())
     arguments = request.kernel_arguments
-    archives = [
-        (text, image_archive(selection, text, chosen[text.release], keys, arguments))
+    archives = {
+        archive_path(text): image_archive(selection, text, chosen[text.release], keys, arguments)
         for text in texts
-    ]
-    plan = debian_plan(selection, manifest, archives)
+    }
+    plan = media_plan(selection, manifest, texts, archives)
     result = build_image_key([*chosen.values()], out, plan, arguments, size=size, progress=progress)
     lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
     return _finish(selection, manifest, out, {"menu": lines}, progress=progress)
@@ -264,13 +258,7 @@ def make_oemdrv(
     progress: Progress = silent,
 ) -> FinishedMedium:
     """Build an OEMDRV medium, used beside the vendor's unmodified boot ISO, and its manifest."""
-    selection = select_nodes(
-        site,
-        request.nodes,
-        everything=request.everything,
-        release=request.release,
-        among=oemdrv_releases(),
-    )
+    selection = select_nodes(site, request, among=oemdrv_releases())
     refuse_kept_volumes(selection, request)
     return _write_oemdrv(selection, render_selection(selection, hashes), out, kind)
 
@@ -299,7 +287,7 @@ def _write_oemdrv(
         label=OEMDRV_LABEL,
         nodes=tuple(node.name for node in selection.nodes),
         kickstarts={OEMDRV_KICKSTART: rendered.sha256},
-        tools=tool_versions(_programs(f"oemdrv-{kind}")),
+        tools=tool_versions(_PROGRAMS[f"oemdrv-{kind}"]),
     )
     result = build_oemdrv(out, oemdrv_files(rendered, manifest), kind=kind)
     finished = manifest.finished(out, sha256=result.sha256)
@@ -329,15 +317,6 @@ def _base_facts(base: VerifiedBase) -> dict[str, str | int | None]:
         "size": base.size,
         "verified_by": base.verified_by,
     }
-
-
-def _programs(kind: str) -> tuple[str, ...]:
-    """Return the programs that build a medium of this kind."""
-    return {
-        "usb": ("mtools", "syslinux"),
-        "iso": ("xorriso", "mtools"),
-        "oemdrv-iso": ("xorriso",),
-    }.get(kind, ())
 
 
 def _major(base: Path) -> int | None:

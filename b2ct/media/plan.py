@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from b2ct.errors import B2ctError
@@ -50,20 +50,18 @@ class Selection:
 
 def select_nodes(
     site: Site,
-    names: Sequence[str],
+    request: MediumRequest,
     *,
-    everything: bool,
-    release: ReleaseId | None = None,
     among: Iterable[Release] | None = None,
     several: bool = False,
 ) -> Selection:
     """Return the nodes of a medium.
 
-    Exactly one of ``names`` and ``everything`` is given. ``release`` narrows a whole-site
-    medium to one release. Without it the nodes may use only one of those in ``among`` (all,
-    if None), unless the medium can install ``several``. Raises :class:`B2ctError` for unknown
-    names and mixed releases.
+    The request has either names or ``everything``. Without a release in it, the nodes may use only
+    one of those in ``among`` (all, if None), unless the medium can install ``several``. Raises
+    :class:`B2ctError` for unknown names and mixed releases.
     """
+    names, everything, release = request.nodes, request.everything, request.release
     if everything == bool(names):
         raise B2ctError(
             "say what the medium is for", "name one or more nodes, or --all for the whole site"
@@ -161,15 +159,29 @@ def render_selection(selection: Selection, hashes: Hashes) -> Rendered:
     return render_site(narrowed, selection.release, hashes)
 
 
-def kickstart_plan(selection: Selection, rendered: Rendered, manifest: Manifest) -> MediaPlan:
-    """Return the plan of an EL medium that boots into the rendered kickstart."""
+def text_path(rendered: Rendered) -> str:
+    """Return the path of a kickstart or preseed on a medium that boots."""
+    return f"{KICKSTART_DIR}/{rendered.path}"
+
+
+def media_plan(
+    selection: Selection,
+    manifest: Manifest,
+    texts: Iterable[Rendered],
+    archives: Mapping[str, bytes],
+) -> MediaPlan:
+    """Return the plan of a medium that boots into its kickstart, or into its preseeds.
+
+    :param archives: those with the preseeds by their paths, which are loaded after the initrd.
+        The preseeds are also there as text files, so that an admin can read them.
+    """
     install = selection.site.install
-    path = f"{KICKSTART_DIR}/{rendered.path}"
+    files = {text_path(rendered): rendered.text.encode() for rendered in texts}
     return MediaPlan(
         label=selection.site.site.label,
         title=selection.title,
-        entries=menu(selection, path),
-        files={path: rendered.text.encode(), MANIFEST_PATH: manifest.text().encode()},
+        entries=menu(selection, None if archives else next(iter(files)), tuple(archives)),
+        files={**archives, **files, MANIFEST_PATH: manifest.text().encode()},
         timeout_s=install.menu_timeout,
         serial=install.serial_console,
     )
@@ -208,7 +220,4 @@ def oemdrv_releases() -> tuple[Release, ...]:
 
 def oemdrv_files(rendered: Rendered, manifest: Manifest) -> dict[str, bytes]:
     """Return the files of an OEMDRV volume by their absolute path on it."""
-    return {
-        OEMDRV_KICKSTART: rendered.text.encode(),
-        MANIFEST_PATH: manifest.text().encode(),
-    }
+    return {OEMDRV_KICKSTART: rendered.text.encode(), MANIFEST_PATH: manifest.text().encode()}

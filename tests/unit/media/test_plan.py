@@ -9,16 +9,16 @@ import pytest
 import yaml
 
 from b2ct.errors import B2ctError
-from b2ct.media import (
-    Manifest,
-    kickstart_plan,
+from b2ct.media.manifest import Manifest
+from b2ct.media.plan import (
+    media_plan,
     menu,
     oemdrv_files,
     oemdrv_releases,
+    refuse_kept_volumes,
     require_release,
     select_nodes,
 )
-from b2ct.media.plan import refuse_kept_volumes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, ReleaseId, Site
 from b2ct.render import Rendered
@@ -48,7 +48,7 @@ def manifest() -> Manifest:
 
 
 def test_one_node_is_the_only_entry(site: Site) -> None:
-    selection = select_nodes(site, ["control1"], everything=False)
+    selection = select_nodes(site, MediumRequest(("control1",)))
     (entry,) = menu(selection, "/b2ct/control1.ks")
     assert not selection.whole_site
     assert (entry.ident, entry.kickstart, entry.arguments) == (
@@ -79,16 +79,15 @@ def test_no_medium_that_erases_kept_data(site: Site, request_: MediumRequest, hi
     images = server.volumes["images"].model_copy(update={"keep": True})
     changed = server.model_copy(update={"volumes": server.volumes | {"images": images}})
     keeping = site.with_sections(hardware=site.hardware | {"hypervisor": changed})
-    chosen = {"everything": request_.everything, "release": request_.release}
-    selection = select_nodes(keeping, request_.nodes, **chosen)
+    selection = select_nodes(keeping, request_)
     with pytest.raises(B2ctError, match=r"keep: true \(node\d: images\)") as caught:
         refuse_kept_volumes(selection, request_)
     assert hint in caught.value.hint
-    refuse_kept_volumes(select_nodes(site, request_.nodes, **chosen), request_)
+    refuse_kept_volumes(select_nodes(site, request_), request_)
 
 
 def test_whole_site_offers_recognition_each_node_and_the_dialog(site: Site) -> None:
-    selection = select_nodes(site, [], everything=True, release=ReleaseId.ALMALINUX_9)
+    selection = select_nodes(site, MediumRequest(everything=True, release=ReleaseId.ALMALINUX_9))
     assert [node.name for node in selection.nodes] == ["control1", "control2", "node1", "node2"]
     assert [node.name for node in selection.left_out] == ["node3", "cache1"]
     entries = menu(selection, "/b2ct/example.ks")
@@ -104,7 +103,7 @@ def test_whole_site_offers_recognition_each_node_and_the_dialog(site: Site) -> N
 
 def test_no_dialog_where_unknown_servers_are_refused(site: Site) -> None:
     strict = site.model_copy(update={"install": site.install.model_copy(update={"ask": ()})})
-    selection = select_nodes(strict, [], everything=True, release=ReleaseId.ALMALINUX_9)
+    selection = select_nodes(strict, MediumRequest(everything=True, release=ReleaseId.ALMALINUX_9))
     assert "b2ct.ask=1" not in [entry.arguments for entry in menu(selection, "/b2ct/x.ks")]
 
 
@@ -135,7 +134,7 @@ def test_refusals(
     hint: str,
 ) -> None:
     with pytest.raises(B2ctError) as error:
-        select_nodes(site, names, everything=everything, release=release)
+        select_nodes(site, MediumRequest(tuple(names), everything, release))
     assert said in error.value.message
     assert hint in error.value.hint
 
@@ -144,16 +143,16 @@ def test_oemdrv_is_for_anaconda_only(site: Site) -> None:
     releases = oemdrv_releases()
     assert {release.family for release in releases} == {Family.EL}
     assert RELEASES[ReleaseId.CENTOS_6] not in releases
-    selection = select_nodes(site, [], everything=True, among=releases)
+    selection = select_nodes(site, MediumRequest(everything=True), among=releases)
     assert selection.release.id is ReleaseId.ALMALINUX_9
     with pytest.raises(B2ctError, match="no chosen node"):
-        select_nodes(site, ["node3"], everything=False, among=releases)
+        select_nodes(site, MediumRequest(("node3",)), among=releases)
     files = oemdrv_files(rendered(site), manifest())
     assert files["/ks.cfg"] == b"text\n"
 
 
 def test_base_must_install_the_release(site: Site) -> None:
-    selection = select_nodes(site, ["node1"], everything=False)
+    selection = select_nodes(site, MediumRequest(("node1",)))
     require_release(selection, "almalinux-9", 9)
     require_release(selection, None, 9)
     with pytest.raises(B2ctError, match="the base is rocky-9"):
@@ -163,8 +162,8 @@ def test_base_must_install_the_release(site: Site) -> None:
 
 
 def test_plan_carries_text_and_manifest(site: Site) -> None:
-    selection = select_nodes(site, ["node1"], everything=False)
-    plan = kickstart_plan(selection, rendered(site), manifest())
+    selection = select_nodes(site, MediumRequest(("node1",)))
+    plan = media_plan(selection, manifest(), [rendered(site)], {})
     assert plan.label == "B2CT-EXAMPL"
     assert plan.serial == "ttyS0,115200n8"
     assert plan.files["/b2ct/example.ks"] == b"text\n"
