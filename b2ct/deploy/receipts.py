@@ -10,22 +10,24 @@ import hashlib
 import hmac
 import inspect
 import json
-import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cache
+from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
 
 from b2ct import __version__
+from b2ct.collection.roles import declaration, inputs
 from b2ct.collection.stages import PRECHECK, StageRole, stage_roles
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
 from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
+from b2ct.inventory.shared import Shared
 from b2ct.leaves import leaves
 from b2ct.load import LoadedSite
 from b2ct.model.lines import TABLE
@@ -47,13 +49,9 @@ FACTS: Final = "its settings depend on facts about the node"
 OTHERS: Final = "it depends on nodes that are not in this run"
 FOLLOWS: Final = "it depends on a role that repairs something"
 TOGETHER: Final = "it runs on all of its nodes together"
-_NO_REPAIR: Final = frozenset({NEW, CHANGED, SILENT, FACTS, OTHERS, FOLLOWS, TOGETHER})
+UNDECLARED: Final = "it has no meta/b2ct.yml, or Ansible takes it from another collection"
+_NO_REPAIR: Final = frozenset({NEW, CHANGED, SILENT, FACTS, OTHERS, FOLLOWS, TOGETHER, UNDECLARED})
 
-_WORD: Final = re.compile(r"\w+")
-_OF_COLLECTION: Final = re.compile(r"\bb2ct\.cloud\.(\w+)")
-#: Words of roles that act on several hosts at once, and of those that read from other hosts.
-_TOGETHER: Final = re.compile(r"hostvars(?!\[inventory_hostname\])|ansible_play_hosts")
-_OTHERS: Final = re.compile(rf"{_TOGETHER.pattern}|delegate_to")
 #: The variables by which other hosts know a host.
 _NAMES: Final = frozenset({"ansible_host", "b2ct_fqdn"})
 
@@ -82,6 +80,11 @@ class Receipts:
         self._run = uuid4().hex
         self._targets = {target.name: target for target in fleet.targets}
         self._local = fleet.targets[0].variables.get(LOCAL_FILES, {}) if fleet.targets else {}
+        self._local_values = list(leaves(self._local))
+        #: Hashes that many hosts need, so that the work does not grow with the square of the site.
+        self._of_shared: dict[int, str] = {}
+        self._of_members: dict[StageRole, str | None] = {}
+        self._groups = self._keyed({name: sorted(hosts) for name, hosts in fleet.groups.items()})
         self._answers, _ = self._ask({name: {"do": "read"} for name in self._targets})
         #: Of what hosts know each other by; empty unless all hosts of the site have answered.
         self._others = ""
@@ -204,8 +207,8 @@ class Receipts:
         if name not in self._answers:
             return SILENT
         receipt = self._answers[name]["receipts"].get(str(role))
-        if receipt is None:
-            return NEW
+        if receipt is None or not _source(role.name).hash:
+            return NEW if _source(role.name).hash else UNDECLARED
         if _source(role.name).others and not self._others:
             return OTHERS
         expected = self._hash(role, name)
@@ -218,34 +221,46 @@ class Receipts:
     def _hash(self, role: StageRole, name: str) -> str | None:
         """Hash everything on which a role depends on a host; None if that is not known."""
         source = _source(role.name)
-        members = self._members(role) if source.together else [name]
-        values = {member: self._values(member, source.words) for member in members}
-        if None in values.values() or (source.others and not self._others):
+        if source.together and role not in self._of_members:
+            each = {member: self._values(member, source.inputs) for member in self._members(role)}
+            self._of_members[role] = None if None in each.values() else self._keyed(each)
+        values = self._of_members[role] if source.together else self._values(name, source.inputs)
+        if values is None or not source.hash or (source.others and not self._others):
             return None
         answer = self._answers[name]
         host = [name, answer["system"], answer["identity"], self._others if source.others else ""]
+        if "groups" in source.inputs:
+            host.append(self._groups if source.others else self._targets[name].groups)
         # A workstation's system for the role follows the hash: without one, any receipt's fits.
         system: str = self._local.get(f"roles/{role.name}", {}).get("sha256", "")
         return self._keyed([str(role), _release(), source.hash, host, values]) + system
 
     def _keyed(self, content: object) -> str:
-        """Hash values without those from this workstation: receipts hold for every admin."""
-        local = list(leaves(self._local))
-        content = json.loads(
-            json.dumps(content),
-            object_pairs_hook=lambda pairs: {key: one for key, one in pairs if one not in local},
-        )
         text = json.dumps(content, sort_keys=True)
         return hmac.new(self._key, text.encode(), hashlib.sha256).hexdigest()
 
-    def _values(self, name: str, words: frozenset[str]) -> dict[str, Any] | None:
+    def _values(self, name: str, names: frozenset[str]) -> object:
         """Return a host's variables with these names; None if one needs a running playbook."""
         target = self._targets[name]
-        if target.unknown & words:
+        if target.unknown & names:
             return None
         # An empty text is the default of those that only some workstations set.
         given = target.variables
-        return {key: given[key] for key in words & {*given} if given[key] != ""}
+        return self._short({key: given[key] for key in names & given.keys() if given[key] != ""})
+
+    def _short(self, value: object) -> object:
+        """Return a value with a hash in place of each long part that other hosts have too.
+
+        The parts from this workstation are left out: receipts hold for every admin.
+        """
+        if isinstance(value, Shared):
+            if id(value.whole) not in self._of_shared:
+                self._of_shared[id(value.whole)] = self._keyed(value.whole)
+            return [self._of_shared[id(value.whole)], value.without]
+        if isinstance(value, dict):
+            local = self._local_values
+            return {key: self._short(part) for key, part in value.items() if part not in local}
+        return [self._short(part) for part in value] if isinstance(value, list) else value
 
     def _ask(
         self, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
@@ -282,47 +297,55 @@ def reasons(due: Due, every: Due) -> list[str]:
 
 @dataclass(frozen=True)
 class _Source:
-    """What the files of a role tell about it, together with those of the roles that it includes."""
+    """A role together with those that it includes. Without a ``hash`` it gets no receipt."""
 
-    hash: str
-    #: All words, the names of its variables among them.
-    words: frozenset[str]
-    together: bool
-    others: bool
+    hash: str = ""
+    inputs: frozenset[str] = frozenset()
+    together: bool = False
+    others: bool = False
 
 
 @cache
 def _source(role: str) -> _Source:
-    folder = collection_folder("roles")
-    roles, texts = [role], []
+    roles, hosts = [role], set()
     for name in roles:  # it grows
-        files = sorted(
-            path for path in (folder / name).rglob("*") if path.is_file() and path.suffix != ".pyc"
-        )
-        texts.append("\n".join(path.read_text("utf-8", "replace") for path in files))
-        found = dict.fromkeys(_OF_COLLECTION.findall(texts[-1]))
-        roles += [other for other in found if other not in roles and (folder / other).is_dir()]
-    text = "\n".join(texts)
-    # The precheck looks at other hosts only to compare clocks and to report together.
-    alone = role == PRECHECK
+        declared = declaration(name)
+        if declared is None or _is_overridden():
+            return _Source()
+        hosts.add(declared.hosts)
+        roles += [other for other in declared.includes if other not in roles]
     return _Source(
-        hash=hashlib.sha256(text.encode()).hexdigest(),
-        words=frozenset(_WORD.findall(text)),
-        together=not alone and bool(_TOGETHER.search(texts[0])),
-        others=not alone and bool(_OTHERS.search(text)),
+        hash="".join(_digest(collection_folder("roles") / name) for name in roles),
+        inputs=frozenset[str]().union(*map(inputs, roles)),
+        together="together" in hosts,
+        others=hosts != {"alone"},
     )
+
+
+def _is_overridden() -> bool:
+    """Whether Ansible finds another copy of the collection first, as in ~/.ansible/collections."""
+    first = next(iter(import_module("ansible_collections.b2ct.cloud").__path__))
+    return Path(first, "plugins").resolve() != collection_folder("plugins").resolve()
 
 
 @cache
 def _release() -> list[str]:
-    """Return the versions of b2ct and Ansible, and a hash of the code and data that roles use."""
+    """Return the versions of b2ct and Ansible, and hashes of the code and data that roles use."""
     from ansible.release import __version__ as ansible_version
 
-    digest = hashlib.sha256(TABLE.read_bytes())
-    for folder in (Path(inspect.getfile(on_host)).parents[1], collection_folder("plugins")):
-        for file in sorted(folder.rglob("*.py")):
+    return [
+        *(__version__, ansible_version, _digest(TABLE.parent, TABLE.name)),
+        _digest(Path(inspect.getfile(on_host)).parents[1], "*.py"),
+        *(_digest(collection_folder(name)) for name in ("playbooks", "plugins")),
+    ]
+
+
+def _digest(folder: Path, pattern: str = "*") -> str:
+    digest = hashlib.sha256()
+    for file in sorted(folder.rglob(pattern)):
+        if file.is_file() and file.parent.name != "__pycache__":
             digest.update(f"{file.relative_to(folder)}\0".encode() + file.read_bytes() + b"\0")
-    return [__version__, ansible_version, digest.hexdigest()]
+    return digest.hexdigest()
 
 
 def key_from(passwords: Iterable[bytes], site: str) -> bytes:

@@ -6,14 +6,13 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
 import yaml
 
 from b2ct.check.report import short_list
-from b2ct.data import collection_folder
+from b2ct.collection.roles import arguments
 from b2ct.errors import Note, ProblemsError
 from b2ct.inventory import Inventory, inventory
 from b2ct.load.vault_passwords import Vault, VaultOptions
@@ -173,23 +172,11 @@ def _parsed(raw: bytes) -> list[tuple[int, str, Any]]:
     ]
 
 
-@cache
-def _role_variables() -> dict[str, frozenset[str]]:
-    """Return the variables that each role declares."""
-    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-    found = {}
-    for file in collection_folder("roles").glob("*/meta/argument_specs.yml"):
-        specs = yaml.load(file.read_bytes(), loader)["argument_specs"]  # noqa: S506 - a safe loader
-        options = (name for entry in specs.values() for name in entry.get("options", ()))
-        found[file.parents[1].name] = frozenset(options)
-    return found
-
-
 def _name_notes(settings: list[_Setting], words: Counter[str]) -> Iterator[Note]:
     """Note old names, and names like a role's that neither a role nor the admin's files use."""
     old = {row.old: row for row in old_names(Kind.VARIABLE)}
-    declared = sorted(frozenset[str]().union(*_role_variables().values()))
-    prefixes = tuple(f"{role}_" for role in (*_role_variables(), *renamed(Kind.ROLE)))
+    declared = sorted(frozenset[str]().union(*arguments().values()))
+    prefixes = tuple(f"{role}_" for role in (*arguments(), *renamed(Kind.ROLE)))
     uses = words - Counter(one.name for one in settings)
     for one in settings:
         if row := old.get(one.name):

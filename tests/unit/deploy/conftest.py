@@ -11,6 +11,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
+from b2ct.collection import roles
 from b2ct.collection.stages import STAGES
 from b2ct.data import collection_folder
 from b2ct.deploy import receipts
@@ -89,6 +90,12 @@ def site(tmp_path: Path, scratch: Path) -> Path:
 Run = Callable[..., Result]
 
 
+def forget_roles() -> None:
+    """Let b2ct read the roles and plugins again."""
+    for cached in (receipts._source, receipts._release, roles.declaration, roles.arguments):
+        cached.cache_clear()
+
+
 @pytest.fixture
 def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """Put harmless playbooks and roles in the place of the real ones: they run on this machine."""
@@ -99,6 +106,9 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     for place, text in ROLES.items():
         (tmp_path / "roles" / place).mkdir(parents=True)
         (tmp_path / "roles" / place / "main.yml").write_text(text)
+    for role in (tmp_path / "roles").iterdir():
+        (role / "meta").mkdir()
+        (role / "meta" / "b2ct.yml").write_text("hosts: alone\n")
 
     def run_each(
         hosts: RemoteHosts, commands: Mapping[str, str], timeout_s: float = ANSWER_S
@@ -113,17 +123,17 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     original = RemoteHosts.run_each
     monkeypatch.setattr(RemoteHosts, "run_each", run_each)
     monkeypatch.setattr(receipts, "WATCHED", (str(tmp_path / "scratch"),))
-    for module in ("receipts", "stages"):
+    for module in ("deploy.receipts", "collection.roles", "collection.stages"):
         monkeypatch.setattr(
-            f"b2ct.deploy.{module}.collection_folder",
+            f"b2ct.{module}.collection_folder",
             lambda name: tmp_path / name if (tmp_path / name).is_dir() else collection_folder(name),
         )
     monkeypatch.setenv("ANSIBLE_ROLES_PATH", str(tmp_path / "roles"))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setenv("B2CT_LOCK_FILE", str(tmp_path / "lock"))
-    receipts._source.cache_clear()
+    forget_roles()
     yield folder
-    receipts._source.cache_clear()
+    forget_roles()
 
 
 @pytest.fixture

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import hmac
 import json
 import shlex
 import shutil
 import subprocess
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
+from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -17,10 +19,12 @@ import pytest
 
 from b2ct.collection.stages import PRECHECK, STAGES, stage_roles
 from b2ct.deploy import on_host
-from b2ct.deploy.receipts import Due, Receipts, key_from, reasons
+from b2ct.deploy.receipts import CHANGED, NEW, Due, Receipts, key_from, reasons
+from b2ct.inventory.shared import SHORT, shared_list
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import Fleet, fleet
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
+from tests.unit.deploy.conftest import forget_roles
 
 ROOT = Path(__file__).resolve().parents[3]
 EXAMPLE = ROOT / "inventories" / "example"
@@ -202,8 +206,10 @@ def test_the_precheck_looks_where_something_runs(again: Again, tmp_path: Path) -
         "precheck/precheck": "cache1",
         "cache/squid": "cache1",
     }
-    # It also runs for what it alone compares: the node has another release than site.yml says.
-    due = again(read(tmp_path / "other", ("release: debian-12", "release: debian-13")))
+    # It also runs for what it alone compares.
+    (tmp_path / "other" / "host_vars").mkdir(parents=True)
+    (tmp_path / "other" / "host_vars" / "node1.yml").write_text("precheck_major: 14\n")
+    due = again(read(tmp_path / "other"))
     assert [str(role) for role, hosts in due.items() if hosts] == ["precheck/precheck"]
 
 
@@ -381,3 +387,107 @@ def test_the_cache_of_a_workstation_does_not_count(
     assert due(of_admin("eve", "b", "1")) == {"occi/rocci"}, "a new system must be installed"
     other = ("debian-12-cloud", "debian-13-cloud")
     assert due(of_admin("joe", "a", "1", other)) == {"opennebula/opennebula_objects"}
+
+
+@pytest.fixture
+def collection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Return a copy of the collection, which b2ct and Ansible read in its place."""
+    copy = tmp_path / "collection"
+    for name in ("playbooks", "plugins", "roles"):
+        shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns("__pycache__"))
+    for module in ("deploy.receipts", "collection.roles"):
+        monkeypatch.setattr(f"b2ct.{module}.collection_folder", copy.joinpath)
+    found = SimpleNamespace(__path__=[str(copy)])
+    monkeypatch.setattr("b2ct.deploy.receipts.import_module", lambda _: found)
+    forget_roles()
+    yield copy
+    forget_roles()
+
+
+@pytest.mark.parametrize(
+    ("file", "runs", "rests"),
+    [
+        ("plugins/module_utils/opennebula/client.py", "opennebula/opennebula_objects", None),
+        ("playbooks/cache.yml", "cache/squid", None),
+        ("roles/known_hosts/tasks/main.yml", "opennebula/opennebula_node", "cache/squid"),
+        ("roles/dnf_repositories/tasks/main.yml", "opennebula/opennebula_node", "cache/squid"),
+    ],
+)
+def test_a_change_of_what_a_role_uses_runs_it(
+    file: str, runs: str, rests: str | None, collection: Path, again: Again
+) -> None:
+    with (collection / file).open("a") as stream:
+        stream.write("# more\n")
+    forget_roles()
+    due = shown(again())
+    assert runs in due
+    assert rests not in due
+
+
+@pytest.mark.parametrize("role", ["opennebula_node", "known_hosts"])
+def test_a_role_without_a_declaration_always_runs(
+    role: str, collection: Path, machines: Machines, example: Fleet
+) -> None:
+    (collection / "roles" / role / "meta" / "b2ct.yml").unlink()
+    deploy(machines, example)
+    due = Receipts(machines, example, b"key").due(STAGES, nothing_fails)
+    assert shown(due)["opennebula/opennebula_node"] == "node1 node2 node3"
+    assert "cache/squid" not in shown(due)
+
+
+def test_the_roles_of_another_copy_of_the_collection_always_run(
+    collection: Path, machines: Machines, example: Fleet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("b2ct.deploy.receipts.import_module", import_module)
+    deploy(machines, example)
+    receipts = Receipts(machines, example, b"key")
+    assert shown(receipts.due(STAGES, nothing_fails)) == shown(receipts.every(STAGES))
+
+
+def test_a_role_that_reads_the_groups_runs_when_they_change(again: Again, example: Fleet) -> None:
+    """The role base withdraws the accounts of services whose group a node has left."""
+    targets = tuple(
+        replace(one, groups=(*one.groups, "batch")) if one.name == "node1" else one
+        for one in example.targets
+    )
+    groups = {**example.groups, "batch": ("node1",)}
+    assert shown(again(replace(example, targets=targets, groups=groups))) == {
+        "base/base": "node1",
+        "database/mariadb": PAIR,
+        "opennebula/opennebula_objects": PAIR,
+    }
+
+
+def test_a_shared_value_counts_and_is_hashed_once(
+    machines: Machines, example: Fleet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def with_peers(last: str, without: str = "peer0") -> Fleet:
+        whole = [*(f"peer{number}" for number in range(SHORT)), last]
+        targets = tuple(
+            replace(one, variables={**one.variables, "base_hosts": [{"nested": peers}]})
+            for one in example.targets
+            for peers in [shared_list("peers", whole, [without])]
+        )
+        return replace(example, targets=targets)
+
+    def due(site: Fleet) -> dict[str, str]:
+        return shown(Receipts(machines, site, b"key").due(STAGES, nothing_fails))
+
+    deploy(machines, with_peers("last"))
+    assert due(with_peers("other")) == due(with_peers("last", "peer1")) == {"base/base": ALL}
+    hashed: list[bytes] = []
+    new = hmac.new
+    monkeypatch.setattr(hmac, "new", lambda *given: hashed.append(given[1]) or new(*given))
+    assert due(with_peers("last")) == {}
+    assert sum(b"peer7" in text for text in hashed) == 1
+    # The values of roles that run together, too.
+    assert sum(b"san_journals" in text for text in hashed) == 1
+
+
+def test_the_receipts_of_an_earlier_release_are_read(machines: Machines, again: Again) -> None:
+    old = {"hash": "0" * 64, "files": {"/etc/squid/squid.conf": None}, "time": 1.5}
+    (machines.sockets / "cache1").write_text(
+        json.dumps({"cache/squid": old, "base/tls": {"run": "a"}})
+    )
+    due = {str(role): hosts for role, hosts in again().items()}
+    assert (due["cache/squid"], due["base/tls"]) == ({"cache1": CHANGED}, {"cache1": NEW})

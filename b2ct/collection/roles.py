@@ -1,0 +1,85 @@
+"""What each role declares about itself, in meta/argument_specs.yml and meta/b2ct.yml."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from functools import cache
+from pathlib import Path
+from typing import Any, Final, Literal
+
+import yaml
+from pydantic import ValidationError
+
+from b2ct.data import collection_folder
+from b2ct.errors import B2ctError
+from b2ct.model.types import Model
+from b2ct.old_names import Kind, old_names
+from b2ct.suggest import did_you_mean
+
+#: The variables of the inventory that a role may read although no role declares them.
+OF_INVENTORY: Final = frozenset(
+    {"ansible_host", "ansible_port", "ansible_user", "b2ct_fqdn", "b2ct_site", "groups"}
+)
+
+
+class Declaration(Model):
+    """The file meta/b2ct.yml of a role. docs/developers/add-a-service.md explains its keys."""
+
+    hosts: Literal["alone", "others", "together"]
+    includes: tuple[str, ...] = ()
+    reads: tuple[str, ...] = ()
+
+
+@cache
+def arguments() -> dict[str, frozenset[str]]:
+    """Return the variables in the argument specs of each role."""
+    return {
+        file.parents[1].name: frozenset(
+            name
+            for entry in _read(file)["argument_specs"].values()
+            for name in entry.get("options", ())
+        )
+        for file in collection_folder("roles").glob("*/meta/argument_specs.yml")
+    }
+
+
+@cache
+def declaration(role: str) -> Declaration | None:
+    """Return the declaration of a role, if it has one.
+
+    :raises B2ctError: it has a wrong key, value, role or variable.
+    """
+    file = collection_folder("roles") / role / "meta" / "b2ct.yml"
+    if not file.is_file():
+        return None
+    data = _read(file)
+    _refuse_unknown(file, "key", data if isinstance(data, dict) else (), Declaration.model_fields)
+    try:
+        declared = Declaration.model_validate(data)
+    except ValidationError as error:
+        first = error.errors()[0]
+        message = ": ".join(map(str, (file, *first["loc"][:1], first["msg"])))
+        raise B2ctError(message, "see docs/developers/add-a-service.md") from None
+    _refuse_unknown(file, "role", declared.includes, arguments())
+    _refuse_unknown(file, "variable", declared.reads, OF_INVENTORY.union(*arguments().values()))
+    return declared
+
+
+def inputs(role: str) -> frozenset[str]:
+    """Return what a role's own files read: its arguments, their old names, and its ``reads``."""
+    declared, old = declaration(role), (row.old for row in old_names(Kind.VARIABLE, role))
+    return frozenset({*arguments().get(role, ()), *old, *(declared.reads if declared else ())})
+
+
+def _refuse_unknown(file: Path, kind: str, names: Iterable[str], known: Collection[str]) -> None:
+    for name in names:
+        if name not in known:
+            hint = did_you_mean(str(name), sorted(known)) or "correct or remove it"
+            raise B2ctError(f"{file}: unknown {kind} {name!r}", hint)
+
+
+def _read(file: Path) -> Any:  # noqa: ANN401 - raw YAML
+    try:
+        return yaml.load(file.read_bytes(), getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a safe loader
+    except yaml.YAMLError as error:
+        raise B2ctError(f"{file} is not valid YAML", " ".join(str(error).split())) from None

@@ -1,0 +1,3 @@
+---
+hosts: alone
+includes: [dnf_repositories]

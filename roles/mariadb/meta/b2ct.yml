@@ -1,0 +1,3 @@
+---
+hosts: together
+reads: [groups]

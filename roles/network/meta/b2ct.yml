@@ -1,0 +1,3 @@
+---
+hosts: alone
+reads: [ansible_host]

@@ -1,0 +1,4 @@
+---
+hosts: together
+includes: [known_hosts, opennebula_repository]
+reads: [fence_nodes]

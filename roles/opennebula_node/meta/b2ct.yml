@@ -1,0 +1,3 @@
+---
+hosts: others
+includes: [known_hosts, opennebula_repository]

@@ -1,0 +1,2 @@
+---
+hosts: alone  # it looks at other hosts only to compare clocks and to report together

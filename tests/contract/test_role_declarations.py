@@ -1,0 +1,138 @@
+"""The receipts trust meta/b2ct.yml: it must say what the role really does."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+
+from b2ct.collection import roles
+from b2ct.collection.stages import STAGES, playbook
+from b2ct.errors import B2ctError
+from b2ct.inventory import inventory
+from b2ct.load import load_site
+from b2ct.old_names import Kind, old_names, renamed
+from tests.contract.role_text import RoleText, role_text
+
+# Ansible, unlike Jinja, takes a backslash in a quoted text as it is.
+pytestmark = pytest.mark.filterwarnings("ignore:invalid escape sequence")
+
+ROOT = Path(__file__).resolve().parents[2]
+ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(renamed(Kind.ROLE)))
+#: Roles that need less of other hosts than their text shows; their declarations say why.
+APART = {"base": "alone", "precheck": "alone", "known_hosts": "others"}
+#: Ansible sets these while it runs. The receipts cover the facts that roles use by themselves.
+OF_THE_RUN = (
+    *("ansible_check_mode", "ansible_diff_mode", "ansible_facts", "ansible_failed_"),
+    *("ansible_loop", "ansible_managed", "ansible_play_", "ansible_version"),
+)
+
+
+@pytest.fixture(scope="module")
+def settings() -> frozenset[str]:
+    """Return the names that the inventory or an admin gives a value."""
+    example = inventory(load_site(ROOT / "inventories" / "example"))
+    return roles.OF_INVENTORY.union(
+        {"group_names"},
+        example.site_variables,
+        *example.host_variables.values(),
+        *roles.arguments().values(),
+        (row.old for row in old_names(Kind.VARIABLE)),
+    )
+
+
+def with_its_plays(folder: Path) -> RoleText:
+    """Read a role, and what the stages pass to it."""
+    text = role_text(folder)
+    for stage in STAGES:
+        for play in yaml.load(playbook(stage).read_text(), yaml.CSafeLoader):
+            for entry in play.get("roles", ()):
+                if isinstance(entry, dict) and entry["role"] == f"b2ct.cloud.{folder.name}":
+                    text.add_data([entry, play.get("vars")])
+    return text
+
+
+def differences(folder: Path, settings: frozenset[str]) -> list[str]:
+    """Return what must change in a role's declaration."""
+    role, text = folder.name, with_its_plays(folder)
+    declared = roles.declaration(role)
+    if declared is None:
+        return ["write meta/b2ct.yml"]
+    read = {
+        name
+        for name in text.read
+        if name in settings
+        or (name.startswith(("ansible_", "b2ct_", "vault_")) and not name.startswith(OF_THE_RUN))
+    }
+    hosts = "together" if text.looks_at_others else "others" if text.knows_others else "alone"
+    hosts = APART.get(role, hosts)
+    too_few = ["alone", "others", "together"].index
+    return [
+        *(f"add {name} to reads" for name in sorted(read - roles.inputs(role))),
+        *(f"remove {name} from reads" for name in declared.reads if name not in read),
+        *(f"add {name} to includes" for name in sorted(text.includes - {role, *declared.includes})),
+        *(f"remove {name} from includes" for name in set(declared.includes) - text.includes),
+        *([f"write hosts: {hosts}"] if too_few(declared.hosts) < too_few(hosts) else []),
+    ]
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_a_role_declares_what_it_does(role: str, settings: frozenset[str]) -> None:
+    assert differences(ROOT / "roles" / role, settings) == [], f"roles/{role}/meta/b2ct.yml"
+
+
+@pytest.fixture
+def wpad(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Return a copy of a role, which b2ct reads in its place."""
+    roles.arguments()
+    monkeypatch.setattr(roles, "collection_folder", lambda _: tmp_path)
+    roles.declaration.cache_clear()
+    yield shutil.copytree(ROOT / "roles" / "wpad", tmp_path / "wpad")
+    roles.declaration.cache_clear()
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "expected"),
+    [
+        ("templates/x.j2", "{% if squid_port %}{% endif %}", "add squid_port to reads"),
+        ("tasks/x.yml", "- when: [b2ct_domain | length]", "add b2ct_domain to reads"),
+        ("vars/x.yml", "x: \"{{ lookup('vars', 'tls_days') }}\"", "add tls_days to reads"),
+        ("vars/x.yml", 'x: "{{ hostvars[inventory_hostname].tls_days }}"', "add tls_days to reads"),
+        ("tasks/x.yml", "- include_role: {name: b2ct.cloud.tls}", "add tls to includes"),
+        ("tasks/x.yml", "- delegate_to: other", "write hosts: others"),
+        ("handlers/x.yml", "- when: hostvars[item].up", "write hosts: together"),
+        ("meta/b2ct.yml", "{hosts: alone, reads: [tls_days]}", "remove tls_days from reads"),
+        ("tasks/x.yml", "# {{ squid_port }} delegate_to\n- name: Not hostvars or tls_days", None),
+    ],
+)
+def test_a_wrong_declaration_is_found(
+    file: str, text: str, expected: str | None, wpad: Path, settings: frozenset[str]
+) -> None:
+    (wpad / file).parent.mkdir(exist_ok=True)
+    (wpad / file).write_text(text)
+    assert differences(wpad, settings) == ([expected] if expected else [])
+
+
+@pytest.mark.parametrize(
+    ("text", "message", "hint"),
+    [
+        ("{hosts: alone, include: [tls]}", "unknown key 'include'", "'includes'"),
+        ("{hosts: alone, includes: [tsl]}", "unknown role 'tsl'", "'tls'"),
+        ("{hosts: alone, reads: [squid_prot]}", "unknown variable 'squid_prot'", "'squid_port'"),
+        ("{hosts: togehter}", "'alone', 'others' or 'together'", "add-a-service.md"),
+        ("{hosts: alone, reads: squid_port}", "reads: ", "add-a-service.md"),
+        ("reads: []", "hosts: ", "add-a-service.md"),
+        ("", "dictionary", "add-a-service.md"),
+        ("hosts: [", "is not valid YAML", "line"),
+    ],
+)
+def test_a_misspelt_declaration_is_refused(text: str, message: str, hint: str, wpad: Path) -> None:
+    (wpad / "meta" / "b2ct.yml").write_text(text)
+    with pytest.raises(B2ctError) as caught:
+        roles.declaration("wpad")
+    assert caught.value.message.startswith(str(wpad / "meta" / "b2ct.yml"))
+    assert message in caught.value.message
+    assert hint in caught.value.hint
