@@ -14,6 +14,8 @@ from pathlib import Path
 import click
 from click.shell_completion import CompletionItem, split_arg_string
 
+from b2ct.commands._site_path import SitePath
+
 _Values = Callable[[click.Context], Iterable[str]]
 _Completion = Callable[[click.Context, click.Parameter, str], list[CompletionItem]]
 
@@ -41,7 +43,6 @@ def _site_file(ctx: click.Context) -> Path:
     Click does not parse the other arguments while the value of an option is completed. The whole
     command line is in COMP_WORDS, which the shell sets.
     """
-    from b2ct.commands._options import SitePath
     from b2ct.load.site import site_file
 
     if ctx.params.get("site"):

@@ -10,7 +10,6 @@ from email.utils import parsedate_to_datetime
 from pathlib import Path
 
 from b2ct.errors import B2ctError
-from b2ct.media.base import base_id
 from b2ct.model import Release
 from b2ct.render.debian.facts import COMPONENTS, KEYRING
 from b2ct.vendor.catalogue import NetbootEntry, load_catalogue
@@ -67,7 +66,7 @@ def read_archive(release: Release, mirror: str | None = None) -> Archive:
 
 def mirror_address(release: Release, mirror: str | None = None) -> str:
     """Return the given mirror, else this machine's own, else Debian's."""
-    entry = load_catalogue().get(base_id(release))
+    entry = load_catalogue().get(release.base_id)
     assert isinstance(entry, NetbootEntry)
     return archive_address(entry, mirror).rstrip("/")
 

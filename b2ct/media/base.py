@@ -4,15 +4,10 @@ from __future__ import annotations
 
 from b2ct.media.plan import select_nodes
 from b2ct.media.request import MediumRequest
-from b2ct.model import RELEASES, Family, Release, Site
+from b2ct.model import RELEASES, Family, Site
 from b2ct.render import choose_nodes
 from b2ct.vendor.catalogue import BaseKind
 from b2ct.vendor.store import Store
-
-
-def base_id(release: Release) -> str:
-    """Return the catalogue's id of the medium from which a release is installed."""
-    return f"{release.id}-netboot" if release.family is Family.DEBIAN else str(release.id)
 
 
 def choose_base(site: Site, request: MediumRequest, *, kind: str) -> str:
@@ -28,11 +23,11 @@ def choose_base(site: Site, request: MediumRequest, *, kind: str) -> str:
     among = [r for r in RELEASES.values() if kind == "usb" or r.family is Family.EL]
     used = {node.release.id for node in choose_nodes(site, request.nodes or None)}
     asked = used if request.release is None else used & {request.release}
-    here = [r for r in among if r.id in asked and store.by_id(base_id(r)) is not None]
+    here = [r for r in among if r.id in asked and store.by_id(r.base_id) is not None]
     if len(here) == 1:
-        return base_id(here[0])
+        return here[0].base_id
     selection = select_nodes(site, request, among=among)
     vouched = [r for r in store.present() if r.id is None and r.kind is BaseKind.ISO]
     if selection.release.family is Family.EL and len(vouched) == 1:
         return vouched[0].path
-    return base_id(selection.release)
+    return selection.release.base_id

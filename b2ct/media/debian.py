@@ -9,7 +9,6 @@ from __future__ import annotations
 from pathlib import Path
 
 from b2ct.errors import B2ctError
-from b2ct.media.base import base_id
 from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Site
@@ -30,13 +29,13 @@ _GRUB_CONFIG = f"{_INSTALLER}/grub/grub.cfg"
 
 def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> Selection:
     """Return the nodes that a packaged installer installs: those of its own release."""
-    release = next((r.id for r in RELEASES.values() if base_id(r) == base.id), None)
+    release = next((r.id for r in RELEASES.values() if r.base_id == base.id), None)
     if release is None:
         raise B2ctError(f"{base.name} is not an installer of a release that b2ct supports")
     if request.release not in (None, release):
         raise B2ctError(
             f"the base is {base.id}, but --release says {request.release}",
-            f"use --base {base_id(RELEASES[request.release])}",
+            f"use --base {RELEASES[request.release].base_id}",
         )
     if request.everything:
         return select_nodes(site, MediumRequest(everything=True, release=release))
@@ -45,7 +44,7 @@ def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> Sel
         raise B2ctError(
             f"the base is {base.id}, but {selection.nodes[0].name} is installed with "
             f"{selection.release.id}",
-            f"use --base {base_id(selection.release)}",
+            f"use --base {selection.release.base_id}",
         )
     return selection
 

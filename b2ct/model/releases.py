@@ -61,6 +61,11 @@ class Release:
         """The Ansible group of nodes of this release: ``el9``, ``debian12``."""
         return f"{self.family.value}{self.major}"
 
+    @property
+    def base_id(self) -> str:
+        """The catalogue's id of the medium from which it is installed."""
+        return f"{self.id}-netboot" if self.family is Family.DEBIAN else str(self.id)
+
 
 _R = ReleaseId
 _ALMA = "https://repo.almalinux.org/almalinux"
