@@ -10,7 +10,7 @@ import click
 
 from b2ct import __version__
 from b2ct.console import replace_unencodable_text
-from b2ct.errors import B2ctError, ProblemsError
+from b2ct.errors import EXIT_INTERRUPTED, B2ctError, ProblemsError
 from b2ct.gc_tuning import collect_rarely
 from iso_builder.errors import MediaError
 
@@ -44,7 +44,6 @@ COMMANDS: dict[str, str] = {
 }
 
 EXIT_BAD_INPUT = 2
-EXIT_INTERRUPTED = 130
 
 
 class LazyGroup(click.Group):

@@ -8,6 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+#: The exit code after Ctrl-C.
+EXIT_INTERRUPTED = 130
+
 
 class B2ctError(Exception):
     """A single error. ``hint`` says what the admin can do about it."""

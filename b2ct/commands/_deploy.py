@@ -14,7 +14,6 @@ from typing import IO
 
 import click
 
-from b2ct.cli import EXIT_INTERRUPTED
 from b2ct.cloud.images import fetch_image, images_in_cloud, missing_images
 from b2ct.collection.stages import PRECHECK
 from b2ct.console import ProgressPrinter
@@ -22,7 +21,7 @@ from b2ct.deploy import lock, playbook, site_lock, state
 from b2ct.deploy.receipts import Receipts, failed_checks, key_from, reasons
 from b2ct.deploy.run import Runner, StageEnd, View
 from b2ct.deploy.view import view as view_for
-from b2ct.errors import B2ctError, Problem, ProblemsError
+from b2ct.errors import EXIT_INTERRUPTED, B2ctError, Problem, ProblemsError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.model import Role
 from b2ct.model.cloud import WORKER_IMAGE

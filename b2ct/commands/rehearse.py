@@ -113,8 +113,7 @@ def command(
 
 def _run(words: list[str]) -> int:
     """Run another command of b2ct, and return its exit code."""
-    from b2ct.cli import main
-
+    main = click.get_current_context().find_root().command
     click.echo(f"\n$ {shlex.join(['b2ct', *words])}", err=True)
     code = main.main(words, standalone_mode=False)
     return code if isinstance(code, int) else 0

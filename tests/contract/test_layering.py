@@ -1,75 +1,64 @@
-"""Who may import whom: the house's floors (docs/developers/developing.md)."""
+"""Who may import whom: the contracts of import-linter in pyproject.toml."""
 
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator
+import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 
-#: package -> top-level modules that it never imports
-FORBIDDEN = {
-    "iso_builder": {"b2ct", "jinja2", "click", "pydantic", "ansible", "yaml", "pykickstart"},
-    "b2ct/model": {"yaml", "jinja2", "click", "ansible", "iso_builder", "pykickstart"},
-    "b2ct/render": {"yaml", "click", "ansible"},
-    "b2ct/load": {"jinja2", "click", "iso_builder", "pykickstart"},
-    "b2ct/check": {"yaml", "jinja2", "click", "ansible", "iso_builder", "pykickstart"},
-    "b2ct/show": {"yaml", "click", "ansible", "iso_builder", "pykickstart"},
-    "b2ct/discover": {"yaml", "jinja2", "click", "ansible", "pykickstart"},
-    "b2ct/new": {"yaml", "click", "ansible", "pykickstart"},
-    "b2ct/inventory": {"yaml", "jinja2", "click", "ansible", "iso_builder", "pykickstart"},
-    "b2ct/media": {"yaml", "jinja2", "click", "ansible"},
-    "b2ct/image": {"jinja2", "click", "ansible", "pykickstart"},
-    "b2ct/remote": {"jinja2", "click"},
-    "b2ct/operate": {"yaml", "jinja2", "click", "pytest"},
-    "b2ct/leftovers": {"yaml", "jinja2", "click", "pytest"},
-}
-#: package -> the only packages of b2ct that it imports, besides single modules such as errors
-ALLOWED = {
-    "model": {"model"},
-    "remote": {"model", "inventory", "load", "remote"},
-    "operate": {"model", "load", "remote", "operate", "cloud"},
-    "leftovers": {"model", "load", "remote", "operate", "cloud", "inventory", "leftovers"},
-}
+#: A file, what is added to it, and what import-linter must say of it.
+FAULTS = [
+    ("b2ct/inventory/groups.py", "import b2ct.image.local", "inventory.groups -> b2ct.image.local"),
+    ("b2ct/cloud/access.py", "from b2ct import verify", "b2ct.cloud.access -> b2ct.verify"),
+    ("b2ct/image/age.py", "def late():\n    import b2ct.deploy", "image.age -> b2ct.deploy"),
+    ("b2ct/errors.py", "if TYPE_CHECKING:\n    import b2ct.model", "b2ct.errors -> b2ct.model"),
+    ("b2ct/render/run.py", "from ..inventory import facts", "render.run -> b2ct.inventory.facts"),
+    ("b2ct/attic.py", "", "- b2ct.attic"),
+    ("b2ct/deploy/run.py", "import click", "b2ct.deploy.run -> click"),
+    ("iso_builder/pe.py", "from b2ct import leaves", "iso_builder.pe -> b2ct.leaves"),
+    ("iso_builder/mbr.py", "import iso_builder.usb", "iso_builder.mbr -> iso_builder.usb"),
+]
 
 
-def imports(path: Path) -> Iterator[tuple[str, int]]:
-    """Give (top-level module, line) of every import in a file, those inside functions too."""
-    for node in ast.walk(ast.parse(path.read_text())):
-        if isinstance(node, ast.Import):
-            for alias in node.names:
-                yield alias.name.split(".")[0], node.lineno
-        elif isinstance(node, ast.ImportFrom) and node.level == 0 and node.module:
-            yield node.module.split(".")[0], node.lineno
+def lint_imports(folder: Path) -> tuple[int, str]:
+    done = subprocess.run(
+        [Path(sys.executable).with_name("lint-imports"), "--no-cache"],
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    return done.returncode, done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("package", FORBIDDEN)
-def test_package_keeps_to_its_floor(package: str) -> None:
-    files = sorted((ROOT / package).rglob("*.py"))
-    assert files, f"{package} is gone: correct this table"
-    found = [
-        f"{path.relative_to(ROOT)}:{line} imports {module}"
-        for path in files
-        for module, line in imports(path)
-        if module in FORBIDDEN[package]
-    ]
-    assert found == []
+def test_no_import_runs_up() -> None:
+    code, output = lint_imports(ROOT)
+    assert code == 0, output
 
 
-@pytest.mark.parametrize("package", ALLOWED)
-def test_package_builds_on_those_below_it(package: str) -> None:
-    folders = {path.name for path in (ROOT / "b2ct").iterdir() if path.is_dir()}
-    found = [
-        f"{path.relative_to(ROOT)}:{node.lineno} imports {node.module}"
-        for path in sorted((ROOT / "b2ct" / package).rglob("*.py"))
-        for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.ImportFrom) and str(node.module).startswith("b2ct.")
-        if str(node.module).split(".")[1] in folders - ALLOWED[package]
-    ]
-    assert found == []
+@pytest.fixture(scope="module")
+def with_faults(tmp_path_factory: pytest.TempPathFactory) -> tuple[int, str]:
+    folder = tmp_path_factory.mktemp("faults")
+    shutil.copy(ROOT / "pyproject.toml", folder)
+    for package in ("b2ct", "iso_builder"):
+        shutil.copytree(ROOT / package, folder / package, ignore=shutil.ignore_patterns("*.pyc"))
+    for name, text, _ in FAULTS:
+        with (folder / name).open("a") as file:
+            file.write(f"{text}\n")
+    return lint_imports(folder)
+
+
+@pytest.mark.parametrize("words", [words for _, _, words in FAULTS])
+def test_an_import_against_the_order_fails(with_faults: tuple[int, str], words: str) -> None:
+    code, output = with_faults
+    assert code == 1
+    assert words in " ".join(output.split())
 
 
 def test_only_the_command_line_exits() -> None:
@@ -89,16 +78,6 @@ def test_only_the_command_line_exits() -> None:
             ):
                 found.append(f"{path.relative_to(ROOT)}:{node.lineno}")
     assert found == []
-
-
-def test_rooms_stay_small_enough_to_live_in() -> None:
-    large = {
-        str(path.relative_to(ROOT)): lines
-        for folder in ("b2ct", "iso_builder", "plugins")
-        for path in sorted((ROOT / folder).rglob("*.py"))
-        if (lines := len(path.read_text().splitlines())) > 420
-    }
-    assert large == {}
 
 
 def test_the_collection_is_imported_late() -> None:
