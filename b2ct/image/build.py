@@ -13,11 +13,18 @@ from b2ct.errors import B2ctError
 from b2ct.image.archive import Archive, read_archive
 from b2ct.image.bootstrap import bootstrap, demand_programs, demand_room, workplace
 from b2ct.image.sharing.revocations import refuse_revoked
-from b2ct.image.store import Image, Kind, Manifest, images, images_folder, main_file, store
+from b2ct.image.store import (
+    Image,
+    Kind,
+    Manifest,
+    images,
+    locked_images,
+    main_file,
+    store,
+)
 from b2ct.image.vulnerabilities import write_report
 from b2ct.model import Release
 from b2ct.vendor.checksums import sha256_of
-from b2ct.vendor.store import disk_errors, locked
 from iso_builder.progress import Progress
 
 #: Disk space in bytes for the unpacked system during the build.
@@ -103,15 +110,11 @@ def build(
     :param up_to_date: accept only an image from this state of the archive.
     :raises B2ctError: a program or disk space is missing, or a package cannot be installed.
     """
-    folder = images_folder()
-    with disk_errors(folder):
-        folder.mkdir(parents=True, exist_ok=True)
-        # Another run may be building the same image, and use it from then on.
-        with locked(folder / ".lock"):
-            found = existing(recipe, archive if up_to_date else None)
-            if found is not None and is_sound(found):
-                return found
-            return _build(recipe, archive, folder, progress)
+    with locked_images() as folder:
+        found = existing(recipe, archive if up_to_date else None)
+        if found is not None and is_sound(found):
+            return found
+        return _build(recipe, archive, folder, progress)
 
 
 def is_sound(image: Image) -> bool:

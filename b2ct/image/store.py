@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
@@ -13,7 +14,7 @@ from pydantic import TypeAdapter, ValidationError
 from b2ct.errors import B2ctError
 from b2ct.model import Release
 from b2ct.vendor.checksums import sha256_of
-from b2ct.vendor.store import Store
+from b2ct.vendor.store import Store, disk_errors, locked
 from iso_builder.formats import refuse_newer
 from iso_builder.progress import Progress, silent
 
@@ -22,8 +23,6 @@ SYSTEM = "system.squashfs"
 ARCHIVE = "system.tar.gz"
 #: The disk of virtual machines.
 DISK = "disk.qcow2"
-#: Files beside the system, which start the installation from a key.
-STARTERS = ("vmlinuz", "initrd.img", "shimx64.efi", "grubx64.efi")
 MANIFEST = "manifest.json"
 
 
@@ -122,6 +121,16 @@ class Image:
 def images_folder() -> Path:
     """Return the folder of system images, which is in the store of base media."""
     return Store().root / "images"
+
+
+@contextmanager
+def locked_images(lock: str = ".lock") -> Iterator[Path]:
+    """Make the folder of images, and lock it: another run may be making the same image."""
+    folder = images_folder()
+    with disk_errors(folder):
+        folder.mkdir(parents=True, exist_ok=True)
+        with locked(folder / lock):
+            yield folder
 
 
 def images() -> tuple[Image, ...]:

@@ -17,7 +17,7 @@ from b2ct.cli import main
 from b2ct.image.archive import read_archive
 from b2ct.image.build import build, ensure
 from b2ct.image.recipe import recipes
-from b2ct.image.store import STARTERS, SYSTEM, Image
+from b2ct.image.store import SYSTEM, Image
 from b2ct.lab.qemu import FASTER
 from b2ct.load import load_site
 from b2ct.media.make import FinishedMedium, make_usb_from_image
@@ -39,6 +39,7 @@ from tests.boot.test_install import (
     machine_spec,
     public,
 )
+from tests.media.starters import STARTERS
 from tests.unit.site_texts import SSH_KEY
 
 pytestmark = pytest.mark.boot

@@ -86,7 +86,7 @@ def verify_iso(iso: Path, product: Product, sha256: str, progress: Progress) -> 
             raise B2ctError(f"SHA256={sha256}: {error}", "copy it from the vendor's list") from None
         entry = None if product.is_rhel else load_catalogue().get_file(product.release.id)
         add_file(iso, entry, given, store, Client(), progress=progress)
-    return resolve_base(str(iso), progress, store)
+    return resolve_base(str(iso), progress)
 
 
 def demand_packages(product: Product, mirror: str) -> None:

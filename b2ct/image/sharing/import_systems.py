@@ -13,11 +13,10 @@ from b2ct.image.build import digest, existing, is_sound
 from b2ct.image.recipe import Recipe, differences, recipes
 from b2ct.image.sharing.folder import Place, read_images, read_list, system_sha256
 from b2ct.image.sharing.revocations import Publisher, publishers, remember
-from b2ct.image.store import Image, Manifest, images_folder, store
+from b2ct.image.store import Image, Manifest, images_folder, locked_images, store
 from b2ct.model import ReleaseId, Site
 from b2ct.vendor.checksums import sha256_of
 from b2ct.vendor.proof import refuse_replay
-from b2ct.vendor.store import disk_errors, locked
 from iso_builder.progress import Progress, silent
 
 #: The folder for images that are not complete yet, which a later run continues.
@@ -63,13 +62,10 @@ def import_images(
 
 @contextmanager
 def importing() -> Iterator[None]:
-    """Lock the store: another run may be building or importing the same image."""
-    folder = images_folder()
-    with disk_errors(folder):
-        folder.mkdir(parents=True, exist_ok=True)
-        with locked(folder / ".lock"):
-            yield
-            shutil.rmtree(folder / _ARRIVING, ignore_errors=True)
+    """Lock the store; after a complete import, remove what is left of unfinished ones."""
+    with locked_images() as folder:
+        yield
+        shutil.rmtree(folder / _ARRIVING, ignore_errors=True)
 
 
 def read_trusted(

@@ -10,10 +10,9 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from b2ct.errors import B2ctError
-from b2ct.image.store import Image, images, images_folder
+from b2ct.image.store import Image, images, images_folder, locked_images
 from b2ct.model import Site
 from b2ct.model.cloud import is_published
-from b2ct.vendor.store import disk_errors, locked
 from iso_builder.atomic import write_atomically
 from iso_builder.formats import refuse_newer
 
@@ -60,19 +59,16 @@ def publishers() -> dict[str, Publisher]:
 
 def remember(key: str, seen: Publisher) -> None:
     """Add what a list of a publisher says to what is known of earlier ones."""
-    folder = images_folder()
-    with disk_errors(folder):
-        folder.mkdir(parents=True, exist_ok=True)
-        with locked(folder / ".publishers.lock"):
-            known = publishers()
-            former = known.get(key, seen)
-            known[key] = replace(
-                seen,
-                signed_at=max(former.signed_at, seen.signed_at),
-                revoked=former.revoked | seen.revoked,
-                read_at=datetime.now(UTC),
-            )
-            write_atomically(_file(), _PUBLISHERS.dump_json(known, indent=1) + b"\n")
+    with locked_images(".publishers.lock"):
+        known = publishers()
+        former = known.get(key, seen)
+        known[key] = replace(
+            seen,
+            signed_at=max(former.signed_at, seen.signed_at),
+            revoked=former.revoked | seen.revoked,
+            read_at=datetime.now(UTC),
+        )
+        write_atomically(_file(), _PUBLISHERS.dump_json(known, indent=1) + b"\n")
 
 
 def revocations() -> dict[str, str]:

@@ -149,7 +149,7 @@ def build_worker(
     return build(recipe, archive, progress), reason
 
 
-def worker_image(site: Site, release: Release | None = None) -> Image:
+def worker_image(site: Site) -> Image:
     """Return the newest image of a site's workers; its file is ``system``, and it has ``sha256``.
 
     One with the CVMFS client precedes one without. An image from before a change of ``site.yml``
@@ -157,9 +157,8 @@ def worker_image(site: Site, release: Release | None = None) -> Image:
 
     :raises B2ctError: there is none.
     """
-    releases = (release,) if release else worker_releases(site)
     for client in (True, False):
-        recipes = [worker_recipe(site, found, client=client) for found in releases]
+        recipes = [worker_recipe(site, found, client=client) for found in worker_releases(site)]
         found = [image for image in map(existing, recipes) if image is not None]
         if found:
             return max(found, key=lambda image: image.manifest.date)

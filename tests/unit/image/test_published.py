@@ -23,10 +23,11 @@ from b2ct.cli import main
 from b2ct.image.build import digest, existing
 from b2ct.image.recipe import Recipe, recipes
 from b2ct.image.sharing.folder import Folder, read_list
-from b2ct.image.store import STARTERS, SYSTEM, Image, Manifest, images_folder, store
+from b2ct.image.store import SYSTEM, Image, Manifest, images_folder, store
 from b2ct.load import load_site
 from b2ct.model import ReleaseId
 from b2ct.vendor import download
+from tests.media.starters import STARTERS
 from tests.unit.vendor.server import WebServer
 from tests.waiting import until
 

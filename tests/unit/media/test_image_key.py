@@ -13,12 +13,13 @@ from b2ct.cli import main
 from b2ct.image import build as build_module
 from b2ct.image.build import digest
 from b2ct.image.recipe import Recipe, recipe
-from b2ct.image.store import STARTERS, SYSTEM, Image, Manifest, images_folder, write_manifest
+from b2ct.image.store import SYSTEM, Image, Manifest, images_folder, write_manifest
 from b2ct.load import load_site
 from b2ct.media import image_key as image_module
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.vendor.checksums import sha256_of
 from iso_builder.keyinspect import inspect_key, read_key_folder
+from tests.media.starters import STARTERS
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"
 KEY = b"-----BEGIN PGP PUBLIC KEY BLOCK-----"
