@@ -45,13 +45,12 @@ _QUOTING: Final = ("the tag ", "a space is missing")
 
 @dataclass(frozen=True)
 class Secrets:
-    """The decrypted secrets of a site. Its ``repr`` shows none of them."""
+    """The decrypted passwords of a site's logins. Its ``repr`` shows none of them."""
 
     site_name: str
     root_password: SecretStr | None = None
     admin_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
     bootloader_password: SecretStr | None = None
-    others: tuple[SecretStr, ...] = ()
 
     def hashed(self, account: str) -> str | None:
         """Return the sha512-crypt hash of an account's password; None if it has none.
@@ -73,12 +72,6 @@ class Secrets:
             return None
         return grub_pbkdf2(self.bootloader_password.get_secret_value(), self.site_name)
 
-    def plaintexts(self) -> tuple[str, ...]:
-        """Return every secret text of the vault, to search output for leaked secrets."""
-        known = (self.root_password, self.bootloader_password, *self.admin_passwords.values())
-        texts = [secret.get_secret_value() for secret in (*known, *self.others) if secret]
-        return tuple(dict.fromkeys(texts))
-
 
 def check_vault(
     folder: Path, site: Site | None, options: VaultOptions | None = None
@@ -91,9 +84,8 @@ def check_vault(
     :raises B2ctError: it cannot be read.
     """
     file = folder / VAULT_FILE
-    try:
-        raw = file.read_bytes()
-    except FileNotFoundError:
+    raw = _read(file)
+    if raw is None:
         needed = needed_secrets(site) if site is not None else ()
         lacking = [need.name for need in needed if not _may_stand_elsewhere(need, folder)]
         message = "does not exist, so root and the admins have no passwords"
@@ -101,8 +93,6 @@ def check_vault(
             message += f", and b2ct deploy will need {' and '.join(lacking)}"
         hint = f"install media can be made without it; create it with: b2ct vault create {file}"
         return (Note(str(file), 0, message, hint),)
-    except OSError as error:
-        raise B2ctError(f"cannot read {file}: {error.strerror}", "check its permissions") from None
     if not raw.lstrip().startswith(_HEADER) and b"!vault" not in raw:
         _document(raw, file, VaultOptions(), None)  # raises: it is not encrypted
         return ()
@@ -207,13 +197,19 @@ def load_secrets(folder: Path, site: Site, options: VaultOptions | None = None) 
     if not folder.is_dir():
         folder = folder.parent
     file = folder / VAULT_FILE
-    try:
-        raw = file.read_bytes()
-    except FileNotFoundError:
+    raw = _read(file)
+    if raw is None:
         return Secrets(site.site.name)
+    return _secrets(_document(raw, file, options or VaultOptions(), site), site)
+
+
+def _read(file: Path) -> bytes | None:
+    try:
+        return file.read_bytes()
+    except FileNotFoundError:
+        return None
     except OSError as error:
         raise B2ctError(f"cannot read {file}: {error.strerror}", "check its permissions") from None
-    return _secrets(_document(raw, file, options or VaultOptions(), site), site)
 
 
 def _document(raw: bytes, file: Path, options: VaultOptions, site: Site | None) -> Document:
@@ -345,13 +341,7 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
         raise ProblemsError(reader.problems)
     if notes is not None:
         notes += reader.notes
-    others = tuple(
-        SecretStr(text)
-        for name, value in data.items()
-        if name not in (ROOT, ADMINS, BOOTLOADER)
-        for text in _texts(value)
-    )
-    return Secrets(site.site.name, root, admins, bootloader, others)
+    return Secrets(site.site.name, root, admins, bootloader)
 
 
 def _admin_passwords(section: Any, site: Site, reader: _Reader) -> dict[str, SecretStr]:  # noqa: ANN401

@@ -18,6 +18,7 @@ from b2ct.load import Secrets, VaultOptions, check_vault, load_secrets, load_sit
 from b2ct.load.hashing import grub_pbkdf2
 from tests.unit.site_texts import BASE
 from tests.unit.test_inventory import ansible
+from tests.vaults import vault_texts
 
 PASSWORD = "correct horse"
 CLEAR = """\
@@ -65,13 +66,18 @@ def refused(site: Path, content: bytes | str, options: VaultOptions | None = Non
     return f"{caught.value.message}; {caught.value.hint}"
 
 
+def passwords(secrets: Secrets) -> tuple[str, ...]:
+    """Return the different passwords that were read."""
+    read = (secrets.root_password, secrets.bootloader_password, *secrets.admin_passwords.values())
+    return tuple(dict.fromkeys(one.get_secret_value() for one in read if one))
+
+
 def test_whole_file(site: Path) -> None:
     secrets = load(site, encrypted(CLEAR))
-    assert set(secrets.plaintexts()) == {
+    assert set(passwords(secrets)) == {
         "the-root-password",
         "the-password-of-ada",
         "the-boot-password",
-        "the-cloud-password",
     }
     for account, password in (("root", "the-root-password"), ("ada", "the-password-of-ada")):
         hashed = secrets.hashed(account)
@@ -79,7 +85,7 @@ def test_whole_file(site: Path) -> None:
         assert sha512_crypt.verify(password, hashed)
     assert secrets.hashed("bob") is None
     assert str(secrets.bootloader_hash()).startswith("grub.pbkdf2.sha512.10000.")
-    for text in secrets.plaintexts():
+    for text in passwords(secrets):
         assert text not in repr(secrets)
 
 
@@ -87,14 +93,14 @@ def test_inline_values(site: Path) -> None:
     root, ada = "not a common one", "nor this one"
     text = f"vault_root_password: {inline(root)}\nvault_admin_passwords:\n  ada: {inline(ada)}\n"
     secrets = load(site, text)
-    assert secrets.plaintexts() == (root, ada)
+    assert passwords(secrets) == (root, ada)
 
 
 def test_no_vault_means_no_passwords(site: Path) -> None:
     secrets = load_secrets(site / "site.yml", load_site(site))
     assert secrets.hashed("root") is None
     assert secrets.bootloader_hash() is None
-    assert secrets.plaintexts() == ()
+    assert passwords(secrets) == ()
 
 
 def test_hashes_are_the_same_each_time_and_differ_by_account_and_site() -> None:
@@ -149,7 +155,7 @@ def test_ansible_cfg_names_the_password_file(site: Path) -> None:
     code = (
         "import sys; sys.path.insert(0, sys.argv[2]); from pathlib import Path;"
         "from b2ct.load import load_secrets, load_site;"
-        "p = Path(sys.argv[1]); print(len(load_secrets(p, load_site(p)).plaintexts()))"
+        "p = Path(sys.argv[1]); print(len(load_secrets(p, load_site(p)).admin_passwords))"
     )
     root = str(Path(__file__).parents[2])
     done = subprocess.run(
@@ -159,7 +165,7 @@ def test_ansible_cfg_names_the_password_file(site: Path) -> None:
         text=True,
         check=True,
     )
-    assert done.stdout.strip() == "4"
+    assert done.stdout.strip() == "1"
 
 
 def test_a_later_password_may_fit(site: Path) -> None:
@@ -220,7 +226,7 @@ def test_the_example_vault_opens_with_the_example_password() -> None:
     secrets = load_secrets(EXAMPLE, load_site(EXAMPLE), options)
     assert secrets.hashed("root") is not None
     assert secrets.hashed("ada") is not None
-    assert all(len(text) >= 16 for text in secrets.plaintexts())
+    assert all(len(text) >= 16 for text in vault_texts(EXAMPLE, EXAMPLE / "vault-password.example"))
 
 
 def _checked(site: Path, text: str) -> str:
@@ -244,7 +250,7 @@ def _checked(site: Path, text: str) -> str:
     ],
 )
 def test_a_weak_password_of_a_login_works_and_gets_a_note(text: str, told: str, site: Path) -> None:
-    assert len(load(site, encrypted(text)).plaintexts()) == 1
+    assert len(passwords(load(site, encrypted(text)))) == 1
     options = VaultOptions(password_files=(str(site / "password"),))
     notes = "\n".join(map(str, check_vault(site, load_site(site), options)))
     assert told in notes
@@ -306,7 +312,7 @@ TYPED = ("01234567", "1e500000", "12:30:45", "1_000_000", "2024-01-01", "2024-99
 def test_a_password_is_its_text(site: Path, typed: str) -> None:
     text = f"vault_root_password: &p {typed} # é\nvault_admin_passwords: {{ada: *p}}\n"
     secrets = load(site, encrypted(text))
-    assert secrets.plaintexts() == (typed,)
+    assert passwords(secrets) == (typed,)
     assert secrets.admin_passwords["ada"].get_secret_value() == typed
 
 

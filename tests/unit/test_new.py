@@ -17,6 +17,7 @@ from b2ct.model import Disk
 from b2ct.model.cloud_resolved import bridge_of, virtual_networks
 from b2ct.new import read_defaults
 from tests.unit.site_texts import SSH_KEY
+from tests.vaults import vault_texts
 from tests.waiting import FAR_S
 
 
@@ -223,9 +224,10 @@ def test_it_writes_an_encrypted_vault_when_it_can(surroundings: Path) -> None:
     assert (folder / "vault.yml").read_bytes().startswith(b"$ANSIBLE_VAULT;")
     options = VaultOptions(password_files=("password",))
     secrets = load_secrets(folder, load_site(folder), options)
-    assert len(set(secrets.plaintexts())) == 5
+    texts = vault_texts(folder, Path("password"))
+    assert len(texts) == 5
     assert secrets.hashed("ada")
-    for text in secrets.plaintexts():
+    for text in texts:
         assert len(text) > 30
         assert text not in done.output + (folder / "site.yml").read_text()
 

@@ -12,8 +12,8 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.load import load_secrets, load_site
 from tests.media.bases import make_base
+from tests.vaults import vault_texts
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "inventories/example"
 CRYPT = rb"\$6\$[./0-9A-Za-z$=]+"
@@ -21,10 +21,7 @@ CRYPT = rb"\$6\$[./0-9A-Za-z$=]+"
 
 @pytest.fixture(scope="module")
 def plaintexts() -> list[bytes]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("B2CT_VAULT_PASSWORD_FILE", str(EXAMPLE / "vault-password.example"))
-        secrets = load_secrets(EXAMPLE, load_site(EXAMPLE))
-    found = [text.encode() for text in secrets.plaintexts()]
+    found = [text.encode() for text in vault_texts(EXAMPLE, EXAMPLE / "vault-password.example")]
     assert len(found) >= 2, "the example's vault holds the passwords of root and of an admin"
     assert all(len(text) >= 8 for text in found), "a short one would be found by chance"
     # The password of the vault itself is as secret.

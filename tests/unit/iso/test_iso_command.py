@@ -12,6 +12,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from tests.media.bases import cached_base
+from tests.vaults import vault_texts
 
 ROOT = Path(__file__).resolve().parents[3]
 SITE = ROOT / "inventories/example"
@@ -138,11 +139,8 @@ def test_a_base_of_another_release_is_refused(base, tmp_path):
 
 
 def test_no_plaintext_of_the_vault_is_on_the_iso(site_iso):
-    from b2ct.load import VaultOptions, load_secrets, load_site
-
-    options = VaultOptions((), (str(SITE / "vault-password.example"),), False)
-    secrets = load_secrets(SITE, load_site(SITE), options)
+    texts = vault_texts(SITE, SITE / "vault-password.example")
     raw = site_iso.read_bytes()
-    assert secrets.plaintexts()
-    for text in secrets.plaintexts():
+    assert texts
+    for text in texts:
         assert text.encode() not in raw

@@ -1,0 +1,18 @@
+"""The secret texts of a vault, for tests that search for leaked ones."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import yaml
+
+from b2ct.leaves import leaves
+from b2ct.load import VAULT_FILE, Vault, VaultOptions
+
+
+def vault_texts(folder: Path, password_file: Path) -> set[str]:
+    """Return every text of a site's vault.yml, which is encrypted as a whole."""
+    file = folder / VAULT_FILE
+    vault = Vault(VaultOptions(password_files=(str(password_file),)), file)
+    values = leaves(yaml.safe_load(vault.decrypt(file.read_bytes())))
+    return {value for value in values if isinstance(value, str)}
