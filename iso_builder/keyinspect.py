@@ -163,13 +163,11 @@ class _Volume:
     """The FAT volume at ``start`` of an image."""
 
     def __init__(self, image: Path, start: int) -> None:
-        self._image = image
         self._drive = f"{image}@@{start}"
         with image.open("rb") as handle:
             handle.seek(start)
-            self._boot = handle.read(_SECTOR)
-            handle.seek(start)
             reserved = handle.read(8 * _SECTOR)
+        self._boot = reserved[:_SECTOR]
         if len(self._boot) < _SECTOR or self._boot[510:] != b"\x55\xaa":
             raise MediaError(f"{image}: the partition has no FAT boot sector")
         fat_sectors16 = struct.unpack_from("<H", self._boot, 22)[0]

@@ -42,7 +42,9 @@ def _title_problem(title: str) -> str:
     return ""
 
 
-def _entry_problems(entry: BootEntry, there: Container[str]) -> Iterator[str]:
+def _entry_problems(
+    entry: BootEntry, added: Container[str], existing: Container[str]
+) -> Iterator[str]:
     name = f"entry {entry.ident!r}"
     if not _IDENT.fullmatch(entry.ident):
         yield f"{name}: an ident has only a-z, 0-9 and -"
@@ -54,13 +56,13 @@ def _entry_problems(entry: BootEntry, there: Container[str]) -> Iterator[str]:
     for path in [*paths, *entry.initrds]:
         if problem := _path_problem(path):
             yield f"{name}: {path!r} {problem}"
-        elif path not in there:
+        elif path not in added and path not in existing:
             yield f"{name}: {path} is not among the files of the medium"
     if not _ARGUMENTS.fullmatch(entry.arguments):
-        odd = re.sub(r"\\x[0-9A-Fa-f]{2}", "", entry.arguments)
-        wrong = sorted({c for c in odd if not _ARGUMENTS.fullmatch(c)})
-        spelt = " ".join(repr(character) for character in wrong)
-        yield f"{name}: the boot loaders would not pass these characters of the arguments: {spelt}"
+        unescaped = re.sub(r"\\x[0-9A-Fa-f]{2}", "", entry.arguments)
+        wrong = sorted({c for c in unescaped if not _ARGUMENTS.fullmatch(c)})
+        shown = " ".join(repr(character) for character in wrong)
+        yield f"{name}: the boot loaders would not pass these characters of the arguments: {shown}"
 
 
 def plan_problems(plan: MediaPlan, existing: Container[str] = ()) -> list[str]:
@@ -94,12 +96,8 @@ def plan_problems(plan: MediaPlan, existing: Container[str] = ()) -> list[str]:
         elif path in existing:
             problems.append(f"the file {path} is already on the base medium")
 
-    class _There:
-        def __contains__(self, path: object) -> bool:
-            return path in plan.files or path in existing
-
     for entry in plan.entries:
-        problems += _entry_problems(entry, _There())
+        problems += _entry_problems(entry, plan.files, existing)
     return problems
 
 

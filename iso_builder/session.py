@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from iso_builder.copying import write_all
 from iso_builder.errors import MediaError
 from iso_builder.image import SECTOR, Extent
 from iso_builder.partitions import EFI_SYSTEM
@@ -114,6 +115,4 @@ def write_files(part: int, volume: Volume, contents: Mapping[str, bytes]) -> Non
         if offset in taken:
             raise MediaError(f"xorriso gave {path} the place of another file")
         taken.add(offset)
-        written = os.pwrite(part, content, offset)
-        while written < len(content):
-            written += os.pwrite(part, content[written:], offset + written)
+        write_all(part, content, offset)

@@ -32,18 +32,18 @@ _LEAST: Final = 1 << 30
 _WIDEST: Final = {4: 8, 6: 24}
 
 
-def room(volumes: Mapping[str, Volume], folder: str) -> tuple[str, str, int | None, int]:
-    """Return where squid's cache is: volume, mount point, size (None: rest), usable per cent."""
-    best, mount, size = "", "", None
-    for name, volume in volumes.items():
+def _room(volumes: Mapping[str, Volume], folder: str) -> tuple[str, int | None, int]:
+    """Return where squid's cache is: mount point, size (None: rest), usable per cent."""
+    mount, size = "", None
+    for volume in volumes.values():
         here = volume.mount
         if here is None or not f"{folder}/".startswith(here.rstrip("/") + "/"):
             continue
         if len(here) > len(mount):
-            best, mount = name, here
+            mount = here
             size = volume.size if isinstance(volume.size, int) else None
     share = _SYSTEM_SHARE if mount in _SYSTEM else _OWN_SHARE
-    return best, mount, size, round(share * 100)
+    return mount, size, round(share * 100)
 
 
 def size(report: Report) -> None:
@@ -59,7 +59,7 @@ def size(report: Report) -> None:
     folder = _FOLDERS[report.site.squid.flavour]
     for name in report.site.with_role(Role.CACHE):
         node = report.site.nodes[name]
-        _, mount, volume, percent = room(merged_hardware(report.site, node).volumes, folder)
+        mount, volume, percent = _room(merged_hardware(report.site, node).volumes, folder)
         if volume is None:
             continue
         most = volume * percent // 100

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Interface, IPv6Interface
-
 from b2ct.check.named import check_names, with_paths
 from b2ct.check.report import Report, short_list
-from b2ct.model import Link, Role, Site
+from b2ct.model import Role, Site
 from b2ct.yaml_path import YamlPath
 
 _NODES: YamlPath = ("cluster", "nodes")
@@ -161,8 +159,4 @@ def _known(site: Site) -> list[str]:
 
 def _has_fixed(site: Site, name: str, network: str) -> bool:
     link = site.resolved[name].link_on(network)
-    return link is not None and _address(link)
-
-
-def _address(link: Link) -> bool:
-    return any(isinstance(side, IPv4Interface | IPv6Interface) for side in (link.ipv4, link.ipv6))
+    return link is not None and bool(link.fixed)

@@ -56,11 +56,10 @@ def targets(report: Report) -> None:
     site = report.site
     owners: dict[str, str] = {}
     own = {
-        str(side.ip): node.name
+        address: node.name
         for node in site.resolved.values()
         for link in node.links
-        for side in (link.ipv4, link.ipv6)
-        if side is not None and not isinstance(side, str)
+        for address in link.fixed
     }
     for name, node in site.resolved.items():
         for position, device in enumerate(node.fence):

@@ -159,12 +159,11 @@ def gate(report: Report) -> None:
 def _own_hosts(site: Site) -> set[str]:
     """Return the names and addresses that lead to a control node."""
     nodes = [node for node in site.resolved.values() if Role.CONTROL in node.roles]
-    sides = [side for node in nodes for link in node.links for side in (link.ipv4, link.ipv6)]
     found = front_end_pair(site)
     return {
         *site.opennebula.names,
         *(name for node in nodes for name in (node.name, node.fqdn)),
-        *(str(side.ip) for side in sides if side is not None and not isinstance(side, str)),
+        *(address for node in nodes for link in node.links for address in link.fixed),
         *([str(found.address.ip)] if found else []),
     }
 

@@ -58,6 +58,11 @@ class Link:
         )
 
     @property
+    def fixed(self) -> tuple[str, ...]:
+        """The addresses that the site file gives the node here, IPv4 first."""
+        return tuple(str(ip.ip) for ip in (self.ipv4, self.ipv6) if ip and not isinstance(ip, str))
+
+    @property
     def has_route(self) -> bool:
         """Whether the node can have its default route over IPv4 here."""
         if self.ipv4 == "dhcp":
@@ -116,9 +121,7 @@ class ResolvedNode:
     def service_address(self) -> str:
         """The fixed address on the service network; empty without one."""
         link = self.service_link
-        sides = (link.ipv4, link.ipv6) if link is not None else ()
-        fixed = (str(side.ip) for side in sides if isinstance(side, IPv4Interface | IPv6Interface))
-        return next(fixed, "")
+        return link.fixed[0] if link is not None and link.fixed else ""
 
     @property
     def address(self) -> str:

@@ -152,12 +152,10 @@ def drill(
     progress: Progress,
     *,
     limit_s: float = LIMIT_S,
-    comes_back: bool = True,
 ) -> DrillReport:
-    """Run one drill.
+    """Run one drill, and wait until the pair is healthy again.
 
     :param disrupt: takes the active node down; see :func:`disruption_of`.
-    :param comes_back: whether to wait until the pair is healthy again.
     :raises B2ctError: the pair is not ready, or the services did not come back.
     """
     active, standby = refuse_unless_ready(status(nodes), None)
@@ -188,7 +186,7 @@ def drill(
     answers = [when for when in recorder.answered if last < when <= first]
     if answers:
         phases["address answers"] = answers[-1] - last
-    returned = _wait_for_return(nodes, begun, progress) if comes_back else None
+    returned = _wait_for_return(nodes, begun, progress)
     return DrillReport(
         kind=kind,
         source=active.name,

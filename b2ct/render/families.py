@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 from typing import Protocol, cast
 
-from b2ct.errors import B2ctError, Problem
+from b2ct.errors import Problem
 from b2ct.model import Family, Release, ResolvedNode, Site
 from b2ct.render.rendered import Hashes, Rendered
 
@@ -29,10 +29,4 @@ _MODULES = {Family.EL: "b2ct.render.el", Family.DEBIAN: "b2ct.render.debian"}
 
 def installer(release: Release) -> Installer:
     """Return the module for the installer of ``release``."""
-    name = _MODULES[release.family]
-    try:
-        return cast(Installer, importlib.import_module(name))
-    except ModuleNotFoundError as error:
-        if error.name != name:
-            raise
-        raise B2ctError(f"{release.title}: this version of b2ct writes no answer file") from None
+    return cast(Installer, importlib.import_module(_MODULES[release.family]))

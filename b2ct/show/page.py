@@ -30,12 +30,16 @@ class Layout:
         return sum(part.size for part in self.slices)
 
 
+def page_template(package: str) -> jinja2.Template:
+    """Return the page.html.j2 of a package; it escapes all values."""
+    return jinja2.Environment(
+        autoescape=True, undefined=jinja2.StrictUndefined, trim_blocks=True, lstrip_blocks=True
+    ).from_string(resources.files(package).joinpath("page.html.j2").read_text("utf-8"))
+
+
 def html(picture: Picture) -> str:
     """Return the page; it is self-contained and loads nothing."""
-    template = jinja2.Environment(
-        autoescape=True, undefined=jinja2.StrictUndefined, trim_blocks=True, lstrip_blocks=True
-    ).from_string(resources.files("b2ct.show").joinpath("page.html.j2").read_text("utf-8"))
-    return template.render(
+    return page_template("b2ct.show").render(
         picture=picture, drawing=svg(picture, titled=False), layouts=_layouts(picture.rows)
     )
 

@@ -5,17 +5,15 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Iterator, Sequence
 from html import escape
-from importlib import resources
 from pathlib import Path
 from typing import Final
-
-import jinja2
 
 from b2ct.cloud.trial.report import Step
 from b2ct.console import human_time
 from b2ct.errors import B2ctError
 from b2ct.model import Site
 from b2ct.show import picture, svg
+from b2ct.show.page import page_template
 from b2ct.verify.model import Check, HostResult, Outcome, Report
 from iso_builder.atomic import atomic_output
 
@@ -41,10 +39,7 @@ _VERDICTS: Final = {
 
 def html(report: Report, site: Site) -> str:
     """Return the page."""
-    template = jinja2.Environment(
-        autoescape=True, undefined=jinja2.StrictUndefined, trim_blocks=True, lstrip_blocks=True
-    ).from_string(resources.files("b2ct.verify").joinpath("page.html.j2").read_text("utf-8"))
-    return template.render(
+    return page_template("b2ct.verify").render(
         report=report,
         picture=picture(site),
         networks=svg(picture(site), titled=False),

@@ -134,14 +134,7 @@ def hosts(site: Site, name: str, addresses: Iterable[str]) -> TargetFile:
 
 def node_addresses(node: ResolvedNode) -> tuple[str, ...]:
     """Give the fixed addresses that a node's name leads to."""
-    link = node.service_link
-    if link is None:
-        return ()
-    return tuple(
-        str(address.ip)
-        for address in (link.ipv4, link.ipv6)
-        if address is not None and not isinstance(address, str)
-    )
+    return node.service_link.fixed if node.service_link else ()
 
 
 def profile_network_files(machine: UnknownMachine) -> tuple[TargetFile, ...]:

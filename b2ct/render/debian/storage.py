@@ -148,6 +148,6 @@ def _volume(name: str, volume: Volume) -> _Line:
         return _Line(mb, "linux-swap", (*words, "method{ swap }", "format{ }"))
     if volume.mount is None:
         raise B2ctError(f"volume {name} has no mount point", "give it one below mount:")
-    kind = volume.filesystem.value if volume.filesystem else FILE_SYSTEM
+    kind = _format(volume)
     words += ["method{ format }", "format{ }", "use_filesystem{ }", f"filesystem{{ {kind} }}"]
     return _Line(mb, kind, (*words, f"mountpoint{{ {volume.mount} }}"))

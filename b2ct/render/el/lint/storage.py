@@ -35,12 +35,12 @@ def problems(parsed: ParsedKickstart) -> Findings:
     for command in parsed.commands:
         if command.in_fragment:
             continue
-        yield from _erasing(parsed, command, limited)
-        yield from _placing(parsed, command)
+        yield from _erasing(command, limited)
+        yield from _placing(command)
     yield from _fragments(parsed)
 
 
-def _erasing(parsed: ParsedKickstart, command: Command, limited: list[Command]) -> Findings:
+def _erasing(command: Command, limited: list[Command]) -> Findings:
     name = command.words[0]
     if name not in _ERASING or "--none" in command.words:
         return
@@ -57,7 +57,7 @@ def _erasing(parsed: ParsedKickstart, command: Command, limited: list[Command]) 
         )
 
 
-def _placing(parsed: ParsedKickstart, command: Command) -> Findings:
+def _placing(command: Command) -> Findings:
     if command.words[0] not in _PLACING:
         return
     for name in _OPTIONS:
