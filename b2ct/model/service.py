@@ -5,9 +5,11 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass
+from inspect import isfunction
 from typing import TYPE_CHECKING, Any, Literal
 
 from b2ct.model.types import Model
+from b2ct.suggest import misspelt
 
 if TYPE_CHECKING:
     from b2ct.model.resolved import ResolvedNode
@@ -33,7 +35,8 @@ class Ports:
             "name": self.name,
             "protocol": self.protocol,
             "ports": [str(port) for port in self.ports],
-            "sources": list(self.sources),
+            # A list may be one that many hosts share: a copy would not be.
+            "sources": self.sources if isinstance(self.sources, list) else list(self.sources),
         }
 
 
@@ -63,6 +66,17 @@ class Service(Model):
     As a field of ``Site`` it is all that the inventory needs to make the group of that name, the
     role's variables, and the rules of the nodes' firewalls.
     """
+
+    def __init_subclass__(cls) -> None:
+        """Refuse a misspelt method: the default would hold, and for example open no port."""
+        for name, value in vars(cls).items():
+            meant = misspelt(name, ("variables", "ports")) or name.rpartition("_")[2]
+            if (
+                isfunction(value)
+                and name[0] != "_"
+                and meant in {"variables", "ports"} - {*vars(cls)}
+            ):
+                raise TypeError(f"{cls.__name__}.{name} is never called: did you mean {meant!r}?")
 
     @abstractmethod
     def members(self, site: Site) -> tuple[str, ...]:

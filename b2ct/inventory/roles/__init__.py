@@ -1,12 +1,8 @@
 """Derive the variables of the Ansible roles, and the ports that they open, from the site.
 
-A section that is a service (``b2ct.model.service``) has its own methods for that, if its role needs
-little else. Other roles have a module here: those that take values of several sections (``base``,
-``batch``, ``cache``, ``lvs``, ``mariadb``, ``monitoring``, ``opennebula``, ``tls``,
-``vm_network``), that serve several sections (``cluster`` runs the hypervisors' cluster and the
-failover pair), or that have no section (``fence``). The module has the functions
-``site_variables(site)`` (for the group ``all``), ``host_variables(site, node)`` and
-``ports(site, node)``, or some of them.
+Each has its row in ``PARTS``. A section that is a service (``b2ct.model.service``) gets one by
+itself. A role has a module here instead if it takes values of several sections, serves several
+(``cluster`` runs the hypervisors' cluster and the failover pair), or has none (``fence``).
 
 The name of each variable begins with the role's name, and is declared in the role's
 ``meta/argument_specs.yml``; a contract test checks that. Variables without a setting in site.yml
@@ -18,8 +14,8 @@ themselves: ``b2ct.model.once`` is for that, and ``b2ct.inventory.shared`` for t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from types import ModuleType
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.inventory.roles import (
@@ -41,47 +37,71 @@ from b2ct.inventory.roles import (
     vm_network,
 )
 from b2ct.inventory.secrets import needed_by_hosts
-from b2ct.inventory.shared import Shared, shared_list
+from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, Site
-from b2ct.model.service import Ports, Service
+from b2ct.model.service import Ports
+from b2ct.model.site import SERVICES
 from b2ct.old_names import Kind, old_names
 
-#: In the order of the stages.
-ROLES: Final[tuple[ModuleType, ...]] = (
-    precheck,
-    base,
-    network,
-    cluster,
-    tls,
-    fence,
-    pair,
-    mariadb,
-    vm_network,
-    opennebula,
-    opennebula_objects,
-    batch,
-    cache,
-    rocci,
-    lvs,
-    monitoring,
+
+@dataclass(frozen=True)
+class Part:
+    """The functions that give a role's variables on a node, its ports, and the variables of all."""
+
+    host_variables: Callable[[Site, ResolvedNode], Mapping[str, Any]]
+    ports: Callable[[Site, ResolvedNode], Iterable[Ports]] = lambda site, node: ()
+    site_variables: Callable[[Site], Mapping[str, Any]] = lambda site: {}
+
+
+def _section(role: str) -> Part:
+    """Return the part of a section that is a ``Service``: it concerns only its members."""
+
+    def runs(site: Site, node: ResolvedNode) -> bool:
+        return role in site.services and node.name in site.services[role].members(site)
+
+    def variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
+        own = site.services[role].variables(site, node) if runs(site, node) else {}
+        return {
+            f"{role}_{name}": shared_list(f"{role}_{name}", value) if name == "members" else value
+            for name, value in own.items()
+        }
+
+    def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
+        return site.services[role].ports(site, node) if runs(site, node) else ()
+
+    return Part(variables, ports)
+
+
+#: In the order of the stages, then the sections that are services.
+PARTS: Final = (
+    Part(precheck.host_variables),
+    Part(base.host_variables, site_variables=base.site_variables),
+    Part(network.host_variables, site_variables=network.site_variables),
+    Part(cluster.host_variables, cluster.ports),
+    Part(tls.host_variables, tls.ports, site_variables=tls.site_variables),
+    Part(fence.host_variables),
+    Part(pair.host_variables, pair.ports),
+    Part(mariadb.host_variables, mariadb.ports),
+    Part(vm_network.host_variables, vm_network.ports),
+    Part(opennebula.host_variables, opennebula.ports),
+    Part(opennebula_objects.host_variables, site_variables=opennebula_objects.site_variables),
+    Part(batch.host_variables, batch.ports),
+    Part(cache.host_variables, cache.ports, site_variables=cache.site_variables),
+    Part(rocci.host_variables, rocci.ports),
+    Part(lvs.host_variables, lvs.ports),
+    Part(monitoring.host_variables, monitoring.ports, site_variables=monitoring.site_variables),
+    *map(_section, SERVICES),
 )
 
 
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the role variables that are the same on every node."""
-    return _merged(module.site_variables(site) for module in ROLES if _offers(module, "site"))
+    return _merged(part.site_variables(site) for part in PARTS)
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the role variables of one node."""
-    variables = _merged(
-        module.host_variables(site, node) for module in ROLES if _offers(module, "host")
-    )
-    for role, service in _services(site, node):
-        variables |= {
-            f"{role}_{name}": shared_list(f"{role}_{name}", value) if name == "members" else value
-            for name, value in service.variables(site, node).items()
-        }
+    variables = _merged(part.host_variables(site, node) for part in PARTS)
     if "vm_network_gateway" in variables:
         variables["vm_network_open_ports"] = vm_network.open_ports(site, all_open_ports(site))
     # For playbooks that read them.
@@ -91,7 +111,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         if row.new in variables
     }
     return variables | {
-        "base_firewall_rules": [_firewall_rule(opened) for opened in _open_ports(site, node)],
+        "base_firewall_rules": [opened.as_rule() for opened in _open_ports(site, node)],
         "precheck_secrets": [
             {
                 "name": need.name,
@@ -108,34 +128,9 @@ def all_open_ports(site: Site) -> list[tuple[ResolvedNode, Ports]]:
     return [(node, one) for node in site.resolved.values() for one in _open_ports(site, node)]
 
 
-def _services(site: Site, node: ResolvedNode) -> Iterator[tuple[str, Service]]:
-    """Iterate over the services that a node runs, each with its name."""
-    for name, service in site.services.items():
-        if node.name in service.members(site):
-            yield name, service
-
-
-def _open_ports(site: Site, node: ResolvedNode) -> Iterator[Ports]:
-    """Iterate over the ports on which the services of a node listen."""
-    for module in ROLES:
-        if hasattr(module, "ports"):
-            yield from module.ports(site, node)
-    for _, service in _services(site, node):
-        yield from service.ports(site, node)
-
-
-def _firewall_rule(opened: Ports) -> dict[str, Any]:
-    """Return an element of ``base_firewall_rules``."""
-    return {
-        "name": opened.name,
-        "protocol": opened.protocol,
-        "ports": [str(port) for port in opened.ports],
-        "sources": opened.sources if isinstance(opened.sources, Shared) else list(opened.sources),
-    }
-
-
-def _offers(module: ModuleType, whose: str) -> bool:
-    return hasattr(module, f"{whose}_variables")
+def _open_ports(site: Site, node: ResolvedNode) -> list[Ports]:
+    """Return the ports on which the services of a node listen."""
+    return [opened for part in PARTS for opened in part.ports(site, node)]
 
 
 def _merged(parts: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
