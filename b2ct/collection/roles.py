@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+import re
+from collections.abc import Collection, Iterable, Iterator
 from functools import cache
 from pathlib import Path
 from typing import Any, Final, Literal
 
 import yaml
-from pydantic import ValidationError
+from pydantic import Field, ValidationError
 
 from b2ct.data import collection_folder
 from b2ct.errors import B2ctError
@@ -28,6 +29,7 @@ class Declaration(Model):
     hosts: Literal["alone", "others", "together"]
     includes: tuple[str, ...] = ()
     reads: tuple[str, ...] = ()
+    packages: dict[str, bool | str] = Field(default_factory=dict)
 
 
 @cache
@@ -69,6 +71,33 @@ def inputs(role: str) -> frozenset[str]:
     """Return what a role's own files read: its arguments, their old names, and its ``reads``."""
     declared, old = declaration(role), (row.old for row in old_names(Kind.VARIABLE, role))
     return frozenset({*arguments().get(role, ()), *old, *(declared.reads if declared else ())})
+
+
+@cache
+def role_variables(role: str, file: str) -> dict[str, Any]:
+    """Return the variables of a role in one of its files, such as ``defaults/main``."""
+    path = collection_folder("roles") / role / f"{file}.yml"
+    return _read(path) or {} if path.is_file() else {}
+
+
+def packages(role: str, major: int) -> Iterator[tuple[list[str], str]]:
+    """Yield the lists of packages that a role declares for a Debian, each with its condition.
+
+    :raises B2ctError: the declaration names a variable that the role does not have.
+    """
+    file, declared = collection_folder("roles") / role / "meta" / "b2ct.yml", declaration(role)
+    for name, condition in declared.packages.items() if declared else ():
+        _refuse_unknown(file, "variable", re.findall(r"\w+_\w+", str(condition)), inputs(role))
+        value: Any = {}
+        for part in ("main", "Debian", f"Debian_{major}"):
+            value |= role_variables(role, f"vars/{part}")
+        if "_" not in name:  # as in all names of Debian's packages
+            value = [name]
+        else:
+            for key in name.split("."):
+                _refuse_unknown(file, "variable", [key], value)
+                value = value[key]
+        yield value, str(condition)
 
 
 def _refuse_unknown(file: Path, kind: str, names: Iterable[str], known: Collection[str]) -> None:

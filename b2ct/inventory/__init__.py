@@ -41,6 +41,15 @@ class Inventory:
     site_variables: Mapping[str, Any]
     host_variables: Mapping[str, Mapping[str, Any]]
 
+    def members(self) -> dict[str, tuple[str, ...]]:
+        """Return the hosts of each group, with those of its children."""
+        own = {group.name: group.hosts for group in self.groups}
+        members = {
+            group.name: (*group.hosts, *(host for child in group.children for host in own[child]))
+            for group in self.groups
+        }
+        return members | {"all": tuple(self.host_variables), "ungrouped": ()}
+
     def with_references(self) -> tuple[Inventory, Store]:
         """Return the inventory with references in place of its long values, and these values."""
         store = Store()

@@ -51,7 +51,7 @@ def variable_notes(folder: Path, site: Site, options: VaultOptions) -> list[Note
     known = inventory(site)
     reader = _Reader(options)
     nodes = {name: (name,) for name in known.host_variables}
-    reader.read(folder / _GROUPS, "group", _members(known))
+    reader.read(folder / _GROUPS, "group", known.members())
     reader.read(folder / _HOSTS, "node", nodes | {"localhost": ()})
     for file in (*folder.glob("checks/**/*.py"), *folder.glob("*.y*ml")):
         if file.is_file():
@@ -61,16 +61,6 @@ def variable_notes(folder: Path, site: Site, options: VaultOptions) -> list[Note
         *_name_notes(reader.settings, reader.words),
         *_override_notes(reader.settings, known),
     ]
-
-
-def _members(known: Inventory) -> dict[str, tuple[str, ...]]:
-    """Return the hosts of each group, with those of its children."""
-    own = {group.name: group.hosts for group in known.groups}
-    members = {
-        group.name: (*group.hosts, *(host for child in group.children for host in own[child]))
-        for group in known.groups
-    }
-    return members | {"all": tuple(known.host_variables), "ungrouped": ()}
 
 
 class _Reader:

@@ -69,13 +69,10 @@ class Service(Model):
 
     def __init_subclass__(cls) -> None:
         """Refuse a misspelt method: the default would hold, and for example open no port."""
+        defaults = {"variables", "ports"} - {*vars(cls)}
         for name, value in vars(cls).items():
-            meant = misspelt(name, ("variables", "ports")) or name.rpartition("_")[2]
-            if (
-                isfunction(value)
-                and name[0] != "_"
-                and meant in {"variables", "ports"} - {*vars(cls)}
-            ):
+            meant = misspelt(name, defaults) or name.rpartition("_")[2]
+            if isfunction(value) and meant in defaults:
                 raise TypeError(f"{cls.__name__}.{name} is never called: did you mean {meant!r}?")
 
     @abstractmethod

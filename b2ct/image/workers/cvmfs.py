@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from b2ct.collection.roles import role_variables
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Vendor
-from b2ct.image.service_packages import role_variables
 from b2ct.inventory.roles.cache import site_variables
 from b2ct.model import Release, Site
 from b2ct.render.parts import TargetFile

@@ -2,3 +2,6 @@
 hosts: alone  # of the groups it reads only its own
 reads: [ansible_port, ansible_user, b2ct_site, groups, batch_users, vm_network_gateway,
         opennebula_frontend_repository, opennebula_node_repository, opennebula_repository_login]
+packages:
+  __base_packages: true
+  __base_updates_packages: base_updates

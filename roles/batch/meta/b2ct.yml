@@ -1,2 +1,3 @@
 ---
 hosts: alone
+packages: {__batch_packages: true}

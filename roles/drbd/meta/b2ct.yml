@@ -1,2 +1,3 @@
 ---
 hosts: together
+packages: {__drbd_packages: true}

@@ -1,2 +1,3 @@
 ---
 hosts: alone
+packages: {__lvs_packages: lvs_director}

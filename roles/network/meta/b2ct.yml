@@ -1,3 +1,4 @@
 ---
 hosts: alone
 reads: [ansible_host]
+packages: {__network_packages: true}

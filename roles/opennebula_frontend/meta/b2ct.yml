@@ -2,3 +2,4 @@
 hosts: together
 includes: [known_hosts, opennebula_repository]
 reads: [fence_nodes]
+packages: {nginx: true}

@@ -1,2 +1,3 @@
 ---
 hosts: together
+packages: {__pair_heartbeat_packages: true}

@@ -1,2 +1,3 @@
 ---
 hosts: alone
+packages: {__rocci_packages: rocci_enabled}

@@ -1,2 +1,3 @@
 ---
 hosts: alone
+packages: {__squid_flavours.distribution.packages: true}

@@ -1,2 +1,3 @@
 ---
 hosts: others
+packages: {__tls_packages: true}

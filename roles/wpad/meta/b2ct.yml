@@ -1,2 +1,3 @@
 ---
 hosts: alone
+packages: {__wpad_packages: wpad_proxies}
