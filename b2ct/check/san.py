@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping
 
 from b2ct.check.datastores import ON_SAN
 from b2ct.check.el import lacks
@@ -16,7 +17,6 @@ from b2ct.yaml_path import YamlPath
 _LVM_GROUP = re.compile(r"vg-one-[0-9]+")
 #: What gfs2_jadd(8) of gfs2-utils 3 takes; mkfs.gfs2 would take less.
 _LEAST_JOURNAL, _MOST_JOURNAL = 32 << 20, 1 << 30
-#: Transfer drivers of OpenNebula for a file system that all hosts share.
 
 
 def disks(report: Report) -> None:
@@ -24,30 +24,37 @@ def disks(report: Report) -> None:
     san = report.site.san
     if san is None:
         return
-    seen: dict[str, str] = {}
+    named_disks(report, ("san", "luns"), san.luns, san.erase)
     for name, lun in san.luns.items():
-        path: YamlPath = ("san", "luns", name)
-        if lun.wwid in seen:
-            report.problem(
-                (*path, "wwid"),
-                f"is the same disk as {seen[lun.wwid]!r}",
-                "write the WWID of another disk, or remove one",
-                depends_on=[("san", "luns", seen[lun.wwid])],
-            )
-        seen.setdefault(lun.wwid, name)
         if lun.paths == 1 and san.transport is not SanTransport.ATTACHED:
             report.note(
-                (*path, "paths"),
+                ("san", "luns", name, "paths"),
                 "there is only one path: when a cable or a controller fails, all nodes stop",
                 "connect a second path, and write paths: 2",
             )
-    for name in san.erase:
-        if name not in san.luns:
+
+
+def named_disks(
+    report: Report, path: YamlPath, luns: Mapping[str, Lun], erase: Iterable[str]
+) -> None:
+    """Each disk at ``path`` is named once, and ``erase`` beside it names only these."""
+    seen: dict[str, str] = {}
+    for name, lun in luns.items():
+        if lun.wwid in seen:
             report.problem(
-                ("san", "erase", name),
+                (*path, name, "wwid"),
+                f"is the same disk as {seen[lun.wwid]!r}",
+                "write the WWID of another disk, or remove one",
+                depends_on=[(*path, seen[lun.wwid])],
+            )
+        seen.setdefault(lun.wwid, name)
+    for name in erase:
+        if name not in luns:
+            report.problem(
+                (*path[:-1], "erase", name),
                 f"unknown disk {name!r}",
-                did_you_mean(name, san.luns),
-                depends_on=[("san", "luns", name)],
+                did_you_mean(name, luns),
+                depends_on=[(*path, name)],
             )
 
 

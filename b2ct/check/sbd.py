@@ -6,8 +6,8 @@ from typing import Final
 
 from b2ct.check.fencing import fence_device_path
 from b2ct.check.report import Report, short_list
+from b2ct.check.san import named_disks
 from b2ct.model import SBD_AGENT, WATCHDOG_PATHS_S, Lun, Sbd
-from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
 
 _SBD: YamlPath = ("cluster", "sbd")
@@ -103,26 +103,9 @@ def disks(report: Report) -> None:
     if sbd is None:
         return
     _count(report, sbd)
-    seen: dict[str, str] = {}
+    named_disks(report, _DISKS, sbd.disks, sbd.erase)
     for name, disk in sbd.disks.items():
-        path = (*_DISKS, name)
-        if disk.wwid in seen:
-            report.problem(
-                (*path, "wwid"),
-                f"is the same disk as {seen[disk.wwid]!r}",
-                "write the WWID of another disk, or remove one",
-                depends_on=[(*_DISKS, seen[disk.wwid])],
-            )
-        seen.setdefault(disk.wwid, name)
-        _used(report, path, disk)
-    for name in sbd.erase:
-        if name not in sbd.disks:
-            report.problem(
-                (*_SBD, "erase", name),
-                f"unknown disk {name!r}",
-                did_you_mean(name, sbd.disks),
-                depends_on=[(*_DISKS, name)],
-            )
+        _used(report, (*_DISKS, name), disk)
 
 
 def _count(report: Report, sbd: Sbd) -> None:
