@@ -10,7 +10,7 @@ import click
 
 from b2ct import __version__
 from b2ct.console import replace_unencodable_text
-from b2ct.errors import EXIT_INTERRUPTED, B2ctError, ProblemsError
+from b2ct.errors import B2ctError, Interrupted, ProblemsError
 from b2ct.gc_tuning import collect_rarely
 from iso_builder.errors import MediaError
 
@@ -44,6 +44,7 @@ COMMANDS: dict[str, str] = {
 }
 
 EXIT_BAD_INPUT = 2
+EXIT_INTERRUPTED = 130
 
 
 class LazyGroup(click.Group):
@@ -88,7 +89,8 @@ class LazyGroup(click.Group):
 def exit_with_error(error: B2ctError | MediaError | KeyboardInterrupt) -> NoReturn:
     """Print an error as a message, and exit with the code for its kind."""
     if isinstance(error, KeyboardInterrupt):
-        click.echo("Interrupted.", err=True)
+        if not isinstance(error, Interrupted):
+            click.echo("Interrupted.", err=True)
         sys.exit(EXIT_INTERRUPTED)
     if isinstance(error, ProblemsError):
         for problem in error.problems:

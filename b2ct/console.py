@@ -27,6 +27,11 @@ GAP = 2
 _PLAIN = {"─": "-", "│": "|", "┼": "+", "●": "*", "–": "-", "−": "-", "’": "'", "“": '"', "”": '"'}
 
 
+def say(text: str) -> None:
+    """Tell the user something that is not a result."""
+    print(text, file=sys.stderr, flush=True)
+
+
 def replace_unencodable_text() -> None:
     """Write characters that standard output or error cannot encode as similar plain ones."""
     codecs.register_error("b2ct-plain", _plainer)

@@ -8,9 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-#: The exit code after Ctrl-C.
-EXIT_INTERRUPTED = 130
-
 
 class B2ctError(Exception):
     """A single error. ``hint`` says what the admin can do about it."""
@@ -19,6 +16,10 @@ class B2ctError(Exception):
         super().__init__(message)
         self.message = message
         self.hint = hint
+
+
+class Interrupted(KeyboardInterrupt):
+    """Ctrl-C, after the user has been told what it has left."""
 
 
 def _one_line(text: str) -> str:

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import site_options
+from b2ct.commands._site import EXIT_PROBLEMS, site_options
+from b2ct.console import say
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -60,7 +61,7 @@ def restore(
       b2ct database restore torino
       b2ct database restore torino opennebula-daily-20261201T013000.123Z.sql.gz --consent
     """
-    from b2ct.commands._deploy import EXIT_FAILED, prepare
+    from b2ct.deploy.session import open_session
     from b2ct.inventory.roles.mariadb import database_members
     from b2ct.operate.dumps import list_dumps
 
@@ -72,7 +73,7 @@ def restore(
         )
     place = shlex.quote(str(site))
     if not file:
-        click.echo("Reading the dumps.", err=True)
+        say("Reading the dumps.")
         dumps = list_dumps(loaded, vault, login)
         click.echo(json.dumps(dumps.as_json(), indent=2) if as_json else dumps.as_text())
         raise B2ctError(
@@ -84,22 +85,19 @@ def restore(
             f"this replaces the whole database with {file}, and stops OpenNebula meanwhile",
             "warn the users, then add --consent",
         )
-    ready = prepare(site, None, vault, login, check=False, verbosity=0)
     variables = {"consent": True, "file": file, "discard": discard_current}
     extra = json.dumps({f"mariadb_restore_{name}": value for name, value in variables.items()})
     again = (
         "If OpenNebula was stopped and is not running again, run this command again: it starts it."
     )
-    end, log = ready.play(
-        "database_restore",
-        "database-restore",
-        ("--extra-vars", extra),
-        as_json=as_json,
-        interrupted=f"Interrupted; the database may be incomplete. {again}",
-    )
+    interrupted = f"Interrupted; the database may be incomplete. {again}"
+    with open_session(loaded, "database-restore", vault, login) as session:
+        end = session.play(
+            "database_restore", "--extra-vars", extra, as_json=as_json, interrupted=interrupted
+        )
     for one in end.unfinished:
-        click.echo(f"{one.host}: {one.message.strip()}", err=True)
+        say(f"{one.host}: {one.message.strip()}")
     if not end.good:
-        click.echo(f"The restore did not end well on every node. {again}\nLog: {log}", err=True)
-        click.get_current_context().exit(EXIT_FAILED)
-    click.echo(f"Restored {file}. Log: {log}\nContinue with: b2ct deploy {place}", err=True)
+        say(f"The restore did not end well on every node. {again}\nLog: {session.log}")
+        click.get_current_context().exit(EXIT_PROBLEMS)
+    say(f"Restored {file}. Log: {session.log}\nContinue with: b2ct deploy {place}")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.collection.stages import STAGES
+from b2ct.collection.stages import PRECHECK, STAGES, select_stages
 from b2ct.commands._options import (
     login_options,
     old_flags,
@@ -19,8 +19,9 @@ from b2ct.commands._options import (
     stage_options,
     vault_options,
 )
-from b2ct.console import human_count, human_time
-from b2ct.load import VaultOptions
+from b2ct.commands._site import EXIT_PROBLEMS
+from b2ct.console import human_count, human_time, say
+from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
 
@@ -67,46 +68,63 @@ def command(
       b2ct deploy torino --stage cache --limit cache1
       b2ct deploy torino --full
     """
-    from b2ct.collection import stages
-    from b2ct.commands._deploy import EXIT_FAILED, prepare
-    from b2ct.deploy.run import deploy
+    if not deploy(site, vault, login, names, limit, full=full, as_json=as_json, verbose=verbose):
+        click.get_current_context().exit(EXIT_PROBLEMS)
+
+
+def deploy(
+    site: Path,
+    vault: VaultOptions,
+    login: Login,
+    names: tuple[str, ...] = (),
+    limit: str | None = None,
+    *,
+    full: bool = False,
+    as_json: bool = False,
+    verbose: int = 0,
+) -> bool:
+    """Deploy a site, and report on it; return whether every node is finished."""
+    from b2ct.deploy.session import open_session
     from b2ct.deploy.view import view
     from b2ct.leftovers import report, sources
 
-    chosen = stages.select_stages(names)
-    ready = prepare(site, limit, vault, login, check=False, verbosity=verbose, stages=chosen)
-    begun = time.monotonic()
-    shown = view(sys.stdout, chosen, as_json=as_json)
-    interrupted = f"Interrupted; Ansible has ended. {_again(site, names, limit)}"
-    with ready.run("deploy", shown.close, interrupted) as (path, log):
-        click.echo(f"Log: {path}", err=True)
-        with ready.runner(chosen, log, shown, full=full or bool(names)) as runner:
-            ends = deploy(runner, chosen)
-    unfinished = [one for end in ends for one in end.unfinished]
-    for one in unfinished:
-        click.echo(f"Not done: {one.host}: {one.message.strip()}", err=True)
-    if not ends[-1].good:
-        failure = f"The stage {ends[-1].stage} failed, and the stages after it were not started."
-        left = chosen[len(ends) - 1 :] if names else ()
-        click.echo(f"{failure}\n{_again(site, left, limit)}\nLog: {path}", err=True)
-        click.get_current_context().exit(EXIT_FAILED)
-    if chosen != (stages.PRECHECK,):
-        silent = {one.host for one in unfinished if one.unreachable}
-        found = sources.search_selected(ready.loaded.site, ready.selected, silent)
-        if not as_json:
-            click.echo(report.text(found.leftovers, found.unknown), nl=False)
-        elif found.leftovers or found.unknown:
-            event = {"event": "leftovers", **report.as_json(found.leftovers, found.unknown)}
-            click.echo(json.dumps(event, ensure_ascii=False))
-    behind = [name for name in ready.selected.hosts if name in {one.host for one in unfinished}]
-    count = human_count(len(ready.selected.hosts) - len(behind), "host")
-    done = ", ".join(end.stage for end in ends if not end.skipped)
+    chosen, loaded, again = select_stages(names), read_site(site), _again(site, names, limit)
+    with open_session(
+        loaded,
+        "deploy",
+        vault,
+        login,
+        limit=limit,
+        verbosity=verbose,
+        images="opennebula" in chosen,
+    ) as session:
+        begun, log = time.monotonic(), f"Log: {session.log}"
+        say(log)
+        shown = view(sys.stdout, chosen, as_json=as_json)
+        interrupted = f"Interrupted; Ansible has ended. {again}"
+        outcome = session.stages(chosen, shown, full=full or bool(names), interrupted=interrupted)
+        for one in outcome.unfinished:
+            say(f"Not done: {one.host}: {one.message.strip()}")
+        if outcome.stopped:
+            say(f"The stage {outcome.stopped} failed, and the stages after it were not started.")
+            say(f"{_again(site, names and chosen[len(outcome.ends) - 1 :], limit)}\n{log}")
+            return False
+        if chosen != (PRECHECK,):
+            found = sources.search_selected(loaded.site, session.selected, outcome.silent)
+            if not as_json:
+                click.echo(report.text(found.leftovers, found.unknown), nl=False)
+            elif found.leftovers or found.unknown:
+                event = {"event": "leftovers", **report.as_json(found.leftovers, found.unknown)}
+                click.echo(json.dumps(event, ensure_ascii=False))
+    hosts, unfinished = session.selected.hosts, {one.host for one in outcome.unfinished}
+    behind = [name for name in hosts if name in unfinished]
+    count = human_count(len(hosts) - len(behind), "host")
+    done = ", ".join(end.stage for end in outcome.ends if not end.skipped) or "nothing"
     took = human_time(time.monotonic() - begun)
-    click.echo(f"{ready.name}: {done or 'nothing'} done on {count} in {took}.", err=True)
+    say(f"{loaded.site.site.name}: {done} done on {count} in {took}.")
     if behind:
-        again = _again(site, names, limit)
-        click.echo(f"Not finished: {', '.join(behind)}.\n{again}\nLog: {path}", err=True)
-        click.get_current_context().exit(EXIT_FAILED)
+        say(f"Not finished: {', '.join(behind)}.\n{again}\n{log}")
+    return not behind
 
 
 _STAGES = "\n".join(f"  {name:<11} {purpose}" for name, purpose in STAGES.items())

@@ -76,7 +76,7 @@ def test(
       b2ct fence test torino node2 --consent
       b2ct fence test torino --consent --json
     """
-    from b2ct.commands._deploy import lock_site
+    from b2ct.deploy.session import locked
     from b2ct.operate import fencing
     from b2ct.operate.cluster import open_members
 
@@ -90,8 +90,8 @@ def test(
     with (
         open_members(loaded, vault, login) as members,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
+        locked(loaded, vault, login),
     ):
-        lock_site(loaded, vault, login)
         chosen = nodes or members.names
         fencing.refuse_unless_ready(members, chosen, progress)
         for node in chosen:

@@ -71,7 +71,7 @@ def switch(
       b2ct ha switch torino
       b2ct ha switch torino --to control1
     """
-    from b2ct.commands._deploy import lock_site
+    from b2ct.deploy.session import locked
     from b2ct.operate.pair_nodes import open_pair
     from b2ct.operate.switch import switch as move
 
@@ -79,8 +79,8 @@ def switch(
     with (
         open_pair(loaded, vault, login) as nodes,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
+        locked(loaded, vault, login),
     ):
-        lock_site(loaded, vault, login)
         done = move(nodes, target, progress)
     show(done, as_json=as_json)
 
@@ -128,7 +128,7 @@ def drill(
       b2ct ha drill torino --kind power --consent
       b2ct ha drill torino --kind crash --consent --count 5 --json
     """
-    from b2ct.commands._deploy import lock_site
+    from b2ct.deploy.session import locked
     from b2ct.operate import drill as drills
     from b2ct.operate.pair_nodes import open_pair
 
@@ -142,8 +142,8 @@ def drill(
     with (
         open_pair(loaded, vault, login) as nodes,
         ProgressPrinter(as_json=as_json, unit="s") as progress,
+        locked(loaded, vault, login),
     ):
-        lock_site(loaded, vault, login)
         disrupt = drills.disruption_of(drills.DrillKind(kind))
         for _ in range(count):
             report = drills.drill(nodes, kind, disrupt, progress)

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import click
 
+from b2ct.collection.stages import select_stages
 from b2ct.commands._options import stage_options
-from b2ct.commands._site import site_options
-from b2ct.load import VaultOptions
+from b2ct.commands._site import EXIT_PROBLEMS, site_options
+from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
 EXIT_CHANGES = 3
@@ -55,32 +56,27 @@ def command(
       b2ct plan torino --stage network --diff
       b2ct plan torino --limit cache1 --json
     """
-    from b2ct.collection import stages
-    from b2ct.commands._deploy import EXIT_FAILED, prepare
     from b2ct.deploy import plan_text
     from b2ct.deploy.plan import Planner
-    from b2ct.deploy.run import run_check_mode
+    from b2ct.deploy.session import open_session
     from b2ct.deploy.view import Quiet
     from b2ct.leftovers import sources
 
-    chosen = stages.select_stages(names)
-    ready = prepare(site, limit, vault, login, check=True, verbosity=verbose)
-    shown = Quiet(sys.stderr, chosen)
-    planner = Planner(shown)
-    with (
-        ready.run("plan", shown.close, "Interrupted; nothing was changed.") as (path, log),
-        ready.runner(chosen, log, planner, full=full or bool(names)) as runner,
-    ):
-        stopped = run_check_mode(runner, chosen)
-    shown.close()
-    plan = planner.plan(ready.selected.hosts, stopped.stage if stopped else "")
-    if not stopped:
-        found = sources.search_selected(ready.loaded.site, ready.selected, planner.silent)
+    chosen, loaded = select_stages(names), read_site(site)
+    planner = Planner(Quiet(sys.stderr, chosen))
+    with open_session(
+        loaded, "plan", vault, login, limit=limit, check=True, verbosity=verbose
+    ) as session:
+        interrupted = "Interrupted; nothing was changed."
+        outcome = session.stages(chosen, planner, full=full or bool(names), interrupted=interrupted)
+    plan = planner.plan(session.selected.hosts, outcome)
+    if not plan.stopped:
+        found = sources.search_selected(loaded.site, session.selected, outcome.silent)
         plan = replace(plan, leftovers=tuple(found.leftovers), not_searched=found.unknown)
     output = plan_text.json_text(plan) if as_json else plan_text.text(plan, diffs=diffs)
     click.echo(output, nl=False)
     if plan.unknown:
-        click.echo(f"Log: {path}", err=True)
-        click.get_current_context().exit(EXIT_FAILED)
+        click.echo(f"Log: {session.log}", err=True)
+        click.get_current_context().exit(EXIT_PROBLEMS)
     if exit_code and plan.changes:
         click.get_current_context().exit(EXIT_CHANGES)

@@ -63,16 +63,15 @@ def command(
       b2ct prune torino
       b2ct prune torino --limit cache1 --delete-data cache1:data:squid
     """
-    from b2ct.commands._deploy import lock_site, warn_of_other_run
+    from b2ct.deploy.session import locked
     from b2ct.leftovers import sources
 
     loaded = read_site(site)
     fleet = select_hosts(loaded.path, limit, vault, login).fleet()
-    if dry_run:
-        warn_of_other_run(loaded, fleet.connection_to)
-    else:
-        lock_site(loaded, vault, login, fleet.connection_to)
-    with sources.connect(loaded.site, fleet) as hosts:
+    with (
+        locked(loaded, vault, login, fleet.connection_to, check=dry_run),
+        sources.connect(loaded.site, fleet) as hosts,
+    ):
         found = sources.find(hosts, fleet)
         if not as_json:
             click.echo(report.text(found.leftovers, found.unknown, advice=False), nl=False)

@@ -13,11 +13,14 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._options import site_argument, vault_options
-from b2ct.console import ProgressPrinter, human_time, table
+from b2ct.commands._site import EXIT_PROBLEMS
+from b2ct.commands.deploy import deploy
+from b2ct.console import ProgressPrinter, human_time, say, table
+from b2ct.errors import Interrupted
 from b2ct.load import VaultOptions
+from b2ct.remote.fleet import Login
 
 _STEPS = ("install", "deploy", "verify")
-EXIT_FAILED = 1
 
 
 @click.command()
@@ -61,9 +64,6 @@ def command(
     from b2ct.lab.inventory import FOLDER, write_inventory
     from b2ct.lab.rehearse import equip, install, lock_rehearsal, open_rehearsal
 
-    def say(text: str) -> None:
-        click.echo(text, err=True)
-
     steps = _STEPS[1 : _STEPS.index(until) + 1]
     begun = time.monotonic()
     times: list[tuple[str, float]] = []
@@ -84,14 +84,13 @@ def command(
         equip(lab)
         write_inventory(lab.folder, lab.running)
     folder, report = str(lab.folder / FOLDER), lab.folder / "acceptance.html"
-    words = {"deploy": ["deploy", folder], "verify": ["verify", folder, "--html", str(report)]}
     failed = ""
     for step in steps:
         since = time.monotonic()
         with redirect_stdout(sys.stderr if as_json else sys.stdout):
-            code = _run([*words[step], *_vault_words(vault)])
+            good = _run(step, folder, report, vault)
         note(f"b2ct {step}", since)
-        if code:
+        if not good:
             failed = step
             break
     note("all", begun)
@@ -108,20 +107,23 @@ def command(
         say(f"Report:      {report}")
     if failed:
         say(f"b2ct {failed} failed. Correct the cause, and continue: b2ct rehearse {place}")
-        click.get_current_context().exit(EXIT_FAILED)
+        click.get_current_context().exit(EXIT_PROBLEMS)
 
 
-def _run(words: list[str]) -> int:
-    """Run another command of b2ct, and return its exit code."""
-    main = click.get_current_context().find_root().command
-    click.echo(f"\n$ {shlex.join(['b2ct', *words])}", err=True)
-    code = main.main(words, standalone_mode=False)
-    return code if isinstance(code, int) else 0
-
-
-def _vault_words(vault: VaultOptions) -> list[str]:
-    return [
+def _run(step: str, folder: str, report: Path, vault: VaultOptions) -> bool:
+    """Show the command of a step, and do what it does; return whether that succeeds."""
+    words = [
+        *(step, folder, *(["--html", str(report)] if step == "verify" else [])),
         *(word for ident in vault.ids for word in ("--vault-id", ident)),
         *(word for file in vault.password_files for word in ("--vault-password-file", file)),
         *(["--ask-vault-pass"] if vault.ask else []),
     ]
+    say(f"\n$ {shlex.join(['b2ct', *words])}")
+    if step == "verify":
+        return (
+            not click.get_current_context().find_root().command.main(words, standalone_mode=False)
+        )
+    try:
+        return deploy(Path(folder), vault, Login())
+    except Interrupted:
+        return False

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import show, site_options
+from b2ct.commands._site import EXIT_PROBLEMS, show, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -39,7 +39,7 @@ def check(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> No
     Example:
       b2ct san check torino
     """
-    _play(site, "san_check", (), as_json=as_json, login=login, vault=vault)
+    _play(site, "san_check", as_json=as_json, login=login, vault=vault)
 
 
 @command.command()
@@ -55,7 +55,7 @@ def grow(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> Non
     Example:
       b2ct san grow torino
     """
-    _play(site, "storage", ("--tags", "san"), as_json=as_json, login=login, vault=vault)
+    _play(site, "storage", "--tags", "san", as_json=as_json, login=login, vault=vault)
 
 
 @command.command()
@@ -78,24 +78,17 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
 
 
 def _play(
-    site: Path,
-    stage: str,
-    extra: tuple[str, ...],
-    *,
-    as_json: bool,
-    login: Login,
-    vault: VaultOptions,
+    site: Path, name: str, *extra: str, as_json: bool, login: Login, vault: VaultOptions
 ) -> None:
     """Run a playbook on the members, and show its progress like a deployment's."""
-    from b2ct.commands._deploy import EXIT_FAILED, prepare
+    from b2ct.deploy.session import open_session
 
-    _with_san(site)
-    ready = prepare(site, "san", vault, login, check=False, verbosity=0)
     interrupted = "Interrupted; Ansible has ended."
-    end, path = ready.play(stage, f"san-{stage}", extra, as_json=as_json, interrupted=interrupted)
+    with open_session(_with_san(site), f"san-{name}", vault, login, limit="san") as session:
+        end = session.play(name, *extra, as_json=as_json, interrupted=interrupted)
     if not end.good:
-        click.echo(f"Log: {path}", err=True)
-        click.get_current_context().exit(EXIT_FAILED)
+        click.echo(f"Log: {session.log}", err=True)
+        click.get_current_context().exit(EXIT_PROBLEMS)
 
 
 def _with_san(site: Path) -> LoadedSite:

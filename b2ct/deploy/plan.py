@@ -9,7 +9,7 @@ from enum import IntEnum
 
 from b2ct.deploy.description import describe
 from b2ct.deploy.events import Diff, Event, Item, Notified, Result, Status, Task
-from b2ct.deploy.run import StageEnd, View
+from b2ct.deploy.run import Failure, Outcome, StageEnd, View
 from b2ct.leftovers import model as leftover
 
 
@@ -94,13 +94,9 @@ class Planner(View):
     """Collect the changes that the stages report, and pass all events on to a view."""
 
     view: View
-    #: The hosts that did not answer.
-    silent: set[str] = field(default_factory=set)
     _stage: str = ""
     _results: list[tuple[str, Result]] = field(default_factory=list)
     _handlers: list[Task] = field(default_factory=list)
-    _unknown: list[Unknown] = field(default_factory=list)
-    _unfinished: list[Unknown] = field(default_factory=list)
 
     def stage(self, stage: str) -> None:
         """Begin a stage, or begin it again."""
@@ -117,24 +113,19 @@ class Planner(View):
         self.view.event(event)
 
     def ended(self, end: StageEnd) -> None:
-        """End a stage; a failure ends what can be foreseen of its host."""
-        self._unknown += [
-            Unknown(failed.host, end.stage, failed.task, failed.message) for failed in end.failures
-        ]
-        self._unfinished += [
-            Unknown(one.host, end.stage, one.task, one.message) for one in end.unfinished
-        ]
-        self.silent |= {one.host for one in end.unfinished if one.unreachable}
+        """End a stage."""
         self.view.ended(end)
 
-    def plan(self, hosts: Iterable[str], stopped: str = "") -> Plan:
-        """Return the plan so far; ``stopped`` is the stage that ended it early."""
-        changes = [
-            change for stage, result in self._results for change in self._changes(stage, result)
-        ]
-        names = tuple(hosts)
-        unknown = (*self._unknown, *(one for one in self._unfinished if one.host in names))
-        return Plan(names, tuple(changes), unknown, stopped, tuple(self._unfinished))
+    def close(self) -> None:
+        """Close the view."""
+        self.view.close()
+
+    def plan(self, hosts: tuple[str, ...], outcome: Outcome) -> Plan:
+        """Return the plan of a run; a failure ends what can be foreseen of its host."""
+        changes = tuple(one for found in self._results for one in self._changes(*found))
+        failures = [one for end in outcome.ends for one in end.failures]
+        unknown = _unknown([*failures, *(one for one in outcome.unfinished if one.host in hosts)])
+        return Plan(hosts, changes, unknown, outcome.stopped, _unknown(outcome.unfinished))
 
     def _changes(self, stage: str, result: Result) -> Iterator[Change]:
         task = result.task
@@ -153,6 +144,10 @@ class Planner(View):
                 handlers=tuple(dict.fromkeys(handler.name for handler in notified)),
                 certain=certain,
             )
+
+
+def _unknown(failures: Iterable[Failure]) -> tuple[Unknown, ...]:
+    return tuple(Unknown(one.host, one.stage, one.task, one.message) for one in failures)
 
 
 def risk_of(task: Task) -> Risk:

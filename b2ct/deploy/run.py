@@ -65,6 +65,24 @@ class StageEnd:
         return not self.failures
 
 
+@dataclass(frozen=True)
+class Outcome:
+    """How some stages ended. ``stopped`` names the one that ended the run early, if one did."""
+
+    ends: tuple[StageEnd, ...]
+    stopped: str = ""
+
+    @property
+    def unfinished(self) -> list[Failure]:
+        """What the stages went on without."""
+        return [one for end in self.ends for one in end.unfinished]
+
+    @property
+    def silent(self) -> set[str]:
+        """The hosts that were left out because they did not answer."""
+        return {one.host for one in self.unfinished if one.unreachable}
+
+
 class View(Protocol):
     """Shows the progress of a run."""
 
@@ -76,6 +94,9 @@ class View(Protocol):
 
     def ended(self, end: StageEnd) -> None:
         """Show how the stage ended."""
+
+    def close(self) -> None:
+        """Remove the progress display from the terminal."""
 
 
 @dataclass
@@ -105,6 +126,20 @@ class Runner:
         """End an Ansible that waits for a stage."""
         if self._waiting:
             self._waiting.close()
+
+    def run(self, names: Iterable[str]) -> Outcome:
+        """Run stages until one fails.
+
+        A task that fails in check mode may succeed in a real run. So that mode goes on, except
+        after a failed precheck and without a needed host.
+        """
+        ends: list[StageEnd] = []
+        for stage in names:
+            ends.append(self.stage(stage))
+            certain = stage == PRECHECK or not self.call.check
+            if any(certain or one.unreachable for one in ends[-1].failures):
+                return Outcome(tuple(ends), stage)
+        return Outcome(tuple(ends))
 
     def stage(self, stage: str) -> StageEnd:
         """Run one stage, and report its progress to the view."""
@@ -274,26 +309,3 @@ class _Files:
             self._role = result.task.role
         if result.task.module in WRITING:
             self.paths[result.host, self._role].update(result.paths)
-
-
-def run_check_mode(runner: Runner, names: Iterable[str]) -> StageEnd | None:
-    """Run stages in check mode; return the end of the one that ended the run, if one did.
-
-    A task that fails in check mode may succeed in a real run, so the next stage follows. A failed
-    precheck or a needed host that does not answer would end a deployment, and ends this run, too.
-    """
-    for stage in names:
-        end = runner.stage(stage)
-        if (stage == PRECHECK and not end.good) or any(one.unreachable for one in end.failures):
-            return end
-    return None
-
-
-def deploy(runner: Runner, names: Iterable[str]) -> tuple[StageEnd, ...]:
-    """Run stages until one fails."""
-    ends: list[StageEnd] = []
-    for stage in names:
-        ends.append(runner.stage(stage))
-        if not ends[-1].good:
-            break
-    return tuple(ends)

@@ -60,7 +60,7 @@ def commands(group: click.Group, *above: str) -> Iterator[str]:
 
 def test_each_command_says_whether_it_locks() -> None:
     others = [name.strip() for names in NOT_LOCKING.values() for name in names.split(",")]
-    assert sorted(commands(main)) == sorted([*LOCKING, *others]), "see _deploy.lock_site"
+    assert sorted(commands(main)) == sorted([*LOCKING, *others]), "see b2ct.deploy.session.locked"
 
 
 @pytest.mark.parametrize("name", LOCKING)

@@ -320,8 +320,8 @@ def test_cloud_images_are_downloaded_before_the_front_end_needs_them(
         raise B2ctError(f"here it would download {ident}")
 
     missing = ("almalinux-9-cloud", "debian-13-cloud", "worker")
-    monkeypatch.setattr("b2ct.commands._deploy.missing_images", lambda *_: missing)
-    monkeypatch.setattr("b2ct.commands._deploy.fetch_image", fetch)
+    monkeypatch.setattr("b2ct.deploy.session.missing_images", lambda *_: missing)
+    monkeypatch.setattr("b2ct.deploy.session.fetch_image", fetch)
     done = b2ct("deploy")
     assert (done.exit_code, logs(tmp_path)) == (2, [])
     assert "almalinux-9-cloud: here it would download almalinux-9-cloud\n" in done.output

@@ -1,0 +1,214 @@
+"""Run playbooks on a site: under its lock, with a log and a view.
+
+Any number of playbooks can run in one session, and so under one lock and into one log.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+import sys
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import IO
+
+from b2ct.cloud.images import fetch_image, images_in_cloud, missing_images
+from b2ct.collection.stages import PRECHECK
+from b2ct.console import ProgressPrinter, say
+from b2ct.deploy import lock, playbook, site_lock, state
+from b2ct.deploy.receipts import Receipts, failed_checks, key_from, reasons
+from b2ct.deploy.run import Outcome, Runner, StageEnd, View
+from b2ct.deploy.view import view as view_for
+from b2ct.errors import B2ctError, Interrupted, Problem, ProblemsError
+from b2ct.load import LoadedSite, VaultOptions
+from b2ct.model import Role
+from b2ct.model.cloud import WORKER_IMAGE
+from b2ct.process import contained
+from b2ct.redact import Redactor
+from b2ct.remote.connection import socket_folder
+from b2ct.remote.fleet import Login, SelectedHosts, connections, select_hosts
+from b2ct.remote.hosts import RemoteHosts
+
+
+@dataclass(frozen=True)
+class Session:
+    """Runs playbooks on some hosts of a site.
+
+    After Ctrl-C, its methods print ``interrupted`` and the log's path, and raise ``Interrupted``.
+    """
+
+    loaded: LoadedSite
+    selected: SelectedHosts
+    call: playbook.Call
+    redact: Redactor
+    log: Path
+    _stream: IO[str]
+
+    def play(
+        self, name: str, *extra: str, as_json: bool, interrupted: str, hosts: Sequence[str] = ()
+    ) -> StageEnd:
+        """Run a playbook of the collection without receipts, shown like a stage.
+
+        :param extra: arguments for ansible-playbook.
+        :param hosts: only these of the session's hosts.
+        """
+        assert set(hosts) <= set(self.selected.hosts), "their secrets would get into the log"
+        call = replace(self.call, extra=extra, limit=",".join(hosts) or self.call.limit)
+        shown = view_for(sys.stdout, (name,), as_json=as_json)
+        with self._runner(call, shown, interrupted) as runner:
+            return runner.stage(name)
+
+    def stages(self, names: Sequence[str], view: View, *, full: bool, interrupted: str) -> Outcome:
+        """Run the roles of some stages that are due, and say why; with ``full`` all of them."""
+        with (
+            TemporaryDirectory(prefix="b2ct-facts-") as facts,
+            socket_folder() as sockets,
+            self._runner(replace(self.call, facts=Path(facts)), view, interrupted) as runner,
+        ):
+            runner.hosts = self.selected.hosts
+            runner.optional = frozenset(runner.hosts) - {*self.loaded.site.with_role(Role.CONTROL)}
+            if set(names) != {PRECHECK} and not (full and self.call.check):
+                self._read_receipts(runner, names, sockets, full=full)
+            return runner.run(names)
+
+    def _read_receipts(
+        self, runner: Runner, names: Sequence[str], sockets: Path, *, full: bool
+    ) -> None:
+        try:
+            fleet = self.selected.fleet()
+        except B2ctError as error:
+            # Ansible may reach hosts that b2ct itself does not.
+            say(f"note: every role runs: {error.message}")
+            return
+        if not full:
+            say("Looking for what has changed since the last run.")
+        runner.prepare()
+        site = self.loaded.site
+        remote = RemoteHosts(site, {one.name: one.connection for one in fleet.targets}, sockets)
+        key = key_from((password for _, password in self.selected.vault), site.site.name)
+        runner.receipts = Receipts(remote, fleet, key)
+        runner.due = every = runner.receipts.every(names)
+        if not full:
+            runner.due = runner.receipts.due(names, failed_checks(self.loaded, fleet, sockets))
+            for line in reasons(runner.due, every):
+                say(line)
+
+    @contextlib.contextmanager
+    def _runner(self, call: playbook.Call, view: View, interrupted: str) -> Iterator[Runner]:
+        """Return a runner, and leave none of its processes and nothing of its view behind."""
+        runner = Runner(call, self._stream, self.redact, view)
+        try:
+            with contextlib.closing(view), contained(), contextlib.closing(runner):
+                yield runner
+        except KeyboardInterrupt:
+            say(f"{interrupted}\nLog: {self.log}")
+            raise Interrupted from None
+
+
+@contextlib.contextmanager
+def open_session(
+    loaded: LoadedSite,
+    what: str,
+    vault: VaultOptions,
+    login: Login,
+    *,
+    limit: str | None = None,
+    check: bool = False,
+    verbosity: int = 0,
+    images: bool = False,
+) -> Iterator[Session]:
+    """Lock a site, and read everything that a run needs: errors are raised before it begins.
+
+    :param what: the beginning of the log's name.
+    :param check: use Ansible's check mode, which needs no lock.
+    :param images: download the site's cloud images, if a control node is among the hosts.
+    """
+    selected = select_hosts(loaded.path, limit, vault, login)
+    with locked(loaded, vault, login, selected.connection_to, check=check):
+        if images and set(selected.hosts) & set(loaded.site.with_role(Role.CONTROL)):
+            missing = missing_images(loaded.site, lambda: images_in_cloud(loaded, vault, login))
+            if missing:
+                _fetch_images(loaded, missing)
+                # The inventory names the files.
+                selected = select_hosts(loaded.path, limit, vault, login)
+        folder = state.state_folder(loaded.path, loaded.site.site.name)
+        call = playbook.Call(
+            inventory=loaded.path.absolute(),
+            modules=folder / "modules",
+            limit=limit,
+            check=check,
+            user=login.user,
+            become_password=login.become_password,
+            vault=selected.vault,
+            verbosity=verbosity,
+        )
+        redact = Redactor([*selected.secrets, login.become_password or ""])
+        log, stream = state.open_log(folder, what)
+        with stream:
+            yield Session(loaded, selected, call, redact, log, stream)
+
+
+@contextlib.contextmanager
+def locked(
+    loaded: LoadedSite,
+    vault: VaultOptions,
+    login: Login,
+    connection_to: site_lock.ConnectionTo | None = None,
+    *,
+    check: bool = False,
+) -> Iterator[None]:
+    """Lock a site against other runs, in its folder and on its nodes, until the block ends.
+
+    :param connection_to: saves reading the inventory again.
+    :param check: the block changes nothing: only warn of another run.
+    :raises B2ctError: another run holds the lock; or it was lost, which interrupts the block.
+    """
+    connection_to = connection_to or connections(loaded.path, vault, login)
+    if check:
+        warn_of_other_run(loaded, connection_to)
+        yield
+        return
+    folder = state.state_folder(loaded.path, loaded.site.site.name)
+    with (
+        lock.hold(loaded.path.parent, folder),
+        site_lock.hold(loaded.site, connection_to, folder) as why,
+    ):
+        if why:
+            say(f"note: no node keeps the lock of the site: {why}")
+            say("  a run from another copy of the site's folder is not kept out")
+        yield
+
+
+def warn_of_other_run(loaded: LoadedSite, connection_to: site_lock.ConnectionTo) -> None:
+    """Warn if another run is changing the nodes that a command reports on."""
+    if holder := lock.holder(loaded.path.parent) or site_lock.holder(loaded.site, connection_to):
+        say(f"note: another run is changing the nodes: {holder}")
+        say("  this report may soon be outdated")
+
+
+def _fetch_images(loaded: LoadedSite, idents: Collection[str]) -> None:
+    """Download cloud images.
+
+    :raises ProblemsError: with every image that cannot be downloaded.
+    """
+    problems: list[Problem] = []
+    for ident in idents:
+        if ident == WORKER_IMAGE:
+            # No error: OpenNebula may have it, and be down. The stage asks it again.
+            say(
+                "note: OpenNebula needs the image for workers, which is not built yet\n"
+                "  build it now, in another terminal:"
+                f" b2ct image build {shlex.quote(str(loaded.path.parent))} --worker"
+            )
+            continue
+        try:
+            with ProgressPrinter() as progress:
+                fetch_image(loaded.site, ident, progress)
+        except ProblemsError as error:
+            problems += error.problems
+        except B2ctError as error:
+            problems.append(Problem(ident, 0, error.message, error.hint))
+    if problems:
+        raise ProblemsError(problems)

@@ -1,0 +1,66 @@
+"""A session runs playbooks without the command line: several of them under one lock."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from b2ct.commands import rehearse
+from b2ct.deploy import lock
+from b2ct.deploy.session import open_session
+from b2ct.deploy.view import Lines
+from b2ct.errors import Interrupted
+from b2ct.load import VaultOptions, read_site
+from b2ct.remote.fleet import Login
+from tests.unit.deploy.conftest import PASSWORD, SECRET
+
+VAULT = VaultOptions(password_files=(PASSWORD,))
+NOTE = """\
+- name: Note
+  hosts: all
+  gather_facts: false
+  tasks:
+    - ansible.builtin.shell: echo {{ word }} {{ inventory_hostname }} >> {{ scratch }}/notes
+    - ansible.builtin.debug: {msg: "it is {{ vault_root_password }}"}
+"""
+
+
+@pytest.mark.slow
+def test_playbooks_and_stages_run_under_one_lock_into_one_log(
+    site: Path, stages: Path, scratch: Path
+) -> None:
+    (stages / "note.yml").write_text(NOTE)
+    with open_session(read_site(site), "work", VAULT, Login()) as session:
+        holder = lock.holder(site)
+        for word, host in (("first", "control1"), ("second", "node1")):
+            end = session.play("note", f"-eword={word}", hosts=[host], as_json=True, interrupted="")
+            assert end.good
+        outcome = session.stages(["base"], Lines(sys.stdout, ("base",)), full=True, interrupted="")
+        assert holder is not None and lock.holder(site) == holder
+    assert lock.holder(site) is None
+    assert not outcome.stopped and (scratch / "node1.conf").exists()
+    assert (scratch / "notes").read_text() == "first control1\nsecond node1\n"
+    log = session.log.read_text()
+    assert log.count("it is [secret]") == 2 and "Write the file" in log and SECRET not in log
+
+
+@pytest.mark.usefixtures("stages")
+def test_ctrl_c_is_reported_once_and_releases_the_lock(
+    site: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("b2ct.deploy.playbook.Ansible.__init__", interrupt)
+    with (
+        pytest.raises(Interrupted),
+        open_session(read_site(site), "work", VAULT, Login()) as session,
+    ):
+        session.play("base", as_json=False, interrupted="Half done.")
+    assert capsys.readouterr().err == f"Half done.\nLog: {session.log}\n"
+    assert lock.holder(site) is None
+    # A rehearsal goes on to say how its servers are reached and removed.
+    assert rehearse._run("deploy", str(site), site / "report", VAULT) is False
+    assert f"$ b2ct deploy {site} --vault-password-file {PASSWORD}\n" in capsys.readouterr().err
