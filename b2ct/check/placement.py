@@ -17,8 +17,9 @@ from typing import Any, Final
 from b2ct.check.report import Report, short_list
 from b2ct.model import Role, Site
 from b2ct.model.cloud import CloudHost, DatastoreType, HostStatus
-from b2ct.model.cloud_resolved import hypervisors_of, virtual_networks
+from b2ct.model.cloud_resolved import virtual_networks
 from b2ct.model.datastores import DEFAULT_CLUSTER, Datastore, datastores, system_drivers
+from b2ct.model.wiring import hypervisors_of
 from b2ct.model.workers_resolved import with_workers
 from b2ct.yaml_path import YamlPath
 

@@ -354,7 +354,7 @@ def _choose(folders: Sequence[Path], release: str | None) -> Image:
 
 
 def _list_published(source: str, *, as_json: bool) -> None:
-    from b2ct.image.sharing.folder import place, read_images, read_list, system_sha256
+    from b2ct.image.sharing.folder import place, read_images, read_list
 
     where = place(source)
     listed = read_list(where, None)
@@ -367,7 +367,7 @@ def _list_published(source: str, *, as_json: bool) -> None:
         state = f", REVOKED: {manifest.revoked}" if manifest.revoked else ""
         click.echo(f"{name}: {human_size(manifest.size)}{state}")
         click.echo(f"  published by {manifest.publisher} on {manifest.published[:10]}")
-        click.echo(f"  {contents(manifest, system_sha256(manifest))}")
+        click.echo(f"  {contents(manifest, manifest.sha256)}")
     click.echo(
         f"The list of {listed.signed_at:%Y-%m-%d %H:%M} UTC is signed with the key {listed.key_id};"
         " b2ct image import verifies it."

@@ -65,6 +65,17 @@ class Manifest:
     md5: str = ""
     format: int = 1
 
+    @property
+    def sha256(self) -> str:
+        """The SHA256 of the system itself, by which an image is known."""
+        return self.files[main_file(self.files)]
+
+    @property
+    def name(self) -> str:
+        """The name under which it is published."""
+        date = self.date[:10].replace("-", "")
+        return f"{self.release}-{date}-{self.sha256[:12]}"
+
 
 MANIFESTS = TypeAdapter(Manifest)
 
@@ -97,13 +108,7 @@ class Image:
     @property
     def sha256(self) -> str:
         """The SHA256 of the system."""
-        return self.manifest.files[main_file(self.manifest.files)]
-
-    @property
-    def name(self) -> str:
-        """The name under which it is published."""
-        date = self.manifest.date[:10].replace("-", "")
-        return f"{self.manifest.release}-{date}-{self.sha256[:12]}"
+        return self.manifest.sha256
 
     def check(self, progress: Progress = silent) -> None:
         """Hash every file, and raise :class:`B2ctError` if one has changed since it was built."""
@@ -173,7 +178,7 @@ def store(made: Path, manifest: Manifest) -> Image:
     """
     final = _move(made, manifest, f"{manifest.release}-{manifest.inputs}")
     for other in images():
-        kept = (final.folder, images_folder() / other.name)
+        kept = (final.folder, images_folder() / other.manifest.name)
         if other.manifest.recipe == manifest.recipe and other.folder not in kept:
             shutil.rmtree(other.folder)
     return final
@@ -181,7 +186,7 @@ def store(made: Path, manifest: Manifest) -> Image:
 
 def store_by_name(made: Path, manifest: Manifest) -> Image:
     """Move a finished folder into the store, for a site file that names the image."""
-    return _move(made, manifest, Image(made, manifest).name)
+    return _move(made, manifest, manifest.name)
 
 
 def _move(made: Path, manifest: Manifest, name: str) -> Image:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from operator import methodcaller
 from typing import Final
 
 from b2ct.inventory.roles.batch import batch_members
@@ -30,11 +31,6 @@ class Group:
     children: tuple[str, ...] = ()
 
 
-def _cvmfs_clients(site: Site) -> tuple[str, ...]:
-    roles = set(site.cvmfs.clients)
-    return tuple(name for name, node in site.nodes.items() if roles & set(node.roles))
-
-
 def _service_members(name: str, site: Site) -> tuple[str, ...]:
     section = site.services.get(name)
     return section.members(site) if section is not None else ()
@@ -53,9 +49,9 @@ _ENGINES: Final = {
 }
 #: The groups that every site has, even if empty: Ansible warns about plays for unknown groups.
 _MEMBERS: Final[Mapping[str, Callable[[Site], tuple[str, ...]]]] = {
-    **{role.value: functools.partial(Site.with_role, role=role) for role in Role},
+    **{role.value: methodcaller("with_role", role) for role in Role},
     "database": database_members,
-    "cvmfs": _cvmfs_clients,
+    "cvmfs": lambda site: site.with_role(*site.cvmfs.clients),
     "batch": batch_members,
     **_ENGINES,
     "cluster": cluster_members,

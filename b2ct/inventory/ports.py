@@ -15,5 +15,4 @@ def service_subnets(site: Site) -> tuple[str, ...]:
 
 def site_subnets(site: Site) -> tuple[str, ...]:
     """Return the subnets of all networks."""
-    sides = (side for network in site.networks.values() for side in (network.ipv4, network.ipv6))
-    return tuple(str(side.subnet) for side in sides if side is not None)
+    return site.subnets

@@ -77,19 +77,6 @@ def bridge_of(site: Site, network: str) -> str | None:
     return found.pop() if len(found) == 1 else None
 
 
-def hypervisors_of(site: Site, network_name: str) -> tuple[str, ...]:
-    """Return the hypervisors on which a machine can be connected to a virtual network.
-
-    That is all of them where site.yml does not tell, as for a network that it does not have.
-    """
-    from b2ct.model.wiring import carriers, wiring  # which builds on this module
-
-    section = virtual_networks(site).get(network_name)
-    if section is None:
-        return site.with_role(Role.HYPERVISOR)
-    return carriers(site, wiring(site, network_name, section))
-
-
 def nat_network(site: Site) -> str | None:
     """Return the name of the network with ``nat``; None if the site has none."""
     return next((name for name, network in site.networks.items() if network.nat), None)

@@ -102,9 +102,9 @@ class Site(Model):
         """Return the release that a node runs: its own, or that of the site."""
         return RELEASES[node.release or self.install.release]
 
-    def with_role(self, role: Role) -> tuple[str, ...]:
-        """Return the names of the nodes that have a role."""
-        return tuple(name for name, node in self.nodes.items() if role in node.roles)
+    def with_role(self, *roles: Role) -> tuple[str, ...]:
+        """Return the names of the nodes that have one of these roles."""
+        return tuple(name for name, node in self.nodes.items() if {*roles} & {*node.roles})
 
     @cached_property
     def services(self) -> dict[str, Service]:

@@ -181,3 +181,14 @@ def carriers(site: Site, one: Wiring) -> tuple[str, ...]:
         return having
     # Without a network of the site, the bridge may be the admin's own, or one without a way out.
     return every if one.is_tagged or (one.below is None and not having) else having
+
+
+def hypervisors_of(site: Site, network_name: str) -> tuple[str, ...]:
+    """Return the hypervisors on which a machine can be connected to a virtual network.
+
+    That is all of them where site.yml does not tell, as for a network that it does not have.
+    """
+    section = virtual_networks(site).get(network_name)
+    if section is None:
+        return site.with_role(Role.HYPERVISOR)
+    return carriers(site, wiring(site, network_name, section))

@@ -11,8 +11,8 @@ from b2ct.inventory import inventory
 from b2ct.inventory.roles.opennebula_objects import site_variables
 from b2ct.load import load_site
 from b2ct.model import Site
-from b2ct.model.cloud_resolved import hypervisors_of
 from b2ct.model.interfaces import interfaces
+from b2ct.model.wiring import hypervisors_of
 from b2ct.render.debian.network import network_files
 from tests.unit.site_texts import HEAD, notes, told
 

@@ -20,13 +20,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Final, Protocol
+from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
 from b2ct.errors import B2ctError
 from b2ct.image.sharing.minisign import key_id, verify
-from b2ct.image.store import MANIFESTS, Image, Kind, Manifest
+from b2ct.image.store import MANIFESTS, Kind, Manifest, main_file
 from b2ct.vendor.add import copy_verified
 from b2ct.vendor.catalogue import check_address
 from b2ct.vendor.checksums import parse_checksums
@@ -48,16 +48,6 @@ _SIGNATURE: Final = re.compile(
 )
 _PLAIN_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 _WRONG_PLACE: Final = "is this the right address? b2ct image publish writes the files there"
-
-
-class Place(Protocol):
-    """Where images are published."""
-
-    def read(self, name: str) -> bytes:
-        """Return the content of a small file."""
-
-    def fetch(self, name: str, target: Path, sha256: str, progress: Progress) -> None:
-        """Get a file. If its SHA256 is not the expected one, it never has its final name."""
 
 
 @dataclass(frozen=True)
@@ -101,6 +91,10 @@ class Web:
         source = "the publisher's signed list says"
         with _missing():
             download_verified(url, target, sha256, self._client, progress, source=source)
+
+
+#: Where images are published. A file whose SHA256 is not the expected one never has its final name.
+Place = Folder | Web
 
 
 @contextmanager
@@ -200,11 +194,6 @@ class _AnyManifest:
 _ANY_MANIFEST: Final = TypeAdapter(_AnyManifest)
 
 
-def system_sha256(manifest: Manifest) -> str:
-    """Return the SHA256 of the system itself, by which an image is known."""
-    return Image(Path(), manifest).sha256
-
-
 def _manifest(text: bytes, origin: str) -> Manifest | None:
     """Return a manifest; None for a kind of image that only a newer b2ct knows."""
     refuse_newer(text, origin, B2ctError)
@@ -212,7 +201,7 @@ def _manifest(text: bytes, origin: str) -> Manifest | None:
         if _ANY_MANIFEST.validate_json(text).kind not in set(Kind):
             return None
         manifest = MANIFESTS.validate_json(text)
-        system_sha256(manifest)
+        main_file(manifest.files)
     except (ValidationError, KeyError):
         raise B2ctError(f"{origin} is not the manifest of an image", "tell the publisher") from None
     texts = (

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Final
 
 from b2ct.console import human_count
@@ -99,7 +98,7 @@ def _unusable(
             f"this image was revoked: {manifest.revoked}",
             "ask the publisher for a newer one, and name that in site.yml",
         )
-    if manifest.kind is Kind.SYSTEM or Image(Path(), manifest).name != name:
+    if manifest.kind is Kind.SYSTEM or manifest.name != name:
         return "this is not an image of virtual machines", "name another one in site.yml"
     return None
 

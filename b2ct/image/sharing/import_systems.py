@@ -11,7 +11,7 @@ from typing import Final
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.image.build import digest, existing, is_sound
 from b2ct.image.recipe import Recipe, differences, recipes
-from b2ct.image.sharing.folder import Place, read_images, read_list, system_sha256
+from b2ct.image.sharing.folder import Place, read_images, read_list
 from b2ct.image.sharing.revocations import Publisher, publishers, remember
 from b2ct.image.store import Image, Manifest, images_folder, locked_images, store
 from b2ct.model import ReleaseId, Site
@@ -78,7 +78,7 @@ def read_trusted(
     if known and not accept_older:
         refuse_replay(str(source), listed.signed_at, known.signed_at)
     published = read_images(source, listed.files)
-    revoked = {system_sha256(m): m.revoked for m in published.values() if m.revoked}
+    revoked = {m.sha256: m.revoked for m in published.values() if m.revoked}
     remember(listed.key, Publisher(listed.signed_at, revoked))
     return published
 

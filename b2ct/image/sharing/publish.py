@@ -25,7 +25,6 @@ from b2ct.image.sharing.folder import (
     SignedList,
     read_images,
     read_list,
-    system_sha256,
 )
 from b2ct.image.sharing.marketplace import LIST as MARKETPLACE
 from b2ct.image.sharing.marketplace import marketplace
@@ -59,7 +58,7 @@ def publish(
     :param publisher: who publishes it, for the manifest.
     :param remove_older: remove older images of the same release and settings.
     """
-    manifest, name = image.manifest, image.name
+    manifest, name = image.manifest, image.manifest.name
     if reason := revocation(image):
         raise B2ctError(f"{name} was revoked: {reason}", "publish a newer image")
     with _draft(target, key) as draft:
@@ -100,7 +99,7 @@ def revoke(name: str, target: Path, key: Path, reason: str) -> None:
         draft.files[f"{name}.revoked.json"] = hashlib.sha256(text).hexdigest()
         draft.sign()
         # First, so that this machine never makes a key from an image that its owner has revoked.
-        revoked = {system_sha256(images[name]): reason}
+        revoked = {images[name].sha256: reason}
         remember(public_key(key), Publisher(datetime.min.replace(tzinfo=UTC), revoked))
         write_atomically(target / f"{name}.revoked.json", text)
         draft.finish()

@@ -93,7 +93,7 @@ def published_names(site: Site) -> tuple[str, ...]:
 
 def published_image(name: str) -> Image | None:
     """Return the image in the store that was published under a name; None if it is revoked."""
-    found = next((image for image in images() if image.name == name), None)
+    found = next((image for image in images() if image.manifest.name == name), None)
     return found if found is not None and revocation(found) is None else None
 
 

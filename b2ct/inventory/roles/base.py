@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Interface, IPv6Interface
 from itertools import count, filterfalse
 from typing import Any, Final
 
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.inventory.shared import shared_list
-from b2ct.model import Family, Link, ResolvedNode, Role, Site
+from b2ct.model import Family, ResolvedNode, Role, Site
 from b2ct.model.once import once
 from b2ct.model.reach import guest_bridges, guest_links
 from b2ct.model.sources import PINNED, needs_opennebula, own_sources
@@ -100,7 +99,7 @@ def _hosts(site: Site) -> list[dict[str, Any]]:
     service, other = [], []
     for node in site.resolved.values():
         for link in node.links:
-            for address in _addresses(link):
+            for address in link.fixed:
                 if link.network_name == site.service_network:
                     service.append({"address": address, "names": [node.fqdn, node.name]})
                 else:
@@ -115,11 +114,3 @@ def _hosts(site: Site) -> list[dict[str, Any]]:
                 names = [f"{name}.{site.site.domain}", name]
                 other.append({"address": str(moving), "names": names})
     return service + other
-
-
-def _addresses(link: Link) -> list[str]:
-    return [
-        str(side.ip)
-        for side in (link.ipv4, link.ipv6)
-        if isinstance(side, IPv4Interface | IPv6Interface)
-    ]

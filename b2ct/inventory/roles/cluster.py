@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from ipaddress import IPv4Interface, IPv6Interface
+from ipaddress import IPv4Interface
 from typing import Any
 
 from b2ct.inventory.facts import fence_levels
@@ -123,13 +123,8 @@ def _sbd(site: Site) -> dict[str, Any]:
 
 def _addresses(cluster: _Cluster, node: ResolvedNode) -> list[str]:
     """Return the fixed address of a node on each link, the preferred link first."""
-    found = []
-    for network in cluster.links:
-        link = node.link_on(network)
-        sides = (link.ipv4, link.ipv6) if link is not None else ()
-        fixed = [side for side in sides if isinstance(side, IPv4Interface | IPv6Interface)]
-        found += [str(side.ip) for side in fixed[:1]]
-    return found
+    links = (node.link_on(network) for network in cluster.links)
+    return [link.fixed[0] for link in links if link is not None and link.fixed]
 
 
 def _number(site: Site, cluster: _Cluster, node: ResolvedNode) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from b2ct.inventory.roles import cache
+from b2ct.inventory.roles import cache, rocci
 from b2ct.model import LvsKind, ResolvedNode, Site
 from b2ct.model.lvs_resolved import (
     BalancedService,
@@ -27,8 +27,7 @@ def clients(site: Site, service: BalancedService) -> tuple[str, ...]:
     if kind is LvsKind.SQUID:
         return tuple(cache.clients(site))
     if kind is LvsKind.ROCCI:
-        named = map(str, site.rocci.clients)
-        return (*site.service_subnets, *named)
+        return rocci.clients(site)
     if kind is LvsKind.FIREEDGE:
         return ()
     return tuple(map(str, service.section.clients)) or site.subnets

@@ -28,17 +28,12 @@ CERTIFICATE = "opennebula"
 @once
 def control_nodes(site: Site) -> tuple[ResolvedNode, ...]:
     """Return the control nodes; the first one is the active front-end and has the CA."""
-    return tuple(node for node in site.resolved.values() if Role.CONTROL in node.roles)
+    return tuple(site.resolved[name] for name in site.with_role(Role.CONTROL))
 
 
 def front_names(site: Site, node: ResolvedNode) -> list[str]:
     """Return all names and addresses of a control node's web front-end."""
-    addresses = [
-        str(side.ip)
-        for link in node.links
-        for side in (link.ipv4, link.ipv6)
-        if side is not None and not isinstance(side, str)
-    ]
+    addresses = [address for link in node.links for address in link.fixed]
     moving = [
         str(address)
         for network in site.networks.values()
@@ -63,9 +58,7 @@ def _repository(site: Site, node: ResolvedNode, role: str) -> dict[str, Any]:
 @once
 def _peers(site: Site) -> list[str]:
     """Return the nodes between which OpenNebula uses ssh."""
-    roles = {Role.CONTROL, Role.HYPERVISOR}
-    names = [node.name for node in site.resolved.values() if roles & set(node.roles)]
-    return shared_list("opennebula_peers", names)
+    return shared_list("opennebula_peers", list(site.with_role(Role.CONTROL, Role.HYPERVISOR)))
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:

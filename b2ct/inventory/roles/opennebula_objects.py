@@ -17,9 +17,7 @@ from b2ct.model.cloud import (
     CloudObjects,
     Quota,
 )
-from b2ct.model.cloud_resolved import (
-    virtual_networks,
-)
+from b2ct.model.cloud_resolved import virtual_networks
 from b2ct.model.datastores import BUILT_IN, datastores
 from b2ct.model.pair import front_end_pair
 from b2ct.model.service import Secret

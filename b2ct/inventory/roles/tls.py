@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from typing import Any
 
 from b2ct.inventory.roles.mariadb import galera_certificate
@@ -44,13 +44,8 @@ def permitted(site: Site) -> list[str]:
     These are the site's whole domain and networks, so that a new node does not need a new CA
     certificate, which outside clients would have to install. Other names are added one by one.
     """
-    networks = [
-        side.subnet
-        for network in site.networks.values()
-        for side in (network.ipv4, network.ipv6)
-        if side is not None
-    ]
-    found = [site.site.domain, *map(str, networks)]
+    networks = [ip_network(subnet) for subnet in site.subnets]
+    found = [site.site.domain, *site.subnets]
     for node in site.resolved.values():
         for certificate in certificates(site, node):
             for name in certificate["hosts"] if "certificate" not in certificate else ():

@@ -24,10 +24,7 @@ from b2ct.model.wiring import tunnel_links, wiring, wirings
 @once
 def members(site: Site) -> tuple[str, ...]:
     """Return the nodes that the network connects."""
-    if nat_network(site) is None:
-        return ()
-    roles = {Role.CONTROL, Role.HYPERVISOR}
-    return tuple(name for name, node in site.nodes.items() if roles & set(node.roles))
+    return site.with_role(Role.CONTROL, Role.HYPERVISOR) if nat_network(site) is not None else ()
 
 
 @once
