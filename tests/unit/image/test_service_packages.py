@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
+import yaml
 
 from b2ct.collection import roles as declared
 from b2ct.collection.stages import STAGES, stage_roles
@@ -119,3 +120,16 @@ def test_a_san_without_gfs2_needs_no_cluster() -> None:
     names = set(service_packages(site, release)[Role.HYPERVISOR])
     assert {"open-iscsi", "multipath-tools"} <= names
     assert not {"gfs2-utils", "pacemaker"} & names
+
+
+def test_an_arbitrator_gets_no_database_server(tmp_path: Path) -> None:
+    text = SITE.parents[4].joinpath("extensions/molecule/galera/inventory/site.yml").read_text()
+    data = yaml.safe_load(text)
+    data["mariadb"] |= {"nodes": ["control1", "node1"], "arbitrator": "node2"}
+    data["nodes"]["node2"]["roles"] = ["cache"]
+    (tmp_path / "site.yml").write_text(yaml.safe_dump(data))
+    site = load_site(tmp_path)
+    found = service_packages(site, site.resolved["node2"].release)
+    assert {"galera-arbitrator-4", "mariadb-server"} & {*found[Role.CACHE]} == {
+        "galera-arbitrator-4"
+    }
