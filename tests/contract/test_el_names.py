@@ -10,13 +10,12 @@ from typing import Any
 
 import pytest
 import yaml
-from ansible.parsing.dataloader import DataLoader
-from ansible.template import Templar, trust_as_template
 
 from b2ct.check import monitoring, san, sources
 from b2ct.check.el import MAJORS, facts, repository
 from b2ct.check.rules import RULES
 from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS
+from tests.templates import evaluate
 
 ROOT = Path(__file__).parents[2]
 #: Roles that nodes of EL never have: `b2ct check` refuses Heartbeat and Slurm's controller there.
@@ -115,9 +114,7 @@ def fence_packages(major: int) -> set[str]:
     given = variables("fence", major) | {
         "__fence_missing": sorted(FENCE_AGENTS - AGENTS_WITHOUT_POWER_OFF.keys())
     }
-    given = {name: trust_as_template(v) if isinstance(v, str) else v for name, v in given.items()}
-    templar = Templar(loader=DataLoader(), variables=given)
-    return set(templar.template(trust_as_template("{{ __fence_packages }}")))
+    return set(evaluate("{{ __fence_packages }}", given))
 
 
 ROLES = sorted(path.name for path in (ROOT / "roles").iterdir() if path.name not in DEBIAN_ROLES)

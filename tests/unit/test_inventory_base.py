@@ -6,14 +6,13 @@ import dataclasses
 from pathlib import Path
 
 import pytest
-from ansible.parsing.dataloader import DataLoader
-from ansible.template import Templar, trust_as_template
 
 from b2ct.inventory import roles
 from b2ct.inventory.roles import base
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.model.service import Ports
+from tests.templates import evaluate, load
 
 
 @pytest.fixture(scope="module")
@@ -48,14 +47,9 @@ def test_nodes_that_stand_in_for_each_other_do_not_update_at_once(site: Site) ->
     ],
 )
 def test_each_turn_has_a_window_of_its_own(given: dict[str, object], begin: str) -> None:
-    loader = DataLoader()
     role = Path(__file__).parents[2] / "roles" / "base"
-    variables, defaults = (
-        loader.load_from_file(str(role / file), trusted_as_template=True)
-        for file in ("vars/main.yml", "defaults/main.yml")
-    )
-    templar = Templar(loader=loader, variables={**variables, **defaults, **given})
-    assert templar.template(trust_as_template("{{ __base_updates_begin }}")) == begin
+    variables = load(role / "vars/main.yml") | load(role / "defaults/main.yml") | given
+    assert evaluate("{{ __base_updates_begin }}", variables) == begin
 
 
 def test_lines_of_hosts(site: Site) -> None:

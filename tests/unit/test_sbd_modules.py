@@ -5,8 +5,6 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from ansible.parsing.dataloader import DataLoader
-from ansible.template import Templar, trust_as_template
 from ansible_collections.b2ct.cloud.plugins.module_utils import san, san_contents, sbd, watchdog
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import Lun, SanError
 from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import (
@@ -20,6 +18,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.sbd import (
     refusals,
 )
 from jinja2 import Environment
+
+from tests.templates import evaluate, load
 
 ROLE = Path(__file__).parents[2] / "roles/cluster"
 WANTED = Header(30, 60)
@@ -227,14 +227,12 @@ def test_the_file_of_the_daemon() -> None:
 
 
 def test_pacemaker_knows_disks_and_how_long_a_pill_takes() -> None:
-    loader = DataLoader()
-    variables = loader.load_from_file(str(ROLE / "vars/main.yml"), trusted_as_template=True) | {
+    variables = load(ROLE / "vars/main.yml") | {
         "cluster_sbd_disks": {"sbd1": {"wwid": LUN.wwid, "paths": 1}},
         "cluster_sbd_msgwait": 60,
         "__cluster_sbd_seen": {"devices": {"sbd1": "/dev/disk/by-id/scsi-350000b2c70000001"}},
     }
-    templar = Templar(loader=loader, variables=variables)
-    assert templar.template(trust_as_template("{{ __cluster_sbd_options }}")) == {
+    assert evaluate("{{ __cluster_sbd_options }}", variables) == {
         "devices": "/dev/disk/by-id/scsi-350000b2c70000001",
         "power_timeout": 72,
     }

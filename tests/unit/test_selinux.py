@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from ansible.parsing.dataloader import DataLoader
-from ansible.template import Templar
+
+from tests.templates import evaluate, load
 
 ROOT = Path(__file__).parents[2]
 GALERA = (ROOT / "roles/mariadb/files/b2ct_galera.cil").read_text()
@@ -133,7 +133,7 @@ print(next(rules.results(), None) is not None)
 def tasks(role: str, file: str = "main.yml") -> Iterator[dict[str, Any]]:
     """Yield the tasks of a role in the order in which they run."""
     path = str(ROOT / "roles" / role / "tasks" / file)
-    for task in DataLoader().load_from_file(path, trusted_as_template=True):
+    for task in load(path):
         if included := task.get("ansible.builtin.include_tasks"):
             yield from tasks(role, included)
         else:
@@ -174,12 +174,10 @@ class Machine:
         """Do what a role asks of SELinux, from the task on that mounts volumes if it has one."""
         found = list(tasks(role))
         mounts = ["b2ct.cloud.pacemaker_configuration" in task for task in found]
-        templar = Templar(
-            DataLoader(), variables | {"ansible_search_path": [str(ROOT / "roles" / role)]}
-        )
+        variables["ansible_search_path"] = [str(ROOT / "roles" / role)]
         for task in found[mounts.index(True) if any(mounts) else 0 :]:
             if "b2ct.cloud.selinux" in task:
-                self.module(**templar.template(task["b2ct.cloud.selinux"]))
+                self.module(**evaluate(task["b2ct.cloud.selinux"], variables))
 
     def allows(self, *what: str) -> bool:
         """Whether the policy allows it; see ALLOWED."""
@@ -282,7 +280,7 @@ def test_a_hypervisor_labels_its_datastores_for_good_and_allows_nfs_if_it_has_so
         "opennebula_node_nfs": by_opennebula,
         "__opennebula_node_nfs_mounts": {"rc": findmnt},
     }
-    arguments = Templar(DataLoader(), variables).template(task[MODULE])
+    arguments = evaluate(task[MODULE], variables)
     assert machine.module(**arguments)
     assert machine.module(**arguments) == []
     machine.run("restorecon", "-R", str(volume))

@@ -1,0 +1,32 @@
+"""Ansible's templates in the test's process, with each ansible-core that b2ct supports."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ansible import template
+from ansible.parsing.dataloader import DataLoader
+
+# Before ansible-core 2.19, every text was trusted.
+_trust = getattr(template, "trust_as_template", str)
+
+
+def trusted(value: Any) -> Any:
+    """Return data whose texts Ansible takes for templates, as if they were in a role."""
+    if isinstance(value, Mapping):
+        return {key: trusted(inner) for key, inner in value.items()}
+    if isinstance(value, list | tuple):
+        return [trusted(inner) for inner in value]
+    return _trust(value) if isinstance(value, str) else value
+
+
+def load(file: Path | str) -> Any:
+    """Return the data of a role's YAML file."""
+    return trusted(DataLoader().load_from_file(str(file)))
+
+
+def evaluate(value: Any, variables: Mapping[str, Any]) -> Any:
+    """Return a template's value."""
+    return template.Templar(DataLoader(), trusted(variables)).template(trusted(value))
