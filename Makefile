@@ -5,6 +5,7 @@ SHELL := /bin/bash
 PYTHON ?= $(shell for python in /usr/bin/python3 python3; do \
 	$$python -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && break; done; echo $$python)
 VENV := .venv
+OLDEST_VENV ?= build/venv-oldest
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.b2ct-stamp
 DOCS_STAMP := $(VENV)/.b2ct-docs-stamp
@@ -16,6 +17,7 @@ unexport PYTHONDONTWRITEBYTECODE
 PYTEST_WORKERS ?= $(shell expr $(WORKERS) + 1)
 QUICK_PYTHON := PYTHONPATH='$(CURDIR)/tests/python'
 PYTEST := $(QUICK_PYTHON) $(BIN)/python -m pytest -q
+QUICK_TESTS := $(PYTEST) -n $(PYTEST_WORKERS) -m "not boot and not slow and not fuzz and not install and not lab"
 LONG_TESTS := $(PYTEST) -n $(PYTEST_WORKERS) --dist worksteal --durations=25 --durations-min=20
 MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 
@@ -27,7 +29,7 @@ QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load 
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check fuzz test test-all real-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check check-oldest oldest-tests fuzz test test-all real-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -60,10 +62,16 @@ $(TEST_STAMP): $(DOCS_STAMP) tools/pip-test.txt
 	$(PIP) --require-hashes -r tools/pip-test.txt
 	@touch $@
 
+$(VENV)/.b2ct-oldest-stamp: $(TEST_STAMP) tools/pip-oldest.txt
+	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info >= (3, 13) and "ansible-core 2.16 needs Python 3.11 or 3.12, for example: make PYTHON=python3.11 check-oldest")'
+	$(PIP) --require-hashes -r tools/pip-oldest.txt
+	@touch $@
+
 setup: system $(STAMP) ## Install b2ct into .venv, and the system packages that it needs
 
 setup-test: setup $(TEST_STAMP) ## Install what the tests need, too
 	@tools/setup-system tools/apt-lab.txt tools/apt-test.txt
+	@tools/setup-actionlint $(VENV)
 
 update: setup-test ## Lock the newest Python packages that pyproject.toml allows, and run the quick tests
 	tools/lock --upgrade
@@ -80,7 +88,13 @@ check: setup-test ## Run the quick tests: lint, types, unit, golden and contract
 	$(BIN)/ruff check . && $(BIN)/ruff format --check .
 	$(BIN)/codespell
 	$(BIN)/mypy
-	$(PYTEST) -n $(PYTEST_WORKERS) -m "not boot and not slow and not fuzz and not install and not lab"
+	$(QUICK_TESTS)
+
+check-oldest: ## Run the quick tests with the oldest ansible-core, in an environment of its own
+	$(MAKE) VENV=$(OLDEST_VENV) oldest-tests
+
+oldest-tests: setup-test $(VENV)/.b2ct-oldest-stamp
+	$(QUICK_TESTS)
 
 boot-test: setup-test ## Boot each layout of install media once with each firmware, in QEMU
 	$(LONG_TESTS) -m "boot and not install"

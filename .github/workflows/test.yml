@@ -1,0 +1,86 @@
+---
+# The jobs run in Debian, whose packages the tests need. The containers are privileged, because
+# tests create namespaces and containers of their own.
+name: test
+
+"on":
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  check:
+    name: ${{ matrix.target }}, Python ${{ matrix.python }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        # The oldest ansible-core does not run on Python 3.13.
+        include:
+          - {debian: 12, python: "3.11", target: check-oldest}
+          - {debian: 12, python: "3.11", target: check}
+          - {debian: 13, python: "3.13", target: check}
+    container:
+      image: debian:${{ matrix.debian }}
+      options: --privileged --init
+    steps:
+      - name: Install git and make
+        run: |
+          apt-get update && apt-get install --yes --no-install-recommends ca-certificates curl git make python3-venv
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1  # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Install micromamba, which installs actionlint
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476  # v3.0.0
+        with:
+          init-shell: none
+      - run: make ${{ matrix.target }} PYTHON=python${{ matrix.python }}
+
+  molecule:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        # All but first_cloud, which needs OpenNebula's real packages: see weekly.yml.
+        scenario:
+          - base
+          - batch
+          - cluster
+          - cvmfs_client
+          - galera
+          - kills
+          - mariadb
+          - monitoring
+          - network
+          - opennebula
+          - opennebula_classic
+          - opennebula_cloud
+          - precheck
+          - rocci
+          - site
+          - squid
+          - tls
+          - vm_network
+    container:
+      image: debian:12
+      options: --privileged --init
+    steps:
+      - name: Install git and make
+        run: |
+          apt-get update && apt-get install --yes --no-install-recommends ca-certificates curl git make python3-venv
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1  # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make molecule SCENARIO=${{ matrix.scenario }}
