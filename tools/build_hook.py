@@ -23,7 +23,7 @@ CARRIED = {
 }
 
 
-class CarryData(BuildHookInterface):
+class CarryData(BuildHookInterface):  # type: ignore[type-arg]  # its parameters differ between releases
     """hatchling's hook for wheels."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
@@ -32,7 +32,7 @@ class CarryData(BuildHookInterface):
             build_data["force_include"].update(CARRIED)
             tools, build = Path(self.root, "tools"), Path(self.root, "build")
             for program, folder in (("collection_files", "collection"), ("man_pages", "man")):
-                argv = [sys.executable, tools / f"{program}.py", build / folder]
+                argv = [sys.executable, str(tools / f"{program}.py"), str(build / folder)]
                 subprocess.run(argv, check=True)
             for page in sorted(Path(build, "man").glob("*.1")):
                 build_data["shared_data"][str(page)] = f"share/man/man1/{page.name}"

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Runs on an installed node as root, in a service of systemd for which the node's file systems are read-only, and
 # which has a /var/tmp of its own that ends with it (see capture.py).
 #

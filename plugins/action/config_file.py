@@ -41,7 +41,7 @@ class ActionModule(ActionBase):
         if before and after and before != after and settings(before, path) == settings(after, path):
             attributes = {name: given[name] for name in _ATTRIBUTES if name in given}
             arguments = {"dest": path, "state": "file", **attributes}
-            return self._execute_module("ansible.legacy.file", arguments, task_vars=task_vars)
+            return dict(self._execute_module("ansible.legacy.file", arguments, task_vars=task_vars))
         if trial.get("changed"):
             return self._template(task_vars, check_mode=self._task.check_mode, diff=self._task.diff)
         trial.pop("diff", None)

@@ -230,7 +230,7 @@ def _diffs(part: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
             yield kept
 
 
-def _shown(value: Any) -> str:  # noqa: ANN401
+def _shown(value: object) -> str:
     if not isinstance(value, str):
         value = json.dumps(value, indent=1, default=str, sort_keys=True)
     return value[:_DIFF_LIMIT]

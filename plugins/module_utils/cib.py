@@ -13,8 +13,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 _SECRET = re.compile(r"passw(or)?d|passphrase|secret|token")
-#: Attributes of an operation.
-_OPERATION = ("interval", "timeout", "on-fail")
 
 
 class CibError(Exception):
@@ -95,13 +93,11 @@ def _configuration(cib: str) -> ET.Element:
     return configuration
 
 
-def _plain(node: ET.Element) -> Any:  # noqa: ANN401 - nested tuples
+def _plain(node: ET.Element) -> tuple[object, ...]:
     attributes = {key: value for key, value in node.attrib.items() if key != "id"}
     children = [_plain(child) for child in node]
-    if node.tag != "group":
+    if node.tag != "group":  # the order of its members matters
         children.sort(key=repr)
-    elif node.get("id"):
-        pass  # the order of its members matters
     name = node.get("id") if node.tag not in {"nvpair", "op"} else None
     return (node.tag, name, tuple(sorted(attributes.items())), tuple(children))
 

@@ -33,7 +33,7 @@ def hide_logins(module: AnsibleModule, *urls: str) -> None:
 class _Login(urllib.request.HTTPBasicAuthHandler):
     """Sends the login with the first request, and does not repeat one that was refused."""
 
-    def http_error_401(self, *_: object) -> None:  # type: ignore[override]
+    def http_error_401(self, *_: object) -> None:
         return None
 
 

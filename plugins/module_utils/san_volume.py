@@ -157,8 +157,8 @@ def mounted_steps(
     if 0 < has < volume.journals:
         count = volume.journals - has
         words = f"add {count} journal{'s' * (count != 1)} to the file system at {volume.mount}"
-        size = str(volume.journal_size >> 20)
-        steps.append(Step(words, ("gfs2_jadd", "-j", str(count), "-J", size, volume.mount)))
+        mib = str(volume.journal_size >> 20)
+        steps.append(Step(words, ("gfs2_jadd", "-j", str(count), "-J", mib, volume.mount)))
     return steps
 
 

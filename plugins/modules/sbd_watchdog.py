@@ -88,9 +88,10 @@ def main() -> None:
         module.fail_json(
             msg=f"the watchdog {device} does not exist; this machine has {others or 'none'}"
         )
-    module.exit_json(
-        changed=changed, identity=here.identity, software=here.is_software, module=needed
-    )
+    else:
+        module.exit_json(
+            changed=changed, identity=here.identity, software=here.is_software, module=needed
+        )
 
 
 if __name__ == "__main__":

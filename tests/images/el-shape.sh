@@ -33,9 +33,8 @@ clean_requirements_on_remove=True
 best=True
 skip_if_unavailable=False
 EOF
-for conf in /etc/dnf/plugins/local.conf; do
-    [ ! -e "$conf" ] || printf '[main]\nenabled = false\n' >"$conf"
-done
+conf=/etc/dnf/plugins/local.conf
+[ ! -e "$conf" ] || printf '[main]\nenabled = false\n' >"$conf"
 rm -f /etc/yum.repos.d/*
 cat >/etc/yum.repos.d/baseos.repo <<'EOF'
 [baseos]
