@@ -24,7 +24,7 @@ from b2ct.lab.running import Running, RunningGuest
 from b2ct.process import process
 from tests.waiting import until
 
-AGENT = Path(image.__file__).parent / "image/fence_b2ctlab"
+AGENT = image.RECIPE / "fence_b2ctlab"
 
 
 def lay_out(folder: Path, argv: tuple[str, ...] = ("sleep", "1000")) -> Lab:
