@@ -89,7 +89,7 @@ def test_oneadmin_can_switch_off_the_hypervisors_only(tmp_path: Path) -> None:
     site = load_site(FILE.parents[3] / "inventories" / "example")
     variables = inventory(site).host_variables["control1"]
     assert {"control1", "node1"} <= variables["fence_nodes"].keys()
-    template = FILE.parents[1] / "templates/etc/sudoers.d/b2ct-fence.j2"
+    template = FILE.parents[1] / "templates/etc/sudoers.d/b2ct_fence.j2"
     environment = Environment(trim_blocks=True)
     environment.filters["comment"] = "# {}".format
     text = environment.from_string(template.read_text())
@@ -255,3 +255,9 @@ def test_a_fault_of_oned_is_logged(hook: Any, fake: Fake, strike, monkeypatch, c
     monkeypatch.setattr(fake, "call", refuse)
     assert (strike(), fake.did) == (1, [])
     assert "no such method" in capsys.readouterr().out
+
+
+def test_no_role_writes_its_rules_into_the_file_of_an_admin() -> None:
+    tasks = [file.read_text() for file in FILE.parents[2].glob("*/tasks/*.yml")]
+    names = {part[0] for text in tasks for part in text.split("dest: /etc/sudoers.d/b2ct-")[1:]}
+    assert names == {"{"}  # the admin's name

@@ -15,8 +15,9 @@
 
 - name: Allow the hook to fence machines
   ansible.builtin.template:
-    src: etc/sudoers.d/b2ct-fence.j2
-    dest: /etc/sudoers.d/b2ct-fence
+    src: etc/sudoers.d/b2ct_fence.j2
+    # The names b2ct-* are those of the admins' files.
+    dest: /etc/sudoers.d/b2ct_fence
     owner: root
     group: root
     mode: "0440"

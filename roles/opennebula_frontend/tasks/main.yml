@@ -55,5 +55,8 @@
     - opennebula_frontend_fenced_hosts | length > 0 or opennebula_frontend_workers
     - __opennebula_frontend_installed.stat.exists
 
+- name: Withdraw former rights to fence
+  ansible.builtin.import_tasks: former_fencing.yml
+
 - name: Set up nginx as reverse proxy
   ansible.builtin.include_tasks: nginx.yml

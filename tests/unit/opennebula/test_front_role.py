@@ -28,8 +28,8 @@ shift
 mount --rbind /etc real
 mount -t tmpfs none /etc
 ln -s "$PWD"/real/* /etc
-rm -f /etc/one /etc/passwd /etc/group
-ln -s "$PWD/one" /etc/one
+rm -f /etc/one /etc/passwd /etc/group /etc/sudoers.d
+ln -s "$PWD/one" "$PWD/sudoers.d" /etc
 { cat real/passwd; echo oneadmin:x:0:0::/var/lib/one:/bin/sh; } >/etc/passwd
 { cat real/group; echo oneadmin:x:0:; } >/etc/group
 mount -t tmpfs none /var/lib
@@ -51,7 +51,7 @@ GATE = ":host: 0.0.0.0\n:restricted_actions:\n  #- deploy\n  #- hold\n"
 
 def played(folder: Path, *files: str) -> bool:
     """Run task files of the role; return whether they changed something."""
-    for name in ("real", "one", "home"):
+    for name in ("real", "one", "home", "sudoers.d"):
         (folder / name).mkdir(exist_ok=True)
     (folder / "play.yml").write_text(PLAY)
     variables = {
@@ -164,3 +164,17 @@ def test_a_new_key_of_oneadmin_replaces_the_old_one(tmp_path: Path) -> None:
         ["ssh-keygen", "-q", "-p", "-N", "a passphrase", "-f", ssh / "id_rsa"], check=True
     )
     assert not played(tmp_path, "ssh")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("admin", [False, True])
+def test_former_rules_for_fencing_go_and_an_admin_s_stays(tmp_path: Path, admin: bool) -> None:
+    (tmp_path / "site.yml").write_text(BASE)
+    folder = tmp_path / "sudoers.d"
+    folder.mkdir()
+    hook = "oneadmin ALL=(root) NOPASSWD: /usr/local/sbin/b2ct-fence * off\n"
+    own = "fence ALL=(ALL) NOPASSWD: ALL\n" * admin
+    (folder / "b2ct-fence").write_text(own or hook)
+    (folder / "b2ct_fence").write_text(hook)
+    played(tmp_path, "former_fencing")
+    assert "".join(file.read_text() for file in folder.iterdir()) == own
