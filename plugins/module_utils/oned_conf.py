@@ -11,9 +11,10 @@ In quotes, ``\\"`` stands for a quote; any other backslash is an ordinary charac
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 _BLANK = re.compile(r"(?:\s+|#[^\n]*)+")
@@ -24,6 +25,10 @@ _NUMBER = re.compile(r"-?\d+(?:\.\d+)?")
 _SECRET = re.compile(r'(\bPASSWD\s*=\s*)("(?:\\"|[^"])*"|[^\s,\]#]+)', re.IGNORECASE)
 #: The attributes of which oned reads every line, even if the package's file has only one.
 _LIST = re.compile(r".*_ATTR|QUOTA_VM_ATTRIBUTE")
+#: A value's address, its former text and the one that b2ct wrote. As a comment, the note is
+#: written together with the value, and goes when a new package replaces the file.
+SECRET_NOTE = "# Changed by b2ct (secret)"  # noqa: S105 - it marks one
+_NOTE = re.compile(r"^# Changed by b2ct(?: \(secret\))?: (.*)\n", re.MULTILINE)
 
 if TYPE_CHECKING:
     Scalar = str | int | float
@@ -54,7 +59,7 @@ class Entry:
     start: int
     end: int
     single: Piece | None = None
-    keys: dict[str, Piece] | None = field(default=None)
+    keys: dict[str, Piece] | None = None
 
 
 class _Reader:
@@ -222,27 +227,62 @@ def merged(
             continue
         for start, end, new in sorted(_changes(entry, value, name in replace), reverse=True):
             text = text[:start] + new + text[end:]
-    _verify(text, settings)
-    return text
-
-
-def _verify(text: str, settings: Mapping[str, Value | list[Value]]) -> None:
-    """Parse the result again, and raise an error unless it contains the settings."""
     entries = parse(text)
     for name, value in _each(settings):
         entry = _chosen(entries, name, value)
-        good = entry is not None and (
-            all(
-                key in (entry.keys or {}) and _same((entry.keys or {})[key], one)
-                for key, one in value.items()
-            )
-            if isinstance(value, Mapping)
-            else entry.single is not None and _same(entry.single, value)
-        )
-        if not good:
+        if entry is None or _changes(entry, value, replace=False):
             raise ConfError(f"{name} cannot be written in this file")
+    return text
+
+
+def only(text: str, settings: Mapping[str, Value | list[Value]], *, secret: bool = False) -> str:
+    """Return the text with these settings, and without those of earlier calls."""
+    original = _put_back(text)
+    changed = merged(original, settings)
+    before, after = _values(original), _values(changed)
+    if after == _values(text):
+        return text
+    notes = ([key, before.get(key), new] for key, new in after.items() if before.get(key) != new)
+    head = SECRET_NOTE if secret else "# Changed by b2ct"
+    return "\n".join([changed.removesuffix("\n"), *(f"{head}: {json.dumps(n)}" for n in notes), ""])
+
+
+def _pieces(entry: Entry) -> dict[str, Piece]:
+    """Return the values of an attribute by addresses such as ``VM_MAD/kvm/TYPE``."""
+    if entry.single:
+        label = f"/{entry.single.value}" if _LIST.fullmatch(entry.name) else ""
+        return {entry.name + label: entry.single}
+    keys = entry.keys or {}
+    label = f"/{keys['NAME'].value}" if "NAME" in keys else ""
+    return {f"{entry.name}{label}/{key}": piece for key, piece in keys.items()}
+
+
+def _values(text: str) -> dict[str, str]:
+    return {key: text[p.start : p.end] for one in parse(text) for key, p in _pieces(one).items()}
+
+
+def _put_back(text: str) -> str:
+    """Undo the noted changes, but for values that somebody has changed since."""
+    try:
+        notes = {(key, new): old for key, old, new in map(json.loads, _NOTE.findall(text))}
+    except (ValueError, TypeError):
+        raise ConfError("a comment «Changed by b2ct» is damaged; remove it") from None
+    text = _NOTE.sub("", text)
+    for entry in reversed(parse(text)):
+        pieces = _pieces(entry)
+        now = [text[piece.start : piece.end] for piece in pieces.values()]
+        former = [notes.pop(pair, pair[1]) for pair in zip(pieces, now)]
+        if former and not any(former):
+            text = text[: entry.start] + text[entry.end :].removeprefix("\n")
+            continue
+        places = list(pieces.values())
+        for at, old in reversed(list(enumerate(former))):
+            if old or at:  # an added key reaches back to the value before it
+                start = places[at].start if old else places[at - 1].end
+                text = text[:start] + (old or "") + text[places[at].end :]
+    return text
 
 
 def without_secrets(text: str) -> str:
     """Return the text with hidden passwords, for a diff."""
-    return _SECRET.sub(r"\1********", text)
+    return _SECRET.sub(r"\1********", _NOTE.sub("", text))

@@ -34,6 +34,12 @@ options:
     type: list
     elements: str
     default: []
+  exclusive:
+    description: >-
+      Put back the values that an earlier call with this option changed, and that O(settings) no
+      longer has. The former values are noted in comments. Not together with O(replace).
+    type: bool
+    default: false
 extends_documentation_fragment: [ansible.builtin.files, b2ct.cloud.attributes]
 author:
   - The b2ct maintainers
@@ -59,8 +65,10 @@ from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.oned_conf import (
+    SECRET_NOTE,
     ConfError,
     merged,
+    only,
     without_secrets,
 )
 
@@ -72,6 +80,7 @@ def main() -> None:
             "path": {"type": "path", "required": True},
             "settings": {"type": "dict", "required": True},
             "replace": {"type": "list", "elements": "str", "default": []},
+            "exclusive": {"type": "bool", "default": False},
         },
         add_file_common_args=True,
         supports_check_mode=True,
@@ -79,7 +88,10 @@ def main() -> None:
     path = Path(module.params["path"])
     try:
         before = path.read_text(encoding="utf-8")
-        after = merged(before, module.params["settings"], frozenset(module.params["replace"]))
+        if module.params["exclusive"]:
+            after = only(before, module.params["settings"], secret=module.no_log)
+        else:
+            after = merged(before, module.params["settings"], frozenset(module.params["replace"]))
     except FileNotFoundError:
         module.fail_json(msg=f"{path} does not exist; install OpenNebula's packages first")
     except (OSError, UnicodeDecodeError) as error:
@@ -100,7 +112,8 @@ def main() -> None:
         "before": without_secrets(before),
         "after": without_secrets(after),
     }
-    module.exit_json(changed=changed, path=str(path), diff=diff)
+    # The task that takes the last secret out has no no_log.
+    module.exit_json(changed=changed, path=str(path), diff={} if SECRET_NOTE in before else diff)
 
 
 if __name__ == "__main__":

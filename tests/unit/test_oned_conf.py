@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import json
 import re
+from pathlib import Path
 
 import pytest
+from ansible.module_utils import basic
+from ansible_collections.b2ct.cloud.plugins.modules import oned_conf
 
-from plugins.module_utils.oned_conf import ConfError, merged, parse, without_secrets
+from plugins.module_utils.oned_conf import ConfError, merged, only, parse, without_secrets
 
 TEXT = """\
 # The daemon. PORT = 1 is no setting.
@@ -130,3 +134,57 @@ def test_several_drivers_at_once() -> None:
     after = merged(TEXT, {"VM_MAD": [{"NAME": "kvm", "A": 1}, {"NAME": "lxc", "A": 2}]})
     drivers = [entry.keys for entry in parse(after) if entry.name == "VM_MAD"]
     assert [keys["A"].value for keys in drivers if keys] == ["1", "2"]
+
+
+SETTINGS: dict = {
+    "PORT": 1,
+    "LOG": {"DEBUG_LEVEL": 5, "NEW": "a", "NEWER": 'b"'},
+    "VM_MAD": [{"NAME": "lxc", "EXECUTABLE": "x"}, {"NAME": "own", "TYPE": "xml"}],
+    "VM_RESTRICTED_ATTR": ["A", "B"],
+    "SCRIPTS_REMOTE_DIR": "/var/one",
+}
+
+
+def test_settings_that_have_left_get_their_former_values() -> None:
+    changed = only(TEXT, SETTINGS)
+    assert merged(changed, SETTINGS) == changed
+    assert only(only(changed, SETTINGS | {"PORT": 2}), {}) == TEXT
+    fewer = {"LOG": {"NEWER": 'b"'}, "VM_RESTRICTED_ATTR": ["B"]}
+    assert only(changed, fewer) == only(TEXT, fewer)
+
+
+def test_what_others_wrote_is_not_put_back() -> None:
+    edited = only(TEXT, SETTINGS).replace("PORT = 1\n", "PORT = 7\n")
+    edited = edited.replace('"file"', '"syslog"') + 'VM_RESTRICTED_ATTR = "C"\n'
+    assert only(edited, SETTINGS | {"PORT": 7}) == edited
+    expected = TEXT.replace("2633", "7").replace('"file"', '"syslog"')
+    assert only(edited, {}) == expected + 'VM_RESTRICTED_ATTR = "C"\n'
+    assert only(TEXT, {"PORT": 2633}) == TEXT
+
+
+def test_a_damaged_note_is_told() -> None:
+    with pytest.raises(ConfError, match="remove"):
+        only(only(TEXT, {"PORT": 1}).replace('["PORT"', '[PORT"'), {})
+
+
+def test_no_note_shows_a_password() -> None:
+    assert "hunter2" not in without_secrets(only(TEXT, {"LOG": {"PASSWD": "hunter2"}}))
+
+
+def test_no_diff_shows_a_secret_that_leaves(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "oned.conf"
+    file.write_text(TEXT)
+    for settings in ({"TOKEN": "hunter2"}, {}):
+        given = {"path": str(file), "settings": settings, "exclusive": True}
+        given |= {"_ansible_no_log": bool(settings), "_ansible_tmpdir": str(tmp_path)}
+        arguments = json.dumps({"ANSIBLE_MODULE_ARGS": given}).encode()
+        monkeypatch.setattr(basic, "_ANSIBLE_ARGS", arguments)
+        monkeypatch.setattr(basic, "_ANSIBLE_PROFILE", "legacy", raising=False)
+        with pytest.raises(SystemExit):
+            oned_conf.main()
+        shown = capsys.readouterr().out
+        assert json.loads(shown)["changed"]
+    assert "hunter2" not in shown
+    assert file.read_text() == TEXT

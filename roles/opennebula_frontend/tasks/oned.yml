@@ -20,6 +20,7 @@
          | combine((__opennebula_frontend_url | length > 0) | ternary(__opennebula_frontend_gate_settings, {}))
          | combine(opennebula_frontend_settings, recursive=true)
          | combine(__opennebula_frontend_own_settings) }}
+    exclusive: true
     owner: root
     group: oneadmin
     mode: "0640"

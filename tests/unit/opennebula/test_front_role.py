@@ -139,6 +139,7 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
     played(tmp_path, "oned", "services")
     assert values("ONEGATE_ENDPOINT") == ["https://192.0.2.10"]
     assert read("onegate")[":restricted_actions"] == ["hold"]
+    assert values("VM_RESTRICTED_ATTR") == ["CONTEXT/FILES", "NIC/MAC"]
 
 
 @pytest.mark.slow
