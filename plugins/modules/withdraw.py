@@ -11,6 +11,7 @@ short_description: Withdraws the access that b2ct gave, and that is no longer gr
 description:
   - Locks former admins and former users of the batch queue, removes former keys of admins, and
     stops services that have left the node. Deletes no account and no data.
+  - Kills the processes of an account that it locks.
   - Never locks the account that Ansible logs in with, nor any admin while none of O(admins) has an
     account with a key.
   - Notes the present admins in C(/var/lib/b2ct/admins).

@@ -15,6 +15,7 @@
           done
           echo 'bob ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/b2ct-bob
           chmod 0440 /etc/sudoers.d/b2ct-bob
+          for name in bob eve; do systemd-run --unit "shell-of-$name" --uid $name sleep infinity; done
           mkdir /etc/systemd/system/squid.service.d
           touch /etc/systemd/system/squid.service.d/b2ct.conf
           printf '[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/squid.service

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
+import signal
 import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from .node import Item, RefusedError, at, empty, has_files, read, run
+from .node import Item, at, edit, empty, has_files, matching, read, run
 
 #: A file for each admin, present or former: its user ID, and the keys that it was given.
 ADMINS = "/var/lib/b2ct/admins"
@@ -65,7 +67,7 @@ def _admins(site: dict[str, Any], accounts: dict[str, Account]) -> Iterator[Item
         if name in keys:
             former = _bodies(note.get("keys", ())) - _bodies(keys[name])
             if account is not None and former & _bodies(read(_keys(account)).splitlines()):
-                remove = partial(_remove_keys, account, former)
+                remove = partial(edit, _keys(account), partial(_without, former))
                 yield Item("key", name, "a former ssh key of this admin", remove, access=True)
         elif _has_sudo(name) or (note and account is not None):
             stays = name in users
@@ -91,7 +93,7 @@ def _batch_users(site: dict[str, Any], accounts: dict[str, Account]) -> Iterator
     with_keys = {file.name for file in at("/etc/ssh/b2ct-batch").iterdir()}
     for name in sorted((made.keys() | with_keys) - {user["name"] for user in site["batch_users"]}):
         if name in with_keys or not made[name].expired:
-            remove = partial(_lock_batch_user, name, expire=name in made)
+            remove = partial(_lock_batch_user, name, made.get(name))
             detail = "a former user of the batch queue"
             yield Item("user", name, detail, remove, access=True, blocked=_why_not(name, site))
         else:
@@ -143,25 +145,32 @@ def _lock_admin(name: str, account: Account | None, *, stays: bool) -> None:
         # The second day of 1970: a login is refused also with a key.
         lock = () if stays else ("--lock", "--expiredate", "1970-01-02")
         run("usermod", *lock, "--groups", ",".join(sorted(account.groups - _SUDO_GROUPS)), name)
+        _end_sessions(account)
     _sudoers(name).unlink(missing_ok=True)
 
 
-def _lock_batch_user(name: str, *, expire: bool) -> None:
+def _lock_batch_user(name: str, account: Account | None) -> None:
     at(f"/etc/ssh/b2ct-batch/{name}").unlink(missing_ok=True)
-    if expire:
+    if account is not None:
+        _end_sessions(account)
         run("usermod", "--expiredate", "1970-01-02", name)
 
 
-def _remove_keys(account: Account, former: set[str]) -> None:
-    file = _keys(account)
-    if file.is_symlink() or file.parent.is_symlink():
-        raise RefusedError(f"{file} is behind a symbolic link; remove the key yourself")
-    # In place, so that owner, mode and SELinux label stay.
-    with file.open("r+", encoding="utf-8", errors="surrogateescape") as stream:
-        kept = [line for line in stream if not former & _bodies([line])]
-        stream.seek(0)
-        stream.writelines(kept)
-        stream.truncate()
+def _end_sessions(account: Account) -> None:
+    """Kill the processes of an account, unless this run descends from a login with it.
+
+    loginctl knows no session without libpam-systemd, which a Debian node need not have.
+    """
+    if str(account.uid) in ("0", read(at("/proc/self/loginuid"))):
+        return
+    for status in matching("/proc/[0-9]*/status"):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has ended
+            if f"\nUid:\t{account.uid}\t" in read(status):
+                os.kill(int(status.parent.name), signal.SIGKILL)
+
+
+def _without(former: set[str], keys: str) -> str:
+    return "".join(line for line in keys.splitlines(keepends=True) if not former & _bodies([line]))
 
 
 def _accounts() -> dict[str, Account]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from glob import glob
 from pathlib import Path
 from typing import NamedTuple
 
@@ -33,9 +34,25 @@ def at(path: str) -> Path:
     return ROOT / path.lstrip("/")
 
 
+def matching(*patterns: str) -> list[Path]:
+    """Return the files of this node that match patterns of the shell."""
+    return [Path(name) for pattern in patterns for name in sorted(glob(str(at(pattern))))]  # noqa: PTH207 - Path.glob fails when a process ends
+
+
 def read(file: Path) -> str:
     """Return the text of a file; an empty one if there is no such file."""
     return file.read_text(encoding="utf-8", errors="replace") if file.is_file() else ""
+
+
+def edit(file: Path, change: Callable[[str], str]) -> None:
+    """Change a file in place, so that owner, mode and SELinux label stay."""
+    if file.is_symlink() or file.parent.is_symlink():
+        raise RefusedError(f"{file} is behind a symbolic link; change it yourself")
+    with file.open("r+", encoding="utf-8", errors="surrogateescape") as stream:
+        text = change(stream.read())
+        stream.seek(0)
+        stream.write(text)
+        stream.truncate()
 
 
 def run(*argv: str) -> None:
@@ -57,7 +74,12 @@ def empty(folder: str) -> None:
     for line in read(Path("/proc/self/mounts")).splitlines():
         if line.split()[1].startswith(below):
             raise RefusedError(f"{line.split()[1]} is mounted; unmount it first")
-    for path in _entries(at(folder)):
+    delete(_entries(at(folder)))
+
+
+def delete(paths: Iterable[Path]) -> None:
+    """Remove files and folders, one after the other."""
+    for path in paths:
         run("rm", "-rf", "--one-file-system", "--", str(path))
 
 

@@ -82,6 +82,10 @@ def test_a_former_admin_is_locked_and_no_other_account(host):
     assert "(ALL" in host.run("sudo -l -U eve").stdout
 
 
+def test_a_former_admin_s_processes_have_ended_and_no_others(host):
+    assert host.run("systemctl is-active shell-of-bob shell-of-eve").stdout == "failed\nactive\n"
+
+
 def test_a_former_service_is_stopped(host):
     assert host.run("systemctl is-active squid").stdout == "inactive\n"
     assert host.run("systemctl is-enabled squid").stdout == "disabled\n"
