@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
+from b2ct.data import collection_folder
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Role
@@ -15,23 +16,19 @@ from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
 
+#: The text of the client of oned. b2ct sends it with its programs, so they need nothing on a node.
+CLIENT: Final = (collection_folder("plugins") / "module_utils/opennebula/client.py").read_text(
+    "utf-8"
+)
 #: The beginning of a Python program that asks oned on its machine. ``ask`` calls a method of the
 #: XML-RPC interface as oneadmin, and returns the answer's root element. The program's arguments are
 #: endpoint, login file and CA file of the :class:`Frontend`, then ``words``.
-ASK_ONED: Final = """
-import json, ssl, sys, xmlrpc.client
+ASK_ONED: Final = f"""{CLIENT}
+import json, sys
 from xml.etree import ElementTree
-endpoint, auth_file, ca_file, *words = sys.argv[1:]
-with open(auth_file) as file:
-    login = file.readline().strip()
-options = {"context": ssl.create_default_context(cafile=ca_file or None)} if (
-    endpoint.startswith("https")) else {}
-oned = xmlrpc.client.ServerProxy(endpoint, **options)
-def ask(method, *arguments):
-    answer = getattr(oned, method)(login, *arguments)
-    if not answer[0]:
-        sys.exit(answer[1])
-    return ElementTree.fromstring(answer[1])
+sys.excepthook = lambda _, error, __: print(getattr(error, "reason", repr(error)), file=sys.stderr)
+oned, words = Client(*sys.argv[1:4]), sys.argv[4:]
+ask = oned.info
 """
 
 

@@ -21,7 +21,7 @@ def probe() -> str:
 
     return f"""{ASK_ONED}
 {inspect.getsource(pools.read_pools)}
-pools = read_pools(ask, login.partition(":")[0], {pools.RECORD_TYPE})
+pools = read_pools(ask, oned.user, {pools.RECORD_TYPE})
 print(json.dumps(ElementTree.tostring(pools).decode()))
 """
 
@@ -36,7 +36,7 @@ def compare(pools: Element, variables: Mapping[str, Any]) -> Comparison:
 
     :raises B2ctError: the vault is locked, so that a list is unknown; or the record is damaged.
     """
-    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import OneError
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
         LISTS,

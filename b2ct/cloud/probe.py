@@ -7,10 +7,9 @@ Nothing is started or changed.
 from __future__ import annotations
 
 import ssl
-import xmlrpc.client
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from http.client import HTTPException, HTTPSConnection
+from functools import partial
 from typing import Any, Final
 from xml.etree import ElementTree
 
@@ -81,7 +80,7 @@ def probe(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize]
     :param hosts: the sizes of the hypervisors, if they are known.
     :raises B2ctError: the cloud does not answer, or refuses the user.
     """
-    oned = _Oned(access, name)
+    oned = partial(_ask, access, name)
     images = oned("one.imagepool.info", -2, 0, -1)
     templates = oned("one.templatepool.info", -2, 0, -1)
     machines = [
@@ -136,50 +135,28 @@ def _machines(machines: list[ElementTree.Element], workers: Workers) -> Iterator
         )
 
 
-class _Oned:
-    """oned as DIRAC calls it."""
+def _ask(access: Access, user: str, method: str, *arguments: int) -> ElementTree.Element:
+    """Call a method that answers with XML as DIRAC does, and return the root element."""
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import client
 
-    def __init__(self, access: Access, user: str) -> None:
-        self._endpoint = access.endpoint
-        self._user = user
-        self._session = f"{user}:{access.password(user)}"
-        context = ssl.create_default_context(cadata=access.authority or None)
-        self._proxy = xmlrpc.client.ServerProxy(
-            access.endpoint, transport=_Transport(context=context)
+    try:
+        login = f"{user}:{access.password(user)}"
+        oned = client.Client(
+            access.endpoint, timeout=_ANSWER_S, login=login, authority=access.authority
         )
-
-    def __call__(self, method: str, *arguments: int) -> ElementTree.Element:
-        """Call a method that answers with XML, and return the root element."""
-        try:
-            answer: Any = getattr(self._proxy, method)(self._session, *arguments)
-        except ssl.SSLCertVerificationError as error:
+        return oned.info(method, *arguments)
+    except client.RefusedError as error:
+        raise B2ctError(
+            f"OpenNebula refuses {method} to {user!r}: {error.reason}",
+            "run the stage opennebula again: it sets the user's password and rights",
+        ) from None
+    except client.OneError as error:
+        if isinstance(cause := error.__cause__, ssl.SSLCertVerificationError):
             raise B2ctError(
-                f"the certificate of {self._endpoint} is not valid: {error.verify_message}",
+                f"the certificate of {access.endpoint} is not valid: {cause.verify_message}",
                 "run the stage base again; see docs/explanation/certificates.md",
             ) from None
-        except xmlrpc.client.ProtocolError as error:
-            raise B2ctError(
-                f"{self._endpoint} answers with HTTP status {error.errcode}",
-                "check on the front-end: systemctl status opennebula nginx",
-            ) from None
-        except (OSError, HTTPException) as error:
-            raise B2ctError(
-                f"{self._endpoint} does not answer: {error or type(error).__name__}",
-                "check the network and, on the front-end: systemctl status opennebula nginx",
-            ) from None
-        if not answer[0]:
-            raise B2ctError(
-                f"OpenNebula refuses {method} to {self._user!r}: {answer[1]}",
-                "run the stage opennebula again: it sets the user's password and rights",
-            )
-        return ElementTree.fromstring(answer[1])  # noqa: S314 - of the site's own oned
-
-
-class _Transport(xmlrpc.client.SafeTransport):
-    """TLS with a time limit."""
-
-    def make_connection(self, host: Any) -> HTTPSConnection:  # noqa: ANN401 - as its base
-        """Return the connection, a new one after an error."""
-        connection = super().make_connection(host)
-        connection.timeout = _ANSWER_S
-        return connection
+        raise B2ctError(
+            f"{access.endpoint} does not answer: {cause}" if cause else error.message,
+            "check the network and, on the front-end: systemctl status opennebula nginx",
+        ) from None

@@ -23,17 +23,15 @@ _DELETION_S: Final = 300
 _CALL: Final = f"""{ASK_ONED}
 import time
 for method, arguments in json.loads(words[0]):
-    answer = getattr(oned, method)(login, *arguments)
-    if not answer[0]:
-        sys.exit(answer[1])
+    oned.call(method, *arguments)
     end = time.monotonic() + {_DELETION_S}
     while method.endswith(".delete"):
-        answer = getattr(oned, method.replace(".delete", ".info"))(login, arguments[0])
-        if not answer[0] and answer[2] == 0x400:  # NO_EXISTS
-            break
-        if not answer[0]:
-            sys.exit(answer[1])
-        one = ElementTree.fromstring(answer[1])
+        try:
+            one = ask(method.replace(".delete", ".info"), arguments[0])
+        except RefusedError as error:
+            if error.code == NO_EXISTS:
+                break
+            raise
         if one.findtext("STATE") == "5" or time.monotonic() > end:  # ERROR
             sys.exit(one.findtext("TEMPLATE/ERROR") or "it still exists")
         time.sleep(0.2)

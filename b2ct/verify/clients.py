@@ -10,12 +10,14 @@ from typing import Final
 
 from testinfra.host import Host
 
+from b2ct.cloud.frontend import CLIENT
+
 #: The beginning of a client of the front-end. Its arguments: a URL, the address to connect to
 #: instead of the URL's host, and oneadmin's home.
-_START: Final = r"""
-import base64, http.client, json, os, re, socket, ssl, sys, time, xmlrpc.client
-from urllib.parse import urlsplit
-from xml.etree import ElementTree
+_START: Final = (
+    CLIENT
+    + r"""
+import base64, http.client, json, os, re, socket, ssl, sys, time
 url, address, home = urlsplit(sys.argv[1]), sys.argv[2], sys.argv[3]
 with open(home + "/.one/one_auth") as file:
     login = file.readline().strip()
@@ -61,19 +63,18 @@ def part(answer, *keys):
         refuse(answer)
     return found
 
-def call(method, *arguments, login=login):
-    body = xmlrpc.client.dumps((login,) + arguments, method)
-    answer = ask("POST", "/RPC2", body=body, headers={"Content-Type": "text/xml"})
-    try:
-        return xmlrpc.client.loads(answer.text)[0][0]
-    except Exception:
-        refuse(answer)
+class Front(Client):
+    def exchange(self, method, body, reading):
+        answer = ask("POST", "/RPC2", body=body.decode(), headers={"Content-Type": "text/xml"})
+        return answer.text.encode()
 
-def pool(method, *arguments):
-    answer = call(method, *arguments)
-    if not answer[0]:
-        sys.exit("oned refuses oneadmin: %s" % answer[1])
-    return ElementTree.fromstring(answer[1])
+def pool(method, *arguments, oned=Front(login=login)):
+    try:
+        return oned.info(method, *arguments)
+    except RefusedError as error:
+        sys.exit("oned refuses oneadmin: %s" % error.reason)
+    except OneError as error:
+        sys.exit(error.reason)
 
 def same_hosts(shown):
     hosts = (shown or {}).get("HOST", [])
@@ -87,14 +88,18 @@ def unless_second_factor(answer):
         print("oneadmin needs a second factor to log in")
         sys.exit()
 """
+)
 
 #: The command line tools, from another machine.
 XMLRPC: Final = (
     _START
     + r"""
 pool("one.hostpool.info")
-if call("one.hostpool.info", login="oneadmin:wrong")[0]:
+try:
+    Front(login="oneadmin:wrong").call("one.hostpool.info")
     sys.exit("oned accepts a wrong password")
+except RefusedError:
+    pass
 """
 )
 
@@ -150,13 +155,8 @@ ONEGATE: Final = (
     _START
     + r"""
 context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-listed = xmlrpc.client.ServerProxy(sys.argv[4]).one.vmpool.info(login, -2, -1, -1, 3)
-if not listed[0]:
-    sys.exit("oned refuses oneadmin: %s" % listed[1])
-tokens = [
-    (one.text, "%s/vms/%s/token.txt" % (home, one.text))
-    for one in ElementTree.fromstring(listed[1]).findall("VM/ID")
-]
+listed = pool("one.vmpool.info", -2, -1, -1, 3, oned=Client(sys.argv[4], login=login))
+tokens = [(one.text, "%s/vms/%s/token.txt" % (home, one.text)) for one in listed.findall("VM/ID")]
 tokens = sorted((int(number), file) for number, file in tokens if os.path.isfile(file))
 for path in sorted({"/vm", url.path + "/vm"}):
     answer = ask("GET", path, (401,), headers={"X-ONEGATE-TOKEN": "wrong", "X-ONEGATE-VMID": "0"})

@@ -52,6 +52,10 @@ notes:
 
     TEMPLATE = r"""
 options:
+  name:
+    description: Name of the object.
+    type: str
+    required: true
   template:
     description:
       - Further attributes, as a mapping or as text in OpenNebula's template syntax. Keys are

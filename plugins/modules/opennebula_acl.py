@@ -75,21 +75,24 @@ from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import rules
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+    text_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     Kind,
     Plan,
     Step,
     run,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of, text_of
 
 
 class Acl(Kind):
     """An ACL rule."""
 
     options: ClassVar[dict[str, Any]] = {}  # neither a name nor a template
-    absent_is_change: ClassVar[bool] = True
+    absent_is_change = True
 
     @property
     def label(self) -> str:
@@ -101,8 +104,7 @@ class Acl(Kind):
         return [name for name in rules.RESOURCES if name in self.params["resources"]]
 
     def find(self) -> Element | None:
-        found: Element = self.client.info("one.acl.info")
-        return found
+        return self.client.info("one.acl.info")
 
     def plan(self, element: Element | None) -> Plan:
         wanted = rules.scope(self.params, self.directory.number)

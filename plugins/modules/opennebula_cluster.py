@@ -18,11 +18,6 @@ author:
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.template
-options:
-  name:
-    description: Name of the cluster.
-    type: str
-    required: true
 """
 
 EXAMPLES = r"""
@@ -47,19 +42,18 @@ id:
   sample: 100
 """
 
-from typing import ClassVar
+from typing import Any
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, Step, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, run
 
 
 class Cluster(Kind):
     """A cluster."""
 
-    noun: ClassVar[str] = "cluster"
-    prefix: ClassVar[str] = "one.cluster"
+    noun = "cluster"
 
-    def create(self) -> Step:
-        return Step(f"create {self.label}", "one.cluster.allocate", (self.params["name"],))
+    def allocation(self) -> tuple[Any, ...]:
+        return (self.params["name"],)
 
 
 def main() -> None:

@@ -21,11 +21,6 @@ extends_documentation_fragment:
   - b2ct.cloud.opennebula.owned
   - b2ct.cloud.opennebula.clustered
 options:
-  name:
-    description: Name of the datastore.
-    type: str
-    required: true
-
   type:
     description: What the datastore contains. Images by default.
     type: str
@@ -69,15 +64,17 @@ id:
   sample: 100
 """
 
-from typing import Any, ClassVar
+from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step, run
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of
 
 _TYPES = ("image", "system", "file", "backup")
 _DISK_TYPES = {0: "FILE", 1: "CD_ROM", 2: "BLOCK", 3: "RBD"}
@@ -90,11 +87,10 @@ def _type(element: Element) -> str:
 class Datastore(Clustered):
     """A datastore."""
 
-    noun: ClassVar[str] = "datastore"
-    prefix: ClassVar[str] = "one.datastore"
-    member: ClassVar[str] = "datastore"
-    unique: ClassVar[bool] = True
-    top_level: ClassVar[tuple[str, ...]] = ("DS_MAD", "TM_MAD")
+    noun = "datastore"
+    member = "datastore"
+    unique = True
+    top_level = ("DS_MAD", "TM_MAD")
 
     def template(self, element: Element) -> dict[str, Any]:
         attributes = super().template(element)
@@ -142,9 +138,8 @@ class Datastore(Clustered):
                     "create another datastore, or move the images first",
                 )
 
-    def create(self) -> Step:
-        text = texts.compose({**self.requested_template(), "NAME": self.params["name"]})
-        return Step(f"create {self.label}", "one.datastore.allocate", (text, self.first_cluster()))
+    def allocation(self) -> tuple[Any, ...]:
+        return (*super().allocation(), self.first_cluster())
 
 
 def main() -> None:

@@ -19,11 +19,6 @@ extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.template
 options:
-  name:
-    description: Name of the group.
-    type: str
-    required: true
-
   admins:
     description: Names of all administrators of the group. Not changed when omitted.
     type: list
@@ -52,7 +47,7 @@ id:
   sample: 100
 """
 
-from typing import Any, ClassVar
+from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, Step, run
@@ -62,8 +57,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import i
 class Group(Kind):
     """A group."""
 
-    noun: ClassVar[str] = "group"
-    prefix: ClassVar[str] = "one.group"
+    noun = "group"
 
     def settings(self, element: Element) -> dict[str, Any]:
         names = [self.directory.name("user", number) for number in ids_of(element, "ADMINS/ID")]
@@ -74,8 +68,8 @@ class Group(Kind):
             return {}
         return {"admins": sorted(set(self.params["admins"]))}
 
-    def create(self) -> Step:
-        return Step(f"create {self.label}", "one.group.allocate", (self.params["name"],))
+    def allocation(self) -> tuple[Any, ...]:
+        return (self.params["name"],)
 
     def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
         steps = []

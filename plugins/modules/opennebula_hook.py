@@ -18,11 +18,6 @@ extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.template
 options:
-  name:
-    description: Name of the hook.
-    type: str
-    required: true
-
   type:
     description:
       - What triggers the hook, a C(state) of a resource or a call of the C(api). Required for a new
@@ -88,13 +83,12 @@ id:
   sample: 100
 """
 
-from typing import Any, ClassVar
+from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, Step, run
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import text_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import OneError, text_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, run
 
 #: oned does not store ON, only the states that it stands for.
 _ON = {
@@ -120,8 +114,7 @@ _KEYS = {
 class Hook(Kind):
     """A hook."""
 
-    noun: ClassVar[str] = "hook"
-    prefix: ClassVar[str] = "one.hook"
+    noun = "hook"
 
     def requested_template(self) -> dict[str, Any]:
         attributes = {
@@ -141,14 +134,13 @@ class Hook(Kind):
                     "remove it first with state: absent",
                 )
 
-    def create(self) -> Step:
+    def allocation(self) -> tuple[Any, ...]:
         if not self.params["type"]:
             raise OneError(f"{self.label} is new and has no type", "write type: state or api")
         text = {"NAME": self.params["name"], "TYPE": self.params["type"]}
         if self.params["resource"] == "VM":
             text["ON"] = self.params["event"] or "CUSTOM"
-        composed = texts.compose({**self.requested_template(), **text})
-        return Step(f"create {self.label}", "one.hook.allocate", (composed,))
+        return (texts.compose({**self.requested_template(), **text}),)
 
 
 def main() -> None:

@@ -21,10 +21,25 @@ extends_documentation_fragment:
   - b2ct.cloud.opennebula.waiting
 options:
   name:
-    description: Name of the host.
+    description: Name of the host. Either this or O(hosts) is required.
     type: str
-    required: true
-
+    required: false
+  hosts:
+    description:
+      - Several hosts, each a mapping with C(name), and optionally C(cluster), C(status),
+        C(drivers) (both O(im_mad) and O(vm_mad); C(kvm) by default), C(attributes) (as O(template))
+        and C(secret_attributes).
+      - All are added or changed first. Then the module waits for those, until none has become ready
+        for O(wait_timeout). Hosts that oned cannot monitor are no error, but in RV(problems).
+    type: list
+    elements: dict
+    version_added: "0.3.0"
+  not_ready:
+    description: Names of O(hosts) that are changed if they exist, but not added or waited for.
+    type: list
+    elements: str
+    default: []
+    version_added: "0.3.0"
   cluster:
     description: Cluster of the host. Not changed when omitted; a new host is in C(default).
     type: str
@@ -72,20 +87,30 @@ id:
   returned: success
   type: int
   sample: 100
+problems:
+  description: Why OpenNebula cannot use a host yet, by name.
+  returned: with O(hosts)
+  type: dict
 """
 
-from typing import Any, ClassVar
+import time
+from typing import Any
 from xml.etree.ElementTree import Element
 
+from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+    text_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     WAITING,
     Kind,
     Step,
+    manage,
     run,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of, text_of
 
 _STATUS = {"enabled": 0, "disabled": 1, "offline": 2}
 #: States of a host: monitored, in error, disabled, offline; in any other state it waits for
@@ -96,14 +121,17 @@ _ON, _ERROR, _DISABLED, _OFFLINE = 2, 3, 4, 8
 class Host(Kind):
     """A hypervisor."""
 
-    noun: ClassVar[str] = "host"
-    prefix: ClassVar[str] = "one.host"
-    top_level: ClassVar[tuple[str, ...]] = ("IM_MAD", "VM_MAD")
-    recovers: ClassVar[bool] = True
-    failure_hint: ClassVar[str] = (
+    noun = "host"
+    top_level = ("IM_MAD", "VM_MAD")
+    recovers = True
+    failure_hint = (
         "check on the front-end whether oneadmin can log in (ssh HOST true), and read"
         " /var/log/one/oned.log"
     )
+
+    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
+        # Not in the pool, whose size grows with the hosts. The answer to a creation is the ID.
+        return self.read(answer if element is None else number_of(element, "ID"))
 
     def settings(self, element: Element) -> dict[str, Any]:
         state = number_of(element, "STATE")
@@ -119,13 +147,11 @@ class Host(Kind):
         }
         return {**super().requested_template(), **texts.normalised(attributes)}
 
-    def create(self) -> Step:
+    def allocation(self) -> tuple[Any, ...]:
         cluster = self.params["cluster"]
         number = self.directory.number("cluster", cluster) if cluster else -1
         drivers = (self.params["im_mad"] or "kvm", self.params["vm_mad"] or "kvm")
-        return Step(
-            f"create {self.label}", "one.host.allocate", (self.params["name"], *drivers, number)
-        )
+        return (self.params["name"], *drivers, number)
 
     def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
         if key == "status":
@@ -149,19 +175,69 @@ class Host(Kind):
         return why
 
 
+def _one_of_several(every: Kind, entry: dict[str, Any]) -> Host:
+    own = {"template": entry["attributes"], "im_mad": entry["drivers"], "vm_mad": entry["drivers"]}
+    params = {**every.params, **entry, **own, "wait": False, "fail_on_error": True}
+    return Host(every.client, params, every.directory)
+
+
+def _manage(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, Any]:
+    """Manage one host, or several with one list of oned's hosts and one wait."""
+    params = subject.params
+    if params["hosts"] is None:
+        return manage(module, subject, done)
+    problems, diffs, changed, changes = {}, [], {}, []
+    for entry in params["hosts"]:
+        name, host = entry["name"], _one_of_several(subject, entry)
+        if name in params["not_ready"] and host.find() is None:
+            problems[name] = "it becomes a host of OpenNebula when it has been deployed"
+            continue
+        result = manage(module, host, done)
+        if result["changed"]:
+            diffs.append({key: f"{host.label}\n{text}" for key, text in result["diff"].items()})
+            changed[result["id"]] = host
+            changes += result["changes"]
+    since = time.monotonic()
+    waits = params["wait"] and params["state"] == "present" and not module.check_mode
+    for number, host in changed.items():
+        if waits and host.params["name"] not in params["not_ready"]:
+            element = host.read(number)
+            try:
+                host.settled(element, since, fresh=True)
+                since = time.monotonic() if host.pending(element) else since
+            except OneError as error:
+                problems[host.params["name"]] = " ".join(str(error).split())
+    return {"changed": bool(diffs), "changes": changes, "diff": diffs, "problems": problems}
+
+
 def main() -> None:
     """Run the module."""
-    run(
-        Host,
-        {
-            **WAITING,
-            "cluster": {"type": "str"},
-            "fail_on_error": {"type": "bool", "default": False},
-            "im_mad": {"type": "str"},
-            "vm_mad": {"type": "str"},
-            "status": {"type": "str", "choices": list(_STATUS)},
-        },
-    )
+    shared = {
+        "cluster": {"type": "str"},
+        "status": {"type": "str", "choices": list(_STATUS)},
+    }
+    entry = {
+        **shared,
+        "name": Host.options["name"],
+        "drivers": {"type": "str", "default": "kvm"},
+        "attributes": Host.options["template"],
+        "secret_attributes": Host.options["secret_attributes"],
+    }
+    own = {
+        **shared,
+        "name": {"type": "str"},
+        "im_mad": {"type": "str"},
+        "vm_mad": {"type": "str"},
+    }
+    options = {
+        **WAITING,
+        **own,
+        "fail_on_error": {"type": "bool", "default": False},
+        "hosts": {"type": "list", "elements": "dict", "options": entry},
+        "not_ready": {"type": "list", "elements": "str", "default": []},
+    }
+    exclusive = [("hosts", key) for key in (*own, "template")]
+    run(Host, options, _manage, required_one_of=[("name", "hosts")], mutually_exclusive=exclusive)
 
 
 if __name__ == "__main__":

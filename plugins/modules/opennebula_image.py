@@ -21,11 +21,6 @@ extends_documentation_fragment:
   - b2ct.cloud.opennebula.owned
   - b2ct.cloud.opennebula.waiting
 options:
-  name:
-    description: Name of the image.
-    type: str
-    required: true
-
   datastore:
     description: Datastore of the image. Required for a new one.
     type: str
@@ -73,28 +68,29 @@ id:
 """
 
 import time
-from typing import Any, ClassVar
+from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+    text_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import WAITING, Step, run
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of, text_of
 
 _TYPES = ("os", "cdrom", "datablock", "kernel", "ramdisk", "context", "backup", "filesystem")
 _LOCKED = (4, 9, 10)
-_ERROR, _DELETE = 5, 7
+_ERROR = 5
 
 
 class Image(Owned):
     """An image."""
 
-    noun: ClassVar[str] = "image"
-    prefix: ClassVar[str] = "one.image"
-    failure_hint: ClassVar[str] = (
-        "correct the cause, remove the image with state: absent, and run this again"
-    )
+    noun = "image"
+    error_state = _ERROR
+    failure_hint = "correct the cause, remove the image with state: absent, and run this again"
 
     def settings(self, element: Element) -> dict[str, Any]:
         return {
@@ -120,7 +116,7 @@ class Image(Owned):
                     "give the new one another name, or remove the old one first with state: absent",
                 )
 
-    def create(self) -> Step:
+    def allocation(self) -> tuple[Any, ...]:
         if not self.params["datastore"]:
             raise OneError(f"{self.label} is new and has no datastore", "add datastore:")
         attributes = {
@@ -131,11 +127,11 @@ class Image(Owned):
                 if self.params[key] is not None
             },
         }
-        attributes["TYPE"] = attributes["TYPE"].upper() if "TYPE" in attributes else None
-        attributes = {key: value for key, value in attributes.items() if value is not None}
+        if "TYPE" in attributes:
+            attributes["TYPE"] = attributes["TYPE"].upper()
         text = texts.compose({**self.requested_template(), **texts.normalised(attributes)})
         number = self.directory.number("datastore", self.params["datastore"])
-        return Step(f"create {self.label}", "one.image.allocate", (text, number))
+        return (text, number)
 
     def before(self, step: Step) -> None:
         """Wait until oned has measured a new datastore: it refuses images before that."""
@@ -162,11 +158,6 @@ class Image(Owned):
         if number_of(element, "STATE") in _LOCKED:
             return "its data are still being copied into the datastore"
         return None
-
-    def failed(self, element: Element) -> str | None:
-        if number_of(element, "STATE") != _ERROR:
-            return None
-        return text_of(element, "TEMPLATE/ERROR") or "oned gives no reason"
 
     def still_there(self, element: Element) -> None:
         if number_of(element, "STATE") == _ERROR:

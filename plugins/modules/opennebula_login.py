@@ -60,15 +60,11 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client impor
     AUTHENTICATION,
     DEFAULT_AUTH_FILE,
     DEFAULT_ENDPOINT,
-    Client,
-)
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import (
     OneError,
     RefusedError,
+    number_of,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of
-
-_TIMEOUT_S = 60
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import connect
 
 
 def _write(path: Path, text: str) -> None:
@@ -87,7 +83,7 @@ def _write(path: Path, text: str) -> None:
 def _number(endpoint: str, auth_file: Path) -> int | None:
     """Return the ID of the user whose login is in a file; None if oned refuses the login."""
     try:
-        client = Client(endpoint, str(auth_file), timeout=_TIMEOUT_S)
+        client = connect(endpoint, str(auth_file))
     except OneError:  # it contains no login
         return None
     try:
@@ -119,7 +115,7 @@ def _set(endpoint: str, auth_file: Path, login: str) -> None:
         return
     _write(following, login + "\n")
     if number is not None:
-        client = Client(endpoint, str(auth_file), timeout=_TIMEOUT_S)
+        client = connect(endpoint, str(auth_file))
         client.call("one.user.passwd", number, login.partition(":")[2])
     elif _number(endpoint, following) is None:
         following.unlink()

@@ -24,11 +24,6 @@ extends_documentation_fragment:
   - b2ct.cloud.opennebula.clustered
   - b2ct.cloud.opennebula.waiting
 options:
-  name:
-    description: Name of the network.
-    type: str
-    required: true
-
   vn_mad:
     description:
       Network driver, such as C(fw) or C(802.1Q); C(bridge) ignores security groups.
@@ -96,20 +91,21 @@ id:
   sample: 100
 """
 
-from typing import Any, ClassVar
+from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     WAITING,
     Plan,
-    Step,
     run,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.ranges import Ranges
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of, text_of
 
 _LOCK_CREATE, _ERROR = 2, 5
 
@@ -117,12 +113,10 @@ _LOCK_CREATE, _ERROR = 2, 5
 class Network(Clustered):
     """A virtual network."""
 
-    noun: ClassVar[str] = "network"
-    prefix: ClassVar[str] = "one.vn"
-    member: ClassVar[str] = "vnet"
-    failure_hint: ClassVar[str] = (
-        "correct the cause, remove the network with state: absent, and run this again"
-    )
+    noun = "network"
+    member = "vnet"
+    error_state = _ERROR
+    failure_hint = "correct the cause, remove the network with state: absent, and run this again"
 
     def template(self, element: Element) -> dict[str, Any]:
         found = super().template(element)
@@ -154,13 +148,12 @@ class Network(Clustered):
         if failure is not None:
             raise OneError(f"{self.label} has failed: {failure}", self.failure_hint)
 
-    def create(self) -> Step:
+    def allocation(self) -> tuple[Any, ...]:
         text: dict[str, Any] = {**self.requested_template(), "NAME": self.params["name"]}
         ranges = Ranges(self.label, self.params).requested
         if ranges:
             text["AR"] = ranges
-        arguments = (texts.compose(text), self.first_cluster())
-        return Step(f"create {self.label}", "one.vn.allocate", arguments)
+        return (texts.compose(text), self.first_cluster())
 
     def more(self, element: Element) -> Plan:
         return Ranges(self.label, self.params).plan(element)
@@ -172,11 +165,6 @@ class Network(Clustered):
         if number_of(element, "STATE") == _LOCK_CREATE:
             return "oned is still creating it"
         return None
-
-    def failed(self, element: Element) -> str | None:
-        if number_of(element, "STATE") != _ERROR:
-            return None
-        return text_of(element, "TEMPLATE/ERROR") or "oned gives no reason"
 
     def still_there(self, element: Element) -> None:
         if number_of(element, "STATE") == _ERROR and not self.params["wait"]:

@@ -77,15 +77,15 @@ from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     Kind,
     Plan,
     Step,
     run,
-)
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
-    number_of,
 )
 
 
@@ -93,7 +93,7 @@ class Quota(Kind):
     """The limits of a user or a group."""
 
     options: ClassVar[dict[str, Any]] = {}  # neither a name nor a template
-    absent_is_change: ClassVar[bool] = True
+    absent_is_change = True
 
     @property
     def whose(self) -> str:
@@ -112,13 +112,11 @@ class Quota(Kind):
 
     def find(self) -> Element | None:
         if self.params["all_users"]:
-            defaults: Element = self.client.info("one.userquota.info")
-            return defaults
+            return self.client.info("one.userquota.info")
         number = self.directory.number(self.whose, self.params[self.whose])
         if number < 0:
             return None
-        element: Element = self.client.info(f"one.{self.whose}.info", number)
-        return element
+        return self.client.info(f"one.{self.whose}.info", number)
 
     def plan(self, element: Element | None) -> Plan:
         if element is None:  # in check mode, before its user or group exists

@@ -82,9 +82,15 @@ from dataclasses import replace
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import conflicts, lost
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import Client
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import CONNECTION, Step
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
+    CONNECTION,
+    Step,
+    connect,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import permissions
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
     RECORD_TYPE,
@@ -92,7 +98,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import
     read_pools,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import LISTS, Comparison
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of
 
 
 def _before(compared: Comparison, warn: Callable[[str], None]) -> Iterator[Step]:
@@ -154,7 +159,7 @@ def main() -> None:
             raise OneError(f"objects has the key {unknown[0]!r}", f"known are {', '.join(LISTS)}")
         for network, vlan in zip(lists.get("networks", ()), params["vlan_ids"]):
             network["attributes"] = {"VLAN_ID": vlan}
-        client = Client(
+        client = connect(
             params["endpoint"], params["auth_file"], params["ca_file"], params["timeout"]
         )
         compared = Comparison(Pools(read_pools(client.info, client.user, RECORD_TYPE)), lists)

@@ -20,11 +20,6 @@ extends_documentation_fragment:
   - b2ct.cloud.opennebula.template
   - b2ct.cloud.opennebula.owned
 options:
-  name:
-    description: Name of the security group.
-    type: str
-    required: true
-
   description:
     description: Description of the security group.
     type: str
@@ -63,19 +58,18 @@ id:
   sample: 100
 """
 
-from typing import Any, ClassVar
+from typing import Any
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
 
 
 class SecurityGroup(Owned):
     """A security group."""
 
-    noun: ClassVar[str] = "security group"
-    prefix: ClassVar[str] = "one.secgroup"
-    unordered: ClassVar[frozenset[str]] = frozenset({"RULE"})
+    noun = "security group"
+    unordered = frozenset({"RULE"})
 
     def requested_template(self) -> dict[str, Any]:
         requested = super().requested_template()
@@ -97,10 +91,6 @@ class SecurityGroup(Owned):
         if network is not None:
             rule["NETWORK_ID"] = str(self.directory.number("network", network))
         return rule
-
-    def create(self) -> Step:
-        text = texts.compose({**self.requested_template(), "NAME": self.params["name"]})
-        return Step(f"create {self.label}", "one.secgroup.allocate", (text,))
 
 
 def main() -> None:

@@ -19,11 +19,6 @@ extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.template
   - b2ct.cloud.opennebula.owned
-options:
-  name:
-    description: Name of the template.
-    type: str
-    required: true
 """
 
 EXAMPLES = r"""
@@ -60,26 +55,16 @@ id:
   sample: 100
 """
 
-from typing import ClassVar
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
 
 
 class Template(Owned):
     """A template of virtual machines."""
 
-    noun: ClassVar[str] = "template"
-    prefix: ClassVar[str] = "one.template"
-    decrypt: ClassVar[tuple[bool, ...]] = (
-        False,
-        True,
-    )  # the first would add the images' attributes
-
-    def create(self) -> Step:
-        text = texts.compose({**self.requested_template(), "NAME": self.params["name"]})
-        return Step(f"create {self.label}", "one.template.allocate", (text,))
+    noun = "template"
+    decrypt = (False, True)  # the first would add the images' attributes
 
 
 def main() -> None:

@@ -19,11 +19,6 @@ extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.template
 options:
-  name:
-    description: Name of the user.
-    type: str
-    required: true
-
   password:
     description:
       - Password of the user. With another driver than C(core), whatever identifies the user to that
@@ -74,22 +69,22 @@ id:
 """
 
 import hashlib
-from typing import Any, ClassVar
+from typing import Any
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+    text_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     Kind,
     Plan,
     Step,
     run,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
-    ids_of,
-    number_of,
-    text_of,
-)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
 _GIVEN, _OTHER = "as given", "another"
 
@@ -97,13 +92,7 @@ _GIVEN, _OTHER = "as given", "another"
 class User(Kind):
     """A user."""
 
-    noun: ClassVar[str] = "user"
-    prefix: ClassVar[str] = "one.user"
-
-    @property
-    def _always(self) -> bool:
-        choice: str = self.params["update_password"]
-        return choice == "always"
+    noun = "user"
 
     def _password(self, driver: str) -> str | None:
         """Return the password as oned takes it."""
@@ -151,7 +140,8 @@ class User(Kind):
         requested: dict[str, Any] = {}
         if self.params["auth_driver"]:
             requested["auth_driver"] = self.params["auth_driver"]
-        if self.params["password"] is not None and self._always:
+        update = self.params["update_password"]
+        if self.params["password"] is not None and update == "always":
             requested["password"] = _GIVEN
         groups = self.params["groups"]
         if groups:
@@ -162,7 +152,7 @@ class User(Kind):
             requested["enabled"] = self.params["enabled"]
         return requested
 
-    def create(self) -> Step:
+    def allocation(self) -> tuple[Any, ...]:
         driver = self.params["auth_driver"] or "core"
         password = self._password(driver)
         if not password and driver in ("core", "x509"):
@@ -174,7 +164,7 @@ class User(Kind):
         if self.params["groups"]:
             numbers = [self.directory.number("group", name) for name in self.requested()["groups"]]
             arguments = (*arguments, numbers)
-        return Step(f"create {self.label}", "one.user.allocate", arguments)
+        return arguments
 
     def refuse(self, element: Element) -> None:
         requested = self.requested()
@@ -198,7 +188,7 @@ class User(Kind):
             arguments = (number, after, self._password(after) or "")
             return [Step(words, "one.user.chauth", arguments)]
         if key == "password":
-            driver = self._driver(number)
+            driver = text_of(self.read(number), "AUTH_DRIVER")
             if self.params["auth_driver"] not in (None, driver):
                 return []  # it is set together with the driver
             words = f"set the password of {self.label}"
@@ -207,9 +197,6 @@ class User(Kind):
             words = f"{'enable' if after else 'disable'} {self.label}"
             return [Step(words, "one.user.enable", (number, after))]
         return self._regroup(before, after, number)
-
-    def _driver(self, number: int) -> str:
-        return text_of(self.read(number), "AUTH_DRIVER")
 
     def _regroup(self, before: list[str], after: list[str], number: int) -> list[Step]:
         # First join all groups: the new primary group must be one of the user's, and oned would

@@ -9,11 +9,12 @@ import socket
 import subprocess
 import sys
 import types
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.filter.with_oned_client import with_oned_client
 from jinja2 import Environment
 
 from b2ct.inventory import inventory
@@ -47,8 +48,8 @@ class Fake:
         monkeypatch.setattr(hook.subprocess, "Popen", self.ping)
         monkeypatch.setattr(hook.socket, "gethostname", lambda: "control1.example.org")
         monkeypatch.setattr(hook.socket, "gethostbyname", lambda _name: "10.0.0.21")
-        monkeypatch.setattr(hook.Oned, "__init__", lambda _self: None)
-        monkeypatch.setattr(hook.Oned, "__call__", self.call)
+        monkeypatch.setattr(hook.Client, "__init__", lambda _self: None)
+        monkeypatch.setattr(hook.Client, "call", lambda _self, *words: self.call(*words))
         monkeypatch.setattr(hook.subprocess, "run", self.run)
         monkeypatch.setattr(hook.time, "sleep", lambda _s: None)
 
@@ -73,7 +74,8 @@ class Fake:
         assert argv[0] == "ping"
         return types.SimpleNamespace(wait=lambda: 0 if argv[-1] in self.up else 1)
 
-    def run(self, argv: list[str], **_: Any) -> types.SimpleNamespace:
+    def run(self, words: tuple[str, ...], **_: Any) -> types.SimpleNamespace:
+        argv = list(words)
         if argv[:4] == ["ip", "-j", "route", "get"]:
             return types.SimpleNamespace(stdout='[{"dst": "10.0.0.21", "dev": "eth1"}]')
         if argv[:4] == ["ip", "-j", "route", "show"]:
@@ -108,20 +110,15 @@ def test_oneadmin_can_switch_off_the_hypervisors_only(tmp_path: Path) -> None:
 
 
 @pytest.fixture
-def hook() -> Iterator[Any]:
+def hook() -> Any:
     module = types.ModuleType("host_failure")
-    exec(compile(FILE.read_text(), str(FILE), "exec"), module.__dict__)
-    yield module
-    socket.setdefaulttimeout(None)
+    exec(compile(with_oned_client(FILE.read_text()), str(FILE), "exec"), module.__dict__)
+    return module
 
 
 @pytest.fixture
 def fake(hook: Any, monkeypatch: pytest.MonkeyPatch) -> Fake:
-    found = Fake(hook, monkeypatch)
-    monkeypatch.setattr(
-        hook.Oned, "__call__", lambda _self, method, *rest: found.call(method, *rest)
-    )
-    return found
+    return Fake(hook, monkeypatch)
 
 
 @pytest.fixture
@@ -220,9 +217,10 @@ def test_a_machine_without_network_switches_nothing_off(tmp_path: Path) -> None:
     script.write_text(
         f"import types\nhook = types.ModuleType('hook')\n"
         f"exec(compile(open({str(FILE)!r}).read(), 'hook', 'exec'), hook.__dict__)\n"
-        "oned = types.SimpleNamespace(hosts=lambda: {'192.0.2.1': '3'})\n"
+        "pool = '<P><HOST><NAME>192.0.2.1</NAME><STATE>3</STATE></HOST></P>'\n"
+        "oned = types.SimpleNamespace(info=lambda _: hook.ElementTree.fromstring(pool))\n"
         "try:\n    hook.refuse_if_isolated(oned, '192.0.2.1')\n"
-        "except hook.HookError as error:\n    print(error)\n"
+        "except hook.OneError as error:\n    print(error)\n"
     )
     done = subprocess.run(
         ["unshare", "--map-root-user", "--net", sys.executable, str(script)],
@@ -242,15 +240,15 @@ def test_a_frozen_oned_ends_the_hook(hook: Any, strike, tmp_path: Path, capsys) 
     (tmp_path / "auth").write_text("oneadmin:x")
     with socket.create_server(("127.0.0.1", 0)) as frozen:
         endpoint = f"http://127.0.0.1:{frozen.getsockname()[1]}/RPC2"
-        hook.Oned.__init__.__defaults__ = (endpoint, tmp_path / "auth")
-        hook.ANSWER_S = hook.CYCLE_S = 0.01
+        *_, timeout = hook.Client.__init__.__defaults__
+        hook.Client.__init__.__defaults__ = (endpoint, tmp_path / "auth", None, timeout / 6000)
         assert strike() == 1
-    assert "timed out" in capsys.readouterr().out
+    assert "no answer in time" in capsys.readouterr().out
 
 
 def test_a_fault_of_oned_is_logged(hook: Any, fake: Fake, strike, monkeypatch, capsys) -> None:
     def refuse(*_: object) -> None:
-        raise hook.xmlrpc.client.Fault(-506, "no such method")
+        raise hook.OneError("no such method")
 
     monkeypatch.setattr(fake, "call", refuse)
     assert (strike(), fake.did) == (1, [])

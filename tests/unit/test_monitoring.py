@@ -271,7 +271,7 @@ def test_opennebula_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         _found(_wishes(tmp_path, opennebula=said), "opennebula")
     assert "wrong" not in str(caught.value)
     server.shutdown()
-    with pytest.raises(metrics.MetricsError):
+    with pytest.raises(metrics.OneError):
         server.server_close()
         _found(_wishes(tmp_path, opennebula=said), "opennebula")
 

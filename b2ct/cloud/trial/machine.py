@@ -17,7 +17,6 @@ from typing import Any, Final
 from xml.etree import ElementTree
 
 from b2ct.cloud.frontend import Frontend
-from b2ct.cloud.trial.on_frontend import address_of
 from b2ct.cloud.trial.report import MachineReport, Step
 from b2ct.console import human_time
 from b2ct.errors import B2ctError
@@ -95,9 +94,11 @@ class _Cloud:
     """The program on the front-end."""
 
     def __init__(self, hosts: RemoteHosts, frontend: Frontend) -> None:
+        from ansible_collections.b2ct.cloud.plugins.filter.with_oned_client import with_oned_client
+
         backend = NodeBackend(hosts.connections[frontend.name], hosts.sockets, _ANSWER_S)
         where = (frontend.endpoint, frontend.auth_file, frontend.ca_file)
-        self._program = LineProgram(backend, _source("on_frontend"), *where)
+        self._program = LineProgram(backend, with_oned_client(_source("on_frontend")), *where)
         self._name = frontend.name
 
     def __call__(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - JSON
@@ -302,6 +303,8 @@ class _Trial:
             time.sleep(_PAUSE_S)
 
     def _wait_for_ssh(self, key: KeyPair, port: int) -> None:
+        from b2ct.cloud.trial.on_frontend import address_of
+
         machine = self._read()
         self.address = address_of(machine, "NIC")
         self.client = self.host if self._bridged else self._frontend.name

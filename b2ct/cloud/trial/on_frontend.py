@@ -9,21 +9,23 @@ Arguments: endpoint, login file, CA file. Requires only Python 3.6.
 """
 
 import copy
-import http.client
 import json
 import os
 import select
 import signal
 import socket
-import ssl
 import subprocess
 import sys
 import time
-import xmlrpc.client
-from functools import partial
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
+
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    Client,
+    OneError,
+    RefusedError,
+)
 
 #: The attribute of a test machine: host, process and start time of the program that started it.
 MARK = "B2CT_TEST_MACHINE"
@@ -42,44 +44,14 @@ _FIRST_PORT = 65000
 _ENDING = ("11", "12", "23")
 
 
-class RefusedError(Exception):
-    """OpenNebula refuses a call, or cannot do it."""
-
-
-#: What a call can end with.
-PROBLEMS = (
-    RefusedError,
-    OSError,
-    http.client.HTTPException,
-    xmlrpc.client.Error,
-    ElementTree.ParseError,
-)
-
-
 class Machine:
     """A virtual machine, and OpenNebula as its administrator uses it."""
 
     def __init__(self, endpoint: str, auth_file: str, ca_file: str) -> None:
-        with Path(auth_file).open() as file:
-            self._login = file.readline().strip()
-        options: dict[str, Any] = {}  # Python does not evaluate it # novermin
-        if endpoint.startswith("https"):
-            options["context"] = ssl.create_default_context(cafile=ca_file or None)
-        # A new connection for each call: nginx closes one that is idle while the machine boots, and
-        # Python does not repeat a call over TLS.
-        self._connect = partial(xmlrpc.client.ServerProxy, endpoint, **options)
+        self._oned = Client(endpoint, auth_file, ca_file, CALL_S)
         self._mark = f"{socket.gethostname()} {os.getpid()} {_start_time(os.getpid())}"
         self._number = -1
         self._mine = False
-
-    def _call(self, method: str, *arguments: Any) -> Any:  # noqa: ANN401 - XML-RPC's types
-        answer: Any = getattr(self._connect(), method)(self._login, *arguments)
-        if not answer[0]:
-            raise RefusedError(answer[1])
-        return answer[1]
-
-    def _ask(self, method: str, *arguments: Any) -> ElementTree.Element:  # noqa: ANN401
-        return ElementTree.fromstring(self._call(method, *arguments))  # noqa: S314 - from oned
 
     def start(
         self, name: str, owner: str, key: str, lifetime_s: int, probe: "dict[str, Any]"
@@ -92,15 +64,15 @@ class Machine:
         :param probe: the ``port`` of ssh, the network ``drivers`` that filter, and whether the
             machine may run ``here``.
         """
-        pool = self._ask("one.templatepool.info", -2, -1, -1)
+        pool = self._oned.info("one.templatepool.info", -2, -1, -1)
         found = [one for one in pool.findall("VMTEMPLATE") if one.findtext("NAME") == name]
         if not found:
             names = sorted({one.findtext("NAME", "") for one in pool.findall("VMTEMPLATE")})
-            raise RefusedError(f"no template {name!r}; there are: {', '.join(names) or 'none'}")
+            raise OneError(f"no template {name!r}; there are: {', '.join(names) or 'none'}")
         source = min(found, key=lambda one: one.findtext("UNAME") != owner)
         card = source.find("TEMPLATE/NIC")
         if card is None:
-            raise RefusedError(f"the template {name!r} has no network card (NIC)")
+            raise OneError(f"the template {name!r} has no network card (NIC)")
         # What is sent replaces all attributes of the same name, so the template's are copied.
         more = ElementTree.Element("TEMPLATE")
         _add(more, MARK, self._mark)
@@ -128,16 +100,16 @@ class Machine:
         self._mine = True
         hold = filters and lifetime_s > 0
         text = ElementTree.tostring(more, "unicode")
-        self._number = self._call(
+        self._number = self._oned.call(
             "one.template.instantiate",
             *(int(source.findtext("ID", "")), "b2ct-test-machine", hold, text, False),
         )
         closed = control = 0
         if hold:
             closed, control = self._admit(probe["port"], bridged=bridged)
-            self._call("one.vm.action", "release", self._number)
+            self._oned.call("one.vm.action", "release", self._number)
         elif filters:
-            closed = _closed_port(self._ask("one.vm.info", self._number), (probe["port"],))
+            closed = _closed_port(self._oned.info("one.vm.info", self._number), (probe["port"],))
         return {
             "number": self._number,
             "user": context.findtext("USERNAME") or "root",
@@ -149,9 +121,9 @@ class Machine:
 
     def _network(self, card: ElementTree.Element) -> "ElementTree.Element | None":
         if card.findtext("NETWORK_ID"):
-            return self._ask("one.vn.info", int(card.findtext("NETWORK_ID", "")))
+            return self._oned.info("one.vn.info", int(card.findtext("NETWORK_ID", "")))
         owner = card.findtext("NETWORK_UNAME") or "oneadmin"
-        pool = self._ask("one.vnpool.info", -2, -1, -1).findall("VNET")
+        pool = self._oned.info("one.vnpool.info", -2, -1, -1).findall("VNET")
         named = [one for one in pool if one.findtext("NAME") == card.findtext("NETWORK")]
         return min(named, key=lambda one: one.findtext("UNAME") != owner, default=None)
 
@@ -161,7 +133,7 @@ class Machine:
         Return a port that stays closed, and one that is open although nothing listens there. Groups
         that leave no port closed are taken from the machine.
         """
-        machine = self._ask("one.vm.info", self._number)
+        machine = self._oned.info("one.vm.info", self._number)
         address = address_of(machine, "NIC")
         client = address_of(machine, "NIC_ALIAS[last()]") if bridged else _sender(address)
         if not client:
@@ -177,16 +149,16 @@ class Machine:
         rules.append(f'PROTOCOL="TCP",RULE_TYPE="INBOUND",{ports},IP="{client}",SIZE="1"')
         lines = [f'NAME="b2ct-test-machine-{self._number}"', f'{MARK}="{self._mark}"']
         lines += [f"RULE=[{rule}]" for rule in rules]
-        group = self._call("one.secgroup.allocate", "\n".join(lines))
+        group = self._oned.call("one.secgroup.allocate", "\n".join(lines))
         card = int(machine.findtext("TEMPLATE/NIC/NIC_ID", ""))
-        self._call("one.vm.attachsg", self._number, card, group)
+        self._oned.call("one.vm.attachsg", self._number, card, group)
         for other in replaced:
-            self._call("one.vm.detachsg", self._number, card, int(other))
+            self._oned.call("one.vm.detachsg", self._number, card, int(other))
         return closed, control
 
     def info(self) -> str:
         """Return OpenNebula's description of the machine, as XML."""
-        return str(self._call("one.vm.info", self._number))
+        return str(self._oned.call("one.vm.info", self._number))
 
     def log(self) -> str:
         """Return the last lines of the machine's log."""
@@ -198,14 +170,13 @@ class Machine:
 
     def keep(self) -> None:
         """Leave the machine to the admin."""
-        self._call("one.vm.update", self._number, f'{MARK}="{KEPT}"', 1)
+        self._oned.call("one.vm.update", self._number, f'{MARK}="{KEPT}"', 1)
         self.remove()
 
     def remove(self) -> None:
         """Remove the machine, and wait until it is gone."""
         if self._mine:
-            # By its mark: if the answer to the start was lost, its number is unknown, or there are
-            # two, because Python's XML-RPC client repeats a call whose connection broke.
+            # By its mark: if the answer to the start was lost, its number is unknown.
             self._remove_all(lambda mark: mark == self._mark)
             self._mine = False
 
@@ -214,7 +185,7 @@ class Machine:
         return self._remove_all(_is_leftover)
 
     def _remove_all(self, wanted: Any) -> "list[int]":  # noqa: ANN401 - a function
-        pool = self._ask("one.vmpool.infoextended", -3, -1, -1, -1)
+        pool = self._oned.info("one.vmpool.infoextended", -3, -1, -1, -1)
         numbers = [
             int(one.findtext("ID", ""))
             for one in pool.findall("VM")
@@ -222,28 +193,28 @@ class Machine:
         ]
         for number in numbers:
             self._remove_one(number)
-        for group in self._ask("one.secgrouppool.info", -3, -1, -1).findall("SECURITY_GROUP"):
+        for group in self._oned.info("one.secgrouppool.info", -3, -1, -1).findall("SECURITY_GROUP"):
             if wanted(group.findtext(f"TEMPLATE/{MARK}") or ""):
-                self._call("one.secgroup.delete", int(group.findtext("ID", "")))
+                self._oned.call("one.secgroup.delete", int(group.findtext("ID", "")))
         return numbers
 
     def _remove_one(self, number: int) -> None:
         end = time.monotonic() + REMOVAL_S
         while True:
-            one = self._ask("one.vm.info", number)
+            one = self._oned.info("one.vm.info", number)
             if one.findtext("STATE") == _DONE:
                 return
             if time.monotonic() > end:
-                raise RefusedError(
+                raise OneError(
                     f"machine {number} is not gone after {REMOVAL_S:.0f} s;"
                     f" see: onevm show {number}"
                 )
             if one.findtext("LCM_STATE") not in _ENDING:
                 try:
-                    self._call("one.vm.action", "terminate-hard", number)
+                    self._oned.call("one.vm.action", "terminate-hard", number)
                 except RefusedError:
                     # It is refused while the image is copied or the machine starts.
-                    self._call("one.vm.recover", number, 3)
+                    self._oned.call("one.vm.recover", number, 3)
             time.sleep(_PAUSE_S)
 
 
@@ -348,8 +319,8 @@ def serve(machine: Machine) -> None:
         for name, *arguments in requests():
             try:
                 answer = {"value": getattr(machine, name)(*arguments)}
-            except PROBLEMS as error:
-                answer = {"error": str(error)}
+            except (OneError, OSError) as error:
+                answer = {"error": getattr(error, "reason", str(error))}
             print(json.dumps(answer), flush=True)
     finally:
         for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
@@ -360,7 +331,7 @@ def serve(machine: Machine) -> None:
             try:
                 machine.remove()
                 break
-            except PROBLEMS:
+            except OneError:
                 time.sleep(_PAUSE_S)
 
 
@@ -371,5 +342,4 @@ def _stop(*_: Any) -> None:  # noqa: ANN401 - the handler of a signal
 if __name__ == "__main__":
     for _number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
         signal.signal(_number, _stop)
-    socket.setdefaulttimeout(CALL_S)
     serve(Machine(*sys.argv[1:4]))

@@ -14,9 +14,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
     quotas,
     ranges,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import requested_ranges
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of
 from testinfra.host import Host
 
 from b2ct.check.leases import held_addresses

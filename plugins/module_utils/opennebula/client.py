@@ -1,28 +1,19 @@
-"""Calls to oned over XML-RPC, with one connection for each call."""
+"""The client of oned: XML-RPC with a timeout, and one connection for each call.
 
-from __future__ import annotations
+The modules and b2ct import it; the filter ``b2ct.cloud.with_oned_client`` copies it into the
+programs on the nodes. So it needs only the standard library of Python 3.6.
+"""
 
 import http.client
-import ipaddress
-import os
 import re
 import socket
 import ssl
-import stat
 import xmlrpc.client
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
+from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
-
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import (
-    LostError,
-    OneError,
-    RefusedError,
-)
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
-    hardened_parser,
-    read_xml,
-)
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:2633/RPC2"
 DEFAULT_AUTH_FILE = "/var/lib/one/.one/one_auth"
@@ -30,8 +21,30 @@ DEFAULT_AUTH_FILE = "/var/lib/one/.one/one_auth"
 _LARGEST_REPLY = 256 << 20
 #: Error codes of oned (OpenNebula, XML-RPC API).
 AUTHENTICATION, AUTHORIZATION, NO_EXISTS, ACTION = 0x0100, 0x0200, 0x0400, 0x0800
-XML_RPC_API, INTERNAL, ALLOCATE, LOCKED, REPLICATION = 0x1000, 0x2000, 0x4000, 0x8000, 0x10000
-_READING = (".info", ".version", ".config")
+LOCKED, REPLICATION = 0x8000, 0x10000
+_READING = (".info", ".infoextended", ".version", ".config")
+
+
+class OneError(Exception):
+    """An error with a hint about its solution. ``reason`` is the cause alone, for a log."""
+
+    def __init__(self, message: str, hint: str = "") -> None:
+        super().__init__(f"{message}; {hint}" if hint else message)
+        self.message = self.reason = message
+        self.hint = hint
+
+
+class RefusedError(OneError):
+    """Oned refused the call. ``code`` is its error code, and ``reason`` its own message."""
+
+    def __init__(self, message: str, hint: str, code: int, reason: str) -> None:
+        super().__init__(message, hint)
+        self.code = code
+        self.reason = reason
+
+
+class LostError(OneError):
+    """The connection broke after a call was sent; oned may have made the change or not."""
 
 
 class Client:
@@ -40,25 +53,30 @@ class Client:
     :param auth_file: has ``user:password`` on its first line, as OpenNebula's own tools expect it.
     :param ca_file: CA certificates for the endpoint; by default the system's trust store.
     :param timeout: for a connection or a reply, in seconds.
-    :raises OneError: the login cannot be read, or would be sent unencrypted.
+    :param login: ``user:password``, in place of the file.
+    :param authority: the text of the CA certificates, in place of the file.
+    :raises OneError: the endpoint is not valid, or a file cannot be read.
     """
 
     def __init__(
-        self, endpoint: str, auth_file: str, ca_file: str | None = None, timeout: float = 60
+        self,
+        endpoint: str = DEFAULT_ENDPOINT,
+        auth_file: str = DEFAULT_AUTH_FILE,
+        ca_file: "str | None" = None,
+        timeout: float = 60,
+        *,
+        login: str = "",
+        authority: str = "",
     ) -> None:
         self.endpoint = endpoint
         self.auth_file = auth_file
         self.timeout = timeout
         self._host, self._port, self._path, secure = _taken_apart(endpoint)
-        self._tls = _tls(ca_file) if secure else None
-        self._session = _login(auth_file)
+        self._tls = _tls(ca_file, authority) if secure else None
+        self._session = login or _login(auth_file)
+        self.user = self._session.partition(":")[0]
 
-    @property
-    def user(self) -> str:
-        """The name of the user who logs in."""
-        return self._session.partition(":")[0]
-
-    def call(self, method: str, *arguments: Any) -> Any:  # noqa: ANN401 - what XML-RPC carries
+    def call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - what XML-RPC carries
         """Call a method of oned, and return its answer.
 
         When the connection breaks, a call that only reads is sent once more; one that changes
@@ -68,22 +86,19 @@ class Client:
         :raises LostError: the connection broke; oned may have made the change or not.
         :raises OneError: oned cannot be reached, or another program answers.
         """
-        body = self._written(method, arguments)
+        body = xmlrpc.client.dumps((self._session, *arguments), method).encode("utf-8")
         reading = method.endswith(_READING)
         try:
-            reply = self._exchange(method, body, reading)
+            reply = self.exchange(method, body, reading)
         except LostError:
             if not reading:
                 raise
-            reply = self._exchange(method, body, reading)
+            reply = self.exchange(method, body, reading)
         return self._judged(method, self._read(method, reply))
 
-    def info(self, method: str, *arguments: Any) -> Any:  # noqa: ANN401 - an element
+    def info(self, method: str, *arguments: object) -> Element:
         """Call a method that answers with XML, and return the root element."""
-        return read_xml(self.call(method, *arguments))
-
-    def _written(self, method: str, arguments: tuple[Any, ...]) -> bytes:
-        return xmlrpc.client.dumps((self._session, *arguments), method).encode("utf-8")
+        return _read_xml(self.call(method, *arguments))
 
     def _connection(self) -> http.client.HTTPConnection:
         if self._tls is None:
@@ -92,7 +107,11 @@ class Client:
             self._host, self._port, timeout=self.timeout, context=self._tls
         )
 
-    def _exchange(self, method: str, body: bytes, reading: bool) -> bytes:
+    def exchange(self, method: str, body: bytes, reading: bool) -> bytes:
+        """Send a request once, and return the reply.
+
+        Not with xmlrpc.client's Transport: it sends any request again whose answer was lost.
+        """
         connection = self._connection()
         try:
             self._connect(connection, method)
@@ -100,8 +119,10 @@ class Client:
                 connection.request("POST", self._path, body, {"Content-Type": "text/xml"})
                 response = connection.getresponse()
                 reply = response.read(_LARGEST_REPLY + 1)
+                if response.length and len(reply) <= _LARGEST_REPLY:
+                    raise http.client.IncompleteRead(reply, response.length)
             except (OSError, http.client.HTTPException) as error:
-                raise self._lost(method, error, reading) from None
+                raise self._lost(method, error, reading) from error
         finally:
             connection.close()
         if response.status != http.client.OK:
@@ -114,23 +135,23 @@ class Client:
         nothing = f"{method} was not sent and nothing was changed"
         try:
             connection.connect()
-        except ssl.SSLCertVerificationError as error:
+        except ssl.CertificateError as error:
             raise OneError(
                 f"the certificate of {self.endpoint} is not trusted"
-                f" ({error.verify_message}); {nothing}",
+                f" ({getattr(error, 'verify_message', error)}); {nothing}",
                 "set ca_file to the certificate of the site's authority, and use a name of the"
                 " certificate in endpoint",
-            ) from None
+            ) from error
         except ssl.SSLError as error:
             raise OneError(
                 f"the TLS connection to {self.endpoint} failed ({error.reason}); {nothing}",
                 "check that the port is the one with TLS, of at least version 1.2",
-            ) from None
+            ) from error
         except (OSError, UnicodeError) as error:
             raise OneError(
                 f"oned cannot be reached at {self.endpoint} ({_words(error)}); {nothing}",
                 "check on the front-end: systemctl status opennebula",
-            ) from None
+            ) from error
 
     def _lost(self, method: str, error: Exception, reading: bool) -> LostError:
         broke = f"the connection to {self.endpoint} broke during {method} ({_words(error)})"
@@ -160,7 +181,7 @@ class Client:
 
     def _read(self, method: str, reply: bytes) -> Any:  # noqa: ANN401 - what XML-RPC carries
         target = xmlrpc.client.Unmarshaller(use_builtin_types=True)
-        parser = hardened_parser()
+        parser = _hardened_parser()
         parser.StartElementHandler = target.start
         parser.EndElementHandler = target.end
         parser.CharacterDataHandler = target.data
@@ -196,6 +217,7 @@ class Client:
                 " very first start: later, change the password with oneuser passwd and then in the"
                 " file",
                 code,
+                words,
             )
         hints = {
             AUTHORIZATION: f"{self.user!r} lacks this right: use oneadmin's login, or add an ACL"
@@ -209,7 +231,7 @@ class Client:
             hint = "names must be unique: run it again, or choose another name"
         if not hint:
             hint = "read the front-end's /var/log/one/oned.log"
-        return RefusedError(f"oned refuses {method}: {explanation}", hint, code)
+        return RefusedError(f"oned refuses {method}: {explanation}", hint, code, words)
 
 
 def _words(error: BaseException) -> str:
@@ -220,7 +242,7 @@ def _words(error: BaseException) -> str:
     return str(error) or type(error).__name__
 
 
-def _taken_apart(endpoint: str) -> tuple[str, int, str, bool]:
+def _taken_apart(endpoint: str) -> "tuple[str, int, str, bool]":
     parts = urlsplit(endpoint)
     try:
         port = parts.port
@@ -236,46 +258,80 @@ def _taken_apart(endpoint: str) -> tuple[str, int, str, bool]:
             "write user:password into a file, and set auth_file to its path",
         )
     secure = parts.scheme == "https"
-    if not secure and not _is_own(parts.hostname):
-        raise OneError(
-            f"endpoint {endpoint!r} would send the password unencrypted",
-            "use https://, or run this on the front-end against http://127.0.0.1:2633/RPC2",
-        )
     return parts.hostname, port or (443 if secure else 80), parts.path or "/RPC2", secure
 
 
-def _is_own(host: str) -> bool:
+def _tls(ca_file: "str | None", authority: str) -> ssl.SSLContext:
     try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
-
-
-def _tls(ca_file: str | None) -> ssl.SSLContext:
-    try:
-        context = ssl.create_default_context(cafile=ca_file)
+        context = ssl.create_default_context(cafile=ca_file or None, cadata=authority or None)
     except (OSError, ssl.SSLError) as error:
         raise OneError(
-            f"the certificates in {ca_file} cannot be read ({_words(error)})",
+            f"the certificates in {ca_file or 'the site'} cannot be read ({_words(error)})",
             "use a file with PEM certificates",
         ) from None
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    if hasattr(ssl, "TLSVersion"):  # since Python 3.7
+        context.minimum_version = ssl.TLSVersion.TLSv1_2  # novermin
     return context
 
 
 def _login(auth_file: str) -> str:
     hint = "it must contain user:password on one line, as OpenNebula's own " + DEFAULT_AUTH_FILE
     try:
-        with open(auth_file, encoding="utf-8") as file:  # noqa: PTH123 - as old as the target
-            mode = os.fstat(file.fileno()).st_mode
-            line = file.readline(4096).rstrip("\r\n")
+        with Path(auth_file).open(encoding="utf-8") as file:
+            line = file.readline(4096).strip()
     except (OSError, UnicodeError) as error:
         raise OneError(f"the login in {auth_file} cannot be read ({_words(error)})", hint) from None
-    if mode & (stat.S_IRWXO | stat.S_IWGRP):
-        raise OneError(
-            f"other users can read the login in {auth_file}", f"run: chmod go= {auth_file}"
-        )
     user, colon, password = line.partition(":")
     if not (user and colon and password):
         raise OneError(f"{auth_file} contains no login", hint)
     return line
+
+
+def _hardened_parser() -> Any:  # noqa: ANN401 - expat's parser type has no public name
+    """Return an expat parser that refuses a document type, which could declare entities."""
+    parser = expat.ParserCreate()
+    parser.buffer_text = True
+
+    def refuse(*_ignored: object) -> None:
+        raise OneError(
+            "the reply declares an XML document type, which oned never does",
+            "check what listens at the endpoint: it is not oned",
+        )
+
+    parser.StartDoctypeDeclHandler = refuse
+    parser.EntityDeclHandler = refuse
+    return parser
+
+
+def _read_xml(text: str) -> Element:
+    """Return the root element of a document.
+
+    :raises OneError: it is not XML, or it declares a document type.
+    """
+    builder = TreeBuilder()
+    parser = _hardened_parser()
+    parser.StartElementHandler = builder.start
+    parser.EndElementHandler = builder.end
+    parser.CharacterDataHandler = builder.data
+    try:
+        parser.Parse(text.encode("utf-8", "surrogatepass"), True)
+        return builder.close()
+    except (expat.ExpatError, AssertionError, UnicodeError) as error:
+        raise OneError(
+            f"oned's description of an object is not XML ({error})",
+            "read the object with the one* commands; its text may contain control characters",
+        ) from None
+
+
+def text_of(element: Element, path: str, default: str = "") -> str:
+    """Return the text of an element below this one."""
+    found = element.find(path)
+    return default if found is None or found.text is None else found.text
+
+
+def number_of(element: Element, path: str, default: int = -1) -> int:
+    """Return the integer of an element below this one."""
+    try:
+        return int(text_of(element, path))
+    except ValueError:
+        return default

@@ -42,18 +42,16 @@ class Clustered(Owned):
         if key != "clusters":
             return super().change(key, before, after, number)
         # Added first, so that the object is always in a cluster.
-        steps = []
-        for names, verb, way in (
-            ([name for name in after if name not in before], "add", "to"),
-            ([name for name in before if name not in after], "del", "from"),
-        ):
-            for name in names:
-                words = {"add": "add", "del": "remove"}[verb]
-                steps.append(
-                    Step(
-                        f"{words} {self.label} {way} cluster {name!r}",
-                        f"one.cluster.{verb}{self.member}",
-                        (self.directory.number("cluster", name), number),
-                    )
-                )
-        return steps
+        return [
+            Step(
+                f"{words} {self.label} {way} cluster {name!r}",
+                f"one.cluster.{verb}{self.member}",
+                (self.directory.number("cluster", name), number),
+            )
+            for names, others, verb, words, way in (
+                (after, before, "add", "add", "to"),
+                (before, after, "del", "remove", "from"),
+            )
+            for name in names
+            if name not in others
+        ]

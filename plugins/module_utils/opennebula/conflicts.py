@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost, ranges
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
     Comparison,
     identity_of,
     requested_ranges,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of, text_of
 
 
 @dataclass

@@ -5,29 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import Client
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of, text_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    Client,
+    OneError,
+    number_of,
+    text_of,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import KINDS, OWNED
 
-#: Methods that list all objects of a kind, with their further arguments.
-_EVERYBODYS = (-2, -1, -1)
-_POOLS: dict[str, tuple[str, tuple[int, ...]]] = {
-    "cluster": ("one.clusterpool.info", ()),
-    "datastore": ("one.datastorepool.info", ()),
-    "group": ("one.grouppool.info", ()),
-    "hook": ("one.hookpool.info", _EVERYBODYS),
-    "host": ("one.hostpool.info", ()),
-    "image": ("one.imagepool.info", _EVERYBODYS),
-    "network": ("one.vnpool.info", _EVERYBODYS),
-    "security group": ("one.secgrouppool.info", _EVERYBODYS),
-    "template": ("one.templatepool.info", _EVERYBODYS),
-    "user": ("one.userpool.info", ()),
-}
-_TAGS = {
-    "network": "VNET",
-    "security group": "SECURITY_GROUP",
-    "template": "VMTEMPLATE",
-}
+#: The pools of these kinds need to be told whose objects to list: -2 is everybody.
+_FILTERED = dict.fromkeys((*OWNED, "hook"), (-2, -1, -1))
 
 
 class Directory:
@@ -46,9 +33,9 @@ class Directory:
     def every(self, kind: str) -> list[Element]:
         """Return all objects of a kind, as their pool lists them."""
         if kind not in self._pools:
-            method, arguments = _POOLS[kind]
-            root = self.client.info(method, *arguments)
-            self._pools[kind] = root.findall(_TAGS.get(kind, kind.upper()))
+            tag, prefix, _ = KINDS[kind]
+            root = self.client.info(f"{prefix}pool.info", *_FILTERED.get(kind, ()))
+            self._pools[kind] = root.findall(tag)
         return self._pools[kind]
 
     def number(self, kind: str, name: str) -> int:

@@ -7,9 +7,14 @@ as an existing one, so that the next run continues an interrupted one.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+import ipaddress
+import stat
+import time
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, ClassVar
+from urllib.parse import urlsplit
 from xml.etree.ElementTree import Element
 
 from ansible.module_utils.basic import AnsibleModule
@@ -19,19 +24,15 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client impor
     DEFAULT_ENDPOINT,
     NO_EXISTS,
     Client,
-)
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.directory import Directory
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import (
     OneError,
     RefusedError,
-)
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.waiting import gone, settled
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
-    attributes_of,
     number_of,
     text_of,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.directory import Directory
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import KINDS
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import attributes_of
 
 CONNECTION: dict[str, Any] = {
     "endpoint": {"type": "str", "default": DEFAULT_ENDPOINT},
@@ -46,6 +47,8 @@ WAITING: dict[str, Any] = {
 }
 APPEND = 1
 _ROUNDS = 4
+_LONGEST_PAUSE_S = 3.0
+_DELETION_S = 30
 
 
 @dataclass(frozen=True)
@@ -75,9 +78,8 @@ class Kind:
         "template": {"type": "raw"},
         "secret_attributes": {"type": "list", "elements": "str", "default": [], "no_log": False},
     }
+    #: Its key in ``KINDS``.
     noun: ClassVar[str]
-    #: Beginning of its methods' names, such as ``one.host``.
-    prefix: ClassVar[str]
     #: Arguments of its method ``info`` with which oned decrypts the encrypted attributes.
     decrypt: ClassVar[tuple[bool, ...]] = (True,)
     #: Keys of its template whose lists have no order.
@@ -88,6 +90,8 @@ class Kind:
     recovers: ClassVar[bool] = False
     #: Whether ``state: absent`` is an ordinary change, and deletes nothing.
     absent_is_change: ClassVar[bool] = False
+    #: Its ``STATE`` after a failure.
+    error_state: ClassVar[int | None] = None
     #: What to do about a failed object.
     failure_hint: ClassVar[str] = ""
 
@@ -107,6 +111,11 @@ class Kind:
                 return self.read_listed(one)
         return None
 
+    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
+        """Return the object after some steps, the last of which had this answer."""
+        self.directory.forget()
+        return self.find()
+
     def settings(self, element: Element) -> dict[str, Any]:
         """Return the present settings outside of the template."""
         return {}
@@ -123,9 +132,9 @@ class Kind:
         """Return those keys of the template that an existing object must have, too."""
         return self.requested_template()
 
-    def create(self) -> Step:
-        """Return the call that creates the object."""
-        raise NotImplementedError
+    def allocation(self) -> tuple[Any, ...]:
+        """Return the arguments of the call that creates the object."""
+        return (texts.compose({**self.requested_template(), "NAME": self.params["name"]}),)
 
     def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
         """Return the calls that change one setting."""
@@ -147,7 +156,9 @@ class Kind:
 
     def failed(self, element: Element) -> str | None:
         """Return oned's message about the object's failure; None if it has not failed."""
-        return None
+        if number_of(element, "STATE") != self.error_state:
+            return None
+        return text_of(element, "TEMPLATE/ERROR") or "oned gives no reason"
 
     def still_there(self, element: Element) -> None:
         """Raise an error if the deletion has failed."""
@@ -158,9 +169,13 @@ class Kind:
     def label(self) -> str:
         return f"{self.noun} {self.params['name']!r}"
 
+    @property
+    def prefix(self) -> str:
+        """The beginning of its methods' names, such as ``one.host``."""
+        return KINDS[self.noun][1]
+
     def read(self, number: int) -> Element:
-        element: Element = self.client.info(f"{self.prefix}.info", number, *self.decrypt)
-        return element
+        return self.client.info(f"{self.prefix}.info", number, *self.decrypt)
 
     def read_listed(self, listed: Element) -> Element | None:
         """Read an object of a pool; None if it has been removed since."""
@@ -174,6 +189,48 @@ class Kind:
             attributes_of(listed.find("TEMPLATE")), attributes_of(element.find("TEMPLATE"))
         )
         return element
+
+    def settled(self, element: Element, since: float, *, fresh: bool) -> Element:
+        """Wait until the object is ready, at most ``wait_timeout`` from a monotonic time on.
+
+        :param fresh: whether something was just changed; a failure may then be an old one.
+        """
+        limit, pause = self.params["wait_timeout"], 0.1
+        while True:
+            waits_for, failure = self.pending(element), self.failed(element)
+            if failure is not None and not self.recovers:
+                raise OneError(f"{self.label} has failed: {failure}", self.failure_hint)
+            if failure is not None and not fresh:
+                self.directory.warn(f"{self.label} has failed: {failure}; {self.failure_hint}")
+                return element
+            if waits_for is None and failure is None:
+                return element
+            if time.monotonic() > since + limit:
+                raise OneError(
+                    f"{self.label} is not ready after {limit} seconds: {failure or waits_for}",
+                    self.failure_hint or "read the front-end's /var/log/one/oned.log",
+                )
+            time.sleep(pause)
+            pause = min(pause * 1.5, _LONGEST_PAUSE_S)
+            element = self.read(number_of(element, "ID"))
+
+    def wait_until_gone(self) -> None:
+        """Wait until the deleted object no longer exists."""
+        limit = self.params.get("wait_timeout") or _DELETION_S
+        deadline, pause = time.monotonic() + limit, 0.05
+        while True:
+            self.directory.forget()
+            left = self.find()
+            if left is None:
+                return
+            self.still_there(left)
+            if time.monotonic() > deadline:
+                raise OneError(
+                    f"{self.label} still exists {limit} seconds after oned accepted its deletion",
+                    "read the front-end's /var/log/one/oned.log",
+                )
+            time.sleep(pause)
+            pause = min(pause * 2, _LONGEST_PAUSE_S)
 
     def delete(self, element: Element) -> Step:
         number = number_of(element, "ID")
@@ -191,7 +248,8 @@ class Kind:
         """Return the steps that are missing."""
         if element is None:
             after = {**self.requested(), "template": self.requested_template()}
-            return Plan([self.create()], {}, {**after, **self.requested_extras()})
+            create = Step(f"create {self.label}", f"{self.prefix}.allocate", self.allocation())
+            return Plan([create], {}, {**after, **self.requested_extras()})
         self.refuse(element)
         number = number_of(element, "ID")
         plan = Plan([])
@@ -235,38 +293,62 @@ class _Module(AnsibleModule):  # type: ignore[misc]
         """Write nothing: Ansible would put the whole template, with its secrets, in the journal."""
 
 
+def connect(endpoint: str, auth_file: str, ca_file: str | None = None, timeout: int = 60) -> Client:
+    """Return the client of a module, unless others can read its login on the way or in the file."""
+    client, address = Client(endpoint, auth_file, ca_file, timeout), urlsplit(endpoint)
+    try:
+        is_own = ipaddress.ip_address(address.hostname or "").is_loopback
+    except ValueError:
+        is_own = address.hostname == "localhost"
+    if address.scheme == "http" and not is_own:
+        raise OneError(
+            f"endpoint {endpoint!r} would send the password unencrypted",
+            f"use https://, or run this on the front-end against {DEFAULT_ENDPOINT}",
+        )
+    if Path(auth_file).stat().st_mode & (stat.S_IRWXO | stat.S_IWGRP):
+        raise OneError(
+            f"other users can read the login in {auth_file}", f"run: chmod go= {auth_file}"
+        )
+    return client
+
+
+def manage(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, Any]:
+    """Make an object as its parameters say, add the changes to ``done``, and return the result."""
+    if subject.params["state"] == "absent" and not subject.absent_is_change:
+        return _absent(module, subject, done)
+    return _present(module, subject, done)
+
+
 def run(
     kind: type[Kind],
     options: Mapping[str, Any],
-    **further: Any,  # noqa: ANN401 - AnsibleModule's own
+    work: Callable[[AnsibleModule, Kind, list[str]], dict[str, Any]] = manage,
+    **further: object,
 ) -> None:
     """Run a module for a kind of object. ``options`` are the module's own."""
     argument_spec = {**CONNECTION, **kind.options, **options}
     module = _Module(argument_spec, supports_check_mode=True, **further)
+    params = module.params
     done: list[str] = []
     try:
-        _hide(module)
-        params = module.params
-        client = Client(
+        _hide(module, params.get("template"), params)
+        for host in params.get("hosts") or ():
+            _hide(module, host["attributes"], host)
+        client = connect(
             params["endpoint"], params["auth_file"], params["ca_file"], params["timeout"]
         )
         directory = Directory(client, module.warn, module.check_mode)
-        subject = kind(client, params, directory)
-        if params["state"] == "absent" and not kind.absent_is_change:
-            result = _absent(module, subject, done)
-        else:
-            result = _present(module, subject, done)
+        result = work(module, kind(client, params, directory), done)
     except OneError as error:
         module.fail_json(msg=str(error), changed=bool(done), changes=done)
     else:
         module.exit_json(**result)
 
 
-def _hide(module: AnsibleModule) -> None:
-    """Hide secrets of the template in Ansible's output."""
-    template = module.params.get("template")
+def _hide(module: AnsibleModule, template: object, params: Mapping[str, Any]) -> None:
+    """Hide secrets of a template in Ansible's output."""
     if template is not None:
-        keys = {key.upper() for key in module.params["secret_attributes"]}
+        keys = {key.upper() for key in params["secret_attributes"]}
         module.no_log_values.update(texts.secrets(texts.normalised(template), keys))
 
 
@@ -304,24 +386,23 @@ def _present(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str,
     first = subject.plan(element)
     if module.check_mode:
         return _result(subject, element, first, [step.words for step in first.steps])
-    plan = first
-    made = element is None
+    plan, earlier = first, len(done)
+    made, waits = element is None, subject.params.get("wait")
     for _ in range(_ROUNDS):
         if not plan.steps:
             break
         before = [step.words for step in plan.steps]
         for step in plan.steps:
             subject.before(step)
-            subject.client.call(step.method, *step.arguments)
+            answer = subject.client.call(step.method, *step.arguments)
             done.append(step.words)
-        subject.directory.forget()
-        element = subject.find()
+        element = subject.find_again(element, answer)
         if element is None:
             raise OneError(
                 f"{subject.label} does not exist although oned created it", "run it again"
             )
-        if made:
-            element = _settled(module, subject, element, True)
+        if made and waits:
+            element = subject.settled(element, time.monotonic(), fresh=True)
         plan = subject.plan(element)
         if [step.words for step in plan.steps] == before:
             module.warn(
@@ -329,15 +410,9 @@ def _present(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str,
                 " report a change: write the value as oned stores it"
             )
             break
-    if element is not None:
-        element = _settled(module, subject, element, bool(done))
-    return _result(subject, element, first, done)
-
-
-def _settled(module: AnsibleModule, subject: Kind, element: Element, fresh: bool) -> Element:
-    if not module.params.get("wait", False):
-        return element
-    return settled(subject, element, module.params["wait_timeout"], module.warn, fresh=fresh)
+    if element is not None and waits:
+        element = subject.settled(element, time.monotonic(), fresh=len(done) > earlier)
+    return _result(subject, element, first, done[earlier:])
 
 
 def _absent(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, Any]:
@@ -345,10 +420,10 @@ def _absent(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, 
     if element is None:
         return _result(subject, None, Plan([]), [])
     step = subject.delete(element)
-    plan = Plan([step], {"name": module.params.get("name", subject.label)}, {})
+    plan = Plan([step], {"name": subject.params.get("name", subject.label)}, {})
     if module.check_mode:
         return _result(subject, element, plan, [step.words])
     subject.client.call(step.method, *step.arguments)
     done.append(step.words)
-    gone(subject, module.params.get("wait_timeout"), subject.directory.forget)
-    return _result(subject, element, plan, done)
+    subject.wait_until_gone()
+    return _result(subject, element, plan, [step.words])

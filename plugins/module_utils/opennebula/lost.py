@@ -8,17 +8,14 @@ from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas, ranges
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import KINDS, OWNED, Pools
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
     DIRECTORY_DRIVERS,
     Comparison,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
-    ids_of,
-    number_of,
-    text_of,
-)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
 _ADMINS, _USERS = 0, 1
 #: Objects that hold data, and what goes with them.

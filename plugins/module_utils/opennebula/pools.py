@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from xml.etree.ElementTree import Element
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import number_of, text_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+    text_of,
+)
 
 #: kind -> (tag, beginning of its methods' names, first ID of those that oned does not make itself)
 KINDS = {

@@ -8,13 +8,13 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Plan, Step
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import is_stored_as
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
-    attributes_of,
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
     number_of,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Plan, Step
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import is_stored_as
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import attributes_of
 
 #: Keys that identify a range, by its type; oned cannot change them.
 _KNOWN_BY = {

@@ -18,19 +18,19 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas, ranges, rules
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    OneError,
+    number_of,
+    text_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
     KINDS,
     OWNED,
     RECORD_TYPE,
     Pools,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import (
-    ids_of,
-    number_of,
-    text_of,
-)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
 #: The lists of the role opennebula_objects, without the beginning of their names.
 LISTS = (*(f"{kind.replace(' ', '_')}s" for kind in KINDS), "quotas", "acls")

@@ -42,7 +42,7 @@
 
 - name: Install the program that starts and removes machines
   ansible.builtin.copy:
-    src: b2ct-batch
+    content: "{{ lookup('ansible.builtin.file', 'b2ct-batch') | b2ct.cloud.with_oned_client }}\n"
     dest: /usr/local/sbin/b2ct-batch
     owner: root
     group: root

@@ -21,11 +21,18 @@ import subprocess
 import sys
 import tempfile
 import time
-import xml.etree.ElementTree as ET
-import xmlrpc.client
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, Dict, Tuple  # noqa: UP035
+from typing import Any, Dict, Tuple
+from xml.etree.ElementTree import Element
+
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    Client,
+    OneError,
+    RefusedError,
+    number_of,
+    text_of,
+)
 
 CONFIGURATION = Path(os.environ.get("B2CT_METRICS", "/etc/b2ct/metrics.json"))
 PATIENCE = 12  # timeout for one answer in seconds
@@ -42,7 +49,7 @@ LIBVIRT_STATES = {
 }  # fmt: skip
 
 #: Name without ``b2ct_``, labels, value.
-Sample = Tuple[str, Dict[str, str], float]  # noqa: UP006 - evaluated, by Python 3.8 too
+Sample = Tuple[str, Dict[str, str], float]
 
 
 class MetricsError(Exception):
@@ -177,16 +184,6 @@ def libvirt(wishes: dict[str, Any]) -> Iterable[Sample]:
         yield "libvirt_domains", {"state": state}, number
 
 
-class PatientTransport(xmlrpc.client.Transport):
-    """An XML-RPC transport with a timeout."""
-
-    def make_connection(self, host: Any) -> Any:  # noqa: ANN401 - as the library has it
-        """Return a connection with a timeout."""
-        connection = super().make_connection(host)
-        connection.timeout = PATIENCE
-        return connection
-
-
 def opennebula(wishes: dict[str, Any]) -> Iterable[Sample]:
     """Yield oned's hosts, virtual machines and datastores; nothing on a standby machine."""
     settings = wishes["opennebula"]
@@ -195,20 +192,25 @@ def opennebula(wishes: dict[str, Any]) -> Iterable[Sample]:
     if stands_by():
         yield "opennebula_active", {}, 0
         return
-    try:
-        session = Path(settings["auth"]).read_text().strip()
-    except OSError as error:
-        raise MetricsError(f"oned's credentials: {error}") from None
-    server = xmlrpc.client.ServerProxy(settings["endpoint"], transport=PatientTransport())
+    oned = Client(settings["endpoint"], settings["auth"], timeout=PATIENCE)
+
+    def pool(kind: str, *arguments: int) -> list[Element]:
+        method = f"one.{kind.lower()}pool.info"
+        try:
+            return oned.info(method, *arguments).findall(kind)
+        except RefusedError as error:
+            first_line = error.reason.partition("\n")[0]
+            raise MetricsError(f"oned refuses {method}: {first_line}") from None
+
     yield "opennebula_active", {}, 1
-    for host in call_oned(server, "one.hostpool.info", session).findall("HOST"):
+    for host in pool("HOST"):
         labels = {"node": text_of(host, "NAME")}
-        yield "opennebula_host_state", labels, number_of(host, "STATE")
-        yield "opennebula_host_vms", labels, number_of(host, "HOST_SHARE/RUNNING_VMS")
+        yield "opennebula_host_state", labels, number_of(host, "STATE", 0)
+        yield "opennebula_host_vms", labels, number_of(host, "HOST_SHARE/RUNNING_VMS", 0)
     states: dict[str, int] = dict.fromkeys([*OPENNEBULA_VMS.values(), "unknown"], 0)
-    for vm in call_oned(server, "one.vmpool.info", session, -2, -1, -1, -1).findall("VM"):
-        state = OPENNEBULA_VMS.get(int(number_of(vm, "STATE")), "pending")
-        lcm = int(number_of(vm, "LCM_STATE"))
+    for vm in pool("VM", -2, -1, -1, -1):
+        state = OPENNEBULA_VMS.get(number_of(vm, "STATE"), "pending")
+        lcm = number_of(vm, "LCM_STATE")
         if state == "active" and lcm in OPENNEBULA_FAILURES:
             state = "failed"
         elif state == "active" and lcm == 16:
@@ -216,10 +218,10 @@ def opennebula(wishes: dict[str, Any]) -> Iterable[Sample]:
         states[state] += 1
     for state, number in states.items():
         yield "opennebula_vms", {"state": state}, number
-    for store in call_oned(server, "one.datastorepool.info", session).findall("DATASTORE"):
+    for store in pool("DATASTORE"):
         labels = {"datastore": text_of(store, "NAME")}
         for key in ("TOTAL", "USED", "FREE"):
-            value = number_of(store, key + "_MB") * 1048576
+            value = number_of(store, key + "_MB", 0) * 1048576
             yield f"opennebula_datastore_{key.lower()}_bytes", labels, value
 
 
@@ -234,33 +236,6 @@ def stands_by() -> bool:
         )
         states.append(done.returncode == 0)
     return not any(states)
-
-
-def call_oned(server: Any, method: str, *arguments: Any) -> ET.Element:  # noqa: ANN401
-    """Return oned's answer. Errors do not contain the credentials."""
-    call = server
-    for name in method.split("."):
-        call = getattr(call, name)
-    try:
-        answer = call(*arguments)
-    except (OSError, xmlrpc.client.Error, http.client.HTTPException) as error:
-        raise MetricsError(f"oned, {method}: {type(error).__name__}") from None
-    if not answer[0]:
-        raise MetricsError(f"oned refuses {method}: {str(answer[1]).splitlines()[0]}")
-    try:
-        return ET.fromstring(answer[1])  # noqa: S314 - the machine's own oned
-    except ET.ParseError as error:
-        raise MetricsError(f"oned, {method}: {error}") from None
-
-
-def text_of(element: ET.Element, path: str) -> str:
-    """Return the text of an element below this one."""
-    return (element.findtext(path) or "").strip()
-
-
-def number_of(element: ET.Element, path: str) -> float:
-    """Return the number of an element below this one; 0 if there is none."""
-    return float(text_of(element, path) or 0)
 
 
 COLLECTORS: dict[str, Callable[[dict[str, Any]], Iterable[Sample]]] = {
@@ -296,7 +271,7 @@ def measured(wishes: dict[str, Any]) -> tuple[list[Sample], list[str]]:
         try:
             # All samples of a collector, or none.
             samples += list(collector(wishes))
-        except (MetricsError, ValueError, KeyError) as error:
+        except (MetricsError, OneError, ValueError, KeyError) as error:
             success = 0
             troubles.append(f"{name}: {error}")
         samples.append(("collector_success", {"collector": name}, success))

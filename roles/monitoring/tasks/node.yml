@@ -54,7 +54,7 @@
 
 - name: Install the program that collects b2ct's metrics
   ansible.builtin.copy:
-    content: "{{ lookup('ansible.builtin.file', 'b2ct_metrics.py') | regex_replace('^#!.*', '#!' ~ __monitoring_python) }}\n"
+    content: "{{ lookup('ansible.builtin.file', 'b2ct_metrics.py') | regex_replace('^#!.*', '#!' ~ __monitoring_python) | b2ct.cloud.with_oned_client }}\n"
     dest: /usr/local/sbin/b2ct-metrics
     owner: root
     group: root

@@ -1,7 +1,7 @@
 ---
 - name: Install the hook that removes finished workers
   ansible.builtin.copy:
-    src: finished_workers
+    content: "{{ lookup('ansible.builtin.file', 'finished_workers') | b2ct.cloud.with_oned_client }}\n"
     dest: /var/lib/one/remotes/hooks/b2ct/finished_workers
     owner: root
     group: oneadmin

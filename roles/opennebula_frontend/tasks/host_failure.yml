@@ -6,7 +6,7 @@
 
 - name: Install the hook for failed hosts
   ansible.builtin.copy:
-    src: host_failure
+    content: "{{ lookup('ansible.builtin.file', 'host_failure') | b2ct.cloud.with_oned_client }}\n"
     dest: /var/lib/one/remotes/hooks/b2ct/host_failure
     owner: root
     group: oneadmin

@@ -28,7 +28,7 @@ argument_specs:
         description: Hosts that the front-end switches off if it cannot monitor them. They are added only once they accept oneadmin's key.
       opennebula_objects_host_timeout:
         type: int
-        description: Seconds within which a new host must be monitored.
+        description: Seconds to wait until the next of the new hosts is monitored.
       opennebula_objects_copy_folder:
         type: str
         description: Folder of the front-end for the copies of image files, which are named C(b2ct-image.*). It must be in the datastore's C(SAFE_DIRS).

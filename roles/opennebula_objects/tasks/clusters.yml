@@ -1,9 +1,6 @@
 ---
 - name: Manage the clusters
   b2ct.cloud.opennebula_cluster:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     template: "{{ opennebula_objects_clusters[__opennebula_objects_index].attributes | default(omit) }}"
     secret_attributes: "{{ item.secret_attributes | default(omit) }}"

@@ -58,9 +58,6 @@
     # Owner, rights and attributes follow with those of all images.
     - name: Import the image
       b2ct.cloud.opennebula_image:
-        endpoint: "{{ opennebula_objects_endpoint }}"
-        auth_file: "{{ opennebula_objects_auth_file }}"
-        ca_file: "{{ opennebula_objects_ca_file or omit }}"
         name: "{{ __opennebula_objects_image.name }}"
         datastore: "{{ __opennebula_objects_image.datastore | default(omit) }}"
         type: "{{ __opennebula_objects_image.type | default(omit) }}"

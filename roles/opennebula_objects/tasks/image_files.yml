@@ -1,9 +1,6 @@
 ---
 - name: Find out which of these images OpenNebula has
   b2ct.cloud.opennebula_image:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     datastore: "{{ item.datastore | default(omit) }}"
     owner: "{{ item.owner | default(omit) }}"

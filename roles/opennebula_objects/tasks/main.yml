@@ -51,6 +51,11 @@
 
     - name: Manage OpenNebula's objects
       when: __opennebula_objects_login.stat.exists or not ansible_check_mode
+      module_defaults:
+        group/b2ct.cloud.opennebula:
+          endpoint: "{{ opennebula_objects_endpoint }}"
+          auth_file: "{{ opennebula_objects_auth_file }}"
+          ca_file: "{{ opennebula_objects_ca_file or '' }}"
       block:
         - name: Withdraw what the site no longer has
           ansible.builtin.include_tasks: withdraw.yml

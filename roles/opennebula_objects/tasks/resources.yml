@@ -1,9 +1,6 @@
 ---
 - name: Manage the datastores
   b2ct.cloud.opennebula_datastore:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     type: "{{ item.type | default(omit) }}"
     ds_mad: "{{ item.ds_mad | default(omit) }}"
@@ -22,9 +19,6 @@
 
 - name: Manage the security groups
   b2ct.cloud.opennebula_security_group:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     description: "{{ item.description | default(omit) }}"
     rules: "{{ item.rules | default(omit) }}"
@@ -40,9 +34,6 @@
 
 - name: Manage the virtual networks
   b2ct.cloud.opennebula_network:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     vn_mad: "{{ item.vn_mad | default(omit) }}"
     bridge: "{{ item.bridge | default(omit) }}"
@@ -65,9 +56,6 @@
 
 - name: Manage the images
   b2ct.cloud.opennebula_image:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     datastore: "{{ item.datastore | default(omit) }}"
     type: "{{ item.type | default(omit) }}"
@@ -88,9 +76,6 @@
 
 - name: Manage the templates of virtual machines
   b2ct.cloud.opennebula_template:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"

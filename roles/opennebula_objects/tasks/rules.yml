@@ -1,9 +1,6 @@
 ---
 - name: Manage the quotas
   b2ct.cloud.opennebula_quota:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     user: "{{ item.user | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
     all_users: "{{ item.all_users | default(omit) }}"
@@ -17,9 +14,6 @@
 
 - name: Manage the ACL rules
   b2ct.cloud.opennebula_acl:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     users: "{{ item.users }}"
     resources: "{{ item.resources }}"
     which: "{{ item.which | default(omit) }}"
@@ -30,9 +24,6 @@
 
 - name: Manage the hooks
   b2ct.cloud.opennebula_hook:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     type: "{{ item.type | default(omit) }}"
     resource: "{{ item.resource | default(omit) }}"

@@ -1,9 +1,6 @@
 ---
 - name: Manage the groups
   b2ct.cloud.opennebula_group:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     template: "{{ opennebula_objects_groups[__opennebula_objects_index].attributes | default(omit) }}"
     secret_attributes: "{{ item.secret_attributes | default(omit) }}"
@@ -14,9 +11,6 @@
 
 - name: Manage the users
   b2ct.cloud.opennebula_user:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
     password: "{{ opennebula_objects_user_passwords[item.name] | default(omit) }}"
     groups: "{{ item.groups | default(omit) }}"
@@ -32,11 +26,8 @@
 
 - name: Manage the administrators of the groups
   b2ct.cloud.opennebula_group:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     name: "{{ item.name }}"
-    admins: "{{ item.admins | default(omit) }}"
-  loop: "{{ opennebula_objects_groups | map('combine', __opennebula_objects_no_attributes) }}"
+    admins: "{{ item.admins }}"
+  loop: "{{ opennebula_objects_groups | selectattr('admins', 'defined') | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
     label: "{{ item.name }}"

@@ -1,9 +1,6 @@
 ---
 - name: Withdraw the access and the address ranges that the site no longer has
   b2ct.cloud.opennebula_record:
-    endpoint: "{{ opennebula_objects_endpoint }}"
-    auth_file: "{{ opennebula_objects_auth_file }}"
-    ca_file: "{{ opennebula_objects_ca_file or omit }}"
     objects: "{{ __opennebula_objects_all }}"
     vlan_ids: "{{ opennebula_objects_networks | map(attribute='attributes.VLAN_ID', default='') | map('string') | list }}"
     moment: before

@@ -3,10 +3,7 @@
 __opennebula_objects_dummies: "{{ opennebula_objects_hosts | selectattr('drivers', 'defined') | selectattr('drivers', 'eq', 'dummy') | list }}"
 __opennebula_objects_machines: >-
   {{ opennebula_objects_hosts | reject('in', __opennebula_objects_dummies) | map(attribute='name') | select('in', groups['all']) | list }}
-# Those that are not ready, and those of them that are no hosts yet.
-__opennebula_objects_away: "{{ __opennebula_objects_asked.results | rejectattr('exists') | map(attribute='item') | list }}"
-__opennebula_objects_later: "{{ __opennebula_objects_known.results | selectattr('id', 'none') | map(attribute='item') | list }}"
-__opennebula_objects_broken: "{{ __opennebula_objects_waited.results | default([]) | selectattr('msg', 'defined') | list }}"
+__opennebula_objects_host_keys: [name, cluster, status, drivers, attributes, secret_attributes]
 # Ansible prints the item of a loop with its result, and attributes may hold secrets. So the items of the loops lack them.
 __opennebula_objects_no_attributes: {attributes: {}}
 __opennebula_objects_all:

@@ -172,11 +172,17 @@ def test_what_fails_while_oned_is_down_is_done_later(queue: Queue) -> None:
     assert queue.machines == ["belle-1"]
 
 
-def test_of_two_machines_for_a_node_one_goes(queue: Queue) -> None:
-    """Python's XML-RPC client repeats a call whose answer was lost."""
+def test_a_lost_answer_starts_no_second_machine(queue: Queue) -> None:
     queue.oned.faults.append(Fault("one.template.instantiate", "drop-after"))
+    code = queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP")
+    assert (queue.machines, code) == (["belle-1"], 1)
+    assert (queue.run(), queue.machines) == (0, ["belle-1"])
+
+
+def test_of_two_machines_for_a_node_one_goes(queue: Queue) -> None:
     queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP")
-    queue.oned.faults.clear()
+    second = queue.admin("one.template.instantiate", 0, "belle-1")
+    queue.admin("one.vm.chown", second, queue.user, -1)
     assert queue.machines == ["belle-1"] * 2
     queue.running()
     assert queue.run() == 0

@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+import socketserver
 import ssl
 import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import trustme
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import engine
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import Client
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.errors import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
+    Client,
+    LostError,
+    OneError,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
+from ansible_collections.b2ct.cloud.plugins.modules import opennebula_host
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -45,6 +52,28 @@ def test_reading_is_tried_twice_and_changing_once(cloud: Cloud) -> None:
     words = cloud.fails("cluster", **task)
     assert "no answer in time" in words and "may have made this change or not" in words
     assert cloud.done("cluster", **{**task, "timeout": 30})["changed"]
+
+
+@pytest.mark.parametrize("answer", [b"", b"HTTP/1.1 200 OK\r\nContent-Length: 300\r\n\r\n<?xml"])
+@pytest.mark.parametrize(("method", "sent"), [("one.host.allocate", 1), ("one.host.info", 2)])
+def test_only_a_call_that_reads_is_repeated(answer: bytes, method: str, sent: int) -> None:
+    """The server takes the whole request, and drops the connection before or in its answer."""
+    requests = []
+
+    class Dropping(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            requests.append(self.rfile.read(int(self.headers["Content-Length"])))
+            self.wfile.write(answer)
+
+    with socketserver.TCPServer(("127.0.0.1", 0), Dropping) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        client = Client(f"http://127.0.0.1:{server.server_address[1]}/RPC2", login="ada:secret")
+        try:
+            with pytest.raises(LostError):
+                client.call(method, 1)
+        finally:
+            server.shutdown()
+    assert [method.encode() in request for request in requests] == [True] * sent
 
 
 def test_nobody_answers(cloud: Cloud) -> None:
@@ -154,6 +183,51 @@ def test_host_that_cannot_be_monitored(cloud: Cloud) -> None:
     words = cloud.fails("host", name="broken1", wait_timeout=0)
     assert "Error monitoring Host broken1" in words
     assert "host 'broken1' has failed" in cloud.done("host", name="broken1")["warnings"][0]
+
+
+def test_many_hosts_are_added_before_any_is_waited_for(cloud: Cloud) -> None:
+    cloud.done("cluster", **CLUSTER)
+    cloud.done("host", name="old")
+    names = ["broken1", "old", "later", *(f"node{number}" for number in range(20))]
+    hosts = [{"name": name, "cluster": "production"} for name in names]
+    task = {"hosts": hosts, "not_ready": ["old", "later"], "wait_timeout": 86400}
+    planned = cloud.done("host", check=True, **task)
+    assert len(planned["changes"]) == 22 and not cloud.one("host", "node0")
+    assert planned["diff"][0]["after"].startswith("host 'broken1'\ncluster: production\n")
+    cloud.oned.calls.clear()
+    answer = cloud.done("host", **task)
+    methods = [method for method, *_ in cloud.oned.calls]
+    assert methods.count("one.hostpool.info") == methods.count("one.clusterpool.info") == 1
+    adding = methods[: len(methods) - methods[::-1].index("one.host.allocate")]
+    assert adding.count("one.host.info") <= len(names), "it has not waited in between"
+    assert answer["changes"] == planned["changes"]
+    assert sorted(answer["problems"]) == ["broken1", "later"]
+    assert answer["problems"]["broken1"].startswith("host 'broken1' has failed: ")
+    assert [name for name in names if not cloud.one("host", name)] == ["later"]
+    assert cloud.one("host", "old")["clusters"] == [100]
+    again = cloud.done("host", **task)
+    assert (again["changed"], list(again["problems"])) == (False, ["later"])
+
+
+def test_hosts_that_are_never_monitored_share_one_timeout(cloud: Cloud, monkeypatch) -> None:
+    now = [0.0]
+    clock = SimpleNamespace(
+        monotonic=lambda: now[0], sleep=lambda seconds: now.append(now.pop() + seconds)
+    )
+    for module in (engine, opennebula_host):
+        monkeypatch.setattr(module, "time", clock)
+    monkeypatch.setattr(opennebula_host.Host, "pending", lambda *_: "it is not monitored")
+    answer = cloud.done("host", hosts=[{"name": f"node{n}"} for n in range(5)], wait_timeout=30)
+    assert len(answer["problems"]) == 5
+    assert 30 < now[0] < 60
+
+
+@pytest.mark.parametrize("cluster", ["default", "missing"])
+def test_secrets_of_several_hosts_are_hidden(cloud: Cloud, cluster: str) -> None:
+    secret = {"attributes": {"BMC": "open-sesame"}, "secret_attributes": ["bmc"]}
+    answer = cloud.run("host", hosts=[{"name": "a", "cluster": cluster}, {"name": "b", **secret}])
+    assert answer.get("failed", False) == (cluster == "missing")
+    assert "open-sesame" not in str(answer)
 
 
 def test_image_that_fails_is_told_in_oneds_words(cloud: Cloud) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.filter.with_oned_client import with_oned_client
 
 from tests.oned import Fate, Fault, Oned
 from tests.unit.opennebula.client import Client
@@ -20,7 +21,7 @@ TEMPLATE = 'NAME="{}"\nCPU=1\nMEMORY=512\n{}'
 
 def installed(folder: Path, oned: Oned, auth_file: Path) -> Path:
     """Write the hook for this oned into a folder of hooks."""
-    text = FILE.read_text()
+    text = with_oned_client(FILE.read_text())
     for old, new in (
         ('"http://127.0.0.1:2633/RPC2"', repr(oned.endpoint)),
         ('"/var/lib/one/.one/one_auth"', repr(str(auth_file))),

@@ -135,11 +135,10 @@ def test_a_missing_image_and_a_missing_template(cloud: Cloud) -> None:
 
 
 def test_an_answer_that_is_lost_leaves_no_machine(cloud: Cloud) -> None:
-    """The client repeats the call by itself, and has two machines."""
     cloud.oned.faults.append(Fault("one.template.instantiate", "drop-after"))
-    assert try_small(cloud, keep=True).good
-    assert len(cloud.oned.world.pool("vm")) == 2
-    assert [one["id"] for one in cloud.machines] == [1]
+    with pytest.raises(B2ctError, match=r"broke during one\.template\.instantiate"):
+        try_small(cloud, keep=True)
+    assert (len(cloud.oned.world.pool("vm")), cloud.machines) == (1, [])
 
 
 def test_two_admins_at_once(cloud: Cloud) -> None:
