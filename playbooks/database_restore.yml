@@ -12,8 +12,8 @@
     database_restore_address: >-
       {{ (pair_heartbeat_address | default('', true) or pair_pacemaker_address | default('', true)).split('/') | first }}
     database_restore_active: >-
-      {{ groups['ha'] | map('extract', hostvars) | selectattr('database_restore_held.stdout', 'defined')
-         | rejectattr('database_restore_held.stdout', 'eq', '') | map(attribute='inventory_hostname') | list }}
+      {{ groups['ha'] | map('extract', hostvars) | selectattr('database_restore_held.active', 'defined')
+         | selectattr('database_restore_held.active') | map(attribute='inventory_hostname') | list }}
     database_restore_node: "{{ database_restore_active | first if mariadb_failover | default(false) else groups['database'] | first }}"
     database_restore_ran_on: &ran_on >-
       {{ groups['control'] | map('extract', hostvars) | selectattr('database_restore_opennebula.stdout', 'defined')
@@ -32,12 +32,10 @@
           This replaces the whole database of OpenNebula by a dump; consent with: -e mariadb_restore_consent=true
 
     - name: Find the active machine of the failover pair
-      ansible.builtin.command:
-        argv: [ip, -oneline, address, show, to, "{{ database_restore_address }}"]
+      b2ct.cloud.pair_active:
+        address: "{{ database_restore_address }}"
       register: database_restore_held
       when: inventory_hostname in groups['ha']
-      changed_when: false  # it only looks
-      check_mode: false
 
     - name: Refuse a pair without its database
       ansible.builtin.assert:
@@ -146,7 +144,7 @@
     database_restore_start: *start
     database_restore_ran_on: *ran_on
     database_restore_belongs_here: >-
-      {{ database_restore_held.stdout | default('') | length > 0 if opennebula_frontend_failover_address | default('')
+      {{ database_restore_held.active | default(false) if opennebula_frontend_failover_address | default('')
          else opennebula_frontend_active | default(inventory_hostname == groups['control'] | first) | bool }}
     database_restore_home: >-
       {{ inventory_hostname in database_restore_ran_on if database_restore_ran_on else database_restore_belongs_here | bool }}

@@ -12,6 +12,7 @@ from b2ct.data import collection_folder
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Role
+from b2ct.model.pair import address_query
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
@@ -58,7 +59,7 @@ def is_active(run: Callable[[str], str], variables: Mapping[str, Any]) -> bool:
     moving = variables["opennebula_frontend_failover_address"]
     if not moving:
         return bool(variables["opennebula_frontend_active"])
-    return bool(run(f"ip -oneline address show to {moving}"))
+    return bool(run(address_query(moving)))
 
 
 @contextlib.contextmanager

@@ -11,6 +11,7 @@ from b2ct.cloud.frontend import ASK_ONED, Frontend
 from b2ct.cloud.objects import compare, probe, read_answer
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
+from b2ct.model.pair import address_query
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import RemoteHosts
 
@@ -106,8 +107,7 @@ def _look(
     auth_file = Frontend.of(target.name, target.variables).auth_file
     script = [f"test -e {shlex.quote(auth_file)} || exit 0"]  # it is not installed yet
     if address := target.variables["opennebula_objects_failover_address"]:
-        has_address = f"ip -oneline address show to {shlex.quote(address)} | grep -q ."
-        script.append(f"{has_address} || {{ echo {_STANDBY}; exit; }}")
+        script.append(f"{address_query(address)} | grep -q . || {{ echo {_STANDBY}; exit; }}")
     done = hosts.run(target.name, "\n".join([*script, _python(target, probe())]))
     if done.code != 0:
         raise B2ctError(_last_line(done.reason))

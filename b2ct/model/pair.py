@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass
 from ipaddress import IPv4Interface
 from typing import Final
@@ -94,6 +95,14 @@ def front_url(site: Site) -> str:
     first = next(node for node in site.resolved.values() if Role.CONTROL in node.roles)
     host = str(found.address.ip) if found else first.address
     return f"https://[{host}]" if ":" in host else f"https://{host}"
+
+
+def address_query(address: object) -> str:
+    """Return a shell command that prints something only on the node that has a pair's address.
+
+    That node is the active one. Roles ask the same with the module ``b2ct.cloud.pair_active``.
+    """
+    return f"ip -oneline address show to {shlex.quote(str(address))}"
 
 
 def kernel_name(node: ResolvedNode) -> str:

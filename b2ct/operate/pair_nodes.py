@@ -14,7 +14,7 @@ from typing import Final
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import HaEngine
-from b2ct.model.pair import Pair, kernel_name, pair, units
+from b2ct.model.pair import Pair, address_query, kernel_name, pair, units
 from b2ct.operate.cluster import CRM_MON, read_cluster
 from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import CommandResult, RemoteHosts, in_sections, open_hosts, sections
@@ -120,7 +120,7 @@ def question(nodes: PairNodes, name: str) -> str:
     heartbeat = nodes.pair.engine is HaEngine.HEARTBEAT
     watched = shlex.join([f"{nodes.pair.engine.value}.service", *units(nodes.site)])
     parts = {
-        "address": f"ip -o addr show to {nodes.pair.address.ip}",
+        "address": address_query(nodes.pair.address.ip),
         "units": f"systemctl show --property=LoadState,ActiveState,UnitFileState {watched}",
         "notes": f"ls {_ALONE_FOLDER}",
     }

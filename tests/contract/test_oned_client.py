@@ -32,6 +32,16 @@ def test_no_other_file_uses_xmlrpc() -> None:
     assert [name for name, text in PRODUCT.items() if use.search(text)] == [CLIENT]
 
 
+def test_the_active_node_is_found_in_one_way() -> None:
+    """Once for b2ct and once for Ansible; the scripts that Heartbeat runs can use neither."""
+    query = re.compile(r"\baddr(ess)?\W+show\W+to\b")
+    asking = [name for name, text in PRODUCT.items() if query.search(text)]
+    assert [name for name in asking if not name.startswith("roles/pair_heartbeat/")] == [
+        "b2ct/model/pair.py",
+        "plugins/modules/pair_active.py",
+    ]
+
+
 def defined(text: str) -> set[str]:
     """Return the names that a file defines at its top."""
     names = set()

@@ -32,3 +32,10 @@ def test_each_fact_has_a_source() -> None:
     table = json.loads(TABLE.read_text())
     for facts in table["lines"].values():
         assert {*facts, "lines", "folders"} == set(table["sources"])
+
+
+def test_verify_shows_the_journals_of_the_units_in_the_table() -> None:
+    """The constants of a check are literals, because they are read without running it."""
+    from b2ct.verify.checks.test_opennebula_frontend import UNITS
+
+    assert (*lines.NEWEST.units, "nginx") == UNITS

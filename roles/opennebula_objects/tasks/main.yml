@@ -1,17 +1,15 @@
 ---
 - name: Check whether this machine has the failover address
-  ansible.builtin.command:
-    argv: [ip, -oneline, address, show, to, "{{ opennebula_objects_failover_address }}"]
+  b2ct.cloud.pair_active:
+    address: "{{ opennebula_objects_failover_address }}"
   register: __opennebula_objects_address
-  changed_when: false  # it only looks
-  check_mode: false
   when: opennebula_objects_failover_address | length > 0
 
 - name: Set whether OpenNebula runs on this machine
   ansible.builtin.set_fact:
     __opennebula_objects_active: >-
       {{ opennebula_objects_here if opennebula_objects_failover_address | length == 0
-         else __opennebula_objects_address.stdout | trim | length > 0 }}
+         else __opennebula_objects_address.active }}
 
 - name: Tell if no machine of this run can manage the objects
   ansible.builtin.include_tasks: nobody.yml

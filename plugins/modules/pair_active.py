@@ -1,0 +1,49 @@
+"""The module ``b2ct.cloud.pair_active``."""
+
+# ruff: noqa: E402 - Ansible expects the documentation before the imports
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+module: pair_active
+short_description: Tells whether this machine is the active one of a failover pair
+version_added: "0.3.0"
+description:
+  - The active machine is the one that has the pair's address, with Heartbeat and with Pacemaker.
+options:
+  address:
+    description: The pair's address, without a prefix length.
+    type: str
+    required: true
+extends_documentation_fragment: [b2ct.cloud.attributes.no_diff]
+author:
+  - The b2ct maintainers
+"""
+
+EXAMPLES = r"""
+- name: Check whether the services run here
+  b2ct.cloud.pair_active:
+    address: 10.20.0.10
+  register: pair
+"""
+
+RETURN = r"""
+active:
+  description: Whether this machine has the address.
+  returned: success
+  type: bool
+"""
+
+from ansible.module_utils.basic import AnsibleModule
+
+
+def main() -> None:
+    """Run the module."""
+    module = AnsibleModule({"address": {"type": "str", "required": True}}, supports_check_mode=True)
+    query = ["ip", "-oneline", "address", "show", "to", module.params["address"]]
+    _, shown, _ = module.run_command(query, check_rc=True)
+    module.exit_json(changed=False, active=bool(shown.strip()))
+
+
+if __name__ == "__main__":
+    main()
