@@ -7,7 +7,7 @@ from dataclasses import asdict
 
 import pytest
 
-from b2ct.model.lines import TABLE, line_of
+from b2ct.model.lines import NEWEST, TABLE, line_of
 from plugins.filter.opennebula_line import opennebula_line
 
 
@@ -38,4 +38,4 @@ def test_verify_shows_the_journals_of_the_units_in_the_table() -> None:
     """The constants of a check are literals, because they are read without running it."""
     from b2ct.verify.checks.test_opennebula_frontend import UNITS
 
-    assert (*lines.NEWEST.units, "nginx") == UNITS
+    assert (*NEWEST.units, "nginx") == UNITS

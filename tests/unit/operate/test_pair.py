@@ -204,7 +204,7 @@ def test_the_question_is_answered_by_a_shell(ask: Ask, tmp_path: Path, engine: s
         "drbdadm": "case $1 in role) echo Primary ;; cstate) echo Connected ;;"
         " dstate) echo UpToDate/UpToDate ;; esac",
         "mountpoint": "[ \"$*\" = '-q /var/lib/mysql' ]",
-        "ip": "[ \"$*\" = '-oneline address show to 10.20.0.5' ] && echo '2: eno1 inet 10.20.0.5/24'",
+        "ip": "[ \"$*\" = '-oneline address show to 10.20.0.5' ] && echo '2: eno1 inet 10.20.0.5'",
         "systemctl": f"[ $# = {len(UNITS) + 3} ] && printf '%s' '{shown_units}'",
     }
     nodes = ask(engine=engine)
