@@ -1,8 +1,7 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_datastore``."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
+# ruff: noqa: E402 - Ansible expects the documentation before the imports
 
 from __future__ import annotations
 
@@ -131,7 +130,7 @@ class Datastore(Clustered):
                 "correct type, or create another datastore",
             )
         for key in ("TYPE", "LVM_THIN_ENABLE"):
-            only = {key: requested[key]} if key in requested else {}
+            only: dict[str, Any] = {key: requested[key]} if key in requested else {}
             if images and lacking(only, self.template(element)):
                 raise OneError(
                     f"{self.label} contains {len(images)} images, so its {key} cannot be changed",

@@ -1,8 +1,7 @@
 #!/usr/bin/python
 """The module ``b2ct.cloud.opennebula_template``."""
 
-# Ansible expects the imports below the documentation.
-# ruff: noqa: E402
+# ruff: noqa: E402 - Ansible expects the documentation before the imports
 
 from __future__ import annotations
 

@@ -76,7 +76,7 @@ class Client:
         self._session = login or _login(auth_file)
         self.user = self._session.partition(":")[0]
 
-    def call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - what XML-RPC carries
+    def call(self, method: str, *arguments: Any) -> Any:  # noqa: ANN401 - what XML-RPC carries
         """Call a method of oned, and return its answer.
 
         When the connection breaks, a call that only reads is sent once more; one that changes
@@ -185,7 +185,7 @@ class Client:
         parser.StartElementHandler = target.start
         parser.EndElementHandler = target.end
         parser.CharacterDataHandler = target.data
-        target.xml(None, None)
+        target.xml("", None)  # expat has decoded the text
         try:
             parser.Parse(reply, True)
             return target.close()[0]

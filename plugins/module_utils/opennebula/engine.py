@@ -288,7 +288,7 @@ class Kind:
         )
 
 
-class _Module(AnsibleModule):  # type: ignore[misc]
+class _Module(AnsibleModule):
     def log(self, *_arguments: object, **_options: object) -> None:
         """Write nothing: Ansible would put the whole template, with its secrets, in the journal."""
 

@@ -32,7 +32,7 @@ def _merged(requested: Any, present: Any) -> Any:  # noqa: ANN401 - parts of a t
 def _same(requested: Any, present: Any, unordered: bool) -> bool:  # noqa: ANN401 - as above
     if present is None:
         # An empty list requests no value at all.
-        return requested == []
+        return isinstance(requested, list) and not requested
     here, there = _listed(requested), _listed(present)
     if unordered:
         return _sorted(_trimmed(here)) == _sorted(_trimmed(there))

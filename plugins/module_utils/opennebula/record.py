@@ -175,7 +175,7 @@ class Comparison:
         for one in self.objects("image"):
             yield ["origin", one["name"], one.get("owner") or "", one.get("cloud_image") or ""]
         for one in self.objects("network"):
-            earlier: list[dict[str, str]] = []
+            earlier: list[object] = []
             for part in requested_ranges(one):
                 known = {key: part[key] for key in ("TYPE", "IP", "IP6", "MAC") if key in part}
                 # Ranges without addresses differ only in their order.

@@ -138,7 +138,7 @@ def _is_secret(key: str, secret: Collection[str]) -> bool:
 
 
 def _flat(template: Mapping[str, Any]) -> list[tuple[str, str]]:
-    pairs = []
+    pairs: list[tuple[str, str]] = []
     for key, value in template.items():
         for part in value if isinstance(value, list) else [value]:
             pairs += list(part.items()) if isinstance(part, Mapping) else [(key, part)]

@@ -4,7 +4,7 @@
 There is one collector each for squid, libvirt, OpenNebula, certificates, backups and failed units;
 /etc/b2ct/metrics.json enables them. If one fails, ``b2ct_collector_success`` shows it, and the
 others go on. ``--nagios`` prints the state of the last measurement as a Nagios plugin does.
-Requires only Python 3.8.
+Requires only Python 3.9.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, Dict, Tuple
+from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
@@ -49,7 +49,7 @@ LIBVIRT_STATES = {
 }  # fmt: skip
 
 #: Name without ``b2ct_``, labels, value.
-Sample = Tuple[str, Dict[str, str], float]
+Sample = tuple[str, dict[str, str], float]
 
 
 class MetricsError(Exception):
