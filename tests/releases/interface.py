@@ -13,6 +13,7 @@ import inspect
 import io
 import json
 import re
+import runpy
 import shutil
 import tempfile
 from collections.abc import Iterator
@@ -134,11 +135,22 @@ def collection() -> Iterator[str]:
                 if name == "RETURN":
                     yield from options(f"module {file.stem} returns ", found)
                 else:
-                    yield from options(f"module {file.stem} takes ", found.get("options"))
+                    yield from options(f"module {file.stem} takes ", documented(found))
         if file.parent.name == "filter":
             named = re.findall(r'"(\w+)": \w', file.read_text().partition("def filters")[2])
             yield from (f"plugin filter/{name}" for name in named)
     yield from (f"group {group.name}" for group in inventory(load_site(SITE)).groups)
+
+
+def documented(plugin: dict[str, Any]) -> dict[str, Any]:
+    """Return the options of a plugin, with those of the collection's fragments that it uses."""
+    shared: dict[str, Any] = {}
+    for name in plugin.get("extends_documentation_fragment", ()):
+        if match := re.fullmatch(r"b2ct\.cloud\.(\w+)(?:\.(\w+))?", name):
+            fragment = runpy.run_path(str(ROOT / f"plugins/doc_fragments/{match[1]}.py"))
+            text = getattr(fragment["ModuleDocFragment"], (match[2] or "documentation").upper())
+            shared |= yaml.safe_load(text).get("options") or {}
+    return shared | (plugin.get("options") or {})
 
 
 def signature(name: str, function: Any) -> Iterator[str]:
