@@ -15,6 +15,8 @@ from typing import Any, Final
 from b2ct.data import collection_folder
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
+from b2ct.model.sources import PINNED
+from b2ct.old_names import Kind, renamed
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 
@@ -34,7 +36,10 @@ print(json.dumps(module.answer(request)))
 VARIABLES: Final = (
     *("base_admins", "batch_users", "vm_network_gateway", "rocci_enabled"),
     *("monitoring_enabled", "monitoring_server", "monitoring_nrpe_hosts"),
+    *("opennebula_frontend_fenced_hosts", "opennebula_frontend_workers"),
 )
+#: Lists of which only the names are sent, as the rest has secrets; and the names of other roles.
+_NAMED: Final = {"tls_certificates": (), "drbd_resources": (), "base_repositories": PINNED}
 #: Time limit of a removal: a cache has millions of files.
 _REMOVE_S: Final = 3600.0
 
@@ -63,6 +68,11 @@ def command(target: Target, fleet: Fleet, remove: list[str] | None = None) -> st
         "nodes": fleet.groups["all"],
         "ansible_user": target.connection.user,
     }
+    for name in _NAMED.keys() & target.variables.keys():
+        site[name] = [*(one["name"] for one in target.variables[name]), *_NAMED[name]]
+    for role in {"pair_heartbeat", "pair_pacemaker"}.intersection(target.groups):
+        old = [old for old, new in renamed(Kind.VARIABLE).items() if new == f"{role}_units"]
+        site["pair_units"] = target.variables.get(old[0], target.variables.get(f"{role}_units"))
     python = str(target.variables.get("ansible_python_interpreter", ""))
     text = json.dumps([_files(), {"site": site, "remove": remove}])
     return shlex.join([python if python.startswith("/") else "python3", "-c", _PROGRAM, text])

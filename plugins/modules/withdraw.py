@@ -36,6 +36,12 @@ options:
     description: Whether the node is a gateway of virtual machines.
     type: bool
     default: true
+  pair_units:
+    description: >-
+      The units that the node's failover pair shall start. Former services among the others leave
+      the pair; without O(groups), all others do.
+    type: list
+    elements: str
   login:
     description: The account that Ansible logs in with, if sudo does not tell it.
     type: str
@@ -79,6 +85,7 @@ def main() -> None:
             "batch_users": {"type": "list", "elements": "dict"},
             "groups": {"type": "list", "elements": "str"},
             "gateway": {"type": "bool", "default": True},
+            "pair_units": {"type": "list", "elements": "str"},
             "login": {"type": "str", "default": ""},
         },
         supports_check_mode=True,
@@ -88,11 +95,14 @@ def main() -> None:
         "batch_users": module.params["batch_users"],
         "group_names": module.params["groups"],
         "vm_network_gateway": module.params["gateway"],
+        "pair_units": module.params["pair_units"],
         "ansible_user": module.params["login"],
         # In check mode the accounts of new admins do not exist yet.
         "foreseen": module.check_mode,
     }
-    access = [item for item in find(site) if item.access]
+    # An admin's units are left to the pair's role, which has the final list of them.
+    later = "resource" if module.params["groups"] else ""
+    access = [item for item in find(site) if item.access and item.kind != later]
     due = [item for item in access if not item.blocked]
     if not module.check_mode:
         try:
@@ -105,7 +115,11 @@ def main() -> None:
     module.exit_json(
         changed=bool(due),
         withdrawn=withdrawn,
-        standing=[f"{one.name} is not locked: {one.blocked}" for one in access if one.blocked],
+        standing=[
+            f"{one.name} is not {'stopped' if one.kind == 'service' else 'locked'}: {one.blocked}"
+            for one in access
+            if one.blocked
+        ],
         diff={"before": "".join(f"{line}\n" for line in withdrawn), "after": ""},
     )
 

@@ -5,39 +5,62 @@ from __future__ import annotations
 import re
 import shutil
 import subprocess
+import xml.etree.ElementTree as ET
 from collections.abc import Iterator
 from functools import partial
-from pathlib import Path
 from typing import Any, NamedTuple
 
-from .node import Item, RefusedError, at, empty, has_files, read, run
+from .node import Item, RefusedError, at, delete, edit, empty, has_files, matching, read, run
 
 #: A file for each removed service, whose data are still there.
 FORMER = "/var/lib/b2ct/former"
 _UNITS = "/etc/systemd/system"
 _NGINX = ("systemctl", "try-reload-or-restart", "nginx")
+_KEYS = "/var/lib/one/.ssh/authorized_keys"
+_HOOKS = "/var/lib/one/remotes/hooks/b2ct"
+_RESOURCES = "/etc/ha.d/haresources"
+_PROCESSES = "/proc/[0-9]*/comm"
+_HEARTBEAT = (_PROCESSES, "^heartbeat$", "the other node may count on Heartbeat; stop it on both")
+_DRBD = ("/sys/block/drbd*/dev", ":", "DRBD is up; move its data, and run drbdadm down all")
 
 
 class Service(NamedTuple):
     """What a service leaves on a node."""
 
-    #: The service belongs on the nodes of this group, if all ``switches`` are set. A role that runs
-    #: on the group stops a service that is switched off, unless ``by_base`` says otherwise.
-    group: str
+    #: The service belongs on the nodes of these groups, if all ``switches`` are set. A role that
+    #: runs on them stops a service that is switched off, unless ``by_base`` says otherwise.
+    groups: str
     #: A file that only b2ct writes; with ``text``, a file in which only b2ct writes that.
     mark: str
     text: str = ""
     switches: tuple[str, ...] = ()
     by_base: bool = False
+    #: b2ct's drop-ins of these go with the service, and so do units whose name starts with b2ct.
     units: tuple[str, ...] = ()
     #: Files by which another program serves it, and the command that makes it read them again.
     doors: tuple[str, ...] = ()
     reload: tuple[str, ...] = ()
+    #: The marker of its block in oneadmin's authorized keys.
+    block: str = ""
     files: tuple[str, ...] = ()
     #: The folder of its data.
     data: str = ""
-    #: Virtual machines or other nodes may depend on it, so it is only named.
-    manual: bool = False
+    #: No deployment stops it: the admin chooses the time, with `b2ct prune`.
+    by_prune: bool = False
+    #: Signs that something counts on it: files, what grep finds in them, and reason and remedy.
+    busy: tuple[tuple[str, str, str], ...] = ()
+
+
+class Named(NamedTuple):
+    """Something of which a node has one for each name in a variable."""
+
+    kind: str
+    variable: str
+    detail: str
+    #: With ``*`` for the name, in the order of removal. The last one matches ``text`` if b2ct's.
+    files: tuple[str, ...]
+    text: str = ""
+    blocked: str = ""
 
 
 # fmt: off
@@ -45,9 +68,7 @@ SERVICES = {
     # The settings of sshd stay: without them, keys in the homes would count.
     "batch": Service(
         "batch", "/usr/local/sbin/b2ct-batch", units=("b2ct-batch.timer", "slurmctld.service"),
-        files=("/etc/b2ct/batch", "/etc/slurm/slurm.conf", "/etc/slurm/cgroup.conf",
-               f"{_UNITS}/b2ct-batch.timer", f"{_UNITS}/b2ct-batch.service",
-               f"{_UNITS}/slurmctld.service.d/b2ct.conf")),
+        files=("/etc/b2ct/batch", "/etc/slurm/slurm.conf", "/etc/slurm/cgroup.conf")),
     "batch-export": Service(
         "batch", "/etc/exports.d/b2ct-batch.exports",
         doors=("/etc/exports.d/b2ct-batch.exports",), reload=("exportfs", "-r")),
@@ -61,7 +82,8 @@ SERVICES = {
         "control", "/etc/nginx/conf.d/b2ct-wpad.conf",
         doors=("/etc/nginx/conf.d/b2ct-wpad.conf",), reload=_NGINX),
     "rocci": Service(
-        "control", "/opt/b2ct/rocci", switches=("rocci_enabled",), units=("rocci.service",),
+        "control", "/opt/b2ct/rocci", switches=("rocci_enabled",),
+        units=("rocci.service", "b2ct-rocci-firewall.service"),
         doors=("/etc/nginx/conf.d/b2ct-rocci.conf",), reload=_NGINX,
         files=(f"{_UNITS}/rocci.service",)),
     "lvs-director": Service(
@@ -70,7 +92,7 @@ SERVICES = {
                "/usr/libexec/keepalived/b2ct-lvs-mark")),
     "lvs": Service(
         "lvs", "/etc/sysctl.d/65-b2ct-lvs.conf", units=("b2ct-lvs-held.service",),
-        files=("/etc/b2ct/lvs", f"{_UNITS}/b2ct-lvs-held.service")),
+        files=("/etc/b2ct/lvs",)),
     "vm-gateway": Service(
         "vm_network", f"{_UNITS}/b2ct-vm-gateway.service", switches=("vm_network_gateway",),
         by_base=True, units=("b2ct-vm-gateway.service",), files=("/etc/b2ct/vm-gateway.nft",)),
@@ -81,98 +103,198 @@ SERVICES = {
     "metrics": Service(
         "all", "/usr/local/sbin/b2ct-metrics", switches=("monitoring_enabled",),
         units=("b2ct-metrics.timer", "prometheus-node-exporter.service"),
-        files=("/etc/b2ct/metrics.json", f"{_UNITS}/b2ct-metrics.timer",
-               f"{_UNITS}/b2ct-metrics.service", f"{_UNITS}/prometheus-node-exporter.service")),
+        files=("/etc/b2ct/metrics.json", f"{_UNITS}/prometheus-node-exporter.service")),
     "prometheus": Service(
         "all", "/etc/b2ct/prometheus", switches=("monitoring_enabled", "monitoring_server"),
         units=("b2ct-status.timer", "prometheus.service"),
         doors=("/etc/nginx/conf.d/b2ct-status.conf",), reload=_NGINX,
-        files=("/usr/local/sbin/b2ct-status", f"{_UNITS}/b2ct-status.timer",
-               f"{_UNITS}/b2ct-status.service", f"{_UNITS}/prometheus.service"),
+        files=("/usr/local/sbin/b2ct-status", f"{_UNITS}/prometheus.service"),
         data="/var/lib/b2ct-prometheus"),
     "nrpe": Service(
         "all", "/etc/nagios/b2ct-nrpe.cfg",
         switches=("monitoring_enabled", "monitoring_nrpe_hosts"),
-        units=("nrpe.service", "nagios-nrpe-server.service"),
-        files=(f"{_UNITS}/nrpe.service.d/b2ct.conf",
-               f"{_UNITS}/nagios-nrpe-server.service.d/b2ct.conf")),
-    "front-end": Service("control", "/etc/nginx/conf.d/b2ct-opennebula.conf", manual=True),
+        units=("nrpe.service", "nagios-nrpe-server.service")),
+    "cvmfs": Service(
+        "cvmfs", "/etc/cvmfs/default.local", "# In MiB.\nCVMFS_QUOTA_LIMIT=", by_prune=True,
+        doors=("/etc/auto.master.d/cvmfs.autofs",), reload=(*_NGINX[:2], "autofs"),
+        files=("/etc/profile.d/b2ct-belle2.sh", "/etc/apt/sources.list.d/cernvm.sources",
+               "/etc/yum.repos.d/cernvm.repo"), data="/var/lib/cvmfs",
+        busy=(("/proc/mounts", "^cvmfs2 ", "a repository is mounted; run cvmfs_config umount"),)),
+    # Its database and its images stay: other nodes may have the same /var/lib/one.
+    "front-end": Service(
+        "control", "/etc/nginx/conf.d/b2ct-opennebula.conf", block="b2ct: this front-end",
+        units=("opennebula.service", *(f"opennebula-{name}.service" for name in (
+            "scheduler", "hem", "flow", "gate", "fireedge", "sunstone", "guacd", "ssh-agent"))),
+        doors=("/etc/nginx/conf.d/b2ct-opennebula.conf",), reload=_NGINX, data="/etc/b2ct/ca"),
+    "fence-hook": Service(
+        "control", f"{_HOOKS}/host_failure", switches=("opennebula_frontend_fenced_hosts",),
+        doors=("/etc/sudoers.d/b2ct_fence",)),
+    "workers-hook": Service(
+        "control", f"{_HOOKS}/finished_workers", switches=("opennebula_frontend_workers",),
+        units=("b2ct-finished-workers.timer",)),
+    "fence": Service(
+        "control ha", "/usr/local/sbin/b2ct-fence", files=("/etc/b2ct/fence",),
+        busy=(_HEARTBEAT, _DRBD)),
+    # The standby of a pair gets a copy of the active node's file.
     "hypervisor": Service(
-        "hypervisor", "/var/lib/one/.ssh/authorized_keys", "b2ct: the front-ends of this site",
-        manual=True),
-    "database": Service("database", "/usr/local/sbin/b2ct-database-backup", manual=True),
-    "failover-pair": Service("ha", "/etc/sysctl.d/65-b2ct-drbd.conf", manual=True),
-    "san": Service("san", f"{_UNITS}/pacemaker.service.d/b2ct-san.conf", manual=True),
+        "hypervisor control", _KEYS, "b2ct: the front-ends of", block="b2ct: the front-ends of",
+        busy=((_PROCESSES, "^qemu-(system|kvm)", "a virtual machine runs here; move or end it"),
+              ("/proc/mounts", " /var/lib/one (nfs|gfs2|ceph|fuse)",
+               "other nodes may have the same /var/lib/one; unmount it"))),
+    **{name: Service("hypervisor", f"{_UNITS}/b2ct-{name}.service", by_prune=True,
+                     units=(f"b2ct-{name}.service",))
+       for name in ("hugepages", "virtual-functions")},
+    "database": Service(
+        "database", "/usr/local/sbin/b2ct-database-backup", by_prune=True,
+        units=("b2ct-database-backup.timer", "mariadb.service"), data="/var/lib/mysql",
+        files=("/etc/mysql/mariadb.conf.d/60-b2ct.cnf", "/etc/my.cnf.d/z-b2ct.cnf"),
+        busy=(_DRBD, ("/var/lib/mysql/gvwstate.dat", ".",
+                      "it has not left Galera; stop mariadb when the other members are synced"),
+              ("/proc/net/*", r":0CEA \S+ 01 | 03 +[0-9]+ \S*/mysqld?\.sock",
+               "a client is connected; move the data, and deploy first"))),
+    "arbitrator": Service(
+        "database", f"{_UNITS}/garb*.service.d/b2ct-galera.conf", by_prune=True,
+        units=("garb.service", "garbd.service"),
+        busy=((_PROCESSES, "^garbd$", "Galera counts its vote; stop it when all servers run"),)),
+    "heartbeat": Service(
+        "pair_heartbeat", f"{_UNITS}/b2ct-ha-alone.service", by_prune=True, busy=(_HEARTBEAT,),
+        units=("heartbeat.service",), files=(_RESOURCES, "/etc/ha.d/ha.cf", "/etc/ha.d/authkeys")),
+    "cluster": Service(
+        "cluster pair_pacemaker", "/etc/corosync/corosync.conf", "no\n    timestamp: off\n}",
+        by_prune=True, units=("pacemaker.service", "corosync.service"),
+        files=("/etc/corosync/authkey",), data="/var/lib/pacemaker/cib",
+        busy=((_PROCESSES, "^corosync$", "the other members count on it; move what runs here,"
+               " then run systemctl stop pacemaker corosync"),)),
+    "failover-pair": Service(
+        "ha", "/etc/sysctl.d/65-b2ct-drbd.conf", by_prune=True, busy=(_DRBD,),
+        units=("b2ct-drbd-verify.timer",), files=("/etc/modules-load.d/b2ct-drbd.conf",)),
+    "san": Service(
+        "san", f"{_UNITS}/pacemaker.service.d/b2ct-san.conf",
+        busy=(("/proc/mounts", " gfs2 ", "GFS2 is mounted; let Pacemaker unmount it here"),)),
 }
+NAMED = (
+    Named("fence-device", "nodes", "the login to the management board of a former node",
+          ("/etc/b2ct/fence/*.json",)),
+    Named("renewal", "nodes", "the site's authority still renews this former node's certificates",
+          ("/var/lib/b2ct/tls/*", "/etc/b2ct/ca/requests/*")),
+    Named("certificate", "tls_certificates", "a certificate and its key",
+          ("/etc/b2ct/tls/*/key.pem", "/etc/b2ct/tls/*", "/etc/b2ct/tls/*/service.json")),
+    Named("repository", "base_repositories", "a source of packages, and its login",
+          ("/etc/apt/auth.conf.d/b2ct-*.conf", "/etc/apt/sources.list.d/*.sources"),
+          r"\A# Ansible managed\n# Key: "),
+    Named("repository", "base_repositories", "a source of packages, and its login",
+          ("/etc/yum.repos.d/*.repo",),
+          r"(?s)\A# Ansible managed\n\[(\S+)\]\nname=\1\n.*\nrepo_gpgcheck=.\nsslverify=1\n"),
+    Named("volume", "drbd_resources", "a volume of the failover pair", ("/etc/drbd.d/*.res",),
+          r"Ansible managed[#\s]*resource \S+ \{\n    device /dev/drbd",
+          "it has data; on both nodes, take it down and remove its file in /etc/drbd.d"),
+)
 # fmt: on
 
 
 def former_services(site: dict[str, Any]) -> Iterator[Item]:
     """Iterate over what former services and other nodes have left."""
-    if site.get("group_names") is not None:
-        for name in SERVICES:
-            yield from _service(name, site)
-    if site.get("nodes") is not None:
-        detail = "the login to the management board of a node that has left the site"
-        for file in sorted(at("/etc/b2ct/fence").glob("*.json")):
-            if file.stem not in site["nodes"]:
-                yield Item("fence-device", file.stem, detail, file.unlink)
+    started, units = _started(), site.get("pair_units")
+    # To stop one of these would cause a failover, or the pair would start it again.
+    held = {unit for unit, own in started.items() if not own or units is None or unit in units}
+    held |= set(units or ())
+    for unit in sorted(started.keys() - held):
+        stop = partial(_stop_unit, unit)
+        yield Item("resource", unit, "the failover pair still starts it", stop, access=True)
+    names = SERVICES if site.get("group_names") is not None else ()
+    found = [item for name in names for item in _service(name, site, held)]
+    yield from found
+    user = next((f"{item.name} may still use it" for item in found if item.blocked), "")
+    for one in NAMED:
+        for file in matching(one.files[-1]) if one.variable in site else ():
+            name = str(file).removesuffix(one.files[-1].partition("*")[2]).rpartition("/")[2]
+            if name not in site[one.variable] and re.search(one.text, read(file)):
+                remove = partial(delete, [at(path.replace("*", name)) for path in one.files])
+                blocked = user if one.kind == "certificate" else one.blocked
+                yield Item(one.kind, name, one.detail, remove, blocked=blocked)
 
 
-def _service(name: str, site: dict[str, Any]) -> Iterator[Item]:
+def _service(name: str, site: dict[str, Any], held: set[str]) -> Iterator[Item]:
     one = SERVICES[name]
-    member = one.group in ("all", *site["group_names"])
+    member = not {"all", *site["group_names"]}.isdisjoint(one.groups.split())
     if member and all(site.get(switch, True) for switch in one.switches):
         return
-    there = at(one.mark).exists() and one.text in read(at(one.mark))
-    if there and one.manual:
-        how = f"machines or data may depend on it; install the node again, or see {one.mark}"
-        yield Item("service", name, "a role that the node has lost", lambda: None, blocked=how)
+    there = any(one.text in read(mark) for mark in matching(one.mark))
+    if not there and not at(f"{FORMER}/{name}").exists():
         return
-    if there:
-        held = _held(one)
-        serves = any(_is("enabled", unit) for unit in one.units) or any(
-            at(door).exists() for door in one.doors
-        )
-        if serves and not held and (one.by_base or not member):
-            yield Item("service", name, "it is still switched on", partial(_stop, one), access=True)
-        if one.mark not in one.doors:
-            detail = "its units and settings; its packages stay"
-            yield Item("files", name, detail, partial(_remove_service, name), blocked=held)
-    if one.data and (there or at(f"{FORMER}/{name}").exists()) and has_files(one.data):
-        yield Item("data", name, f"the files in {one.data}", partial(_remove_data, name), data=True)
+    item = partial(Item, name=name, blocked=_why_not(one, held))
+    if there and not one.by_prune and (one.by_base or not member):
+        on = any(_is("enabled", unit) or unit in _started() for unit in one.units)
+        if on or one.block or matching(*one.doors):
+            stop = partial(_stop, name)
+            yield item("service", detail="it is still switched on", remove=stop, access=True)
+    if there and one.mark not in (*one.doors, _KEYS):
+        detail = "its units and settings; its packages stay"
+        yield item("files", detail=detail, remove=partial(_remove_service, name))
+    if one.data and has_files(one.data):
+        detail = f"the files in {one.data}"
+        yield item("data", detail=detail, remove=partial(_remove_data, name), data=True)
 
 
-def _held(one: Service) -> str:
-    """Return why a service must be left alone: to stop it would cause a failover."""
-    resources = read(at("/var/lib/pacemaker/cib/cib.xml")) + read(at("/etc/ha.d/haresources"))
-    started = set(re.findall(r'(?:type="|b2ct-unit::)([\w-]+)', resources))
-    if any(unit.partition(".")[0] in started for unit in one.units):
-        return "the failover pair still starts it; remove it from the pair's resources"
+def _why_not(one: Service, held: set[str]) -> str:
+    if units := ", ".join(sorted(held.intersection(one.units))):
+        return f"a cluster starts {units}; remove that from ha.units, or stop the cluster here"
+    for files, sign, reason in one.busy:
+        argv = ["grep", "-qsE", "-e", sign, "/dev/null", *map(str, matching(files))]
+        if subprocess.run(argv, check=False).returncode == 0:
+            return reason
     return ""
 
 
-def _stop(one: Service) -> None:
+def _started() -> dict[str, str]:
+    """Return the units that a cluster starts here, and the resource of those that b2ct gave it."""
+    found = {}
+    if (text := read(at(_RESOURCES))) and _is_on("heartbeat.service"):
+        found = dict.fromkeys(re.findall(r"b2ct-unit::(\S+)", text), _RESOURCES)
+    if (text := read(at("/var/lib/pacemaker/cib/cib.xml"))) and _is_on("pacemaker.service"):
+        for one in ET.fromstring(text).iter("primitive"):  # noqa: S314 - Pacemaker's own
+            unit, name = one.get("type", ""), one.get("id", "")
+            unit += "" if unit.endswith((".socket", ".timer")) else ".service"
+            found[unit] = name if name.startswith("b2ct-unit-") else ""
+    return found
+
+
+def _stop_unit(unit: str) -> None:
+    """Stop a unit without a failover: Pacemaker must not see it end, Heartbeat does not look."""
+    resource = _started().get(unit)
+    if resource and resource != _RESOURCES and _is("active", "pacemaker.service"):
+        run("cibadmin", "--delete", "--xml-text", f'<primitive id="{resource}"/>')
+    if _is_on(unit):
+        run("systemctl", "stop", unit)
+        run("systemctl", "disable", unit)
+    if resource == _RESOURCES:
+        edit(at(_RESOURCES), partial(re.sub, rf"[\s\\]+b2ct-unit::{re.escape(unit)}(?!\S)", ""))
+
+
+def _stop(name: str) -> None:
     """Stop a service. What shows that it is switched on is undone last."""
+    one = SERVICES[name]
+    if one.data:
+        at(FORMER).mkdir(parents=True, exist_ok=True)
+        at(f"{FORMER}/{name}").touch()
     for unit in one.units:
-        if _is("active", unit) or _is("enabled", unit):
-            run("systemctl", "stop", unit)
-            run("systemctl", "disable", unit)
-    for door in filter(Path.exists, map(at, one.doors)):
+        _stop_unit(unit)
+    if one.block and one.block in read(at(_KEYS)):
+        edit(at(_KEYS), partial(re.sub, rf"(?s)# BEGIN {one.block}.*?# END {one.block}[^\n]*.", ""))
+    for door in matching(*one.doors):
         door.write_text("")
-        if shutil.which(one.reload[0]):
+        if one.reload and shutil.which(one.reload[0]):
             run(*one.reload)
         door.unlink()
 
 
 def _remove_service(name: str) -> None:
     one = SERVICES[name]
-    _stop(one)
-    if one.data:
-        at(FORMER).mkdir(parents=True, exist_ok=True)
-        at(f"{FORMER}/{name}").touch()
-    for path in (*one.files, one.mark):
-        run("rm", "-rf", "--one-file-system", "--", str(at(path)))
+    _stop(name)
+    own = [f"{_UNITS}/{unit.rpartition('.')[0]}.*" for unit in one.units if unit[:5] == "b2ct-"]
+    paths = matching(*one.files, *own, *(f"{_UNITS}/{unit}.d/b2ct*.conf" for unit in one.units))
+    marks = matching(one.mark)
+    delete([*(path for path in paths if path not in marks), *marks])
     run("systemctl", "daemon-reload")
 
 
@@ -183,6 +305,10 @@ def _remove_data(name: str) -> None:
             raise RefusedError(f"{unit} is running, and uses these files")
     empty(one.data)
     at(f"{FORMER}/{name}").unlink(missing_ok=True)
+
+
+def _is_on(unit: str) -> bool:
+    return _is("active", unit) or _is("enabled", unit)
 
 
 def _is(state: str, unit: str) -> bool:

@@ -6,6 +6,7 @@
     groups: "{{ __base_groups if __base_of_site else omit }}"
     batch_users: "{{ batch_users | default([]) if __base_of_site else omit }}"
     gateway: "{{ vm_network_gateway | default('') | length > 0 }}"
+    pair_units: "{{ pair_heartbeat_units | default(pair_pacemaker_units) | default(omit) }}"
   vars:
     # Only the inventory of a site tells which services belong on a node.
     __base_of_site: "{{ b2ct_site | default('') | length > 0 }}"

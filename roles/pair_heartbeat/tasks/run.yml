@@ -9,6 +9,12 @@
   when: __pair_heartbeat_installed.stat.exists
   notify: Reload Heartbeat
 
+# Heartbeat would never stop a unit that has left haresources.
+- name: Stop the units that no longer fail over
+  b2ct.cloud.withdraw:
+    pair_units: "{{ pair_heartbeat_units }}"
+  tags: [risk_restart]
+
 - name: Configure the services that fail over
   b2ct.cloud.config_file:
     src: etc/ha.d/haresources.j2

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import json
-import re
-import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 from click.testing import _NamedTextIOWrapper
 
 from b2ct.deploy import lock
@@ -168,22 +167,29 @@ def test_links_lead_no_removal_to_other_files(b2ct: Run, node: Node) -> None:
 
 
 @pytest.mark.parametrize(
-    ("file", "text"),
+    ("engine", "file", "text"),
     [
-        ("/var/lib/pacemaker/cib/cib.xml", '<primitive class="systemd" type="b2ct-vm-gateway"/>'),
-        ("/etc/ha.d/haresources", "control1 b2ct-unit::b2ct-vm-gateway.service"),
+        (
+            "pacemaker",
+            "/var/lib/pacemaker/cib/cib.xml",
+            '<primitive id="b2ct-unit-b2ct-vm-gateway" class="systemd" type="b2ct-vm-gateway"/>',
+        ),
+        ("heartbeat", "/etc/ha.d/haresources", "control1 b2ct-unit::b2ct-vm-gateway.service"),
     ],
 )
-def test_what_others_depend_on_is_only_named(b2ct: Run, node: Node, file: str, text: str) -> None:
+def test_what_a_former_pair_still_starts_is_only_named(
+    b2ct: Run, node: Node, engine: str, file: str, text: str
+) -> None:
     node.write(file, text)
     node.write("/etc/systemd/system/b2ct-vm-gateway.service")
     node.write("/etc/systemd/system/b2ct-vm-network.service")
-    node.start("b2ct-vm-network.service")
-    node.write("/usr/local/sbin/b2ct-database-backup")
+    node.start("b2ct-vm-network.service", f"{engine}.service")
     before = node.state()
-    shown = prune(b2ct, "--yes")
-    assert names(shown["leftovers"]) == ["files:vm-gateway", "files:vm-network", "service:database"]
+    assert names(prune(b2ct, "--yes")["leftovers"]) == [
+        *("service:vm-gateway", "service:vm-network", "files:vm-gateway", "files:vm-network")
+    ]
     assert node.state() == before
+    assert b2ct("verify", "node1", "--only", "leftovers").exit_code == 1
 
 
 def test_a_node_that_does_not_answer_is_no_success(b2ct: Run, node: Node) -> None:
@@ -244,23 +250,6 @@ def test_a_deployment_withdraws_access_and_gives_it_back(
     assert names(last["leftovers"]) == ["home:cy", "files:squid", "data:squid"]
 
 
-def test_the_table_names_what_the_roles_write(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.syspath_prepend(ROOT / "plugins/module_utils")
-    try:
-        from leftovers.services import SERVICES
-    finally:
-        for name in [name for name in sys.modules if name.partition(".")[0] == "leftovers"]:
-            del sys.modules[name]
-    files = [path for path in (ROOT / "roles").rglob("*") if path.suffix in {".yml", ".j2"}]
-    roles = "".join(path.read_text() for path in files)
-    # Roles make the names of some drop-ins and units from variables.
-    unit = re.compile(r"/etc/systemd/system/|(\.service)?(\.d/b2ct.conf)?$|/usr/local/sbin/")
-    for one in SERVICES.values():
-        for path in (one.mark, one.text, one.data, *one.doors, *one.files, *one.units):
-            assert unit.sub("", path) in roles, path
-        assert set(one.switches) <= set(source.VARIABLES)
-
-
 def test_only_former_users_of_a_queue_are_locked(node: Node) -> None:
     for name in ("phys", "gone"):
         node.batch_user(name)
@@ -290,3 +279,33 @@ def test_a_former_admin_with_a_dot_loses_sudo(b2ct: Run, node: Node) -> None:
     prune(b2ct, "--yes")
     assert node.shadow("bob.example") == LOCKED
     assert not node.has("/etc/sudoers.d/b2ct-bob+example")
+
+
+@pytest.mark.slow
+def test_one_deployment_takes_nat_out_of_the_pair(
+    b2ct: Run, node: Node, site: Path, stages: Path
+) -> None:
+    gateway, network = "b2ct-vm-gateway.service", "b2ct-vm-network.service"
+    (stages / "base.yml").write_text(WITHDRAW)
+    with (site / "host_vars/node1.yml").open("a") as stream:
+        stream.write("pair_heartbeat_units: [mariadb.service]\n")
+    resources = "control1 b2ct-unit::mariadb.service b2ct-unit::own.service"
+    node.write("/etc/ha.d/haresources", f"{resources} b2ct-unit::{gateway}\n")
+    node.start("heartbeat.service", network)
+    node.write(f"active/{gateway}")
+    for unit in (gateway, network):
+        node.write(f"/etc/systemd/system/{unit}")
+    done = b2ct("deploy", "--stage", "base", "--limit", "node1")
+    assert done.exit_code == 0, done.output
+    assert not node.has(f"active/{gateway}")
+    assert not node.has(f"active/{network}")
+    # The admin's own unit is left to the pair's role.
+    assert node.read("/etc/ha.d/haresources") == f"{resources}\n"
+    tasks = yaml.safe_load((ROOT / "roles/pair_heartbeat/tasks/run.yml").read_text())
+    (play,) = yaml.safe_load(WITHDRAW)
+    play["tasks"] = [task for task in tasks if "b2ct.cloud.withdraw" in task]
+    (stages / "base.yml").write_text(yaml.safe_dump([play]))
+    node.write("active/own.service")
+    assert b2ct("deploy", "--stage", "base", "--limit", "node1").exit_code == 0
+    assert node.read("/etc/ha.d/haresources") == "control1 b2ct-unit::mariadb.service\n"
+    assert not node.has("active/own.service")

@@ -1,0 +1,66 @@
+"""The table of leftovers keeps step with the roles."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import yaml
+
+from b2ct.inventory.groups import GROUP_NAMES
+from b2ct.leftovers.nodes import VARIABLES
+from b2ct.model.lines import LINES
+from plugins.module_utils.leftovers.services import SERVICES
+
+ROOT = Path(__file__).resolve().parents[2]
+#: Roles without a file of their own on a node, and the role whose row stands for them.
+STANDS_FOR = {"pair_pacemaker": "cluster", "opennebula_objects": "opennebula_frontend"}
+#: Roles make the names of some drop-ins, programs and units from variables.
+VARIABLE = re.compile(
+    r"/etc/systemd/system/|\*?(\.service)?(\.d/b2ct[\w-]*.conf)?$|/usr/local/sbin/|\*"
+)
+
+
+def text_of(role: str) -> str:
+    files = ROOT.glob(f"roles/{role}/**/*")
+    return "".join(
+        f"{path}\n{path.read_text()}" for path in files if path.suffix in {".yml", ".j2"}
+    )
+
+
+def test_each_role_that_can_leave_a_node_has_a_row() -> None:
+    groups: dict[str, set[str]] = {}
+    for imported in yaml.safe_load((ROOT / "playbooks/site.yml").read_text()):
+        file = ROOT / "playbooks" / imported["ansible.builtin.import_playbook"]
+        for play in yaml.safe_load(file.read_text()):
+            for role in play.get("roles", ()) if play["hosts"] != "all" else ():
+                name = role["role"].rpartition(".")[2]
+                groups.setdefault(STANDS_FOR.get(name, name), set()).add(
+                    play["hosts"].split("&")[-1]
+                )
+    assert "cvmfs_client" in groups
+    # A row must be for all of the role's groups, or it would take a present role for a former one.
+    missing = [
+        role
+        for role, its in groups.items()
+        if not any(
+            its <= set(one.groups.split()) and one.mark.rpartition("/etc/")[2] in text_of(role)
+            for one in SERVICES.values()
+        )
+    ]
+    assert missing == []
+
+
+def test_the_table_names_what_the_roles_write() -> None:
+    roles = text_of("*") + (ROOT / "meta/opennebula_lines.json").read_text()
+    for one in SERVICES.values():
+        for path in (one.mark, one.text, one.block, *one.doors, *one.files, *one.units):
+            assert VARIABLE.sub("", path) in roles, path
+        assert set(one.switches) <= set(VARIABLES)
+        assert set(one.groups.split()) <= GROUP_NAMES
+        assert one.data in roles or one.data in {"/etc/b2ct/ca", "/var/lib/pacemaker/cib"}
+
+
+def test_a_former_front_end_stops_the_units_of_each_release_line() -> None:
+    units = {f"{unit}.service" for line in LINES.values() for unit in line.units}
+    assert units <= set(SERVICES["front-end"].units)
