@@ -14,8 +14,9 @@ import yaml
 from b2ct.check import monitoring, san, sources
 from b2ct.check.el import MAJORS, facts, repository
 from b2ct.check.rules import RULES
-from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS
+from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS, Kind
 from tests.templates import evaluate
+from tests.unit.render.cases import rendered
 
 ROOT = Path(__file__).parents[2]
 #: Roles that nodes of EL never have: `b2ct check` refuses Heartbeat and Slurm's controller there.
@@ -147,10 +148,10 @@ def test_what_a_release_lacks_is_told_by_a_rule_that_runs() -> None:
 
 @pytest.mark.parametrize("major", MAJORS)
 def test_names_of_the_kickstarts_are_known(major: int) -> None:
-    files = sorted((ROOT / "tests/golden").glob(f"kickstart*/*-{major}-*.ks"))
-    assert files
-    for file in files:
-        text = file.read_text()
+    texts = {kind: rendered(f"almalinux-{major}", kind).text for kind in (*Kind, None)}
+    for file in ROOT.glob(f"tests/golden/kickstart-worker/*-{major}-*.ks"):
+        texts["worker"] = file.read_text()
+    for kind, text in texts.items():
         section = re.search(r"^%packages.*?\n(.*?)^%end", text, re.M | re.S)[1]
         # The kickstart of a whole site includes what %pre chooses from the others' names.
         names = {name.replace("@^", "@") for name in re.findall(r"^[@\w]\S*", section, re.M)}
@@ -160,7 +161,7 @@ def test_names_of_the_kickstarts_are_known(major: int) -> None:
             if name not in facts("package")
             or repository(name, major) not in {"BaseOS", "AppStream"}
         ]
-        assert wrong == [], file.name
+        assert wrong == [], kind
         (units,) = re.findall(r"^services --enabled=(\S+)", text, re.M)
         assert set(units.split(",")) <= set(facts("unit"))
         services = re.findall(r"service=(\S+)", re.search(r"^firewall .*", text, re.M)[0])

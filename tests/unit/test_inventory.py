@@ -137,7 +137,7 @@ def test_a_host_of_dhcp_is_reached_by_name(tmp_path: Path) -> None:
 
 def ansible(program: str, *arguments: str, cwd: Path) -> subprocess.CompletedProcess[str]:
     kept = {name: value for name, value in os.environ.items() if "VAULT" not in name}
-    return subprocess.run(
+    done = subprocess.run(
         [Path(sys.executable).parent / program, *arguments],
         cwd=cwd,
         env={**kept, "ANSIBLE_LOCAL_TEMP": str(cwd / ".ansible"), "NO_COLOR": "1"},
@@ -145,6 +145,8 @@ def ansible(program: str, *arguments: str, cwd: Path) -> subprocess.CompletedPro
         text=True,
         check=False,
     )
+    done.stderr = " ".join(done.stderr.split())  # before 2.19, Ansible wraps its warnings
+    return done
 
 
 def test_ansible_lists_the_example_with_its_vault(tmp_path: Path) -> None:
