@@ -5,6 +5,8 @@ from __future__ import annotations
 import functools
 import re
 import subprocess
+import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -45,6 +47,27 @@ def programs(first_line: str, *suffixes: str) -> set[str]:
         for name, line in first_lines().items()
         if re.match(first_line, line) or name.endswith(suffixes)
     }
+
+
+def test_ruff_sees_every_python_program() -> None:
+    argv = [sys.executable, "-m", "ruff", "check", "--show-files"]
+    seen = subprocess.check_output(argv, cwd=ROOT, text=True).splitlines()
+    assert "roles/fence/files/b2ct-fence" in programs(PYTHON)
+    hidden = {name for name in programs(PYTHON, ".py") if str(ROOT / name) not in seen}
+    assert not hidden, "add them to extend-include in pyproject.toml"
+
+
+def test_mypy_sees_every_python_program_but_those_of_tests() -> None:
+    seen = set()
+    for pattern in tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["mypy"]["files"]:
+        for path in ROOT.glob(pattern):
+            seen |= {path, *path.resolve().rglob("*.py")}
+    hidden = {
+        name
+        for name in programs(PYTHON, ".py")
+        if ROOT / name not in seen and not name.startswith(("tests/", "extensions/", "benchmarks/"))
+    }
+    assert not hidden, "add them to the files of mypy in pyproject.toml"
 
 
 def shellcheck(*files: Path | str) -> None:
