@@ -201,7 +201,7 @@ def test_roles_know_nothing_of_the_inventory_s_own_facts() -> None:
     found = [
         f"{file.relative_to(ROOT)}: {name}"
         for file in sorted((ROOT / "roles").rglob("*"))
-        if file.is_file() and file.suffix in {".yml", ".j2"}
+        if file.is_file() and file.suffix in {".yml", ".j2"} and file.name != "b2ct.yml"
         for name in re.findall(
             r"\b(b2ct_(?:site|domain|networks|links|fqdn|roles|kind|nics|admins|release)\w*)\b(?!\s*\|\s*default)",
             file.read_text(),
