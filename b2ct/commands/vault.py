@@ -15,6 +15,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions
 from b2ct.load.vault import VAULT_FILE
 from b2ct.load.vault_passwords import PASSWORD_FILE_VARIABLE
+from b2ct.process import ansible_locale
 
 
 @click.group()
@@ -119,14 +120,12 @@ def _run(verb: str, site: Path, vault: VaultOptions, *more: str) -> None:
     sources = [f"--vault-id={source}" for source in vault.ids]
     sources += [f"--vault-password-file={name}" for name in vault.password_files]
     sources += ["--ask-vault-pass"] if vault.ask else []
-    environment = dict(os.environ)
+    environment = os.environ | ansible_locale()
     # Ansible encrypts only if it has exactly one password: so one source replaces the other.
     if sources:
         environment.pop("ANSIBLE_VAULT_PASSWORD_FILE", None)
     elif ours := environment.get(PASSWORD_FILE_VARIABLE):
         environment["ANSIBLE_VAULT_PASSWORD_FILE"] = ours
-    if sys.getfilesystemencoding() != "utf-8":
-        environment["LC_ALL"] = "C.UTF-8"  # Ansible ends with an error in any other encoding
     argv = [sys.executable, "-P", "-m", "ansible.cli.vault", verb, *sources, *more, "--", str(file)]
     # Ctrl-C is for Ansible and the editor. If b2ct killed Ansible, the decrypted copy would stay.
     before = signal.signal(signal.SIGINT, lambda *_: None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -11,7 +12,7 @@ _FILES = frozenset(
     {"template", "config_file", "copy", "lineinfile", "blockinfile", "replace", "ini_file"}
 )
 _PACKAGES = frozenset({"package", "apt", "dnf", "yum", "dnf5", "pip"})
-_SERVICES = frozenset({"service", "systemd", "systemd_service"})
+SERVICES = frozenset({"service", "systemd", "systemd_service"})
 _ACCOUNTS = frozenset({"user", "group"})
 _STATES = {
     "started": "start",
@@ -50,11 +51,9 @@ def _file(arguments: Mapping[str, Any], item: Item) -> str:
     added = removed = 0
     new = False
     for diff in item.diffs:
-        before, after = diff.before.splitlines(), diff.after.splitlines()
+        before, after = Counter(diff.before.splitlines()), Counter(diff.after.splitlines())
         new = new or (not before and bool(after))
-        if before != after:
-            added += sum((after.count(line) > before.count(line)) for line in set(after))
-            removed += sum((before.count(line) > after.count(line)) for line in set(before))
+        added, removed = added + len(after - before), removed + len(before - after)
     if new:
         return f"write the new file {path}"
     if not added and not removed:
@@ -116,7 +115,7 @@ _DESCRIPTIONS: tuple[tuple[frozenset[str], Callable[[Mapping[str, Any], Item], s
     (_FILES, _file),
     (frozenset({"file"}), _path),
     (_PACKAGES, _packages),
-    (_SERVICES, _service),
+    (SERVICES, _service),
     (_ACCOUNTS, _account),
     (frozenset({"withdraw"}), _withdrawal),
 )

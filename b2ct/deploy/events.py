@@ -6,7 +6,9 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any
+from typing import Any, TypeVar
+
+_Kind = TypeVar("_Kind")
 
 
 class Status(StrEnum):
@@ -46,7 +48,6 @@ class Diff:
     before: str = ""
     after: str = ""
     prepared: str = ""
-    header: str = ""
 
 
 @dataclass(frozen=True)
@@ -55,7 +56,6 @@ class Item:
 
     arguments: Mapping[str, Any] = field(default_factory=dict)
     diffs: tuple[Diff, ...] = ()
-    results: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -110,51 +110,23 @@ def parse(line: str) -> Event | None:
         return None
     kind = data.get("event") if isinstance(data, dict) else None
     if kind == "play":
-        return PlayBegun(str(data["name"]))
+        return PlayBegun(data["name"])
+    if kind not in {"task", "notify", "result"}:
+        return None
+    task = _made(Task, data, name=data["task"], module=data["module"].rpartition(".")[2])
     if kind == "task":
-        return TaskBegun(_task(data))
+        return TaskBegun(task)
     if kind == "notify":
-        return Notified(str(data["host"]), _task(data))
-    if kind == "result":
-        return Result(
-            host=str(data["host"]),
-            task=_task(data),
-            status=Status(data["status"]),
-            seconds=float(data["seconds"]),
-            message=str(data.get("message", "")),
-            items=tuple(_item(item) for item in data.get("items", ())),
-            hidden=bool(data["hidden"]),
-            paths=tuple(data.get("paths", ())),
-            delegated=bool(data.get("delegated")),
-            missed=bool(data.get("missed")),
-        )
-    return None
-
-
-def _task(data: Mapping[str, Any]) -> Task:
-    return Task(
-        name=data["task"],
-        role=data["role"],
-        module=str(data["module"]).rpartition(".")[2],
-        tags=tuple(data["tags"]),
-        handler=bool(data["handler"]),
-        notify=tuple(data["notify"]),
-        listen=tuple(data["listen"]),
-        arguments=data["arguments"],
+        return Notified(data["host"], task)
+    items = tuple(
+        _made(Item, item, diffs=tuple(_made(Diff, diff) for diff in item.get("diff", ())))
+        for item in data.get("items", ())
     )
+    return _made(Result, data, task=task, status=Status(data["status"]), items=items)
 
 
-def _item(data: Mapping[str, Any]) -> Item:
-    return Item(
-        arguments=data.get("arguments", {}),
-        diffs=tuple(
-            Diff(
-                before=diff.get("before", ""),
-                after=diff.get("after", ""),
-                prepared=diff.get("prepared", ""),
-                header=diff.get("after_header") or diff.get("before_header") or "",
-            )
-            for diff in data.get("diff", ())
-        ),
-        results=tuple(data.get("results", ())),
-    )
+def _made(kind: type[_Kind], data: Mapping[str, Any], **others: object) -> _Kind:
+    """Return an object whose fields have the values of the same names, or the ``others``."""
+    known = {name: data[name] for name in kind.__annotations__ if name in data}
+    frozen = {name: tuple(one) for name, one in known.items() if isinstance(one, list)}
+    return kind(**known | frozen | others)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import fcntl
 import json
 import os
-import platform
 import stat
 import sys
 import time
@@ -37,7 +36,7 @@ class Unfinished(TypedDict):
 
 
 def answer(request: dict[str, Any]) -> dict[str, Any]:
-    """Carry out a request; ``file`` is where the receipts are, ``do`` one of the functions.
+    """Carry out a request; ``file`` is where the receipts are, ``do`` is read, look or write.
 
     If a newer b2ct has written them, nothing is changed, and the answer is their ``format``.
     """
@@ -48,45 +47,45 @@ def answer(request: dict[str, Any]) -> dict[str, Any]:
 
 
 def carry_out(request: dict[str, Any]) -> dict[str, Any]:
-    """Return the answer to a request."""
-    file = Path(request["file"])
+    """Return the answer to a request.
+
+    A write can end one stage, with ``receipts`` or ``unmark``, and begin the ``roles`` of another.
+    """
+    file, roles = Path(request["file"]), request.get("roles", [])
     if request["do"] == "read":
         return {**about_host(), "receipts": checked(read(file))}
     before = file.with_name(f"{file.stem}-before-{request.get('stage')}.json")
     if request["do"] == "look":
-        return {"unfinished": unfinished(read(file), read(before), request)}
+        return {"unfinished": unfinished(read(file), before, roles)}
     file.parent.mkdir(parents=True, exist_ok=True)
     folder = os.open(file.parent, os.O_RDONLY)
     try:
         # Another run may have lost the site's lock without having noticed it yet.
         fcntl.flock(folder, fcntl.LOCK_EX)
-        receipts = read(file)
-        run = {"run": request["run"]}
-        found = None
-        if request["do"] == "begin":
-            found = unfinished(receipts, read(before), request)
-            if found is None:
-                write(before, {top: files_in(top) for top in request["watched"]})
-            receipts.update((role, run) for role in request["roles"])
-        else:
-            for role, receipt in request["receipts"].items():
-                # If another run has begun this role since, nobody knows what it has left.
-                if receipts.pop(role, None) == run and receipt["hash"]:
-                    files = {path: state(path) for path in receipt["files"]}
-                    receipts[role] = {"hash": receipt["hash"], "files": files, "time": time.time()}
-        write(file, {"format": FORMAT, **receipts})
+        receipts, mark = read(file), {"run": request["run"]}
+        for role in request.get("unmark", ()):
+            receipts.pop(role, None)
+        for role, (hashed, paths) in request.get("receipts", {}).items():
+            # If another run has begun this role since, nobody knows what it has left.
+            if receipts.pop(role, None) == mark and hashed:
+                files = {path: state(path) for path in paths}
+                receipts[role] = {"hash": hashed, "files": files, "time": time.time()}
+        found = unfinished(receipts, before, roles)
+        if roles and found is None:
+            write(before, {top: files_in(top) for top in request["watched"]})
+        write(file, {"format": FORMAT, **receipts, **dict.fromkeys(roles, mark)})
         os.fsync(folder)
     finally:
         os.close(folder)
     return {"unfinished": found}
 
 
-def unfinished(receipts: Receipts, before: Receipts, request: dict[str, Any]) -> Unfinished | None:
+def unfinished(receipts: Receipts, snapshot: Path, roles: list[str]) -> Unfinished | None:
     """Return what was written since the first run that began one of the roles and did not end."""
-    finished = [role for role in request["roles"] if "run" not in receipts.get(role, {})]
-    if finished == request["roles"]:
+    finished = [role for role in roles if "run" not in receipts.get(role, {})]
+    if finished == roles:
         return None
-    written = []
+    before, written = read(snapshot), []
     for top, then in before.items():
         now = files_in(top)
         written += [path for path in {*then, *now} if then.get(path) != now.get(path)]
@@ -96,11 +95,7 @@ def unfinished(receipts: Receipts, before: Receipts, request: dict[str, Any]) ->
 
 def files_in(top: str) -> dict[str, Any]:
     """Return the state of everything below a folder. Times would mislead when the clock is set."""
-    paths = (
-        str(Path(folder, name))
-        for folder, folders, files in os.walk(top)
-        for name in (*folders, *files)
-    )
+    paths = (f"{at}/{name}" for at, folders, files in os.walk(top) for name in (*folders, *files))
     return {path: state(path) for path in paths}
 
 
@@ -115,7 +110,7 @@ def about_host() -> dict[str, Any]:
             sizes[place[0]] = found.f_blocks * found.f_frsize
     return {
         "identity": [text("/etc/machine-id"), *(text(key) for key in keys)],
-        "system": [text("/etc/os-release"), platform.machine(), sizes],
+        "system": [text("/etc/os-release"), os.uname().machine, sizes],
     }
 
 
@@ -135,8 +130,8 @@ def checked(receipts: Receipts) -> Receipts:
 def state(path: str) -> list[int] | None:
     """Return what changes with a file; None if there is none. Its content could be a secret."""
     try:
-        found = Path(path).expanduser().lstat()
-    except (OSError, RuntimeError):  # the latter: ~NAME of an account that does not exist
+        found = os.lstat(os.path.expanduser(path))  # noqa: PTH111 - Path takes most of the time
+    except OSError:
         return None
     owner = [found.st_mode, found.st_uid, found.st_gid]
     if stat.S_ISDIR(found.st_mode):
@@ -171,7 +166,7 @@ def write(file: Path, receipts: dict[str, Any]) -> None:
     part = file.with_suffix(".part")
     handle = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(handle, "w", encoding="utf-8") as stream:
-        json.dump(receipts, stream)
+        stream.write(json.dumps(receipts))
         stream.flush()
         os.fsync(stream.fileno())
     part.replace(file)

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import IntEnum
 
-from b2ct.deploy.description import describe
+from b2ct.deploy.description import SERVICES, describe
 from b2ct.deploy.events import Diff, Event, Item, Notified, Result, Status, Task
 from b2ct.deploy.run import Failure, Outcome, StageEnd, View
 from b2ct.leftovers import model as leftover
@@ -27,9 +27,7 @@ class Risk(IntEnum):
         return self.name.lower()
 
 
-_TAG = "risk_"
 #: The risk of a module, for tasks without a tag ``risk_…``.
-_RESTARTING = frozenset({"reboot"})
 _NETWORKING = frozenset({"nmcli", "network_apply", "firewalld", "iptables", "nftables", "hostname"})
 _DATA = frozenset(
     {
@@ -37,8 +35,6 @@ _DATA = frozenset(
         *("drbd", "luks_device", "gluster_volume"),
     }
 )
-_NETWORK_ROLES = frozenset({"network"})
-_SERVICES = frozenset({"service", "systemd", "systemd_service"})
 
 
 @dataclass(frozen=True)
@@ -152,23 +148,14 @@ def _unknown(failures: Iterable[Failure]) -> tuple[Unknown, ...]:
 
 def risk_of(task: Task) -> Risk:
     """Return the risk of a task: by its tags ``risk_…``, else by its role, module and arguments."""
-    tagged = [
-        Risk[tag.removeprefix(_TAG).upper()]
-        for tag in task.tags
-        if tag.startswith(_TAG) and tag.removeprefix(_TAG).upper() in Risk.__members__
-    ]
-    if tagged:
+    if tagged := [risk for risk in Risk if f"risk_{risk.word}" in map(str.lower, task.tags)]:
         return max(tagged)
     if task.module in _DATA:
         return Risk.DATA
-    if task.module in _NETWORKING or task.role in _NETWORK_ROLES:
+    if task.module in _NETWORKING or task.role == "network":
         return Risk.NETWORK
-    if task.module in _RESTARTING:
-        return Risk.RESTART
-    state = task.arguments.get("state", "")
-    if task.module in _SERVICES and state in {"restarted", "stopped"}:
-        return Risk.RESTART
-    return Risk.NONE
+    stops = task.module in SERVICES and task.arguments.get("state") in {"restarted", "stopped"}
+    return Risk.RESTART if stops or task.module == "reboot" else Risk.NONE
 
 
 def diff_text(diff: Diff) -> str:

@@ -21,7 +21,7 @@ from typing import IO, Any, Final
 
 from b2ct.deploy.events import Event, parse
 from b2ct.deploy.on_host import Unfinished
-from b2ct.process import tied
+from b2ct.process import ansible_locale, tied
 from b2ct.redact import Redactor
 
 #: Ansible's own code for "hosts failed", "hosts not reachable", "both".
@@ -180,8 +180,7 @@ def _environment(events: int, facts: Path | None) -> Mapping[str, str]:
         "PYTHONUNBUFFERED": "1",
     }
     kept.pop("ANSIBLE_FORCE_COLOR", None)
-    if sys.getfilesystemencoding() != "utf-8":
-        kept["LC_ALL"] = "C.UTF-8"  # Ansible ends with an error in any other encoding
+    kept |= ansible_locale()
     for setting, variable, value in (
         ("DEFAULT_FORKS", "ANSIBLE_FORKS", str(_FORKS)),
         ("DEFAULT_GATHERING", "ANSIBLE_GATHERING", "smart"),

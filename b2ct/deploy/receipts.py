@@ -85,7 +85,9 @@ class Receipts:
         self._of_shared: dict[int, str] = {}
         self._of_members: dict[StageRole, str | None] = {}
         self._groups = self._keyed({name: sorted(hosts) for name, hosts in fleet.groups.items()})
-        self._answers, _ = self._ask({name: {"do": "read"} for name in self._targets})
+        #: The stage that :meth:`finish` has begun on some hosts, and their answers.
+        self._early: tuple[Due, dict[str, dict[str, Any]]] = {}, {}
+        self._answers, _ = self._ask("read", {name: {} for name in self._targets})
         #: Of what hosts know each other by; empty unless all hosts of the site have answered.
         self._others = ""
         if self._answers.keys() >= set(fleet.groups["all"]):
@@ -106,8 +108,11 @@ class Receipts:
 
     def due(self, stages: Iterable[str], failed_checks: FailedChecks) -> Due:
         """Return the roles of some stages that must run, and the precheck of their hosts."""
-        roles = [role for stage in stages for role in stage_roles(stage)]
-        due = {role: self._differences(role) for role in roles}
+        due = {
+            role: {name: why for name in hosts if (why := self._difference(role, name))}
+            for role, hosts in self.every(stages).items()
+        }
+        roles = list(due)
         fitting = {
             name: {role.name for role in roles if name not in due[role]} for name in self._answers
         }
@@ -145,41 +150,40 @@ class Receipts:
         :return: what earlier runs have left unfinished, by host; and the hosts that did not
             answer, with the reasons.
         """
-        roles = {name: [str(role) for role in due if name in due[role]] for name in self._answers}
-        request = {
-            "do": "look" if check else "begin",
-            "run": self._run,
-            "stage": next((role.stage for role in due), ""),
-            "watched": () if all(role.stage == PRECHECK for role in due) else WATCHED,
-        }
-        answers, silent = self._ask(
-            {name: {**request, "roles": mine} for name, mine in roles.items() if mine}, _BEGIN_S
-        )
-        unfinished = {name: one["unfinished"] for name, one in answers.items() if one["unfinished"]}
-        return unfinished, {} if check else silent
+        early = self._early[1] if self._early[0] == due else {}
+        self._early = {}, {}
+        missing = {name: one for name, one in self._beginning(due).items() if name not in early}
+        answers, silent = self._ask("look" if check else "write", missing, _BEGIN_S)
+        found = {name: one["unfinished"] for name, one in (early | answers).items()}
+        return {name: one for name, one in found.items() if one}, {} if check else silent
 
-    def finish(self, due: Due, files: Mapping[tuple[str, str], Collection[str]] | None) -> None:
+    def finish(
+        self, due: Due, files: Mapping[tuple[str, str], Collection[str]], following: Due
+    ) -> None:
         """Write the receipts of roles that have run without failure.
 
         A role without a receipt runs again: a host that does not answer now needs no error.
 
-        :param files: the paths of the files that a role manages, by host and role. None if the
-            stage has failed: the roles then only lose their mark, having nothing to make up for.
+        :param files: the paths of the files that a role manages, by host and role.
+        :param following: the next stage. It begins in the same call, on the hosts that need one.
         """
-        receipts: dict[str, dict[str, Any]] = {name: {} for name in self._answers}
-        for role, hosts in due.items():
-            for name in hosts.keys() & receipts.keys():
-                receipts[name][str(role)] = {
-                    "hash": None if files is None else self._hash(role, name),
-                    "files": sorted((files or {}).get((name, role.name), ())),
-                }
-        self._ask(
-            {
-                name: {"do": "finish", "run": self._run, "receipts": mine}
-                for name, mine in receipts.items()
-                if mine
+        beginning = self._beginning(following)
+        requests = {
+            name: {
+                **beginning.get(name, {}),
+                "receipts": {
+                    str(role): [self._hash(role, name), sorted(files.get((name, role.name), ()))]
+                    for role in roles
+                },
             }
-        )
+            for name, roles in self._by_host(due).items()
+        }
+        self._early = following, self._ask("write", requests)[0]
+
+    def unmark(self, due: Due) -> None:
+        """Remove the marks of roles that have nothing to make up for, although the stage failed."""
+        by_host = self._by_host(due).items()
+        self._ask("write", {name: {"unmark": list(map(str, roles))} for name, roles in by_host})
 
     def last_run(self, stage: str) -> datetime:
         """Return when a role of a stage last ran, by the hosts' clocks; now, if it has no work."""
@@ -198,10 +202,21 @@ class Receipts:
     def _members(self, role: StageRole) -> list[str]:
         return [name for name in self._fleet.matching(role.pattern) if name in self._targets]
 
-    def _differences(self, role: StageRole) -> dict[str, str]:
-        """Return the hosts on which a role is not as its receipt says, with the reasons."""
-        found = {name: self._difference(role, name) for name in self._members(role)}
-        return {name: why for name, why in found.items() if why}
+    def _by_host(self, due: Due) -> dict[str, list[StageRole]]:
+        """Return the roles that are due on each host that has answered and has any."""
+        found = {name: [role for role in due if name in due[role]] for name in self._answers}
+        return {name: roles for name, roles in found.items() if roles}
+
+    def _beginning(self, due: Due) -> dict[str, dict[str, Any]]:
+        """Return the requests that begin a stage, by host."""
+        return {
+            name: {
+                "stage": roles[0].stage,
+                "roles": list(map(str, roles)),
+                "watched": () if roles[-1].stage == PRECHECK else WATCHED,
+            }
+            for name, roles in self._by_host(due).items()
+        }
 
     def _difference(self, role: StageRole, name: str) -> str:
         if name not in self._answers:
@@ -263,15 +278,16 @@ class Receipts:
         return [self._short(part) for part in value] if isinstance(value, list) else value
 
     def _ask(
-        self, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
+        self, do: str, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
     ) -> tuple[dict[str, dict[str, Any]], dict[str, str]]:
         """Return the answers to requests by host, and why the other hosts gave none."""
-        commands = {}
+        commands, source = {}, inspect.getsource(on_host)
         for name, request in requests.items():
             python = str(self._targets[name].variables.get("ansible_python_interpreter", ""))
             program = python if python.startswith("/") else "python3"
-            text = json.dumps({"file": FILE, **request})
-            commands[name] = shlex.join([program, "-c", inspect.getsource(on_host), text])
+            text = json.dumps({"file": FILE, "do": do, "run": self._run, **request})
+            # With -I and -S, Python starts without searching for other packages.
+            commands[name] = shlex.join([program, "-ISc", source, text])
         results = self._remote.run_each(commands, timeout_s)
         answers = {name: json.loads(done.text) for name, done in results.items() if not done.code}
         for name, answer in answers.items():

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
-from typing import IO, Final, Protocol
+from typing import IO, Final
 
 from b2ct.collection import stages
 from b2ct.collection.stages import PRECHECK
@@ -83,8 +83,8 @@ class Outcome:
         return {one.host for one in self.unfinished if one.unreachable}
 
 
-class View(Protocol):
-    """Shows the progress of a run."""
+class View:
+    """Shows the progress of a run; this one shows nothing."""
 
     def stage(self, stage: str) -> None:
         """Show that a stage begins."""
@@ -115,6 +115,7 @@ class Runner:
     due: Due = field(default_factory=dict)
     hosts: tuple[str, ...] = ()
     optional: frozenset[str] = frozenset()
+    _ahead: Sequence[str] = ()
     _left_out: frozenset[str] = frozenset()
     _waiting: playbook.Ansible | None = None
 
@@ -127,7 +128,7 @@ class Runner:
         if self._waiting:
             self._waiting.close()
 
-    def run(self, names: Iterable[str]) -> Outcome:
+    def run(self, names: Sequence[str]) -> Outcome:
         """Run stages until one fails.
 
         A task that fails in check mode may succeed in a real run. So that mode goes on, except
@@ -135,6 +136,7 @@ class Runner:
         """
         ends: list[StageEnd] = []
         for stage in names:
+            self._ahead = names[len(ends) + 1 :]
             ends.append(self.stage(stage))
             certain = stage == PRECHECK or not self.call.check
             if any(certain or one.unreachable for one in ends[-1].failures):
@@ -170,12 +172,12 @@ class Runner:
             if receipts and (unfinished or played.missed):
                 receipts.miss_a_host()
             if receipts and failed:
-                receipts.finish(played.settled(self._due(stage), before), None)
+                receipts.unmark(played.settled(self._due(stage), before))
             # If the loss of a node has ended the playbook for the others, they need it again.
             if failed or not left or played.whole or self._nothing_due(stage):
                 break
         if receipts and not failed:
-            receipts.finish(self._due(stage), files.paths)
+            receipts.finish(self._due(stage), files.paths, self._due(self._following()))
         seconds, once = time.monotonic() - begun, tuple(dict.fromkeys(unfinished))
         end = StageEnd(stage, seconds, tuple(failed), unfinished=once)
         self.view.ended(end)
@@ -187,6 +189,10 @@ class Runner:
             for role, hosts in self.due.items()
             if role.stage == stage
         }
+
+    def _following(self) -> str:
+        """Return the next stage that has something to do, if there is one."""
+        return next((name for name in self._ahead if not self._nothing_due(name)), "")
 
     def _nothing_due(self, stage: str) -> bool:
         due = self._due(stage)
@@ -214,8 +220,7 @@ class Runner:
         plays, limit = self._reduced(stage, self._due(stage))
         with closing(self._waiting or playbook.Ansible(self.call)) as ansible:
             self._waiting = None
-            stages_due = [role.stage for role, hosts in self.due.items() if hosts]
-            if stages_due and stages_due[-1] != stage:
+            if self._following():
                 self.prepare()
             ended = ansible.run(plays, limit, self.log, self.redact, on_event, unfinished=before)
         if ended.code == _INTERRUPTED:

@@ -13,12 +13,12 @@ from typing import Any, Final, TextIO
 
 from b2ct.console import human_time
 from b2ct.deploy.events import Event, Result, Status, TaskBegun
-from b2ct.deploy.run import StageEnd, View
+from b2ct.deploy.run import Failure, StageEnd, View
 
 #: Name of the task that Ansible adds to each role.
 _OF_ANSIBLE: Final = "Validating arguments against arg spec"
 _INTERVAL_S: Final = 0.15
-_MARKS = {Status.FAILED: "FAILED", Status.UNREACHABLE: "NOT REACHABLE", Status.CHANGED: "changed"}
+_MARKS = {Status.CHANGED: "changed", Status.FAILED: "FAILED", Status.UNREACHABLE: "NOT REACHABLE"}
 
 
 @dataclass
@@ -32,17 +32,8 @@ class _Host:
         return bool(self.counts[Status.FAILED] or self.counts[Status.UNREACHABLE])
 
     def summary(self) -> str:
-        counts = [f"{self.counts[Status.OK] + self.counts[Status.CHANGED]} ok"]
-        counts += [
-            f"{self.counts[status]} {label}"
-            for status, label in (
-                (Status.CHANGED, "changed"),
-                (Status.FAILED, "failed"),
-                (Status.UNREACHABLE, "not reachable"),
-            )
-            if self.counts[status]
-        ]
-        return ", ".join(counts)
+        others = (f"{self.counts[one]} {_MARKS[one].lower()}" for one in _MARKS if self.counts[one])
+        return ", ".join([f"{self.counts[Status.OK] + self.counts[Status.CHANGED]} ok", *others])
 
 
 class Lines(View):
@@ -51,7 +42,7 @@ class Lines(View):
     def __init__(self, stream: TextIO, stages: tuple[str, ...]) -> None:
         self.stream = stream
         self.stages = stages
-        self.now = ""
+        self.now, self.number = "", 0
         self.task = ""
         self.begun = 0.0
         self.hosts: dict[str, _Host] = {}
@@ -59,6 +50,7 @@ class Lines(View):
     def stage(self, stage: str) -> None:
         """Begin a stage."""
         self.now, self.task, self.begun, self.hosts = stage, "", time.monotonic(), {}
+        self.number = self.stages.index(stage) + 1
         self.show_begin()
 
     def event(self, event: Event) -> None:
@@ -72,17 +64,9 @@ class Lines(View):
             host.last = event.task.name
         self.show(event)
 
-    def ended(self, end: StageEnd) -> None:
-        """End a stage."""
-        self.now = end.stage
-        self.show_end(end)
-
-    # -- output
-
     def show_begin(self) -> None:
         """Show that a stage begins."""
-        number = self.stages.index(self.now) + 1
-        self.line(f"{self.now}: stage {number} of {len(self.stages)} begins")
+        self.line(f"{self.now}: stage {self.number} of {len(self.stages)} begins")
 
     def show(self, event: Event) -> None:
         """Show what changed and what failed."""
@@ -93,13 +77,10 @@ class Lines(View):
             took = f" ({human_time(event.seconds)})" if event.seconds >= 1 else ""
             self.line(f"{self.now}: {event.host}: {_MARKS[event.status]}: {event.task.name}{took}")
 
-    def show_end(self, end: StageEnd) -> None:
+    def ended(self, end: StageEnd) -> None:
         """Show how a stage ended, host by host."""
         for line in end_lines(end, self.hosts):
             self.line(line)
-
-    def close(self) -> None:
-        """Remove the progress display from the terminal."""
 
     def line(self, text: str) -> None:
         """Write a line with the time of day."""
@@ -122,22 +103,19 @@ class Live(Lines):
     def show(self, event: Event) -> None:
         """Redraw, but not too often; failures stay on the screen."""
         if isinstance(event, Result) and event.status.bad:
-            self._wipe()
+            self.close()
             self.stream.write(f"  {event.host}: {_MARKS[event.status]}: {event.task.name}\n")
         self._draw(force=False)
 
-    def show_end(self, end: StageEnd) -> None:
+    def ended(self, end: StageEnd) -> None:
         """Leave the stage's own lines on the screen."""
-        self._wipe()
+        self.close()
         for line in end_lines(end, self.hosts):
             self.stream.write(line + "\n")
         self.stream.flush()
 
     def close(self) -> None:
         """Remove the progress display from the terminal."""
-        self._wipe()
-
-    def _wipe(self) -> None:
         if self._drawn:
             self.stream.write(f"\x1b[{self._drawn}A\x1b[J")
             self._drawn = 0
@@ -149,15 +127,14 @@ class Live(Lines):
             return
         self._at = now
         width, height = shutil.get_terminal_size((100, 24))
-        self._wipe()
+        self.close()
         lines = self._lines(now, max(height - 3, 3))
         self.stream.write("".join(line[: width - 1] + "\n" for line in lines))
         self.stream.flush()
         self._drawn = len(lines)
 
     def _lines(self, now: float, room: int) -> list[str]:
-        number = self.stages.index(self.now) + 1
-        head = f"[{number}/{len(self.stages)}] {self.now}  {human_time(now - self.begun)}"
+        head = f"[{self.number}/{len(self.stages)}] {self.now}  {human_time(now - self.begun)}"
         lines = [f"{head}  {self.task}"]
         names = sorted(self.hosts, key=lambda name: (not self.hosts[name].bad, name))
         broad = max((len(name) for name in names), default=0)
@@ -177,17 +154,16 @@ class Quiet(Live):
         if self.stream.isatty():
             self._draw(force=True)
         else:
-            number = self.stages.index(self.now) + 1
-            self.line(f"{self.now}: stage {number} of {len(self.stages)}")
+            self.line(f"{self.now}: stage {self.number} of {len(self.stages)}")
 
     def show(self, event: Event) -> None:
         """Draw at a terminal only."""
         if self.stream.isatty():
             self._draw(force=False)
 
-    def show_end(self, end: StageEnd) -> None:
+    def ended(self, end: StageEnd) -> None:
         """Leave nothing on the screen."""
-        self._wipe()
+        self.close()
 
 
 class Json(View):
@@ -224,34 +200,25 @@ class Json(View):
             good=end.good,
             skipped=end.skipped,
             done_before=end.done_before and end.done_before.isoformat(timespec="seconds"),
-            failures=[
-                {"host": failed.host, "task": failed.task, "message": failed.message}
-                for failed in end.failures
-            ],
-            unfinished=[
-                {"host": one.host, "task": one.task, "message": one.message}
-                for one in end.unfinished
-            ],
+            failures=_rows(end.failures),
+            unfinished=_rows(end.unfinished),
         )
-
-    def close(self) -> None:
-        """Do nothing: every line is complete."""
 
     def _write(self, **data: Any) -> None:  # noqa: ANN401 - JSON's types
         self._stream.write(json.dumps(data, ensure_ascii=False) + "\n")
         self._stream.flush()
 
 
+def _rows(failures: tuple[Failure, ...]) -> list[dict[str, str]]:
+    return [{"host": one.host, "task": one.task, "message": one.message} for one in failures]
+
+
 def end_lines(end: StageEnd, hosts: dict[str, _Host]) -> list[str]:
     """Return the lines that show how a stage ended: its time, its hosts, and each failure."""
     if end.skipped:
         return [f"{end.stage}: nothing to do"]
-    verdict = "done" if end.good else "FAILED"
-    took = human_time(end.seconds)
-    if not hosts:
-        lines = [f"{end.stage}: {verdict} in {took}" + (", nothing to do" if end.good else "")]
-    else:
-        lines = [f"{end.stage}: {verdict} in {took}"]
+    idle = ", nothing to do" if end.good and not hosts else ""
+    lines = [f"{end.stage}: {'done' if end.good else 'FAILED'} in {human_time(end.seconds)}{idle}"]
     broad = max((len(name) for name in hosts), default=0)
     lines += [
         f"  {name:<{broad}}  {host.summary()}  ({human_time(host.seconds)})"
@@ -265,7 +232,7 @@ def end_lines(end: StageEnd, hosts: dict[str, _Host]) -> list[str]:
     return lines
 
 
-def view(stream: TextIO, stages: tuple[str, ...], *, as_json: bool) -> Json | Live | Lines:
+def view(stream: TextIO, stages: tuple[str, ...], *, as_json: bool) -> View:
     """Return the view that fits the stream: JSON, live, or lines."""
     if as_json:
         return Json(stream)

@@ -81,7 +81,7 @@ def key_manifest(folder: Path) -> Stored:
 def receipts_of_a_node(folder: Path) -> Stored:
     file = folder / "receipts.json"
     request = {"file": str(file), "run": "1", "stage": "base", "watched": []}
-    on_host.answer({**request, "do": "begin", "roles": ["base/0/base"]})
+    on_host.answer({**request, "do": "write", "roles": ["base/0/base"]})
     local = Connection("localhost", local=True, become=False)
     target = SimpleNamespace(name="node1", variables={"ansible_python_interpreter": sys.executable})
     fleet = SimpleNamespace(targets=[target], groups={"all": ["node1", "node2"]})
@@ -115,7 +115,7 @@ def test_formats(
         assert file.read_text() == text
 
 
-@pytest.mark.parametrize("do", ["begin", "finish"])
+@pytest.mark.parametrize("do", ["look", "write"])
 def test_newer_receipts_are_not_overwritten(do: str, tmp_path: Path) -> None:
     file = tmp_path / "receipts.json"
     file.write_text('{"format": 2}')

@@ -1,4 +1,3 @@
----
 hosts: alone  # of the groups it reads only its own
 reads: [ansible_port, ansible_user, b2ct_site, groups, batch_users, vm_network_gateway,
         pair_heartbeat_units, pair_pacemaker_units,

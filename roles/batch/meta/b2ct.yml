@@ -1,3 +1,2 @@
----
 hosts: alone
 packages: {__batch_packages: true}

@@ -1,4 +1,3 @@
----
 hosts: together
 includes: [dnf_repositories, fence]
 packages:

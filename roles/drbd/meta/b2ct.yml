@@ -1,3 +1,2 @@
----
 hosts: together
 packages: {__drbd_packages: true}

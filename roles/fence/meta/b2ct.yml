@@ -1,3 +1,2 @@
----
 hosts: alone
 includes: [dnf_repositories]

@@ -1,3 +1,2 @@
----
 hosts: alone
 packages: {__lvs_packages: lvs_director}

@@ -1,4 +1,3 @@
----
 hosts: together
 reads: [groups]
 packages:

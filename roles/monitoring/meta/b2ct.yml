@@ -1,4 +1,3 @@
----
 hosts: alone
 packages:
   __monitoring_packages.node: monitoring_enabled

@@ -1,4 +1,3 @@
----
 hosts: alone
 reads: [ansible_host]
 packages: {__network_packages: true}

@@ -1,4 +1,3 @@
----
 hosts: together
 includes: [known_hosts, opennebula_repository]
 reads: [fence_nodes]

@@ -1,3 +1,2 @@
----
 hosts: others
 includes: [known_hosts, opennebula_repository]

@@ -1,3 +1,2 @@
----
 hosts: together
 reads: [groups, opennebula_frontend_fenced_hosts]

@@ -1,3 +1,2 @@
----
 hosts: together
 packages: {__pair_heartbeat_packages: true}

@@ -1,2 +1,1 @@
----
 hosts: alone  # it looks at other hosts only to compare clocks and to report together

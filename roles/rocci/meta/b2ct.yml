@@ -1,3 +1,2 @@
----
 hosts: alone
 packages: {__rocci_packages: rocci_enabled}

@@ -1,4 +1,3 @@
----
 hosts: together
 packages:
   __san_packages: true

@@ -1,3 +1,2 @@
----
 hosts: alone
 packages: {__squid_flavours.distribution.packages: true}

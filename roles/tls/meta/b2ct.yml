@@ -1,3 +1,2 @@
----
 hosts: others
 packages: {__tls_packages: true}

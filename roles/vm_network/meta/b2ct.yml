@@ -1,2 +1,1 @@
----
 hosts: alone

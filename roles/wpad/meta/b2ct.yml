@@ -1,3 +1,2 @@
----
 hosts: alone
 packages: {__wpad_packages: wpad_proxies}

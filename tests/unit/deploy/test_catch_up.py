@@ -98,7 +98,7 @@ def test_after_a_kill_the_plan_shows_the_reloads_and_the_deployment_makes_them(
 ) -> None:
     with monkeypatch.context() as killed:
         # Like a killed run, it tells the node nothing at its end.
-        killed.setattr(receipts.Receipts, "finish", lambda *_: None)
+        killed.setattr(receipts.Receipts, "unmark", lambda *_: None)
         assert b2ct("deploy", "--stage", "base").exit_code == 1
     reloads(scratch)
     (scratch / "fail").unlink()

@@ -40,8 +40,11 @@ class Machines(RemoteHosts):
     def __init__(self, folder: Path) -> None:
         super().__init__(None, {}, folder)  # type: ignore[arg-type]
         object.__setattr__(self, "changed", {})
+        object.__setattr__(self, "calls", [])
 
     changed: dict[str, Mapping[str, Any] | None]
+    #: The host of each call.
+    calls: list[str]
 
     def run_each(
         self, commands: Mapping[str, str], timeout_s: float = ANSWER_S
@@ -49,6 +52,7 @@ class Machines(RemoteHosts):
         results = {}
         for name, command in commands.items():
             request = json.loads(shlex.split(command)[3])
+            self.calls.append(name)
             change = self.changed.get(name, {})
             if change is None:
                 results[name] = CommandResult(-1, "", "no route to host")
@@ -80,7 +84,7 @@ def deploy(machines: Machines, site: Fleet, *files: str) -> None:
     receipts = Receipts(machines, site, b"key")
     every = receipts.every(STAGES)
     assert receipts.begin(every)[1] == {}
-    receipts.finish(every, {("cache1", "squid"): files})
+    receipts.finish(every, {("cache1", "squid"): files}, {})
 
 
 def shown(due: Due) -> dict[str, str]:
@@ -239,7 +243,7 @@ def test_a_role_that_did_not_end_runs_again(
     assert set(shown(again())) == {"cache/squid", "cache/wpad", "cache/cvmfs_client"}
     # It was not killed, but slow: meanwhile another admin has deployed from another machine.
     deploy(machines, example)
-    killed.finish(every, {})
+    killed.finish(every, {}, {})
     assert set(shown(again())) == {"cache/squid", "cache/wpad", "cache/cvmfs_client"}
 
 
@@ -491,3 +495,23 @@ def test_the_receipts_of_an_earlier_release_are_read(machines: Machines, again: 
     )
     due = {str(role): hosts for role, hosts in again().items()}
     assert (due["cache/squid"], due["base/tls"]) == ({"cache1": CHANGED}, {"cache1": NEW})
+
+
+def test_one_call_ends_a_stage_and_begins_the_next(
+    machines: Machines, again: Again, example: Fleet
+) -> None:
+    killed = Receipts(machines, example, b"key")
+    killed.begin(killed.every(["network"]))
+    receipts = Receipts(machines, example, b"key")
+    base, network = receipts.every(["base"]), receipts.every(["network"])
+    receipts.begin(base)
+    machines.calls.clear()
+    machines.changed["node3"] = None
+    receipts.finish(base, {}, network)
+    machines.changed.clear()
+    unfinished, silent = receipts.begin(network)
+    # Only the host that did not answer is asked again; what the killed run owes is not lost.
+    assert machines.calls == [*ALL.split(), "node3"]
+    assert (set(unfinished), silent) == (set(ALL.split()), {})
+    # If it is killed now, the first stage stays done.
+    assert shown(again()) == {"base/base": "node3", "base/tls": "node3", "network/network": ALL}
