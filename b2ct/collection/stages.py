@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
@@ -67,7 +67,17 @@ def plays_for(stage: str, hosts: Mapping[str, Collection[str]]) -> str:
 
     :param hosts: the hosts of each role that is to run.
     """
-    return yaml.safe_dump(list(_reduced(stage, hosts)), sort_keys=False)
+    plays = []
+    for play in _plays(stage):
+        if "roles" not in play:
+            plays.append(play)
+        # Roles for the same hosts stay in one play.
+        for selected, roles in groupby(
+            play.get("roles", ()), key=lambda role: sorted(hosts.get(_role_name(role), ()))
+        ):
+            if selected:
+                plays.append({**play, "hosts": ",".join(selected), "roles": list(roles)})
+    return yaml.safe_dump(plays, sort_keys=False)
 
 
 def ran_to_its_end(plays: Path | str, begun: int) -> bool:
@@ -78,19 +88,6 @@ def ran_to_its_end(plays: Path | str, begun: int) -> bool:
     """
     found = yaml.safe_load(plays if isinstance(plays, str) else plays.read_text(encoding="utf-8"))
     return begun == len(found) and not any(play.get("any_errors_fatal") for play in found)
-
-
-def _reduced(stage: str, hosts: Mapping[str, Collection[str]]) -> Iterator[dict[str, Any]]:
-    for play in _plays(stage):
-        if "roles" not in play:
-            yield play
-            continue
-        # Roles for the same hosts stay in one play.
-        for selected, roles in groupby(
-            play["roles"], key=lambda role: sorted(hosts.get(_role_name(role), ()))
-        ):
-            if selected:
-                yield {**play, "hosts": ",".join(selected), "roles": list(roles)}
 
 
 def _plays(stage: str) -> list[dict[str, Any]]:

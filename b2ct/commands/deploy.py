@@ -8,6 +8,7 @@ import shlex
 import sys
 import time
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -34,17 +35,7 @@ from b2ct.remote.fleet import Login
 @old_flags("deploy")
 @login_options
 @vault_options
-def command(
-    site: Path,
-    *,
-    names: tuple[str, ...],
-    limit: str | None,
-    full: bool,
-    as_json: bool,
-    verbose: int,
-    login: Login,
-    vault: VaultOptions,
-) -> None:
+def command(**options: Any) -> None:  # noqa: ANN401 - those of deploy()
     """Configure the nodes of a site as site.yml describes them.
 
     This does the same as ansible-playbook -i SITE/site.yml b2ct.cloud.site, and shows the
@@ -68,7 +59,7 @@ def command(
       b2ct deploy torino --stage cache --limit cache1
       b2ct deploy torino --full
     """
-    if not deploy(site, vault, login, names, limit, full=full, as_json=as_json, verbose=verbose):
+    if not deploy(**options):
         click.get_current_context().exit(EXIT_PROBLEMS)
 
 

@@ -59,11 +59,10 @@ def command(
     from b2ct.deploy import plan_text
     from b2ct.deploy.plan import Planner
     from b2ct.deploy.session import open_session
-    from b2ct.deploy.view import Quiet
     from b2ct.leftovers import sources
 
     chosen, loaded = select_stages(names), read_site(site)
-    planner = Planner(Quiet(sys.stderr, chosen))
+    planner = Planner(sys.stderr, chosen)
     with open_session(
         loaded, "plan", vault, login, limit=limit, check=True, verbosity=verbose
     ) as session:

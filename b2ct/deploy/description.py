@@ -8,18 +8,8 @@ from typing import Any
 
 from b2ct.deploy.events import Item, Task
 
-_FILES = frozenset(
-    {"template", "config_file", "copy", "lineinfile", "blockinfile", "replace", "ini_file"}
-)
-_PACKAGES = frozenset({"package", "apt", "dnf", "yum", "dnf5", "pip"})
-SERVICES = frozenset({"service", "systemd", "systemd_service"})
-_ACCOUNTS = frozenset({"user", "group"})
-_STATES = {
-    "started": "start",
-    "stopped": "stop",
-    "restarted": "restart",
-    "reloaded": "reload",
-}
+SERVICES = ("service", "systemd", "systemd_service")
+_STATES = {"started": "start", "stopped": "stop", "restarted": "restart", "reloaded": "reload"}
 
 
 def describe(task: Task, item: Item, *, hidden: bool = False, certain: bool = True) -> str:
@@ -31,12 +21,8 @@ def describe(task: Task, item: Item, *, hidden: bool = False, certain: bool = Tr
         return f"{_plain(task)} (its contents are secret)"
     if not certain:
         return f"may run: {_plain(task)}"
-    for modules, describe_item in _DESCRIPTIONS:
-        if task.module in modules:
-            description = describe_item(item.arguments, item)
-            if description:
-                return description
-    return _plain(task)
+    describe_item = _DESCRIPTIONS.get(task.module)
+    return (describe_item and describe_item(item.arguments, item)) or _plain(task)
 
 
 def _plain(task: Task) -> str:
@@ -87,11 +73,8 @@ def _service(arguments: Mapping[str, Any], item: Item) -> str:
     name = arguments.get("name") or arguments.get("unit")
     if not name:
         return "reload systemd"
-    verbs = []
-    if arguments.get("enabled") is not None:
-        verbs.append(
-            "enable" if arguments["enabled"] in {True, "True", "yes", "true"} else "disable"
-        )
+    enabled = arguments.get("enabled") in {True, "True", "yes", "true"}
+    verbs = [] if arguments.get("enabled") is None else ["enable" if enabled else "disable"]
     state = str(arguments.get("state") or "")
     if state in _STATES:
         verbs.append(_STATES[state])
@@ -99,11 +82,8 @@ def _service(arguments: Mapping[str, Any], item: Item) -> str:
 
 
 def _account(arguments: Mapping[str, Any], item: Item) -> str:
-    name = arguments.get("name")
-    if not name:
-        return ""
     verb = "remove" if arguments.get("state") == "absent" else "create or change"
-    return f"{verb} the account {name}"
+    return f"{verb} the account {arguments['name']}" if arguments.get("name") else ""
 
 
 def _withdrawal(arguments: Mapping[str, Any], item: Item) -> str:
@@ -111,11 +91,12 @@ def _withdrawal(arguments: Mapping[str, Any], item: Item) -> str:
     return f"withdraw access: {names}" if names else ""
 
 
-_DESCRIPTIONS: tuple[tuple[frozenset[str], Callable[[Mapping[str, Any], Item], str]], ...] = (
-    (_FILES, _file),
-    (frozenset({"file"}), _path),
-    (_PACKAGES, _packages),
-    (SERVICES, _service),
-    (_ACCOUNTS, _account),
-    (frozenset({"withdraw"}), _withdrawal),
-)
+_DESCRIPTIONS: dict[str, Callable[[Mapping[str, Any], Item], str]] = {
+    **dict.fromkeys(("template", "config_file", "copy"), _file),
+    **dict.fromkeys(("lineinfile", "blockinfile", "replace", "ini_file"), _file),
+    **dict.fromkeys(("package", "apt", "dnf", "yum", "dnf5", "pip"), _packages),
+    **dict.fromkeys(SERVICES, _service),
+    **dict.fromkeys(("user", "group"), _account),
+    "file": _path,
+    "withdraw": _withdrawal,
+}

@@ -65,17 +65,23 @@ def hold(folder: Path, fallback: Path) -> Iterator[None]:
     :param fallback: the folder for the lock of a user who may not write into the site's.
     :raises B2ctError: another run holds the lock, or the file system has none.
     """
-    path, handle = _taken(folder, fallback)
-    try:
-        os.truncate(handle, 0)
-        os.pwrite(handle, f"{this_process().as_json()}\n".encode(), 0)
-        os.fsync(handle)
-        yield
-    finally:
-        # Remove the file before the lock is released: otherwise another run could lock it first.
-        with contextlib.suppress(OSError):
-            path.unlink()
-        os.close(handle)
+    while True:
+        path, handle = _opened(folder, fallback)
+        with contextlib.ExitStack() as stack:
+            stack.callback(os.close, handle)
+            _lock(path, handle)
+            if not _is_still(path, handle):
+                continue  # its last holder removed it after it was opened here
+            try:
+                os.truncate(handle, 0)
+                os.pwrite(handle, f"{this_process().as_json()}\n".encode(), 0)
+                os.fsync(handle)
+                yield
+                return
+            finally:
+                # Before the lock is released: otherwise another run could lock the file first.
+                with contextlib.suppress(OSError):
+                    path.unlink()
 
 
 def holder(folder: Path) -> Holder | None:
@@ -93,21 +99,6 @@ def holder(folder: Path) -> Holder | None:
     finally:
         os.close(handle)
     return None  # a run that was killed left the file
-
-
-def _taken(folder: Path, fallback: Path) -> tuple[Path, int]:
-    """Return the lock's file and its descriptor, locked."""
-    while True:
-        path, handle = _opened(folder, fallback)
-        try:
-            _lock(path, handle)
-            if _is_still(path, handle):
-                return path, handle
-        except BaseException:
-            os.close(handle)
-            raise
-        # Its last holder removed it after it was opened here.
-        os.close(handle)
 
 
 def _lock(path: Path, handle: int) -> None:

@@ -12,6 +12,7 @@ import os
 import stat
 import sys
 import time
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, TypedDict
 
@@ -19,10 +20,6 @@ Receipts = dict[str, dict[str, Any]]
 
 #: A text, because b2ct 0.2.0 looks into every value of the file, and fails at a number.
 FORMAT = "1"
-
-
-class NewerError(Exception):
-    """A file has another format, which is the argument."""
 
 
 class Unfinished(TypedDict):
@@ -38,31 +35,23 @@ class Unfinished(TypedDict):
 def answer(request: dict[str, Any]) -> dict[str, Any]:
     """Carry out a request; ``file`` is where the receipts are, ``do`` is read, look or write.
 
-    If a newer b2ct has written them, nothing is changed, and the answer is their ``format``.
-    """
-    try:
-        return carry_out(request)
-    except NewerError as error:
-        return {"format": error.args[0]}
-
-
-def carry_out(request: dict[str, Any]) -> dict[str, Any]:
-    """Return the answer to a request.
-
     A write can end one stage, with ``receipts`` or ``unmark``, and begin the ``roles`` of another.
+    If a newer b2ct has written the file, nothing is changed, and the answer is its ``format``.
     """
     file, roles = Path(request["file"]), request.get("roles", [])
-    if request["do"] == "read":
-        return {**about_host(), "receipts": checked(read(file))}
     before = file.with_name(f"{file.stem}-before-{request.get('stage')}.json")
-    if request["do"] == "look":
-        return {"unfinished": unfinished(read(file), before, roles)}
-    file.parent.mkdir(parents=True, exist_ok=True)
-    folder = os.open(file.parent, os.O_RDONLY)
-    try:
-        # Another run may have lost the site's lock without having noticed it yet.
-        fcntl.flock(folder, fcntl.LOCK_EX)
+    with ExitStack() as stack:
+        if request["do"] == "write":
+            file.parent.mkdir(parents=True, exist_ok=True)
+            folder = os.open(file.parent, os.O_RDONLY)
+            stack.callback(os.close, folder)
+            # Another run may have lost the site's lock without having noticed it yet.
+            fcntl.flock(folder, fcntl.LOCK_EX)
         receipts, mark = read(file), {"run": request["run"]}
+        if str(version := receipts.pop("format", FORMAT)) != FORMAT:
+            return {"format": version}
+        if request["do"] == "read":
+            return {**about_host(), "receipts": checked(receipts)}
         for role in request.get("unmark", ()):
             receipts.pop(role, None)
         for role, (hashed, paths) in request.get("receipts", {}).items():
@@ -71,12 +60,11 @@ def carry_out(request: dict[str, Any]) -> dict[str, Any]:
                 files = {path: state(path) for path in paths}
                 receipts[role] = {"hash": hashed, "files": files, "time": time.time()}
         found = unfinished(receipts, before, roles)
-        if roles and found is None:
-            write(before, {top: files_in(top) for top in request["watched"]})
-        write(file, {"format": FORMAT, **receipts, **dict.fromkeys(roles, mark)})
-        os.fsync(folder)
-    finally:
-        os.close(folder)
+        if request["do"] == "write":
+            if roles and found is None:
+                write(before, {top: files_in(top) for top in request["watched"]})
+            write(file, {"format": FORMAT, **receipts, **dict.fromkeys(roles, mark)})
+            os.fsync(folder)
     return {"unfinished": found}
 
 
@@ -148,17 +136,12 @@ def text(path: str | Path) -> str:
 
 
 def read(file: Path) -> Receipts:
-    """Return the receipts of this host; none if the file is damaged."""
+    """Return what a file has; nothing if it is damaged."""
     try:
         receipts = json.loads(text(file) or "{}")
     except ValueError:
         return {}
-    if not isinstance(receipts, dict):
-        return {}
-    found = receipts.pop("format", FORMAT)
-    if str(found) != FORMAT:
-        raise NewerError(found)
-    return receipts
+    return receipts if isinstance(receipts, dict) else {}
 
 
 def write(file: Path, receipts: dict[str, Any]) -> None:

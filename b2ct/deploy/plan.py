@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import IntEnum
+from typing import TextIO
 
 from b2ct.deploy.description import SERVICES, describe
 from b2ct.deploy.events import Diff, Event, Item, Notified, Result, Status, Task
-from b2ct.deploy.run import Failure, Outcome, StageEnd, View
+from b2ct.deploy.run import Failure, Outcome, StageEnd
+from b2ct.deploy.view import Lines, Live
 from b2ct.leftovers import model as leftover
 
 
@@ -85,36 +87,34 @@ class Plan:
         return max((change.risk for change in found), default=Risk.NONE)
 
 
-@dataclass
-class Planner(View):
-    """Collect the changes that the stages report, and pass all events on to a view."""
+class Planner(Live):
+    """Collect the changes that the stages report, and show only their progress."""
 
-    view: View
-    _stage: str = ""
-    _results: list[tuple[str, Result]] = field(default_factory=list)
-    _handlers: list[Task] = field(default_factory=list)
+    def __init__(self, stream: TextIO, stages: tuple[str, ...]) -> None:
+        super().__init__(stream, stages)
+        self._results: list[tuple[str, Result]] = []
+        self._handlers: list[Task] = []
 
-    def stage(self, stage: str) -> None:
-        """Begin a stage, or begin it again."""
-        self._results = [one for one in self._results if one[0] != stage]
-        self._stage = stage
-        self.view.stage(stage)
+    def show_begin(self) -> None:
+        """Begin a stage, or begin it again: drawn at a terminal, elsewhere as one line."""
+        self._results = [one for one in self._results if one[0] != self.now]
+        if self.stream.isatty():
+            self._draw(force=True)
+        else:
+            Lines.line(self, f"{self.now}: stage {self.number} of {len(self.stages)}")
 
-    def event(self, event: Event) -> None:
+    def show(self, event: Event) -> None:
         """Keep what is a change."""
         if isinstance(event, Notified) and event.handler not in self._handlers:
             self._handlers.append(event.handler)
         elif isinstance(event, Result) and not event.task.handler and _is_change(event):
-            self._results.append((self._stage, event))
-        self.view.event(event)
+            self._results.append((self.now, event))
+        if self.stream.isatty():
+            self._draw(force=False)
 
     def ended(self, end: StageEnd) -> None:
-        """End a stage."""
-        self.view.ended(end)
-
-    def close(self) -> None:
-        """Close the view."""
-        self.view.close()
+        """Leave nothing on the screen."""
+        self.close()
 
     def plan(self, hosts: tuple[str, ...], outcome: Outcome) -> Plan:
         """Return the plan of a run; a failure ends what can be foreseen of its host."""

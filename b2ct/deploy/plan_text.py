@@ -13,12 +13,6 @@ from b2ct.console import human_count
 from b2ct.deploy.plan import Change, Plan, Risk
 from b2ct.leftovers import report
 
-_TAGS = {
-    Risk.NONE: "",
-    Risk.RESTART: "  [restart]",
-    Risk.NETWORK: "  [network]",
-    Risk.DATA: "  [data]",
-}
 _MEANING = {
     Risk.NONE: "no service is interrupted",
     Risk.RESTART: "services restart",
@@ -107,7 +101,6 @@ def _host(plan: Plan, host: str, *, diffs: bool) -> Iterator[str]:
     unknown = [found for found in plan.unknown if found.host == host]
     if not changes and not unknown:
         yield f"{host}: nothing to change"
-        return
     unknown = [found for found in unknown if found not in plan.unfinished]
     if not changes and not unknown:
         return
@@ -120,7 +113,8 @@ def _host(plan: Plan, host: str, *, diffs: bool) -> Iterator[str]:
             stage = change.stage
             yield f"  {stage}"
         then = f", then {', '.join(change.handlers)}" if change.handlers else ""
-        yield f"    {change.description}{then}{_TAGS[change.risk]}"
+        tag = f"  [{change.risk.word}]" if change.risk else ""
+        yield f"    {change.description}{then}{tag}"
         if diffs and change.diff:
             yield indent(change.diff, "      | ", lambda _: True)
     for found in unknown:

@@ -24,8 +24,6 @@ from b2ct.deploy.on_host import Unfinished
 from b2ct.process import ansible_locale, tied
 from b2ct.redact import Redactor
 
-#: Ansible's own code for "hosts failed", "hosts not reachable", "both".
-HOSTS_FAILED: Final = frozenset({2, 4, 6, 8})
 #: How long a playbook may take to end after Ctrl-C, in seconds.
 _PATIENCE_S: Final = 15.0
 _CHUNK: Final = 1 << 16

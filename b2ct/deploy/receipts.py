@@ -89,22 +89,18 @@ class Receipts:
         self._early: tuple[Due, dict[str, dict[str, Any]]] = {}, {}
         self._answers, _ = self._ask("read", {name: {} for name in self._targets})
         #: Of what hosts know each other by; empty unless all hosts of the site have answered.
-        self._others = ""
-        if self._answers.keys() >= set(fleet.groups["all"]):
-            self._others = self._keyed(
-                {
-                    name: [answer["identity"], self._values(name, _NAMES)]
-                    for name, answer in self._answers.items()
-                }
-            )
+        names = {
+            name: [answer["identity"], self._values(name, _NAMES)]
+            for name, answer in self._answers.items()
+        }
+        self._others = self._keyed(names) if names.keys() >= set(fleet.groups["all"]) else ""
 
     def every(self, stages: Iterable[str]) -> Due:
         """Return all roles of some stages."""
-        return {
-            role: dict.fromkeys(self._members(role), "")
-            for stage in stages
-            for role in stage_roles(stage)
-        }
+        roles = [role for stage in stages for role in stage_roles(stage)]
+        for role in roles:
+            _source(role.name)  # a wrong declaration is refused before anything runs
+        return {role: dict.fromkeys(self._members(role), "") for role in roles}
 
     def due(self, stages: Iterable[str], failed_checks: FailedChecks) -> Due:
         """Return the roles of some stages that must run, and the precheck of their hosts."""
@@ -375,35 +371,30 @@ def key_from(passwords: Iterable[bytes], site: str) -> bytes:
     )
 
 
-def failed_checks(loaded: LoadedSite, fleet: Fleet, sockets: Path) -> FailedChecks:
-    """Return a function that runs the checks of `b2ct verify` for some roles.
-
-    :param sockets: the folder of the ssh connections that are open already.
-    """
+def failed_checks(
+    loaded: LoadedSite, fleet: Fleet, sockets: Path, roles: Mapping[str, Collection[str]]
+) -> Mapping[tuple[str, str], str]:
+    """Run the checks of `b2ct verify` for some roles, over the connections in ``sockets``."""
     from b2ct import verify
 
     areas = verify.find_areas(loaded.path.parent, ())
-
-    def run(roles: Mapping[str, Collection[str]]) -> Mapping[tuple[str, str], str]:
-        all_roles = frozenset(role for mine in roles.values() for role in mine)
-        chosen = tuple(area for area in areas if not all_roles.isdisjoint(area.roles))
-        targets = tuple(
-            target
-            for target in fleet.targets
-            if roles.get(target.name) and any(area.concerns(target.groups) for area in chosen)
-        )
-        if not targets:
-            return {}
-        limits = verify.Limits(narrow=True, explain=False, old_checks=False)
-        checked = replace(fleet, targets=targets)
-        report = verify.verify(loaded.site, checked, chosen, limits, shared=sockets)
-        of_area = {area.name: area.roles for area in chosen}
-        return {
-            (check.host, role): check.title
-            for check in reversed(report.failed)
-            # A host that stops answering is in no area.
-            for role in of_area.get(check.area, all_roles)
-            if role in roles[check.host]
-        }
-
-    return run
+    all_roles = frozenset(role for mine in roles.values() for role in mine)
+    chosen = tuple(area for area in areas if not all_roles.isdisjoint(area.roles))
+    targets = tuple(
+        target
+        for target in fleet.targets
+        if roles.get(target.name) and any(area.concerns(target.groups) for area in chosen)
+    )
+    if not targets:
+        return {}
+    limits = verify.Limits(narrow=True, explain=False, old_checks=False)
+    checked = replace(fleet, targets=targets)
+    report = verify.verify(loaded.site, checked, chosen, limits, shared=sockets)
+    of_area = {area.name: area.roles for area in chosen}
+    return {
+        (check.host, role): check.title
+        for check in reversed(report.failed)
+        # A host that stops answering is in no area.
+        for role in of_area.get(check.area, all_roles)
+        if role in roles[check.host]
+    }

@@ -7,7 +7,6 @@ tag, that the run is to go on although something is not done.
 from __future__ import annotations
 
 import time
-from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -152,7 +151,6 @@ class Runner:
             return end
         begun = time.monotonic()
         receipts = None if self.call.check else self.receipts
-        files = _Files(frozenset(role.name for role in self._due(stage)))
         unfinished: list[Failure] = []
         while True:
             self.view.stage(stage)
@@ -165,7 +163,7 @@ class Runner:
                 Failure(stage, host, "Remove the receipts", why, unreachable=True, alone=True)
                 for host, why in silent.items()
             ]
-            played = _Played(stage, failed) if failed else self._play(stage, files, before)
+            played = _Played(stage, failed) if failed else self._play(stage, before)
             left = self._leave_out(played.failed)
             unfinished += [*left, *played.unfinished]
             failed = [one for one in played.failed if one not in left]
@@ -177,7 +175,7 @@ class Runner:
             if failed or not left or played.whole or self._nothing_due(stage):
                 break
         if receipts and not failed:
-            receipts.finish(self._due(stage), files.paths, self._due(self._following()))
+            receipts.finish(self._due(stage), played.paths, self._due(self._following()))
         seconds, once = time.monotonic() - begun, tuple(dict.fromkeys(unfinished))
         end = StageEnd(stage, seconds, tuple(failed), unfinished=once)
         self.view.ended(end)
@@ -207,13 +205,11 @@ class Runner:
         self._left_out = names
         return left
 
-    def _play(self, stage: str, files: _Files, before: Mapping[str, Unfinished]) -> _Played:
+    def _play(self, stage: str, before: Mapping[str, Unfinished]) -> _Played:
         """Run the playbook of a stage."""
-        played = _Played(stage)
+        played = _Played(stage, roles=frozenset(role.name for role in self._due(stage)))
 
         def on_event(event: Event) -> None:
-            if isinstance(event, Result):
-                files.add(event)
             played.add(event)
             self.view.event(event)
 
@@ -253,6 +249,10 @@ class _Played:
     stage: str
     failed: list[Failure] = field(default_factory=list)
     unfinished: list[Failure] = field(default_factory=list)
+    #: The files that the stage's ``roles`` have written, by host and role.
+    paths: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    roles: frozenset[str] = frozenset()
+    _role: str = ""
     #: How many plays began.
     plays: int = 0
     #: A task went on without a host that it asked.
@@ -285,6 +285,10 @@ class _Played:
         if not isinstance(event, Result):
             return
         task = event.task
+        # A role that another one includes counts for that one.
+        self._role = task.role if task.role in self.roles else self._role
+        if task.module in WRITING:
+            self.paths.setdefault((event.host, self._role), set()).update(event.paths)
         self.missed |= event.missed
         if event.status.bad:
             self._failed_in.setdefault(event.host, self.plays)
@@ -298,19 +302,3 @@ class _Played:
             for line in event.message.splitlines():
                 host, _, why = line.partition(": ")
                 self.unfinished.append(Failure(self.stage, host, task.name, why))
-
-
-@dataclass
-class _Files:
-    """The files that roles write, by host and role."""
-
-    roles: frozenset[str]
-    paths: defaultdict[tuple[str, str], set[str]] = field(default_factory=lambda: defaultdict(set))
-    _role: str = ""
-
-    def add(self, result: Result) -> None:
-        """Add the files of a task. A role that another one includes counts for that one."""
-        if result.task.role in self.roles:
-            self._role = result.task.role
-        if result.task.module in WRITING:
-            self.paths[result.host, self._role].update(result.paths)

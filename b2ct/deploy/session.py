@@ -10,6 +10,7 @@ import shlex
 import sys
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import IO
@@ -91,7 +92,8 @@ class Session:
         runner.receipts = Receipts(remote, fleet, key)
         runner.due = every = runner.receipts.every(names)
         if not full:
-            runner.due = runner.receipts.due(names, failed_checks(self.loaded, fleet, sockets))
+            checks = partial(failed_checks, self.loaded, fleet, sockets)
+            runner.due = runner.receipts.due(names, checks)
             for line in reasons(runner.due, every):
                 say(line)
 

@@ -84,17 +84,14 @@ class Lines(View):
 
     def line(self, text: str) -> None:
         """Write a line with the time of day."""
-        self.stream.write(f"{datetime.now(UTC).astimezone():%H:%M:%S} {text}\n")
-        self.stream.flush()
+        print(f"{datetime.now(UTC).astimezone():%H:%M:%S} {text}", file=self.stream, flush=True)
 
 
 class Live(Lines):
     """The stages and the hosts of the running one, redrawn in place."""
 
-    def __init__(self, stream: TextIO, stages: tuple[str, ...]) -> None:
-        super().__init__(stream, stages)
-        self._drawn = 0
-        self._at = 0.0
+    _drawn = 0
+    _at = 0.0
 
     def show_begin(self) -> None:
         """Draw the new stage."""
@@ -103,16 +100,13 @@ class Live(Lines):
     def show(self, event: Event) -> None:
         """Redraw, but not too often; failures stay on the screen."""
         if isinstance(event, Result) and event.status.bad:
-            self.close()
-            self.stream.write(f"  {event.host}: {_MARKS[event.status]}: {event.task.name}\n")
+            self.line(f"  {event.host}: {_MARKS[event.status]}: {event.task.name}")
         self._draw(force=False)
 
-    def ended(self, end: StageEnd) -> None:
-        """Leave the stage's own lines on the screen."""
+    def line(self, text: str) -> None:
+        """Write a line that stays on the screen."""
         self.close()
-        for line in end_lines(end, self.hosts):
-            self.stream.write(line + "\n")
-        self.stream.flush()
+        print(text, file=self.stream, flush=True)
 
     def close(self) -> None:
         """Remove the progress display from the terminal."""
@@ -129,8 +123,7 @@ class Live(Lines):
         width, height = shutil.get_terminal_size((100, 24))
         self.close()
         lines = self._lines(now, max(height - 3, 3))
-        self.stream.write("".join(line[: width - 1] + "\n" for line in lines))
-        self.stream.flush()
+        print(*(line[: width - 1] for line in lines), sep="\n", file=self.stream, flush=True)
         self._drawn = len(lines)
 
     def _lines(self, now: float, room: int) -> list[str]:
@@ -144,26 +137,6 @@ class Live(Lines):
         if len(names) > room:
             lines.append(f"      and {len(names) - room} more")
         return lines
-
-
-class Quiet(Live):
-    """Show only the progress of a run; `b2ct plan` prints the results itself."""
-
-    def show_begin(self) -> None:
-        """Draw at a terminal; elsewhere print one line for each stage."""
-        if self.stream.isatty():
-            self._draw(force=True)
-        else:
-            self.line(f"{self.now}: stage {self.number} of {len(self.stages)}")
-
-    def show(self, event: Event) -> None:
-        """Draw at a terminal only."""
-        if self.stream.isatty():
-            self._draw(force=False)
-
-    def ended(self, end: StageEnd) -> None:
-        """Leave nothing on the screen."""
-        self.close()
 
 
 class Json(View):
@@ -205,8 +178,7 @@ class Json(View):
         )
 
     def _write(self, **data: Any) -> None:  # noqa: ANN401 - JSON's types
-        self._stream.write(json.dumps(data, ensure_ascii=False) + "\n")
-        self._stream.flush()
+        print(json.dumps(data, ensure_ascii=False), file=self._stream, flush=True)
 
 
 def _rows(failures: tuple[Failure, ...]) -> list[dict[str, str]]:

@@ -122,7 +122,7 @@ def test_a_wrong_declaration_is_found(
         ("{hosts: alone, include: [tls]}", "unknown key 'include'", "'includes'"),
         ("{hosts: alone, includes: [tsl]}", "unknown role 'tsl'", "'tls'"),
         ("{hosts: alone, reads: [squid_prot]}", "unknown variable 'squid_prot'", "'squid_port'"),
-        ("{hosts: togehter}", "'alone', 'others' or 'together'", "add-a-service.md"),
+        ("{hosts: all}", "'alone', 'others' or 'together'", "add-a-service.md"),
         ("{hosts: alone, reads: squid_port}", "reads: ", "add-a-service.md"),
         ("reads: []", "hosts: ", "add-a-service.md"),
         ("", "dictionary", "add-a-service.md"),

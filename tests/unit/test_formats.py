@@ -22,6 +22,7 @@ from b2ct.image.store import DISK, Manifest, images, images_folder, write_manife
 from b2ct.lab import running
 from b2ct.media import manifest as media
 from b2ct.remote.connection import Connection
+from b2ct.remote.fleet import Target
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.vendor.catalogue import BaseKind
 from b2ct.vendor.store import Method, Record, Store
@@ -83,7 +84,7 @@ def receipts_of_a_node(folder: Path) -> Stored:
     request = {"file": str(file), "run": "1", "stage": "base", "watched": []}
     on_host.answer({**request, "do": "write", "roles": ["base/0/base"]})
     local = Connection("localhost", local=True, become=False)
-    target = SimpleNamespace(name="node1", variables={"ansible_python_interpreter": sys.executable})
+    target = Target("node1", ("all",), {"ansible_python_interpreter": sys.executable}, local)
     fleet = SimpleNamespace(targets=[target], groups={"all": ["node1", "node2"]})
     return file, lambda: receipts.Receipts(RemoteHosts(None, {"node1": local}, folder), fleet, b"")
 

@@ -14,7 +14,7 @@ from b2ct.deploy.view import Lines
 from b2ct.errors import Interrupted
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
-from tests.unit.deploy.conftest import PASSWORD, SECRET
+from tests.unit.deploy.conftest import PASSWORD, SECRET, Run
 
 VAULT = VaultOptions(password_files=(PASSWORD,))
 NOTE = """\
@@ -64,3 +64,13 @@ def test_ctrl_c_is_reported_once_and_releases_the_lock(
     # A rehearsal goes on to say how its servers are reached and removed.
     assert rehearse._run("deploy", str(site), site / "report", VAULT) is False
     assert f"$ b2ct deploy {site} --vault-password-file {PASSWORD}\n" in capsys.readouterr().err
+
+
+def test_a_misspelt_declaration_is_refused_before_anything_runs(
+    b2ct: Run, stages: Path, scratch: Path
+) -> None:
+    (stages.parent / "roles/maker/meta/b2ct.yml").write_text("host: alone\n")
+    done = b2ct("deploy", "--full")
+    assert done.exit_code == 2, done.output
+    assert "maker/meta/b2ct.yml: unknown key 'host'\n  hint: did you mean 'hosts'?" in done.stderr
+    assert not list(scratch.iterdir())
