@@ -67,6 +67,10 @@ def ansible_programs() -> Iterator[tuple[str, str, tuple[int, int]]]:
 
 def too_new(text: str, oldest: tuple[int, int]) -> str:
     """Return what a program needs beyond a version of Python."""
+    for node in ast.walk(ast.parse(text)):  # vermin misses a union of types in a call
+        is_check = isinstance(node, ast.Call) and ast.unparse(node.func) == "isinstance"
+        if is_check and isinstance(node.args[1], ast.BinOp):
+            return f"L{node.lineno}: {ast.unparse(node)} requires 3.10"
     config = vermin.Config()
     config.set_verbose(3)
     config.set_eval_annotations("from __future__ import annotations" not in text)

@@ -46,7 +46,7 @@ def normalised(template: Any, where: str = "template") -> dict[str, Any]:  # noq
                 f"{where} contains {name} twice", "upper and lower case do not matter in keys"
             )
         path = f"{where}.{name}"
-        if isinstance(value, list | tuple):
+        if isinstance(value, (list, tuple)):
             attributes[name] = [_part(part, f"{path}[{at}]") for at, part in enumerate(value)]
             if len(attributes[name]) == 1:
                 attributes[name] = attributes[name][0]
