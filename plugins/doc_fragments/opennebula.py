@@ -6,7 +6,7 @@ from __future__ import annotations
 class ModuleDocFragment:
     """Options by topic."""
 
-    DOCUMENTATION = r"""
+    CONNECTION = r"""
 options:
   endpoint:
     description:
@@ -29,6 +29,11 @@ options:
     description: Timeout for a connection or a reply in seconds.
     type: int
     default: 60
+"""
+
+    DOCUMENTATION = (
+        CONNECTION
+        + r"""
   state:
     description: Whether the object must exist.
     type: str
@@ -49,6 +54,7 @@ notes:
     missing.
   - Tested with OpenNebula 6.10 and 7.4.
 """
+    )
 
     TEMPLATE = r"""
 options:

@@ -35,28 +35,7 @@ options:
     type: str
     choices: [before, after]
     required: true
-  endpoint:
-    description: XML-RPC endpoint of oned, as for M(b2ct.cloud.opennebula_user).
-    type: str
-    default: http://127.0.0.1:2633/RPC2
-  auth_file:
-    description: File on the managed node with C(user:password) on its first line.
-    type: path
-    default: /var/lib/one/.one/one_auth
-  ca_file:
-    description: File with the CA certificates for the endpoint; by default the system's.
-    type: path
-  timeout:
-    description: Timeout for a connection or a reply in seconds.
-    type: int
-    default: 60
-attributes:
-  check_mode:
-    support: full
-    description: Reports the changes without making them.
-  diff_mode:
-    support: full
-    description: Shows the changes.
+extends_documentation_fragment: [b2ct.cloud.opennebula.connection, b2ct.cloud.attributes]
 """
 
 EXAMPLES = r"""
