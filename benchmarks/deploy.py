@@ -1,11 +1,11 @@
-"""Measure how long b2ct deploy (all roles, and after a small change), plan and verify take.
+"""Measure `b2ct deploy` against an earlier commit, and how its controller grows with the site.
 
-    .venv/bin/python benchmarks/deploy.py [--hosts 1 4 16] [--no-site]
+    .venv/bin/python benchmarks/deploy.py [--against COMMIT] [--hypervisors 5 50]
 
-The hosts are containers with systemd, as in the molecule scenarios. First all stages run on the
-scenario `site` (a control node, two hypervisors and a cache), then the stage `base` on sites with
-the given numbers of Debian 12 nodes. Controller and hosts share the cores of this machine. The
-time to create the containers is not included. CPU times are those of the controller.
+The hosts are containers with systemd, and share the cores of this machine with the controller.
+The first table is of the scenario `site`: a control node, two hypervisors and a cache. The second
+is of a control node with the given numbers of Debian 12 hypervisors. The time to create the
+containers is not included. Give an option without a value to leave its part out.
 """
 
 from __future__ import annotations
@@ -13,9 +13,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
-import platform
 import re
-import resource
 import shutil
 import subprocess
 import sys
@@ -25,240 +23,180 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-#: The run with which the others are compared.
-FULL = "`b2ct deploy --full`, nothing to change"
+import yaml
+
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests.containers import images  # noqa: E402
-from tests.containers.places import SCENARIOS  # noqa: E402
-from tests.containers.runner import environment_of, images_of  # noqa: E402
-from tests.containers.session import Session, admin_public_key  # noqa: E402
-from tests.opennebula import which  # noqa: E402
+from tests.containers import images, usage  # noqa: E402 - needs the path
+from tests.containers.places import SCENARIOS  # noqa: E402 - needs the path
+from tests.containers.runner import environment_of, images_of  # noqa: E402 - needs the path
+from tests.containers.session import Session  # noqa: E402 - needs the path
+from tests.opennebula import which  # noqa: E402 - needs the path
 
-#: A short run varies much, so the table has the median of this many.
-_CHANGES = 5
+FIRST, FULL = "`b2ct deploy`, first run", "`b2ct deploy --full`, nothing to change"
 #: Scenarios start a program for each address of their packages. Real sites have plain values.
 _LOOKUP = re.compile(r"\{\{ lookup\([^)]*tests\.opennebula\.which (\w+)'\) \}\}")
-_SITE = """\
-plugin: b2ct.cloud.site
-site:
-  name: bench
-  domain: bench.example.org
-  admins: [{{name: ada, ssh_keys: [{key}]}}]
-  dns: {{servers: [10.89.0.1]}}
-  time_servers: [10.89.0.5]
-networks:
-  service: {{purpose: service, ipv4: {{subnet: 10.89.0.0/24, gateway: 10.89.0.1}}}}
-install: {{release: debian-12}}
-hardware:
-  machine:
-    nics: [eth0]
-    attach: {{service: {{device: eth0}}}}
-    disk: {{rule: {{type: ssd, min_size: 50GB, max_size: 200GB}}}}
-    volumes: {{root: {{size: 20GiB, mount: /}}}}
-nodes:
-  control1: {{roles: [control], hardware: machine, addresses: {{service: 10.89.0.11}}}}
-"""
-_NODE = (
-    "  node{n}: {{roles: [hypervisor], hardware: machine, addresses: {{service: 10.89.0.{at}}}}}\n"
-)
-#: The first two are in the vault of a real site. In a container, only its own network can be set.
-_VARIABLES = """\
-vault_opennebula_db_password: correct-horse-battery
-vault_oneadmin_password: not-a-real-password
-base_sysctl: {net.ipv4.tcp_syncookies: 1}
-precheck_virtualization: false
-test_options: [--security-opt=unmask=/proc/sys]
-"""
 
 
 @dataclass(frozen=True)
 class Measured:
-    """The times of one command, and the number of its tasks or checks."""
+    """What one command has used."""
 
-    what: str
     wall_s: float
-    cpu_s: float
-    tasks: int
-    changed: int
-
-
-class Hosts:
-    """A site of containers, on which commands are measured."""
-
-    def __init__(self, session: Session, inventory: Path, environment: dict[str, str]) -> None:
-        self.session, self.inventory, self.environment = session, inventory, environment
-
-    def playbook(self, file: Path) -> None:
-        """Run a playbook of a scenario without measuring it."""
-        argv = ["ansible-playbook", "--inventory", str(self.inventory), str(file)]
-        self._run(argv, good=(0,))
-
-    def deploy(self, what: str, *words: str) -> Measured:
-        """Measure `b2ct deploy`, and count the tasks that ran on all hosts."""
-        text, wall, cpu = self._run(["b2ct", "deploy", self._site, "--json", *words], good=(0,))
-        rows = [json.loads(line) for line in text.splitlines()]
-        ran = [row["status"] for row in rows if row.get("status") in {"ok", "changed"}]
-        return Measured(what, wall, cpu, len(ran), ran.count("changed"))
-
-    def plan(self, what: str) -> Measured:
-        """Measure `b2ct plan` when there is nothing to change."""
-        _, wall, cpu = self._run(["b2ct", "plan", self._site, "--exit-code"], good=(0,))
-        return Measured(what, wall, cpu, 0, 0)
-
-    def edit(self, old: str, new: str) -> None:
-        """Change site.yml."""
-        text = Path(self._site).read_text()
-        assert old in text
-        Path(self._site).write_text(text.replace(old, new))
-
-    def verify(self, what: str, *areas: str) -> Measured:
-        """Measure `b2ct verify`, and count its checks."""
-        options = [word for area in areas for word in ("--only", area)]
-        text, wall, cpu = self._run(["b2ct", "verify", self._site, "--json", *options], good=(0, 1))
-        found = json.loads(text)
-        checks = [one for host in found["hosts"] for one in host["checks"] if "same_as" not in one]
-        for check in checks:
-            if check["outcome"] == "failed":
-                raise SystemExit(f"{what} found a fault: {check['title']}: {check['detail']}")
-        return Measured(what, wall, cpu, len(checks), 0)
+    controller_s: float
+    hosts_s: float
+    controller_mb: float
 
     @property
-    def _site(self) -> str:
-        return str(self.inventory / "site.yml")
-
-    def _run(self, argv: Sequence[str], *, good: Sequence[int]) -> tuple[str, float, float]:
-        before, begun = _cpu(), time.monotonic()
-        done = self.session.run(argv, extra=self.environment, stdout=subprocess.PIPE,
-                                stderr=subprocess.PIPE, stdin=subprocess.DEVNULL)  # fmt: skip
-        wall, cpu = time.monotonic() - begun, _cpu() - before
-        if done.returncode not in good:
-            raise SystemExit(f"{' '.join(argv)} ended with {done.returncode}:\n"
-                             f"{done.stdout[-3000:]}{done.stderr[-3000:]}")  # fmt: skip
-        return done.stdout, wall, cpu
+    def cpu_s(self) -> float:
+        """The CPU time of controller and hosts together."""
+        return self.controller_s + self.hosts_s
 
 
-def _cpu() -> float:
-    used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return used.ru_utime + used.ru_stime
+@dataclass
+class Site:
+    """A site of containers, on which commands are measured."""
+
+    session: Session
+    file: Path
+    environment: dict[str, str]
+
+    def use(self, commit: str) -> None:
+        """Run the b2ct and the collection of a commit from now on, with today's libraries."""
+        collections = self.session.folder / "collections"
+        tree = collections / "ansible_collections/b2ct/cloud"
+        tree.mkdir(parents=True)
+        packed = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
+        subprocess.run(["tar", "-x", "-C", tree], input=packed, check=True)
+        subprocess.run([sys.executable, "-m", "compileall", "-q", tree / "b2ct"], check=True)
+        self.environment |= {"PYTHONPATH": str(tree), "ANSIBLE_COLLECTIONS_PATH": str(collections)}
+
+    def run(self, *argv: str | Path) -> str:
+        """Run a command that must succeed."""
+        done = self.session.run([str(word) for word in argv], extra=self.environment,
+                                capture_output=True, stdin=subprocess.DEVNULL)  # fmt: skip
+        if done.returncode or "plain ssh is used" in done.stderr:
+            raise SystemExit(f"{argv}: code {done.returncode}\n{done.stdout[-3000:]}{done.stderr}")
+        return done.stdout
+
+    def measure(self, command: str, *words: str, changes: bool = False) -> Measured:
+        """Measure a command of b2ct, which must change something, or else nothing."""
+        print(f"b2ct {command}", *words, file=sys.stderr, flush=True)
+        before, begun = usage.cpu_seconds(self.session), time.monotonic()
+        with usage.controller_memory(self.session) as samples:
+            said = self.run("b2ct", command, self.file, "--json", *words)
+        wall, after = time.monotonic() - begun, usage.cpu_seconds(self.session)
+        if command == "deploy":
+            rows = [json.loads(line) for line in said.splitlines()]
+            changed = [row for row in rows if row.get("status") == "changed" and "host" in row]
+            if bool(changed) != changes:
+                raise SystemExit(f"b2ct deploy {' '.join(words)} changed: {changed}")
+        return Measured(wall, after[0] - before[0], after[1] - before[1], max(samples) / 1e6)
 
 
 @contextmanager
-def hosts(
-    name: str, releases: Sequence[str], inventory: Path | None, nodes: int
-) -> Iterator[Hosts]:
-    """Start the containers of an inventory, or of a site with a number of nodes."""
+def site(hypervisors: int = 0) -> Iterator[Site]:
+    """Start the containers of the scenario `site`, or its control node with some hypervisors."""
+    releases = images_of("site")
     images.ensure(releases)
-    session = Session(f"bench-{name}-{os.getpid()}")
+    session = Session(f"bench-{os.getpid()}")
     try:
         session.start()
+        folder = shutil.copytree(SCENARIOS / "site/inventory", session.folder / "inventory")
+        for file in folder.glob("host_vars/*.yml"):
+            file.write_text(_LOOKUP.sub(lambda it: which.answer(it[1]).strip(), file.read_text()))
+        if hypervisors:
+            _grow(folder, hypervisors)
         environment = {
             **environment_of(releases, session),
             "ANSIBLE_CONFIG": str(SCENARIOS / "ansible.cfg"),
+            "ANSIBLE_FORKS": "25",  # b2ct's own default, which the scenarios lower
             "MOLECULE_PROJECT_DIRECTORY": str(ROOT),
             "XDG_STATE_HOME": str(session.folder / "state"),
         }
-        if inventory is not None:
-            inventory = shutil.copytree(inventory, session.folder / "inventory")
-            for file in inventory.glob("host_vars/*.yml"):
-                text = _LOOKUP.sub(lambda found: which.answer(found[1]).strip(), file.read_text())
-                file.write_text(text)
-        made = Hosts(session, inventory or _inventory(session.folder, nodes), environment)
-        made.playbook(SCENARIOS / "shared" / "create.yml")
+        (session.folder / "molecule").mkdir(exist_ok=True)
+        made = Site(session, folder / "site.yml", environment)
+        for playbook in ("shared/create.yml", "opennebula/prepare.yml"):
+            made.run("ansible-playbook", "--inventory", folder, SCENARIOS / playbook)
         yield made
     finally:
         session.stop()
 
 
-def _inventory(folder: Path, nodes: int) -> Path:
-    inventory = folder / "inventory"
-    (inventory / "group_vars").mkdir(parents=True)
-    text = _SITE.format(key=admin_public_key())
-    text += "".join(_NODE.format(n=number, at=20 + number) for number in range(1, nodes))
-    (inventory / "site.yml").write_text(text)
-    # A time server outside of the site.
-    shutil.copy(SCENARIOS / "base" / "inventory" / "outside.yml", inventory)
-    (inventory / "group_vars" / "all.yml").write_text(_VARIABLES)
-    return inventory
+def _grow(folder: Path, hypervisors: int) -> None:
+    text = yaml.safe_load((folder / "site.yml").read_text())
+    like, variables = text["nodes"]["node2"], (folder / "host_vars/node2.yml").read_text()
+    text["nodes"] = {"control1": text["nodes"]["control1"]}
+    del text["squid"], text["cvmfs"], text["hardware"]["cache"]
+    (folder / "host_vars/cache1.yml").unlink()
+    for number in range(1, hypervisors + 1):
+        text["nodes"][f"node{number}"] = like | {
+            "roles": ["hypervisor"],
+            "addresses": {"service": f"10.89.0.{100 + number}"},
+        }
+        (folder / f"host_vars/node{number}.yml").write_text(variables)
+    (folder / "site.yml").write_text(yaml.safe_dump(text, sort_keys=False))
 
 
-def whole_site() -> list[Measured]:
-    """Measure all stages of the scenario `site`."""
-    inventory = SCENARIOS / "site" / "inventory"
-    with hosts("site", images_of("site"), inventory, 0) as site:
-        site.playbook(SCENARIOS / "opennebula" / "prepare.yml")
-        runs = [
-            site.deploy("`b2ct deploy`, first run"),
-            site.deploy(FULL, "--full"),
-            site.deploy("`b2ct deploy`, nothing has changed"),
-        ]
-        changes = []
-        for size in range(64, 64 + _CHANGES):
-            site.edit(f"memory: {size}MiB", f"memory: {size + 1}MiB")
-            changes.append(site.deploy("`b2ct deploy`, one role has changed on one node"))
-        changes.sort(key=lambda one: one.wall_s)
-        print("one role has changed, in s:", *(f"{one.wall_s:.1f}" for one in changes), end="\n\n")
-        return [
-            *runs,
-            changes[_CHANGES // 2],
-            site.plan("`b2ct plan`, nothing has changed"),
-            site.verify("`b2ct verify`"),
-        ]
+def first_and_full(hosts: Site) -> dict[str, Measured]:
+    """Measure a first deployment, and all roles again."""
+    return {FIRST: hosts.measure("deploy", changes=True), FULL: hosts.measure("deploy", "--full")}
 
 
-def base_only(nodes: int) -> list[Measured]:
-    """Measure the stage `base` on a number of nodes."""
-    with hosts(f"{nodes}", ["debian12"], None, nodes) as site:
-        return [
-            site.deploy("first run", "--stage", "base"),
-            site.deploy("second run", "--stage", "base"),
-            site.verify("verify", "base", "tls", "system"),
-        ]
-
-
-def site_table(measured: Sequence[Measured]) -> str:
-    """Return the times of the scenario `site` as a Markdown table."""
-    lines = ["| what | wall s | of the full run | controller's CPU s | tasks or checks | changed |",
-             "|---|---|---|---|---|---|"]  # fmt: skip
-    (full,) = (one.wall_s for one in measured if one.what == FULL)
-    for one in measured:
-        lines.append(
-            f"| {one.what} | {one.wall_s:.0f} | {one.wall_s / full:.2f} | {one.cpu_s:.0f} |"
-            f" {one.tasks or ''} |"
-            f" {one.changed if 'deploy' in one.what else ''} |"
+def against(commit: str) -> Iterator[str]:
+    """Yield the table of the scenario `site`."""
+    with site() as hosts:
+        now = first_and_full(hosts)
+        now["`b2ct deploy`, nothing has changed"] = hosts.measure("deploy")
+        hosts.file.write_text(hosts.file.read_text().replace("memory: 64MiB", "memory: 65MiB"))
+        now["`b2ct deploy`, one role has changed on one node"] = hosts.measure(
+            "deploy", changes=True
         )
-    return "\n".join(lines)
+        now["`b2ct plan`, nothing has changed"] = hosts.measure("plan", "--exit-code")
+        now["`b2ct verify`"] = hosts.measure("verify")
+    with site() as hosts:
+        hosts.use(commit)
+        then = first_and_full(hosts)
+    yield f"| what | wall s | controller, CPU s | hosts, CPU s | both at {commit} | ratio |"
+    yield "|---|---|---|---|---|---|"
+    for what, one in now.items():
+        old = (
+            f"{then[what].cpu_s:.0f} | {one.cpu_s / then[what].cpu_s:.2f}" if what in then else "|"
+        )
+        yield f"| {what} | {one.wall_s:.0f} | {one.controller_s:.0f} | {one.hosts_s:.0f} | {old} |"
 
 
-def hosts_table(measured: dict[int, list[Measured]]) -> str:
-    """Return the times for each number of hosts as a Markdown table."""
-    lines = ["| hosts | command | wall s | a host more s | controller's CPU s | work |",
-             "|---|---|---|---|---|---|"]  # fmt: skip
-    least = min(measured)
-    for count, runs in measured.items():
-        for position, one in enumerate(runs):
-            first = measured[least][position]
-            added = f"{(one.wall_s - first.wall_s) / (count - least):.1f}" if count > least else ""
-            lines.append(
-                f"| {count} | {one.what} | {one.wall_s:.1f} | {added} | {one.cpu_s:.1f} |"
-                f" {one.tasks} |"
+def growth(counts: Sequence[int]) -> Iterator[str]:
+    """Yield the table of the controller for each number of hypervisors."""
+    yield "| hypervisors | what | wall s | controller, CPU s | ratio | controller, MB |"
+    yield "|---|---|---|---|---|---|"
+    least: dict[str, Measured] = {}
+    for count in sorted(counts):
+        with site(count) as hosts:
+            runs = first_and_full(hosts)
+        least = least or runs
+        for what, one in runs.items():
+            yield (
+                f"| {count} | {what} | {one.wall_s:.0f} | {one.controller_s:.0f} |"
+                f" {one.controller_s / least[what].controller_s:.1f} | {one.controller_mb:.0f} |"
             )
-    return "\n".join(lines)
 
 
 def main() -> None:
     """Measure and print both tables."""
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--hosts", type=int, nargs="*", default=[1, 4, 16])
-    parser.add_argument("--no-site", action="store_true", help="do not measure the scenario site")
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--against", nargs="?", default="d28adf5", metavar="COMMIT")
+    parser.add_argument("--hypervisors", type=int, nargs="*", default=[5, 50])
     options = parser.parse_args()
-    print(f"{os.cpu_count()} cores, {platform.machine()}; load {os.getloadavg()[0]:.1f}\n")
-    if not options.no_site:
-        print(site_table(whole_site()), flush=True)
-        print()
-    if options.hosts:
-        print(hosts_table({count: base_only(count) for count in sorted(options.hosts)}))
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed b2ct is compiled
+    print(f"{os.cpu_count()} cores; load {os.getloadavg()[0]:.1f}\n")
+    if options.against:
+        print(*against(options.against), "", sep="\n", flush=True)
+    for line in growth(options.hypervisors) if options.hypervisors else ():
+        print(line, flush=True)
     print(f"\nload at the end: {os.getloadavg()[0]:.1f}")
 
 

@@ -1,6 +1,8 @@
 ---
 - name: Check every node before anything is changed
   hosts: all
+  # It tells what is wrong from the answers of ssh and sudo, which Mitogen hides.
+  strategy: linear
   gather_facts: false
   any_errors_fatal: true
   tags: [precheck]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar, cast
@@ -128,7 +129,14 @@ def login_options(command: Command) -> Command:
 
 
 def stage_options(command: Command) -> Command:
-    """Add ``--stage`` and ``--limit`` to a command; its function gets ``names`` and ``limit``."""
+    """Add the options of a run of stages; the command's function gets ``names`` and ``limit``."""
+    command = click.option(
+        "--plain-ssh",
+        is_flag=True,
+        expose_value=False,
+        callback=lambda _, __, given: given and os.environ.update(ANSIBLE_STRATEGY="linear"),
+        help="Do not use Mitogen, which is faster; the same as ANSIBLE_STRATEGY=linear.",
+    )(command)
     return click.option(
         "--stage",
         "names",

@@ -19,6 +19,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO, Any, Final
 
+from b2ct.deploy import mitogen
 from b2ct.deploy.events import Event, parse
 from b2ct.deploy.on_host import Unfinished
 from b2ct.process import ansible_locale, tied
@@ -39,8 +40,6 @@ class Call:
     """Arguments of ansible-playbook that are the same for every stage of a run."""
 
     inventory: Path
-    #: A folder in which Ansible's packed modules are kept; nobody else may write to it.
-    modules: Path
     limit: str | None = None
     check: bool = False
     user: str | None = None
@@ -51,6 +50,8 @@ class Call:
     verbosity: int = 0
     #: A folder in which the stages of a run share the facts of the hosts.
     facts: Path | None = None
+    #: By default Mitogen is used, unless Ansible's settings name a strategy.
+    mitogen: bool = field(default_factory=lambda: _is_default("DEFAULT_STRATEGY"))
 
 
 @dataclass(frozen=True)
@@ -84,12 +85,12 @@ class Ansible:
             try:
                 self._process = subprocess.Popen(
                     # Ansible ends its workers in order when this process is gone.
-                    tied([*_PROGRAM, str(call.modules)], signal.SIGTERM),
+                    tied(_PROGRAM, signal.SIGTERM),
                     bufsize=0,
                     stdin=subprocess.PIPE,
                     stdout=subprocess.PIPE,
                     stderr=subprocess.STDOUT,
-                    env=_environment(theirs, call.facts),
+                    env=_environment(theirs, call),
                     pass_fds=passed,
                     start_new_session=True,
                 )
@@ -160,7 +161,7 @@ def _argv(
     return [*argv, *call.extra, str(playbook)]
 
 
-def _environment(events: int, facts: Path | None) -> Mapping[str, str]:
+def _environment(events: int, call: Call) -> Mapping[str, str]:
     kept = {
         name: value
         for name, value in os.environ.items()
@@ -186,9 +187,10 @@ def _environment(events: int, facts: Path | None) -> Mapping[str, str]:
     ):
         if _is_default(setting):
             kept[variable] = value
-    if facts is not None and _is_default("CACHE_PLUGIN"):
-        kept |= {"ANSIBLE_CACHE_PLUGIN": "jsonfile", "ANSIBLE_CACHE_PLUGIN_CONNECTION": str(facts)}
-    return kept
+    if call.facts is not None and _is_default("CACHE_PLUGIN"):
+        kept["ANSIBLE_CACHE_PLUGIN"] = "jsonfile"
+        kept["ANSIBLE_CACHE_PLUGIN_CONNECTION"] = str(call.facts)
+    return kept | mitogen.settings() if call.mitogen else kept
 
 
 def _is_default(setting: str) -> bool:

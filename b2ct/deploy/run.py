@@ -6,17 +6,18 @@ tag, that the run is to go on although something is not done.
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
 from typing import IO, Final
 
 from b2ct.collection import stages
 from b2ct.collection.stages import PRECHECK
-from b2ct.deploy import playbook
+from b2ct.deploy import mitogen, playbook
 from b2ct.deploy.catch_up import WRITING
 from b2ct.deploy.events import Event, PlayBegun, Result, Status, TaskBegun
 from b2ct.deploy.on_host import Unfinished
@@ -25,6 +26,8 @@ from b2ct.redact import Redactor
 
 #: Ansible's code for a run that a Ctrl-C ended.
 _INTERRUPTED: Final = 99
+#: Their plays name the strategy `linear`, so they do not depend on Mitogen.
+_PLAIN: Final = frozenset({PRECHECK, "network"})
 #: The tag of a task whose failure leaves its node out of the rest of the run.
 _LEAVES_OUT: Final = "leaves_out"
 #: The tag of a task that reports what remains to be done, in lines such as ``NODE: why``.
@@ -117,6 +120,7 @@ class Runner:
     _ahead: Sequence[str] = ()
     _left_out: frozenset[str] = frozenset()
     _waiting: playbook.Ansible | None = None
+    _mitogen_tried: bool = False
 
     def prepare(self) -> None:
         """Start Ansible for the next stage; :meth:`close` ends it if there is none."""
@@ -152,6 +156,8 @@ class Runner:
         begun = time.monotonic()
         receipts = None if self.call.check else self.receipts
         unfinished: list[Failure] = []
+        if self.call.mitogen and not self._mitogen_tried and stage not in _PLAIN:
+            self._try_mitogen()
         while True:
             self.view.stage(stage)
             before, silent = (
@@ -180,6 +186,23 @@ class Runner:
         end = StageEnd(stage, seconds, tuple(failed), unfinished=once)
         self.view.ended(end)
         return end
+
+    def _try_mitogen(self) -> None:
+        """Go on with plain ssh unless Mitogen works on all hosts that have something to do."""
+        self._mitogen_tried = True
+        due = {name for hosts in self.due.values() for name in hosts} or set(self.hosts)
+        limit = ",".join(sorted(due - self._left_out)) or self.call.limit
+        played = _Played("")
+        with closing(self._waiting or playbook.Ansible(self.call)) as ansible:
+            self._waiting = playbook.Ansible(self.call)
+            ended = ansible.run(mitogen.TRIAL, limit, self.log, self.redact, played.add)
+        if ended.code == _INTERRUPTED:
+            raise KeyboardInterrupt
+        if ended.code:
+            why = [*(f"{one.host}: {one.message}" for one in played.failed), *ended.last, ""][0]
+            print(f"note: plain ssh is used, because Mitogen fails: {why}", file=sys.stderr)
+            self.close()
+            self._waiting, self.call = None, replace(self.call, mitogen=False)
 
     def _due(self, stage: str) -> Due:
         return {

@@ -138,7 +138,6 @@ def open_session(
         folder = state.state_folder(loaded.path, loaded.site.site.name)
         call = playbook.Call(
             inventory=loaded.path.absolute(),
-            modules=folder / "modules",
             limit=limit,
             check=check,
             user=login.user,

@@ -38,7 +38,6 @@ from tests.boot.installer import (
 from tests.boot.ssh import Ssh
 from tests.boot.test_image_install import STORE, has_boot_entry, site_text
 from tests.boot.test_install import check_installed
-from tests.fast_ansible import FAST
 from tests.lab.runs import with_vault
 from tests.opennebula import patience, which
 from tests.opennebula.build import SERVER, build
@@ -212,7 +211,6 @@ class Admin:
     def __init__(self, folder: Path) -> None:
         self.site = folder / "rehearsed"
         self.settings = {
-            **FAST,
             "B2CT_BASE_DIR": str(STORE),
             "XDG_STATE_HOME": str(folder / "state"),
         }

@@ -15,7 +15,6 @@ from pathlib import Path
 import yaml
 
 from tests.containers.places import ROOT
-from tests.fast_ansible import FAST
 
 B2CT = Path(sys.executable).parent / "b2ct"
 HANDLERS = {
@@ -62,7 +61,6 @@ def deploy(site: Path, *words: str, kill: tuple[Result, float] | None = None) ->
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-        env=os.environ | FAST,
     ) as running:
         for line in running.stdout:
             row = json.loads(line) if line.startswith("{") else {}

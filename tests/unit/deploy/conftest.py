@@ -129,6 +129,7 @@ def stages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
             lambda name: tmp_path / name if (tmp_path / name).is_dir() else collection_folder(name),
         )
     monkeypatch.setenv("ANSIBLE_ROLES_PATH", str(tmp_path / "roles"))
+    monkeypatch.setenv("ANSIBLE_STRATEGY", "linear")  # test_mitogen.py has the default
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setenv("B2CT_LOCK_FILE", str(tmp_path / "lock"))
     forget_roles()
