@@ -2,8 +2,6 @@
 - name: Build bridges, bonds and VLANs
   hosts: all
   become: true
-  # A change is confirmed over a new connection, and Mitogen keeps its own.
-  strategy: linear
   # A host whose address changes is reached elsewhere than facts would be gathered: the role does it.
   gather_facts: false
   tags: [network]

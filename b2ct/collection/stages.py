@@ -60,20 +60,22 @@ def stage_roles(stage: str) -> tuple[StageRole, ...]:
     )
 
 
-def plays_for(stage: str, hosts: Mapping[str, Collection[str]]) -> str:
-    """Return the playbook of a stage with some of its roles only, each for some hosts only.
+def plays_for(
+    stage: str, without: Collection[str], hosts: Mapping[str, Collection[str]] | None = None
+) -> str:
+    """Return the playbook of a stage without some hosts.
 
-    A play without roles prepares the others: it stays.
-
-    :param hosts: the hosts of each role that is to run.
+    :param hosts: the only roles to run, each with its hosts. A play without roles prepares the
+        others: it stays.
     """
     plays = []
     for play in _plays(stage):
-        if "roles" not in play:
-            plays.append(play)
+        if hosts is None or "roles" not in play:
+            plays.append({**play, "hosts": [play["hosts"], *(f"!{name}" for name in without)]})
+            continue
         # Roles for the same hosts stay in one play.
         for selected, roles in groupby(
-            play.get("roles", ()), key=lambda role: sorted(hosts.get(_role_name(role), ()))
+            play["roles"], key=lambda role: sorted(hosts.get(_role_name(role), ()))
         ):
             if selected:
                 plays.append({**play, "hosts": ",".join(selected), "roles": list(roles)})

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Collection
 from importlib import resources
 from typing import Final
 
 #: What must work on every host before a run relies on Mitogen; it changes nothing. Mitogen cannot
 #: start a module again in another Python, as apt and dnf do if theirs lacks their library.
-TRIAL: Final = """\
+_TRIAL: Final = """\
 - name: Try Mitogen
-  hosts: all
+  hosts: HOSTS
   become: true
   gather_subset: [min]
   tasks:
@@ -24,6 +26,11 @@ TRIAL: Final = """\
       changed_when: false
       check_mode: false
 """
+
+
+def trial(without: Collection[str]) -> str:
+    """Return the playbook that fails if Mitogen cannot be used on all but some hosts."""
+    return _TRIAL.replace("HOSTS", json.dumps(["all", *(f"!{name}" for name in sorted(without))]))
 
 
 def settings() -> dict[str, str]:

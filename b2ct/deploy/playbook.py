@@ -15,8 +15,9 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import IO, Any, Final
 
 from b2ct.deploy import mitogen
@@ -29,6 +30,8 @@ from b2ct.redact import Redactor
 _PATIENCE_S: Final = 15.0
 _CHUNK: Final = 1 << 16
 _FORKS: Final = 25
+#: How many playbooks one Ansible takes: more than there are stages.
+_PLAYBOOKS: Final = 32
 #: With -P, Python does not take another b2ct from the current folder.
 _PROGRAM: Final = (sys.executable, "-P", "-m", "b2ct.deploy.start_ansible")
 
@@ -48,8 +51,6 @@ class Call:
     vault: tuple[tuple[str, bytes], ...] = field(default=(), repr=False)
     extra: tuple[str, ...] = ()
     verbosity: int = 0
-    #: A folder in which the stages of a run share the facts of the hosts.
-    facts: Path | None = None
     #: By default Mitogen is used, unless Ansible's settings name a strategy.
     mitogen: bool = field(default_factory=lambda: _is_default("DEFAULT_STRATEGY"))
 
@@ -63,88 +64,90 @@ class Ended:
 
 
 class Ansible:
-    """An ansible-playbook that is started before its playbook is known, and runs one.
+    """An ansible-playbook that runs the playbooks that it is given, until one fails.
 
-    Its start takes most of a second, for which a stage then need not wait.
+    Its start and Mitogen's take longer than many a stage. So its playbooks are named pipes, each
+    of which it opens when it has finished the one before, and in which it waits for the next.
+
+    :param unfinished: what earlier runs have left on each host, to make up for.
     """
 
-    def __init__(self, call: Call) -> None:
-        self._call = call
+    def __init__(self, call: Call, unfinished: Mapping[str, Unfinished] | None = None) -> None:
         with contextlib.ExitStack() as stack:
-            self._vault = [
-                (name, stack.enter_context(_in_memory(text))) for name, text in call.vault
-            ]
-            self._become = None
+            folder = Path(stack.enter_context(TemporaryDirectory(prefix="b2ct-")))
+            (folder / "unfinished.json").write_text(json.dumps(unfinished))
+            self._pipes = [folder / str(number) for number in range(_PLAYBOOKS)]
+            for pipe in self._pipes:
+                os.mkfifo(pipe)
+            vault = [(name, stack.enter_context(_in_memory(text))) for name, text in call.vault]
+            become = None
             if call.become_password is not None:
-                self._become = stack.enter_context(_in_memory(call.become_password.encode()))
-            self._text = stack.enter_context(_in_memory(b""))
+                become = stack.enter_context(_in_memory(call.become_password.encode()))
             self._events, theirs = os.pipe()
             stack.callback(os.close, self._events)
-            passed = [theirs, self._text, *(fd for _, fd in self._vault)]
-            passed += [self._become] if self._become is not None else []
+            self._argv = _argv(call, vault, become)
             try:
                 self._process = subprocess.Popen(
                     # Ansible ends its workers in order when this process is gone.
-                    tied(_PROGRAM, signal.SIGTERM),
+                    tied(
+                        [*_PROGRAM, str(folder), *self._argv, *map(str, self._pipes)],
+                        signal.SIGTERM,
+                    ),
                     bufsize=0,
-                    stdin=subprocess.PIPE,
+                    stdin=subprocess.DEVNULL,
                     stdout=subprocess.PIPE,
                     stderr=subprocess.STDOUT,
                     env=_environment(theirs, call),
-                    pass_fds=passed,
+                    pass_fds=[theirs, *(fd for _, fd in vault), *([become] if become else [])],
                     start_new_session=True,
                 )
             finally:
                 os.close(theirs)
-            # At the end of its input, it removes its temporary folder and ends.
             stack.enter_context(self._process)
+            stack.callback(_end, self._process)
             self._stack = stack.pop_all()
+        self._open: IO[str] | None = None
 
-    def run(
-        self,
-        playbook: Path | str,
-        limit: str | None,
-        log: IO[str],
-        redact: Redactor,
-        on_event: OnEvent,
-        *,
-        unfinished: Mapping[str, Unfinished] | None = None,
-    ) -> Ended:
+    @property
+    def waits(self) -> bool:
+        """Whether it takes another playbook."""
+        return bool(self._pipes) and self._process.poll() is None
+
+    def run(self, playbook: Path | str, log: IO[str], redact: Redactor, on_event: OnEvent) -> Ended:
         """Run a playbook to its end.
 
         :param playbook: its file, or its text.
-        :param limit: replaces that of the call.
-        :param unfinished: what earlier runs have left on each host, to make up for.
-        :raises KeyboardInterrupt: after Ctrl-C, when the playbook has ended.
         """
         if isinstance(playbook, str):
             log.write(f"{playbook}\n")
-            os.write(self._text, playbook.encode())
-            playbook = Path(f"/dev/fd/{self._text}")
-        argv = _argv(replace(self._call, limit=limit), playbook, self._vault, self._become)
-        log.write(redact(f"$ ansible-playbook {' '.join(argv)}\n"))
-        log.flush()
+            text, playbook = playbook, self._pipes[0].with_suffix(".yml")
+            playbook.write_text(text, encoding="utf-8")
+        log.write(redact(f"$ ansible-playbook {' '.join(self._argv)} {playbook}\n"))
         reader = _Reader(log, redact, on_event)
-        assert self._process.stdin is not None
-        try:
-            # If it could not start, its output says why.
-            with contextlib.suppress(BrokenPipeError), self._process.stdin as arguments:
-                arguments.write(f"{json.dumps([argv, unfinished])}\n".encode())
-            reader.read(self._process, self._events)
-            code = self._process.wait()
-        except BaseException:
-            _end(self._process)
-            raise
-        return Ended(code, tuple(reader.last))
+        # If it could not start, its output says why.
+        reader.read(self._process, self._events, until=self._has_opened)
+        if self._open:
+            # Ansible would read it again to show the place of an error.
+            self._pipes.pop(0).unlink()
+            with contextlib.suppress(BrokenPipeError), self._open as pipe:
+                json.dump([{"ansible.builtin.import_playbook": str(playbook)}], pipe)
+            self._open = None
+            reader.read(self._process, self._events, until=self._has_opened)
+        return Ended(0 if self._open else self._process.wait(), tuple(reader.last))
+
+    def _has_opened(self) -> bool:
+        if self._pipes and not self._open:
+            with contextlib.suppress(OSError):  # the pipe has no reader yet
+                self._open = os.fdopen(os.open(self._pipes[0], os.O_WRONLY | os.O_NONBLOCK), "w")
+                self._stack.enter_context(self._open)
+        return self._open is not None
 
     def close(self) -> None:
-        """End it, if it still waits for a playbook."""
+        """End it."""
         self._stack.close()
 
 
-def _argv(
-    call: Call, playbook: Path, secrets: Sequence[tuple[str, int]], become: int | None
-) -> list[str]:
+def _argv(call: Call, secrets: Sequence[tuple[str, int]], become: int | None) -> list[str]:
     argv = ["-i", str(call.inventory)]
     if call.limit:
         argv += ["--limit", call.limit]
@@ -158,7 +161,7 @@ def _argv(
         argv += ["--become-password-file", f"/dev/fd/{become}"]
     if call.verbosity:
         argv.append("-" + "v" * call.verbosity)
-    return [*argv, *call.extra, str(playbook)]
+    return [*argv, *call.extra]
 
 
 def _environment(events: int, call: Call) -> Mapping[str, str]:
@@ -187,9 +190,6 @@ def _environment(events: int, call: Call) -> Mapping[str, str]:
     ):
         if _is_default(setting):
             kept[variable] = value
-    if call.facts is not None and _is_default("CACHE_PLUGIN"):
-        kept["ANSIBLE_CACHE_PLUGIN"] = "jsonfile"
-        kept["ANSIBLE_CACHE_PLUGIN_CONNECTION"] = str(call.facts)
     return kept | mitogen.settings() if call.mitogen else kept
 
 
@@ -221,15 +221,18 @@ class _Reader:
         self._on_event = on_event
         self.last: list[str] = []
 
-    def read(self, process: subprocess.Popen[bytes], events: int) -> None:
-        """Read until the playbook has ended."""
+    def read(
+        self, process: subprocess.Popen[bytes], events: int, until: Callable[[], bool]
+    ) -> None:
+        """Read all that is written before Ansible ends, or before ``until`` becomes true."""
         assert process.stdout is not None
         buffers = {events: b"", process.stdout.fileno(): b""}
         with selectors.DefaultSelector() as selector:
             for descriptor in buffers:
                 selector.register(descriptor, selectors.EVENT_READ)
             while selector.get_map():
-                ready = selector.select(0.5)
+                ended = until() or process.poll() is not None
+                ready = selector.select(0 if ended else 0.05)
                 for key, _ in ready:
                     chunk = os.read(key.fd, _CHUNK)
                     *lines, rest = (buffers[key.fd] + chunk).split(b"\n")
@@ -240,7 +243,7 @@ class _Reader:
                     for line in lines:
                         self._take(line.decode(errors="replace"), is_event=key.fd == events)
                 # A process that a task left running may keep the pipes open: do not wait for it.
-                if not ready and process.poll() is not None:
+                if ended and not ready:
                     break
         self._log.flush()
 

@@ -6,10 +6,8 @@ tag, that the run is to go on although something is not done.
 
 from __future__ import annotations
 
-import sys
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import closing
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
@@ -17,6 +15,7 @@ from typing import IO, Final
 
 from b2ct.collection import stages
 from b2ct.collection.stages import PRECHECK
+from b2ct.console import say
 from b2ct.deploy import mitogen, playbook
 from b2ct.deploy.catch_up import WRITING
 from b2ct.deploy.events import Event, PlayBegun, Result, Status, TaskBegun
@@ -26,8 +25,8 @@ from b2ct.redact import Redactor
 
 #: Ansible's code for a run that a Ctrl-C ended.
 _INTERRUPTED: Final = 99
-#: Their plays name the strategy `linear`, so they do not depend on Mitogen.
-_PLAIN: Final = frozenset({PRECHECK, "network"})
+#: The tag of a task after whose change the connections to its host may be dead.
+_NETWORK: Final = "risk_network"
 #: The tag of a task whose failure leaves its node out of the rest of the run.
 _LEAVES_OUT: Final = "leaves_out"
 #: The tag of a task that reports what remains to be done, in lines such as ``NODE: why``.
@@ -119,17 +118,19 @@ class Runner:
     optional: frozenset[str] = frozenset()
     _ahead: Sequence[str] = ()
     _left_out: frozenset[str] = frozenset()
-    _waiting: playbook.Ansible | None = None
+    _ansible: playbook.Ansible | None = None
     _mitogen_tried: bool = False
 
-    def prepare(self) -> None:
-        """Start Ansible for the next stage; :meth:`close` ends it if there is none."""
-        self._waiting = self._waiting or playbook.Ansible(self.call)
+    def prepare(self, unfinished: Mapping[str, Unfinished] | None = None) -> playbook.Ansible:
+        """Start Ansible for the next stages, unless it waits for them; :meth:`close` ends it."""
+        self._ansible = self._ansible or playbook.Ansible(self.call, unfinished)
+        return self._ansible
 
     def close(self) -> None:
-        """End an Ansible that waits for a stage."""
-        if self._waiting:
-            self._waiting.close()
+        """End Ansible."""
+        if self._ansible:
+            self._ansible.close()
+        self._ansible = None
 
     def run(self, names: Sequence[str]) -> Outcome:
         """Run stages until one fails.
@@ -156,15 +157,15 @@ class Runner:
         begun = time.monotonic()
         receipts = None if self.call.check else self.receipts
         unfinished: list[Failure] = []
-        if self.call.mitogen and not self._mitogen_tried and stage not in _PLAIN:
-            self._try_mitogen()
         while True:
-            self.view.stage(stage)
             before, silent = (
                 self.receipts.begin(self._due(stage), check=self.call.check)
                 if self.receipts
                 else ({}, {})
             )
+            if self.call.mitogen and not (self._mitogen_tried or silent or stage == PRECHECK):
+                self._try_mitogen()
+            self.view.stage(stage)
             failed = [
                 Failure(stage, host, "Remove the receipts", why, unreachable=True, alone=True)
                 for host, why in silent.items()
@@ -190,19 +191,26 @@ class Runner:
     def _try_mitogen(self) -> None:
         """Go on with plain ssh unless Mitogen works on all hosts that have something to do."""
         self._mitogen_tried = True
-        due = {name for hosts in self.due.values() for name in hosts} or set(self.hosts)
-        limit = ",".join(sorted(due - self._left_out)) or self.call.limit
         played = _Played("")
-        with closing(self._waiting or playbook.Ansible(self.call)) as ansible:
-            self._waiting = playbook.Ansible(self.call)
-            ended = ansible.run(mitogen.TRIAL, limit, self.log, self.redact, played.add)
+        ended = self._run(mitogen.trial(self._idle(self.due)), played.add)
+        if ended.code:
+            why = [*(f"{one.host}: {one.message}" for one in played.failed), *ended.last[-1:], ""]
+            say(f"note: plain ssh is used, because Mitogen fails: {why[0]}")
+            self.call = replace(self.call, mitogen=False)
+
+    def _run(self, plays: Path | str, on_event: playbook.OnEvent) -> playbook.Ended:
+        ansible = self.prepare()
+        ended = ansible.run(plays, self.log, self.redact, on_event)
+        if not ansible.waits:
+            self.close()
         if ended.code == _INTERRUPTED:
             raise KeyboardInterrupt
-        if ended.code:
-            why = [*(f"{one.host}: {one.message}" for one in played.failed), *ended.last, ""][0]
-            print(f"note: plain ssh is used, because Mitogen fails: {why}", file=sys.stderr)
-            self.close()
-            self._waiting, self.call = None, replace(self.call, mitogen=False)
+        return ended
+
+    def _idle(self, due: Due) -> set[str]:
+        """Return the hosts that are left out, or for which no role is due."""
+        busy = {name for hosts in due.values() for name in hosts} or set(self.hosts)
+        return set(self.hosts) - (busy - self._left_out)
 
     def _due(self, stage: str) -> Due:
         return {
@@ -236,14 +244,13 @@ class Runner:
             played.add(event)
             self.view.event(event)
 
-        plays, limit = self._reduced(stage, self._due(stage))
-        with closing(self._waiting or playbook.Ansible(self.call)) as ansible:
-            self._waiting = None
-            if self._following():
-                self.prepare()
-            ended = ansible.run(plays, limit, self.log, self.redact, on_event, unfinished=before)
-        if ended.code == _INTERRUPTED:
-            raise KeyboardInterrupt
+        plays = self._reduced(stage, self._due(stage))
+        if before:
+            self.close()
+            self.prepare(before)
+        ended = self._run(plays, on_event)
+        if before or played.changed_network:
+            self.close()
         if not ended.code:
             # Ansible handled the failures in a rescue block: the stage did not fail.
             played.failed.clear()
@@ -254,15 +261,14 @@ class Runner:
         played.whole = stage == PRECHECK or stages.ran_to_its_end(plays, played.plays)
         return played
 
-    def _reduced(self, stage: str, due: Due) -> tuple[Path | str, str | None]:
-        """Return the playbook of a stage and its limit, or those for the roles that are due."""
+    def _reduced(self, stage: str, due: Due) -> Path | str:
+        """Return the playbook of a stage, or one with the roles and hosts that are due."""
         every = self.receipts.every([stage]) if self.receipts else {}
         if all(due[role].keys() == hosts.keys() - self._left_out for role, hosts in every.items()):
-            rest = ",".join(name for name in self.hosts if name not in self._left_out)
-            return stages.playbook(stage), rest if self._left_out else self.call.limit
-        limit = ",".join(sorted({name for hosts in due.values() for name in hosts}))
-        plays = stages.plays_for(stage, {role.name: tuple(due[role]) for role in due})
-        return plays, limit
+            whole = not self._left_out
+            return stages.playbook(stage) if whole else stages.plays_for(stage, self._left_out)
+        hosts = {role.name: tuple(due[role]) for role in due}
+        return stages.plays_for(stage, self._idle(due), hosts)
 
 
 @dataclass
@@ -280,6 +286,7 @@ class _Played:
     plays: int = 0
     #: A task went on without a host that it asked.
     missed: bool = False
+    changed_network: bool = False
     #: Every task ran on the hosts that did not fail.
     whole: bool = False
     #: For each role that began, the number of its last play.
@@ -313,6 +320,7 @@ class _Played:
         if task.module in WRITING:
             self.paths.setdefault((event.host, self._role), set()).update(event.paths)
         self.missed |= event.missed
+        self.changed_network |= event.status is Status.CHANGED and _NETWORK in task.tags
         if event.status.bad:
             self._failed_in.setdefault(event.host, self.plays)
             message = event.message if not event.hidden else "its output is hidden (no_log)"

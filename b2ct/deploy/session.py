@@ -12,7 +12,6 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import IO
 
 from b2ct.cloud.images import fetch_image, images_in_cloud, missing_images
@@ -63,11 +62,7 @@ class Session:
 
     def stages(self, names: Sequence[str], view: View, *, full: bool, interrupted: str) -> Outcome:
         """Run the roles of some stages that are due, and say why; with ``full`` all of them."""
-        with (
-            TemporaryDirectory(prefix="b2ct-facts-") as facts,
-            socket_folder() as sockets,
-            self._runner(replace(self.call, facts=Path(facts)), view, interrupted) as runner,
-        ):
+        with socket_folder() as sockets, self._runner(self.call, view, interrupted) as runner:
             runner.hosts = self.selected.hosts
             runner.optional = frozenset(runner.hosts) - {*self.loaded.site.with_role(Role.CONTROL)}
             if set(names) != {PRECHECK} and not (full and self.call.check):

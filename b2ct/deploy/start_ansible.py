@@ -1,22 +1,33 @@
-"""ansible-playbook, which starts first, and then waits for its arguments.
+"""ansible-playbook, tuned, and able to make up for what earlier runs left unfinished.
 
-They come on standard input, as one line of JSON, together with what earlier runs left unfinished.
+The first argument is a folder with ``unfinished.json``; the others are Ansible's.
 """
 
 import json
 import sys
 from importlib import import_module
+from pathlib import Path
 
 from b2ct.deploy import catch_up
 from b2ct.gc_tuning import collect_rarely
+
+#: Ansible forks for each task and host, and each of these processes would import them again.
+_IMPORTED_ONCE = (
+    *(f"ansible.plugins.filter.{name}" for name in ("core", "mathstuff", "urls")),
+    *(f"ansible.plugins.test.{name}" for name in ("core", "files", "mathstuff")),
+    *("b2ct.inventory", "b2ct.render.debian.network", "b2ct.render.el.network_files"),
+)
 
 if __name__ == "__main__":
     collect_rarely()
     # The command comes first, because it prepares the locale and the display.
     command = import_module("ansible.cli.playbook")
-    import_module("b2ct.inventory")  # for the inventory plugin
-    if line := sys.stdin.readline():
-        arguments, unfinished = json.loads(line)
-        if unfinished:
-            catch_up.install(unfinished)
-        command.main(["ansible-playbook", *arguments])
+    for name in _IMPORTED_ONCE:
+        import_module(name)
+    constants = import_module("ansible.constants")
+    # It would look for results a thousand times a second. No variable of the environment sets this.
+    interval = max(constants.DEFAULT_INTERNAL_POLL_INTERVAL, 0.01)
+    constants.set_constant("DEFAULT_INTERNAL_POLL_INTERVAL", interval)
+    if unfinished := json.loads(Path(sys.argv[1], "unfinished.json").read_text()):
+        catch_up.install(unfinished)
+    command.main(["ansible-playbook", *sys.argv[2:]])

@@ -98,9 +98,7 @@ def installed(role: str, major: int) -> set[str]:
         return fence_packages(major)
     found = set(named(variables(role, major), major))
     for task in tasks(role):
-        name = (task.get("ansible.builtin.package") or task.get("ansible.builtin.dnf") or {}).get(
-            "name"
-        )
+        name = (task.get("b2ct.cloud.package") or task.get("ansible.builtin.dnf") or {}).get("name")
         if "{{" not in (name or "{{"):
             found.add(name)
         elif name is not None:

@@ -184,7 +184,7 @@ def test_dnf_s_config_manager_is_installed_before_it_is_called() -> None:
         if "config-manager" in str(task)
         and (
             "when" in before
-            or before.get("ansible.builtin.package", {}).get("name") != "dnf-plugins-core"
+            or before.get("b2ct.cloud.package", {}).get("name") != "dnf-plugins-core"
         )
     ]
     assert unprepared == []

@@ -12,20 +12,20 @@
   ansible.builtin.import_tasks: repositories.yml
 
 - name: Protect the volumes that keep their data
-  ansible.builtin.include_tasks: volumes.yml
+  ansible.builtin.import_tasks: volumes.yml
 
 - name: Install packages
-  ansible.builtin.include_tasks: packages.yml
+  ansible.builtin.import_tasks: packages.yml
 
 - name: Set the host name and /etc/hosts
-  ansible.builtin.include_tasks: hostname.yml
+  ansible.builtin.import_tasks: hostname.yml
 
 - name: Synchronize the clock
   ansible.builtin.include_tasks: time.yml
   when: __base_complete
 
 - name: Set up the admins' accounts
-  ansible.builtin.include_tasks: admins.yml
+  ansible.builtin.import_tasks: admins.yml
 
 - name: Harden ssh
   ansible.builtin.include_tasks: ssh.yml
@@ -33,14 +33,14 @@
 
 # After ssh, which has shown that a present admin can log in.
 - name: Withdraw the access that is no longer granted
-  ansible.builtin.include_tasks: withdraw.yml
+  ansible.builtin.import_tasks: withdraw.yml
 
 - name: Disable the accounts that are named as former admins
   ansible.builtin.include_tasks: former_admins.yml
   when: base_former_admins | length > 0
 
 - name: Set kernel parameters
-  ansible.builtin.include_tasks: sysctl.yml
+  ansible.builtin.import_tasks: sysctl.yml
 
 - name: Set up the firewall
   ansible.builtin.include_tasks: "{{ __base_firewall_kind }}.yml"

@@ -8,7 +8,7 @@
   changed_when: false
 
 - name: Install the packages that this role configures
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __base_packages + (__base_updates_packages if base_updates else []) }}"
     state: present
   register: __base_installed

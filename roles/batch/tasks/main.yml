@@ -1,6 +1,6 @@
 ---
 - name: Install Slurm
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __batch_packages }}"
   register: __batch_installed
 

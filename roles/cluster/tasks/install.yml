@@ -1,6 +1,6 @@
 ---
 - name: Install Corosync and Pacemaker
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __cluster_packages + (__cluster_lock_packages if cluster_locks else []) }}"
     state: present
   register: __cluster_installed

@@ -1,6 +1,6 @@
 ---
 - name: Install SBD
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __cluster_sbd_packages }}"
     state: present
   register: __cluster_sbd_installed

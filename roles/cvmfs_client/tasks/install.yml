@@ -1,6 +1,6 @@
 ---
 - name: Install the client and autofs
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __cvmfs_client_packages }}"
     state: present
 

@@ -1,6 +1,6 @@
 ---
 - name: Install the packages for TLS and the vendor's key
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __cvmfs_client_tools }}"
     state: present
 

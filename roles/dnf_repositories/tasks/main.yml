@@ -13,7 +13,7 @@
       {{ dnf_repositories_enabled | select('in', __dnf_repositories_disabled.stdout | regex_findall('(?m)^\S+')) | list }}
   block:
     - name: Install the plugin that enables repositories
-      ansible.builtin.package:
+      b2ct.cloud.package:
         name: dnf-plugins-core
         state: present
 

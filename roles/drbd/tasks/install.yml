@@ -1,6 +1,6 @@
 ---
 - name: Install DRBD
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __drbd_packages }}"
     state: present
 

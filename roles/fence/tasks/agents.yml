@@ -24,6 +24,6 @@
       when: __fence_repositories | length > 0
 
     - name: Install the fence agents' packages
-      ansible.builtin.package:
+      b2ct.cloud.package:
         name: "{{ __fence_packages }}"
         state: present

@@ -1,13 +1,18 @@
 ---
-# With --limit the facts of the other machines are not gathered yet.
-- name: Gather the machines' host keys
-  b2ct.cloud.peer:
-    gather_subset: ["!all", "!min", ssh_pub_keys]
-  delegate_to: "{{ item }}"
-  delegate_facts: true
-  loop: "{{ known_hosts_peers }}"
-  when: hostvars[item].ansible_facts.ssh_host_key_ed25519_public is not defined
-  register: __known_hosts_asked
+# The machines of a site have the same peers, so the first one finds their keys for all.
+- name: Find the host keys, once for all machines
+  ansible.builtin.import_tasks: find.yml
+  vars:
+    __known_hosts_new: "{{ known_hosts_peers }}"
+    __known_hosts_found: {}
+  run_once: true
+
+- name: Find those of this machine's other peers
+  ansible.builtin.include_tasks: find.yml
+  vars:
+    __known_hosts_new: "{{ known_hosts_peers | reject('in', __known_hosts_lines) | list }}"
+    __known_hosts_found: "{{ __known_hosts_lines }}"
+  when: known_hosts_peers is not subset(__known_hosts_lines)
 
 - name: Read the known keys of the machines that do not answer
   ansible.builtin.command:
@@ -17,7 +22,7 @@
   check_mode: false
   # 2: there is no such file yet.
   failed_when: __known_hosts_before.rc not in [0, 2]
-  when: __known_hosts_silent | length > 0
+  when: none in __known_hosts_lines.values()
 
 - name: Add the machines' host keys to known_hosts
   ansible.builtin.blockinfile:
@@ -29,17 +34,8 @@
     marker: "# {mark} {{ __known_hosts_marker }}"
     block: |
       {% for peer in known_hosts_peers %}
-      {% if peer in __known_hosts_silent %}
-      {% for line in __known_hosts_before.stdout_lines | select('match', peer | regex_escape ~ '[, ]') %}
+      {% set lines = __known_hosts_lines[peer] %}
+      {% for line in (__known_hosts_before.stdout_lines | select('match', peer | regex_escape ~ '[, ]') if lines is none else lines) %}
       {{ line }}
       {% endfor %}
-      {% else %}
-      {% set names = [peer, hostvars[peer].b2ct_fqdn | default(''), hostvars[peer].ansible_host | default('')] | select | unique %}
-      {% for short, long in __known_hosts_types.items() %}
-      {% set key = hostvars[peer].ansible_facts['ssh_host_key_' ~ short ~ '_public'] | default('') %}
-      {% if key %}
-      {{ names | join(',') }} {{ hostvars[peer].ansible_facts['ssh_host_key_' ~ short ~ '_public_keytype'] | default(long) }} {{ key }}
-      {% endif %}
-      {% endfor %}
-      {% endif %}
       {% endfor %}

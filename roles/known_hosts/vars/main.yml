@@ -4,4 +4,3 @@ __known_hosts_types:
   ecdsa: ecdsa-sha2-nistp256
   rsa: ssh-rsa
 __known_hosts_marker: "b2ct: the machines of this site"
-__known_hosts_silent: "{{ __known_hosts_asked.results | selectattr('answers', 'defined') | rejectattr('answers') | map(attribute='item') | list }}"

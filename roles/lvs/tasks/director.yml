@@ -1,6 +1,6 @@
 ---
 - name: Install keepalived
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __lvs_packages }}"
     state: present
 

@@ -1,6 +1,6 @@
 ---
 - name: Install the arbitrator
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __mariadb_arbitrator_packages }}"
     state: present
 

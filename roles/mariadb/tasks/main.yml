@@ -1,6 +1,6 @@
 ---
 - name: Load the variables of this system
-  ansible.builtin.include_tasks: facts.yml
+  ansible.builtin.import_tasks: facts.yml
 
 - name: Check the settings
   ansible.builtin.include_tasks: validate.yml

@@ -17,7 +17,7 @@
   changed_when: false  # a runtime mask, removed right after the installation
 
 - name: Install MariaDB
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __mariadb_packages + (__mariadb_galera_packages if mariadb_galera else []) }}"
     state: present
 

@@ -1,13 +1,13 @@
 ---
 - name: Load the variables of this system
-  ansible.builtin.include_tasks: facts.yml
+  ansible.builtin.import_tasks: facts.yml
 
 - name: Check the settings
   ansible.builtin.include_tasks: validate.yml
   when: monitoring_enabled
 
 - name: Stop monitoring services that are switched off
-  ansible.builtin.include_tasks: remove.yml
+  ansible.builtin.import_tasks: remove.yml
 
 - name: Set up node_exporter and b2ct's metrics
   ansible.builtin.include_tasks: node.yml

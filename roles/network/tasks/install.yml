@@ -1,6 +1,6 @@
 ---
 - name: Install the network service
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __network_packages }}"
     state: present
 

@@ -1,6 +1,6 @@
 ---
 - name: Check the settings
-  ansible.builtin.include_tasks: validate.yml
+  ansible.builtin.import_tasks: validate.yml
 
 # The address is a variable of the block, not of the include: there it would override the address
 # that the task "Confirm over a new connection" sets for itself.

@@ -1,4 +1,9 @@
 ---
+# Mitogen keeps its connection and waits long for a dead one. It replaces only the short name of ssh.
+- name: Choose plain ssh for the confirmation
+  ansible.builtin.set_fact:
+    __network_connection: "{{ ansible_connection | regex_replace('^ssh$', 'ansible.builtin.ssh') }}"
+
 # The timer starts before the first file changes. From then on the host restores its network by
 # itself, even if this run is interrupted.
 - name: Start the timer and the change
@@ -12,6 +17,8 @@
   tags: [risk_network]
 
 - name: Confirm the change, or report that it was undone
+  vars:
+    ansible_connection: "{{ __network_connection }}"
   block:
     - name: Confirm over a new connection
       b2ct.cloud.network_confirm:

@@ -1,6 +1,6 @@
 ---
 - name: Install ping, with which the hook checks its own network
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __opennebula_frontend_ping }}"
     state: present
 

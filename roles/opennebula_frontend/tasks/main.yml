@@ -10,7 +10,7 @@
   when: opennebula_frontend_failover_address | length > 0
 
 - name: Check the settings
-  ansible.builtin.include_tasks: validate.yml
+  ansible.builtin.import_tasks: validate.yml
 
 - name: Set up the repository
   ansible.builtin.include_role:
@@ -22,22 +22,22 @@
   when: opennebula_frontend_repository | length > 0
 
 - name: Install OpenNebula
-  ansible.builtin.include_tasks: packages.yml
+  ansible.builtin.import_tasks: packages.yml
 
 - name: Configure oned
-  ansible.builtin.include_tasks: oned.yml
+  ansible.builtin.import_tasks: oned.yml
 
 - name: Set oneadmin's initial password
-  ansible.builtin.include_tasks: password.yml
+  ansible.builtin.import_tasks: password.yml
 
 - name: Set up oneadmin's ssh
-  ansible.builtin.include_tasks: ssh.yml
+  ansible.builtin.import_tasks: ssh.yml
 
 - name: Configure the other services
-  ansible.builtin.include_tasks: services.yml
+  ansible.builtin.import_tasks: services.yml
 
 - name: Start the services of the active machine
-  ansible.builtin.include_tasks: start.yml
+  ansible.builtin.import_tasks: start.yml
 
 - name: Change oneadmin's password
   ansible.builtin.include_tasks: password_change.yml
@@ -59,4 +59,4 @@
   ansible.builtin.import_tasks: former_fencing.yml
 
 - name: Set up nginx as reverse proxy
-  ansible.builtin.include_tasks: nginx.yml
+  ansible.builtin.import_tasks: nginx.yml

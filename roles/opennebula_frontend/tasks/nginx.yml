@@ -1,6 +1,6 @@
 ---
 - name: Install nginx
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: nginx
     state: present
 

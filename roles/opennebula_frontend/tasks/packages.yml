@@ -16,7 +16,7 @@
   changed_when: false
 
 - name: Install OpenNebula's packages
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __opennebula_frontend_packages }}"
     state: present
   # In check mode on a new machine the repository is not configured yet.

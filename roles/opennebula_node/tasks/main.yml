@@ -3,7 +3,7 @@
   ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
 
 - name: Check the settings
-  ansible.builtin.include_tasks: validate.yml
+  ansible.builtin.import_tasks: validate.yml
 
 - name: Set up the repository
   ansible.builtin.include_role:
@@ -15,21 +15,21 @@
   when: opennebula_node_repository | length > 0
 
 - name: Install the node's packages
-  ansible.builtin.include_tasks: packages.yml
+  ansible.builtin.import_tasks: packages.yml
 
 - name: Prepare the folders of the datastores
   ansible.builtin.include_tasks: datastores.yml
   when: __opennebula_node_installed.stat.exists
 
 - name: Set up oneadmin's access
-  ansible.builtin.include_tasks: oneadmin.yml
+  ansible.builtin.import_tasks: oneadmin.yml
 
 - name: Set up libvirt
   ansible.builtin.include_tasks: libvirt.yml
   when: __opennebula_node_installed.stat.exists
 
 - name: Reserve huge pages
-  ansible.builtin.include_tasks: hugepages.yml
+  ansible.builtin.import_tasks: hugepages.yml
 
 - name: Create virtual functions of network cards
-  ansible.builtin.include_tasks: virtual_functions.yml
+  ansible.builtin.import_tasks: virtual_functions.yml

@@ -5,7 +5,7 @@
   register: __opennebula_node_installed
 
 - name: Install the package
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __opennebula_node_packages }}"
     state: present
   # In check mode on a new machine the repository is not configured yet.

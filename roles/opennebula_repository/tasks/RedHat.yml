@@ -16,7 +16,7 @@
   loop: "{{ __opennebula_repository_caches.files | default([]) | map(attribute='path') | list }}"
 
 - name: Enable EPEL
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: epel-release
     state: present
   when: opennebula_repository_epel

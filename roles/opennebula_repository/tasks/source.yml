@@ -18,7 +18,7 @@
   when: ansible_facts['os_family'] == 'RedHat'
 
 - name: Install the packages for TLS and the vendor's key
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __opennebula_repository_tools }}"
     state: present
 

@@ -1,6 +1,6 @@
 ---
 - name: Install Heartbeat
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __pair_heartbeat_packages }}"
     state: present
 

@@ -1,6 +1,6 @@
 ---
 - name: Install nginx and nftables
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __rocci_packages }}"
     state: present
 

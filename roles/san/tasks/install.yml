@@ -1,6 +1,6 @@
 ---
 - name: Install multipath, iSCSI and GFS2 where needed
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: >-
       {{ __san_packages + (__san_multipath_packages if __san_multipath else [])
          + (__san_iscsi_packages if san_transport == 'iscsi' else []) + (__san_gfs2_packages if san_driver == 'gfs2' else []) }}

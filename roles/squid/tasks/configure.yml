@@ -1,6 +1,6 @@
 ---
 - name: Install squid
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __squid_chosen.packages }}"
     state: present
 

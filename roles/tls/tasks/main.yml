@@ -3,19 +3,19 @@
   ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
 
 - name: Install openssl and b2ct-tls
-  ansible.builtin.include_tasks: tools.yml
+  ansible.builtin.import_tasks: tools.yml
 
 - name: Create the certificate authority
-  ansible.builtin.include_tasks: authority.yml
+  ansible.builtin.import_tasks: authority.yml
 
 - name: Trust the authority
-  ansible.builtin.include_tasks: trust.yml
+  ansible.builtin.import_tasks: trust.yml
 
 - name: Get certificates from the authority
-  ansible.builtin.include_tasks: authority_certificates.yml
+  ansible.builtin.import_tasks: authority_certificates.yml
 
 - name: Install the admin's own certificates
-  ansible.builtin.include_tasks: own_certificates.yml
+  ansible.builtin.import_tasks: own_certificates.yml
 
 - name: Set up the renewal of certificates
-  ansible.builtin.include_tasks: renew.yml
+  ansible.builtin.import_tasks: renew.yml

@@ -1,6 +1,6 @@
 ---
 - name: Install openssl
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __tls_packages }}"
     state: present
 

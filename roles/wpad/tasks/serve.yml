@@ -1,6 +1,6 @@
 ---
 - name: Install the web server
-  ansible.builtin.package:
+  b2ct.cloud.package:
     name: "{{ __wpad_packages }}"
     state: present
 

@@ -71,8 +71,8 @@ def installed(role: str) -> set[str]:
     passed = [task.get("vars", {}) for _, task in tasks(role)]
     names: set[str] = set()
     for _, task in tasks(role):
-        for module in ("package", "apt"):
-            options = task.get(f"ansible.builtin.{module}", {})
+        for module in ("b2ct.cloud.package", "ansible.builtin.package", "ansible.builtin.apt"):
+            options = task.get(module, {})
             if options.get("state", "present") == "present" and "name" in options:
                 name = options["name"]
                 for one in [name] if isinstance(name, str) else name:

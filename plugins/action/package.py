@@ -1,0 +1,34 @@
+"""The action plugin ``b2ct.cloud.package``: asks dpkg or rpm before it starts apt or dnf."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from ansible.plugins.action import package
+
+#: Commands that succeed only if all packages are installed, by package manager.
+_QUERIES = {
+    "apt": "all=$(dpkg-query -Wf '${{Status}}\\n' {}) && ! echo \"$all\" | grep -qv 'ok installed$'",
+    "dnf": "rpm --quiet -q {}",
+}
+
+
+class ActionModule(package.ActionModule):  # type: ignore[misc] # Ansible has no types
+    """Runs ``ansible.builtin.package``, unless all is installed."""
+
+    def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
+        """Return no change, or the result of the package manager's module."""
+        _, given = self.validate_argument_spec(
+            {
+                "name": {"type": "list", "elements": "str", "required": True},
+                "state": {"choices": ["present"]},
+            }
+        )
+        names, query = given["name"], _QUERIES.get(task_vars["ansible_facts"].get("pkg_mgr"))
+        if query and names and all(re.fullmatch(r"\w[\w.+-]*", name) for name in names):
+            asked = self._low_level_execute_command(query.format(" ".join(names)))
+            if asked["rc"] == 0:
+                return {"changed": False}
+        result: dict[str, Any] = super().run(tmp, task_vars)
+        return result

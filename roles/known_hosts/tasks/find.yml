@@ -1,0 +1,26 @@
+---
+# With --limit the facts of the other machines are not gathered yet.
+- name: Gather the machines' host keys
+  b2ct.cloud.peer:
+    gather_subset: ["!all", "!min", ssh_pub_keys]
+  delegate_to: "{{ item }}"
+  delegate_facts: true
+  loop: "{{ __known_hosts_new }}"
+  when: hostvars[item].ansible_facts.ssh_host_key_ed25519_public is not defined
+  register: __known_hosts_asked
+
+# A machine that does not answer gets none in place of its lines.
+- name: Make their lines of known_hosts
+  ansible.builtin.set_fact:
+    __known_hosts_lines: >-
+      {%- set made = dict(__known_hosts_found) -%}
+      {%- for asked in __known_hosts_asked.results -%}
+      {%- set peer, lines = hostvars[asked.item], [] -%}
+      {%- set names = [asked.item, peer.b2ct_fqdn | default(''), peer.ansible_host | default('')] | select | unique | join(',') -%}
+      {%- for short, long in __known_hosts_types.items() if peer.ansible_facts['ssh_host_key_' ~ short ~ '_public'] | default('') -%}
+      {%- set key = 'ssh_host_key_' ~ short ~ '_public' -%}
+      {%- set _ = lines.append([names, peer.ansible_facts[key ~ '_keytype'] | default(long), peer.ansible_facts[key]] | join(' ')) -%}
+      {%- endfor -%}
+      {%- set _ = made.update({asked.item: lines if asked.answers | default(true) else none}) -%}
+      {%- endfor -%}
+      {{ made }}
