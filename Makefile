@@ -105,8 +105,8 @@ slow-test: setup-test ## Run the tests that are too slow for make check: Ansible
 rehearsal-test: setup-test ## Take a server that is control node and hypervisor from the install key to b2ct verify
 	$(PYTEST) -s tests/boot/test_rehearse.py::test_one_server_becomes_a_cloud
 
-role-test: setup-test ## Test the role base in containers
-	$(MOLECULE) $(QUICK_SCENARIOS)
+role-test: setup-test ## Test the role base in containers, with plain ssh
+	ANSIBLE_STRATEGY=linear $(MOLECULE) $(QUICK_SCENARIOS)
 
 # The failover pair tests fencing and restarts, too. `make lab-test` runs all tests of the lab.
 lab-own-test: setup-test ## Test the lab

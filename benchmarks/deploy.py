@@ -113,7 +113,6 @@ def site(hypervisors: int = 0) -> Iterator[Site]:
             "ANSIBLE_CONFIG": str(SCENARIOS / "ansible.cfg"),
             "ANSIBLE_FORKS": "25",  # b2ct's own default, which the scenarios lower
             "MOLECULE_PROJECT_DIRECTORY": str(ROOT),
-            "XDG_STATE_HOME": str(session.folder / "state"),
         }
         (session.folder / "molecule").mkdir(exist_ok=True)
         made = Site(session, folder / "site.yml", environment)

@@ -9,7 +9,7 @@ from ansible.plugins.action import package
 
 #: Commands that succeed only if all packages are installed, by package manager.
 _QUERIES = {
-    "apt": "all=$(dpkg-query -Wf '${{Status}}\\n' {}) && ! echo \"$all\" | grep -qv 'ok installed$'",
+    "apt": "s=$(dpkg-query -Wf '${{Status}}\\n' {}) && ! echo \"$s\" | grep -qv 'ok installed$'",
     "dnf": "rpm --quiet -q {}",
 }
 

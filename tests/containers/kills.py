@@ -61,6 +61,7 @@ def deploy(site: Path, *words: str, kill: tuple[Result, float] | None = None) ->
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
+        env={name: value for name, value in os.environ.items() if name != "ANSIBLE_STRATEGY"},
     ) as running:
         for line in running.stdout:
             row = json.loads(line) if line.startswith("{") else {}

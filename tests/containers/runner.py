@@ -23,6 +23,7 @@ import yaml
 from tests.containers import el, images
 from tests.containers.places import CACHE, ROOT, SCENARIOS
 from tests.containers.session import Session, SessionError, admin_public_key, remove_dead
+from tests.fast_ansible import FAST
 from tests.opennebula import which
 
 _EL = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
@@ -95,6 +96,7 @@ def test(name: str, *, quiet: bool) -> Outcome:
     outcome = Outcome(name)
     begin = time.monotonic()
     session = Session(f"{name}-{os.getpid()}")
+    strategy = {} if os.environ.get("ANSIBLE_STRATEGY") else FAST
     log = _LOGS / f"{name}.log"
     log.parent.mkdir(parents=True, exist_ok=True)
     try:
@@ -105,7 +107,7 @@ def test(name: str, *, quiet: bool) -> Outcome:
             done = session.run(
                 ["bash", "-c", '"$@"; code=$?; times; exit $code', "bash",
                  *molecule("test", "--scenario-name", name)],
-                extra=environment_of(wanted, session), stdin=subprocess.DEVNULL,
+                extra=strategy | environment_of(wanted, session), stdin=subprocess.DEVNULL,
                 stderr=subprocess.STDOUT, stdout=file if quiet else None,
             )  # fmt: skip
         if done.returncode:

@@ -175,6 +175,7 @@ class Session:
             "B2CT_SESSION_FOLDER": str(self.folder),
             "B2CT_TEST_CACHE": str(CACHE),
             "MOLECULE_EPHEMERAL_DIRECTORY": str(self.folder / "molecule"),
+            "XDG_STATE_HOME": str(self.folder / "state"),
             "ANSIBLE_REMOTE_USER": ADMIN,
             "ANSIBLE_HOME": str(self.folder / "ansible"),
             "ANSIBLE_PRIVATE_KEY_FILE": str(self.folder / "id_ed25519"),

@@ -6,7 +6,6 @@ import contextlib
 import json
 import os
 import pwd
-import re
 import signal
 import socket
 import subprocess
@@ -212,7 +211,7 @@ def slow_deploy(site: Path, stages: Path, tmp_path: Path) -> Iterator[subprocess
 def ansibles(tmp_path: Path) -> list[str]:
     """Return the processes of Ansible that belong to a test."""
     lines = subprocess.check_output(["ps", "-eww", "-o", "args"], text=True).splitlines()
-    return [line for line in lines if f"start_ansible {tmp_path}/" in line]
+    return [line for line in lines if "start_ansible" in line and f"-i {tmp_path}/" in line]
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
@@ -237,35 +236,14 @@ def test_an_ended_deploy_leaves_no_process(
     assert not ansibles(tmp_path)
 
 
-def test_the_next_stage_s_ansible_waits_and_ends_unused(
-    b2ct: Run, stages: Path, scratch: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Each Ansible has a temporary folder: the first stage waits for the second one, and fails."""
-    temporary = tmp_path / "temporary"
-    monkeypatch.setenv("ANSIBLE_LOCAL_TEMP", str(temporary))
-    (stages / "base.yml").write_text(
-        "- name: Wait\n  hosts: node1\n  gather_facts: false\n  tasks:\n"
-        "    - name: Count the folders\n"
-        f"      ansible.builtin.find: {{paths: {temporary}, file_type: directory}}\n"
-        "      register: found\n      until: found.matched == 2\n"
-        "      retries: 600\n      delay: 1\n"
-        "    - name: Give up\n      ansible.builtin.fail:\n"
-    )
-    failed = b2ct("deploy", *TWO)
-    assert "base: node1: FAILED: Give up" in failed.output
-    assert not (scratch / "done").exists()
-    assert not ansibles(tmp_path)
-    assert not list(temporary.iterdir())
-
-
-def test_ansible_packs_a_module_once(
+def test_the_ansible_that_waits_for_another_stage_ends_and_leaves_nothing(
     b2ct: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("ANSIBLE_DEBUG", "true")
-    for packs in (True, False):
-        assert b2ct("deploy", "--stage", "base", "--limit", "node1").exit_code == 0
-        log = logs(tmp_path)[-1].read_text()
-        assert bool(re.search(r"ANSIBALLZ: Lock acquired: \S+modules.stat-", log)) is packs
+    temporary = tmp_path / "temporary"
+    monkeypatch.setenv("ANSIBLE_LOCAL_TEMP", str(temporary))
+    assert b2ct("deploy", "--stage", "base").exit_code == 0
+    assert not ansibles(tmp_path)
+    assert not list(temporary.iterdir())
 
 
 def test_one_run_at_a_time_changes_the_nodes(

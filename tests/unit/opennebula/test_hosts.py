@@ -20,10 +20,12 @@ HERE = {"ansible_connection": "local", "ansible_python_interpreter": sys.executa
 DEAD = {"ansible_host": "127.0.0.1", "ansible_port": 9}
 
 
-def played(folder: Path, hosts: dict[str, Any], role: dict[str, Any], *before: str) -> str:
-    """Run a role on ``front`` alone; return Ansible's output."""
+def played(
+    folder: Path, hosts: dict[str, Any], role: dict[str, Any], *before: str, on: str = "front"
+) -> str:
+    """Run a role on ``front`` alone, or on other hosts; return Ansible's output."""
     (folder / "hosts.yml").write_text(yaml.safe_dump({"all": {"hosts": {"front": HERE, **hosts}}}))
-    play = {"hosts": "front", "gather_facts": False, "roles": [role]}
+    play = {"hosts": on, "gather_facts": False, "roles": [role]}
     (folder / "play.yml").write_text(yaml.safe_dump([play]))
     done = subprocess.run(
         [*before, sys.executable, "-m", "ansible", "playbook", "-i", "hosts.yml", "play.yml"],
@@ -52,6 +54,17 @@ def test_a_node_that_does_not_answer_keeps_its_known_keys(tmp_path: Path) -> Non
     assert known("AAAA", DEAD) == ["kvm10 ssh-ed25519 AAAA"]
     assert known("AAAA", HERE) == ["kvm1 ssh-ed25519 AAAA", "kvm10 ssh-ed25519 AAAA"]
     assert known("BBBB", DEAD) == ["kvm1 ssh-ed25519 AAAA", "kvm10 ssh-ed25519 BBBB"]
+
+
+def test_known_keys_are_found_once_but_each_node_gets_its_own_peers(tmp_path: Path) -> None:
+    (tmp_path / "ssh").mkdir()
+    (tmp_path / "ssh/ssh_host_ed25519_key.pub").write_text("ssh-ed25519 AAAA root\n")
+    inside = ("unshare", "-rm", "sh", "-c", 'mount --bind ssh /etc/ssh && exec "$@"', "sh")
+    hosts = {name: HERE | {"peers": ["a", "b"]} for name in "ab"} | {"c": HERE | {"peers": ["c"]}}
+    role = {"role": "b2ct.cloud.known_hosts", "known_hosts_peers": "{{ peers }}"}
+    said = played(tmp_path, hosts, role | {"check_mode": True, "diff": True}, *inside, on="a,b,c")
+    assert said.count("(item=") == 3
+    assert [said.count(f"+{name} ssh-ed25519 AAAA") for name in "abc"] == [2, 2, 1]
 
 
 def test_such_hosts_do_not_keep_the_other_objects_from_being_made(
