@@ -167,19 +167,18 @@ def against(commit: str) -> Iterator[str]:
 
 
 def growth(counts: Sequence[int]) -> Iterator[str]:
-    """Yield the table of the controller for each number of hypervisors."""
-    yield "| hypervisors | what | wall s | controller, CPU s | ratio | controller, MB |"
-    yield "|---|---|---|---|---|---|"
-    least: dict[str, Measured] = {}
+    """Yield the table of the first deployment for each number of hypervisors."""
+    yield "| hypervisors | wall s | controller, CPU s | ratio | controller, MB |"
+    yield "|---|---|---|---|---|"
+    least = None
     for count in sorted(counts):
         with site(count) as hosts:
-            runs = first_and_full(hosts)
-        least = least or runs
-        for what, one in runs.items():
-            yield (
-                f"| {count} | {what} | {one.wall_s:.0f} | {one.controller_s:.0f} |"
-                f" {one.controller_s / least[what].controller_s:.1f} | {one.controller_mb:.0f} |"
-            )
+            one = hosts.measure("deploy", changes=True)
+        least = least or one
+        yield (
+            f"| {count} | {one.wall_s:.0f} | {one.controller_s:.0f} |"
+            f" {one.controller_s / least.controller_s:.1f} | {one.controller_mb:.0f} |"
+        )
 
 
 def main() -> None:

@@ -194,7 +194,8 @@ class Runner:
         played = _Played("")
         ended = self._run(mitogen.trial(self._idle(self.due)), played.add)
         if ended.code:
-            why = [*(f"{one.host}: {one.message}" for one in played.failed), *ended.last[-1:], ""]
+            why = [f"{one.host}: {one.message}" for one in played.failed]
+            why += [line for line in ended.last if "ERROR" in line] or ["the log says why"]
             say(f"note: plain ssh is used, because Mitogen fails: {why[0]}")
             self.call = replace(self.call, mitogen=False)
 

@@ -1,3 +1,3 @@
 hosts: alone
-reads: [ansible_host]
+reads: [ansible_connection, ansible_host]
 packages: {__network_packages: true}

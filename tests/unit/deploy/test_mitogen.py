@@ -38,6 +38,8 @@ def library(stages, site, tmp_path, monkeypatch):
     """Give the hosts a Python that has apt's library, as on a real node."""
     monkeypatch.setenv("ANSIBLE_STRATEGY", "")  # so that it is restored after --plain-ssh
     monkeypatch.delenv("ANSIBLE_STRATEGY")
+    (site / "group_vars/control.yml").write_text("ansible_become: false\n")
+    (site / "group_vars/hypervisor.yml").write_text("ansible_become: false\n")
     (tmp_path / "library").mkdir()
     (tmp_path / "library/apt.py").touch()
     monkeypatch.setenv("PYTHONPATH", str(tmp_path / "library"), prepend=":")
