@@ -195,7 +195,7 @@ def _fetch_images(loaded: LoadedSite, idents: Collection[str]) -> None:
             # No error: OpenNebula may have it, and be down. The stage asks it again.
             say(
                 "note: OpenNebula needs the image for workers, which is not built yet\n"
-                "  build it now, in another terminal:"
+                "  build it, and deploy again:"
                 f" b2ct image build {shlex.quote(str(loaded.path.parent))} --worker"
             )
             continue

@@ -45,6 +45,8 @@ class Service(NamedTuple):
     files: tuple[str, ...] = ()
     #: The folder of its data.
     data: str = ""
+    #: Folders that are only named: they may be shared with other nodes, or hold the last copy.
+    stays: tuple[str, ...] = ()
     #: No deployment stops it: the admin chooses the time, with `b2ct prune`.
     by_prune: bool = False
     #: Signs that something counts on it: files, what grep finds in them, and reason and remedy.
@@ -120,12 +122,12 @@ SERVICES = {
         files=("/etc/profile.d/b2ct-belle2.sh", "/etc/apt/sources.list.d/cernvm.sources",
                "/etc/yum.repos.d/cernvm.repo"), data="/var/lib/cvmfs",
         busy=(("/proc/mounts", "^cvmfs2 ", "a repository is mounted; run cvmfs_config umount"),)),
-    # Its database and its images stay: other nodes may have the same /var/lib/one.
     "front-end": Service(
         "control", "/etc/nginx/conf.d/b2ct-opennebula.conf", block="b2ct: this front-end",
         units=("opennebula.service", *(f"opennebula-{name}.service" for name in (
             "scheduler", "hem", "flow", "gate", "fireedge", "sunstone", "guacd", "ssh-agent"))),
-        doors=("/etc/nginx/conf.d/b2ct-opennebula.conf",), reload=_NGINX, data="/etc/b2ct/ca"),
+        doors=("/etc/nginx/conf.d/b2ct-opennebula.conf",), reload=_NGINX, data="/etc/b2ct/ca",
+        stays=("/etc/one", "/var/lib/one/.one")),
     "fence-hook": Service(
         "control", f"{_HOOKS}/host_failure", switches=("opennebula_frontend_fenced_hosts",),
         doors=("/etc/sudoers.d/b2ct_fence",)),
@@ -138,6 +140,7 @@ SERVICES = {
     # The standby of a pair gets a copy of the active node's file.
     "hypervisor": Service(
         "hypervisor control", _KEYS, "b2ct: the front-ends of", block="b2ct: the front-ends of",
+        stays=("/var/lib/one/datastores",),
         busy=((_PROCESSES, "^qemu-(system|kvm)", "a virtual machine runs here; move or end it"),
               ("/proc/mounts", " /var/lib/one (nfs|gfs2|ceph|fuse)",
                "other nodes may have the same /var/lib/one; unmount it"))),
@@ -148,6 +151,7 @@ SERVICES = {
         "database", "/usr/local/sbin/b2ct-database-backup", by_prune=True,
         units=("b2ct-database-backup.timer", "mariadb.service"), data="/var/lib/mysql",
         files=("/etc/mysql/mariadb.conf.d/60-b2ct.cnf", "/etc/my.cnf.d/z-b2ct.cnf"),
+        stays=("/var/backups/b2ct/database",),
         busy=(_DRBD, ("/var/lib/mysql/gvwstate.dat", ".",
                       "it has not left Galera; stop mariadb when the other members are synced"),
               ("/proc/net/*", r":0CEA \S+ 01 | 03 +[0-9]+ \S*/mysqld?\.sock",
@@ -234,6 +238,9 @@ def _service(name: str, site: dict[str, Any], held: set[str]) -> Iterator[Item]:
     if one.data and has_files(one.data):
         detail = f"the files in {one.data}"
         yield item("data", detail=detail, remove=partial(_remove_data, name), data=True)
+    if kept := ", ".join(filter(has_files, one.stays)):
+        how = "other nodes may use them, or they are the last copy; delete them by hand"
+        yield Item("folders", name, f"the files in {kept}", lambda: None, data=True, blocked=how)
 
 
 def _why_not(one: Service, held: set[str]) -> str:
@@ -274,7 +281,7 @@ def _stop_unit(unit: str) -> None:
 def _stop(name: str) -> None:
     """Stop a service. What shows that it is switched on is undone last."""
     one = SERVICES[name]
-    if one.data:
+    if one.data or one.stays:
         at(FORMER).mkdir(parents=True, exist_ok=True)
         at(f"{FORMER}/{name}").touch()
     for unit in one.units:
@@ -304,7 +311,8 @@ def _remove_data(name: str) -> None:
         if _is("active", unit):
             raise RefusedError(f"{unit} is running, and uses these files")
     empty(one.data)
-    at(f"{FORMER}/{name}").unlink(missing_ok=True)
+    if not one.stays:
+        at(f"{FORMER}/{name}").unlink(missing_ok=True)
 
 
 def _is_on(unit: str) -> bool:

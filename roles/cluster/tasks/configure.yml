@@ -15,8 +15,8 @@
   run_once: true
   vars:
     __cluster_known: >-
-      {{ hostvars | dict2items | selectattr('key', 'in', ansible_play_hosts)
-         | selectattr('value.__cluster_slurped.content', 'defined') | map(attribute='value.__cluster_slurped.content') | list }}
+      {{ ansible_play_hosts | map('extract', hostvars)
+         | selectattr('__cluster_slurped.content', 'defined') | map(attribute='__cluster_slurped.content') | list }}
   no_log: "{{ cluster_secure_logging }}"
 
 - name: Create the configuration's folder

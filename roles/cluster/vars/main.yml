@@ -11,8 +11,8 @@ __cluster_sbd_all: >-
   {{ ansible_play_hosts | map('extract', hostvars) | selectattr('__cluster_sbd_seen.devices', 'defined')
      | map(attribute='__cluster_sbd_seen') | list }}
 __cluster_sbd_runs: >-
-  {{ hostvars | dict2items | selectattr('key', 'in', ansible_play_hosts) | selectattr('value.__cluster_sbd_seen.running', 'defined')
-     | selectattr('value.__cluster_sbd_seen.running') | map(attribute='key') | list }}
+  {{ ansible_play_hosts | map('extract', hostvars) | selectattr('__cluster_sbd_seen.running', 'defined')
+     | selectattr('__cluster_sbd_seen.running') | map(attribute='inventory_hostname') | list }}
 # Seconds until a member surely counts as off: Corosync's token timeout and a new membership, the fence delay, and SBD's msgwait.
 __cluster_sbd_delay: "{{ (cluster_token * 22 / 10000) | round(0, 'ceil') | int + cluster_fence_delay + cluster_sbd_msgwait }}"
 __cluster_watchdog_file: /etc/modules-load.d/b2ct-watchdog.conf

@@ -323,3 +323,14 @@ def test_pacemaker_stops_what_has_left_and_nothing_else(
     done = subprocess.run(argv, env=environment, check=True, capture_output=True, text=True)
     actions = re.findall(r"\* (\w+) +(\S+) +\(", done.stdout.partition("Transition Summary")[2])
     assert actions == [("Stop", "b2ct-unit-b2ct-vm-gateway")]
+
+
+def test_what_may_be_the_last_copy_is_named_until_the_admin_has_deleted_it(node: Pruned) -> None:
+    node.write(KEYS, BLOCK.format("the front-ends of this site"))
+    disk = node.write("/var/lib/one/datastores/0/7/disk.0", "data")
+    assert node.prune() == ["folders:hypervisor"]
+    with pytest.raises(B2ctError, match="delete them by hand"):
+        node.ask(["folders", "hypervisor"])
+    assert disk.exists()
+    shutil.rmtree(disk.parents[1])
+    assert node.prune() == []
