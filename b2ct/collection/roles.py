@@ -19,7 +19,8 @@ from b2ct.suggest import did_you_mean
 
 #: The variables of the inventory that a role may read although no role declares them.
 OF_INVENTORY: Final = frozenset(
-    {"ansible_host", "ansible_port", "ansible_user", "b2ct_fqdn", "b2ct_site", "groups"}
+    {"ansible_connection", "ansible_host", "ansible_port", "ansible_user"}
+    | {"b2ct_fqdn", "b2ct_site", "groups"}
 )
 
 

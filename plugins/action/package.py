@@ -14,7 +14,7 @@ _QUERIES = {
 }
 
 
-class ActionModule(package.ActionModule):  # type: ignore[misc] # Ansible has no types
+class ActionModule(package.ActionModule):
     """Runs ``ansible.builtin.package``, unless all is installed."""
 
     def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
