@@ -54,5 +54,8 @@
           Log in at its console: /var/log/b2ct/network.log says what happened, and the previous
           files are in /var/lib/b2ct/network.
 
-- name: Close the ssh connections from before the change
+# Mitogen fails if it is to close a dead connection. b2ct deploy starts another Ansible for the next stage.
+- name: Close the connections of plain ssh from before the change
   ansible.builtin.meta: reset_connection
+  vars:
+    ansible_connection: "{{ __network_connection }}"
