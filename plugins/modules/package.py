@@ -7,7 +7,7 @@ DOCUMENTATION = r"""
 module: package
 short_description: Installs the packages that are missing
 description:
-  - Like M(ansible.builtin.package), but it first asks dpkg or rpm. They answer at once, whereas apt
+  - Like C(ansible.builtin.package), but it first asks dpkg or rpm. They answer at once, whereas apt
     and dnf read the lists of all repositories.
 version_added: "0.3.0"
 author:

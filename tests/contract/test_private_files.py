@@ -51,7 +51,7 @@ def tree(tmp_path: Path, tracked: list[str]) -> Path:
     folder = tmp_path / "b2ct"
     for name in tracked:
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(ROOT / name, folder / name)
+        shutil.copy(ROOT / name, folder / name, follow_symlinks=False)
     for name in PRIVATE:
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text("secret\n")

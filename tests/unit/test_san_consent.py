@@ -138,11 +138,12 @@ def test_a_disk_in_use_is_not_erased(san: San) -> None:
     consent = told_line(san.refused({}))
     place = san.folder / "mounted"
     place.mkdir()
-    subprocess.run(["mount", "-o", "ro", disk, place], check=True)
-    try:
+    # In a namespace of its own: one that another test creates meanwhile would keep the mount.
+    script = 'mount -o ro "$0" "$1" && echo && read -r _; umount "$1"'
+    argv = ["unshare", "--mount", "sh", "-c", script, disk, place]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as mounted:
+        assert mounted.stdout.readline()
         assert "not erased while a mounted file system uses it" in san.refused(consent)
-    finally:
-        subprocess.run(["umount", place], check=True)
     # As a virtual machine has it.
     with Path(disk).open("rb") as opened:
         machine = subprocess.Popen(["sleep", "1000"], stdin=opened)

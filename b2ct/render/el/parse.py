@@ -213,6 +213,7 @@ def _validate(handler: str, lines: Sequence[str]) -> _Messages:
     """Return (line, message) of every error and warning of pykickstart."""
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
+        warnings.simplefilter("ignore", ResourceWarning)  # of any garbage that is collected now
         parser = _Parser(handler_of(handler), caught)
         try:
             parser.readKickstartFromString("\n".join(lines) + "\n")

@@ -136,7 +136,9 @@ LINES = {
     "drbd": (("volumes:\n", "verify_day: Mon\n  volumes:\n"), {"ha/drbd": PAIR}),
     "pair_pacemaker": (
         ("volumes:\n", "units: [more.service]\n  volumes:\n"),
-        {f"{stage}/pair_pacemaker": PAIR for stage in ("ha", "database", "opennebula")},
+        # The role base stops a unit that has left the pair.
+        {f"{stage}/pair_pacemaker": PAIR for stage in ("ha", "database", "opennebula")}
+        | {"base/base": PAIR},
     ),
     "mariadb": (("keep: 14", "keep: 15"), {"database/mariadb": PAIR}),
     "opennebula_frontend": (
