@@ -70,7 +70,7 @@ def test_exporter_listens_on_the_service_network_only(
 def test_measurements_are_fresh(host: Host, variables: Mapping[str, Any]) -> None:
     """Squid, libvirt, OpenNebula, certificates and backups are measured every minute"""
     assert host.service("b2ct-metrics.timer").is_enabled, "b2ct-metrics.timer is not enabled"
-    age = host.run("expr $(date +%%s) - $(stat --format=%%Y %s)", METRICS)
+    age = host.run("at=$(stat --format=%%Y %s) && echo $(($(date +%%s) - at))", METRICS)
     assert age.rc == 0, f"{METRICS} is missing; systemctl status b2ct-metrics"
     assert int(age.stdout) < 180, f"nothing was measured for {age.stdout.strip()} seconds"
     lines = host.file(METRICS).content_string.splitlines()
