@@ -154,10 +154,10 @@ def test_dumps_are_made(host: Host, variables: Mapping[str, Any]) -> None:
     file = last.stdout.strip()
     if not file:
         # A new site has no dump before its first night.
-        age = host.check_output(f"expr $(date +%s) - $(stat --format=%Y {folder})")
+        age = host.check_output(f"echo $(($(date +%s) - $(stat --format=%Y {folder})))")
         assert int(age) < OLDEST_S, f"{folder} has no dump"
         return
-    age = host.check_output(f"expr $(date +%s) - $(stat --format=%Y {file})")
+    age = host.check_output(f"echo $(($(date +%s) - $(stat --format=%Y {file})))")
     assert int(age) < OLDEST_S, f"the last dump is {int(age) // 3600} hours old: {file}"
     checked = host.run(
         "cd %s && sha256sum --quiet --check %s", folder, f"{file.rpartition('/')[2]}.sha256"

@@ -126,7 +126,7 @@ def test_no_alert_is_raised(host: Host) -> None:
 def test_page_is_served(host: Host, variables: Mapping[str, Any]) -> None:
     """The status page is served, up to date, and lists every node"""
     page = f"{variables['monitoring_page_folder']}/index.html"
-    age = host.run("expr $(date +%%s) - $(stat --format=%%Y %s)", page)
+    age = host.run("at=$(stat --format=%%Y %s) && echo $(($(date +%%s) - at))", page)
     assert age.rc == 0, f"{page} is missing; systemctl status b2ct-status"
     assert int(age.stdout) < 300, f"it was written {age.stdout.strip()} seconds ago"
     address = variables["monitoring_address"]
