@@ -25,7 +25,8 @@ HANDLERS = {
 #: What runs, what the firewall lets in, and what is configured. Keys and times differ in each run,
 #: and so do the services that D-Bus starts for a while, and the temporary file of a killed task.
 STATE = r"""
-systemctl list-unit-files --state=enabled --no-legend | cut -d' ' -f1 | sed 's/^/enabled /'
+enabled=$(systemctl --root=/ list-unit-files --state=enabled --no-legend)  # asks no busy systemd
+echo "$enabled" | cut -d' ' -f1 | sed 's/^/enabled /'
 for unit in $(systemctl list-units --type=service,timer --state=active,failed --plain --no-legend \
     | cut -d' ' -f1 | grep -vE '^(user|polkit|systemd-(hostname|timedate)d|.*-dispatcher)'); do
   echo "$unit" $(systemctl show -p ActiveState -p NeedDaemonReload "$unit")
