@@ -29,7 +29,7 @@ options:
         C(drivers) (both O(im_mad) and O(vm_mad); C(kvm) by default), C(attributes) (as O(template))
         and C(secret_attributes).
       - All are added or changed first. Then the module waits for those, until none has become ready
-        for O(wait_timeout). Hosts that oned cannot monitor are no error, but in RV(problems).
+        for O(wait_timeout). Hosts that oned cannot monitor are only listed in RV(problems).
     type: list
     elements: dict
     version_added: "0.3.0"

@@ -113,5 +113,5 @@ def test_shellcheck_finds_nothing_in_rendered_templates(role: str, tmp_path: Pat
         assert "{%" not in text
         first_line = "" if text.startswith("#!") else "#!/bin/sh\n"
         (tmp_path / f"{number}-{name}").write_text(first_line + text)
-    # A loop over one word is no mistake if the site has only one.
+    # A loop over one word is right if the site has only one.
     shellcheck("--exclude=SC2043", *tmp_path.iterdir())

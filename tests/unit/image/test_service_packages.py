@@ -42,7 +42,7 @@ def test_a_server_gets_the_packages_of_its_own_services(tmp_path: Path) -> None:
 def test_settings_of_the_site_leave_packages_out(tmp_path: Path) -> None:
     without = packages(tmp_path, "control")
     assert not [name for names in without.values() for name in names if "prometheus" in name]
-    assert "stunnel4" not in without[Role.CONTROL], "the database is no cluster"
+    assert "stunnel4" not in without[Role.CONTROL], "only Galera needs it"
     measured = packages(tmp_path, "control", "monitoring: {enabled: true}\n")
     assert {"prometheus", "prometheus-node-exporter"} <= set(measured[Role.CONTROL])
     assert "prometheus-node-exporter" in measured[Role.HYPERVISOR]
