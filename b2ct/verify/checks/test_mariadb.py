@@ -12,6 +12,7 @@ from testinfra.host import Host
 from b2ct.model.paths import MARIADB_DATA
 from b2ct.model.ports import GALERA_PORTS
 from b2ct.verify import clients
+from b2ct.verify.files import age_s
 
 GROUPS = ("database",)
 UNITS = ("mariadb", "garb", "garbd", "b2ct-database-backup")
@@ -152,13 +153,12 @@ def test_dumps_are_made(host: Host, variables: Mapping[str, Any]) -> None:
     dumps = f"{folder}/{variables['mariadb_database']}-daily-*.sql.gz"
     last = host.run(f"ls -1 {dumps} 2>/dev/null | sort | tail -n 1")
     file = last.stdout.strip()
+    age = age_s(host, file or folder, "run b2ct deploy --full")
     if not file:
         # A new site has no dump before its first night.
-        age = host.check_output(f"echo $(($(date +%s) - $(stat --format=%Y {folder})))")
-        assert int(age) < OLDEST_S, f"{folder} has no dump"
+        assert age < OLDEST_S, f"{folder} has no dump"
         return
-    age = host.check_output(f"echo $(($(date +%s) - $(stat --format=%Y {file})))")
-    assert int(age) < OLDEST_S, f"the last dump is {int(age) // 3600} hours old: {file}"
+    assert age < OLDEST_S, f"the last dump is {age // 3600} hours old: {file}"
     checked = host.run(
         "cd %s && sha256sum --quiet --check %s", folder, f"{file.rpartition('/')[2]}.sha256"
     )

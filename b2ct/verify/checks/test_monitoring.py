@@ -11,6 +11,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.paths import CONFIGURATION
+from b2ct.verify.files import age_s
 
 GROUPS = ("all",)
 UNITS = ("prometheus-node-exporter", "b2ct-metrics", "prometheus", "b2ct-status")
@@ -70,9 +71,8 @@ def test_exporter_listens_on_the_service_network_only(
 def test_measurements_are_fresh(host: Host, variables: Mapping[str, Any]) -> None:
     """Squid, libvirt, OpenNebula, certificates and backups are measured every minute"""
     assert host.service("b2ct-metrics.timer").is_enabled, "b2ct-metrics.timer is not enabled"
-    age = host.run("at=$(stat --format=%%Y %s) && echo $(($(date +%%s) - at))", METRICS)
-    assert age.rc == 0, f"{METRICS} is missing; systemctl status b2ct-metrics"
-    assert int(age.stdout) < 180, f"nothing was measured for {age.stdout.strip()} seconds"
+    age = age_s(host, METRICS, "systemctl status b2ct-metrics")
+    assert age < 180, f"nothing was measured for {age} seconds"
     lines = host.file(METRICS).content_string.splitlines()
     failed = [one for one in lines if one.startswith("b2ct_collector_success{") and one[-1] == "0"]
     assert not failed, f"not measurable: {', '.join(failed)}; journalctl -u b2ct-metrics"
@@ -126,9 +126,8 @@ def test_no_alert_is_raised(host: Host) -> None:
 def test_page_is_served(host: Host, variables: Mapping[str, Any]) -> None:
     """The status page is served, up to date, and lists every node"""
     page = f"{variables['monitoring_page_folder']}/index.html"
-    age = host.run("at=$(stat --format=%%Y %s) && echo $(($(date +%%s) - at))", page)
-    assert age.rc == 0, f"{page} is missing; systemctl status b2ct-status"
-    assert int(age.stdout) < 300, f"it was written {age.stdout.strip()} seconds ago"
+    age = age_s(host, page, "systemctl status b2ct-status")
+    assert age < 300, f"it was written {age} seconds ago"
     address = variables["monitoring_address"]
     name = f"[{address}]" if ":" in address else address
     scheme = "https" if variables.get("monitoring_page_certificate") else "http"
