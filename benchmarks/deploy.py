@@ -4,8 +4,9 @@
 
 The hosts are containers with systemd, and share the cores of this machine with the controller.
 The first table is of the scenario `site`: a control node, two hypervisors and a cache. The second
-is of a control node with the given numbers of Debian 12 hypervisors. The time to create the
-containers is not included. Give an option without a value to leave its part out.
+is of a control node with the given numbers of Debian 12 hypervisors, which have Debian's packages
+already, as after an installation from a system image. The time to create the containers is not
+included. Give an option without a value to leave its part out.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import yaml
@@ -28,6 +29,7 @@ import yaml
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from b2ct.deploy.playbook import FORKS  # noqa: E402 - needs the path
 from tests.containers import images, usage  # noqa: E402 - needs the path
 from tests.containers.places import SCENARIOS  # noqa: E402 - needs the path
 from tests.containers.runner import environment_of, images_of  # noqa: E402 - needs the path
@@ -37,6 +39,20 @@ from tests.opennebula import which  # noqa: E402 - needs the path
 FIRST, FULL = "`b2ct deploy`, first run", "`b2ct deploy --full`, nothing to change"
 #: Scenarios start a program for each address of their packages. Real sites have plain values.
 _LOOKUP = re.compile(r"\{\{ lookup\([^)]*tests\.opennebula\.which (\w+)'\) \}\}")
+
+#: Without it, fifty hosts would keep the controller from the cores for an hour, with apt.
+images.ALL["installed"] = replace(
+    images.ALL["debian12"],
+    name="installed",
+    packages=(
+        *("chrony", "ipset", "iptables", "libvirt-daemon-system", "nftables", "openssl"),
+        *("gpg", "qemu-system-x86", "unattended-upgrades"),
+    ),
+)
+_INSTALLED = {
+    "test_image": "installed",
+    "test_commands": [": >/etc/apt/sources.list", "rm -rf /var/lib/apt/lists/*_*"],
+}
 
 
 @dataclass(frozen=True)
@@ -98,7 +114,7 @@ class Site:
 @contextmanager
 def site(hypervisors: int = 0) -> Iterator[Site]:
     """Start the containers of the scenario `site`, or its control node with some hypervisors."""
-    releases = images_of("site")
+    releases = images_of("site") + ["installed"] * bool(hypervisors)
     images.ensure(releases)
     session = Session(f"bench-{os.getpid()}")
     try:
@@ -111,7 +127,7 @@ def site(hypervisors: int = 0) -> Iterator[Site]:
         environment = {
             **environment_of(releases, session),
             "ANSIBLE_CONFIG": str(SCENARIOS / "ansible.cfg"),
-            "ANSIBLE_FORKS": "25",  # b2ct's own default, which the scenarios lower
+            "ANSIBLE_FORKS": str(FORKS),  # the scenarios lower it
             "MOLECULE_PROJECT_DIRECTORY": str(ROOT),
         }
         (session.folder / "molecule").mkdir(exist_ok=True)
@@ -134,7 +150,7 @@ def _grow(folder: Path, hypervisors: int) -> None:
             "roles": ["hypervisor"],
             "addresses": {"service": f"10.89.0.{100 + number}"},
         }
-        (folder / f"host_vars/node{number}.yml").write_text(variables)
+        (folder / f"host_vars/node{number}.yml").write_text(variables + yaml.safe_dump(_INSTALLED))
     (folder / "site.yml").write_text(yaml.safe_dump(text, sort_keys=False))
 
 

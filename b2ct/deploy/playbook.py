@@ -29,7 +29,8 @@ from b2ct.redact import Redactor
 #: How long a playbook may take to end after Ctrl-C, in seconds.
 _PATIENCE_S: Final = 15.0
 _CHUNK: Final = 1 << 16
-_FORKS: Final = 25
+#: Three rounds for 51 hosts. Each fork takes about 25 MB.
+FORKS: Final = 17
 #: How many playbooks one Ansible takes: more than there are stages.
 _PLAYBOOKS: Final = 32
 #: With -P, Python does not take another b2ct from the current folder.
@@ -184,7 +185,7 @@ def _environment(events: int, call: Call) -> Mapping[str, str]:
     kept.pop("ANSIBLE_FORCE_COLOR", None)
     kept |= ansible_locale()
     for setting, variable, value in (
-        ("DEFAULT_FORKS", "ANSIBLE_FORKS", str(_FORKS)),
+        ("DEFAULT_FORKS", "ANSIBLE_FORKS", str(FORKS)),
         ("DEFAULT_GATHERING", "ANSIBLE_GATHERING", "smart"),
         ("ANSIBLE_PIPELINING", "ANSIBLE_PIPELINING", "true"),
     ):
