@@ -5,8 +5,10 @@ The first argument is a folder with ``unfinished.json``; the others are Ansible'
 
 import json
 import sys
+import time
 from importlib import import_module
 from pathlib import Path
+from types import SimpleNamespace
 
 from b2ct.deploy import catch_up
 from b2ct.gc_tuning import collect_rarely
@@ -24,10 +26,10 @@ if __name__ == "__main__":
     command = import_module("ansible.cli.playbook")
     for name in _IMPORTED_ONCE:
         import_module(name)
-    constants = import_module("ansible.constants")
-    # It would look for results a thousand times a second. No variable of the environment sets this.
-    interval = max(constants.DEFAULT_INTERNAL_POLL_INTERVAL, 0.01)
-    constants.set_constant("DEFAULT_INTERNAL_POLL_INTERVAL", interval)
+    # It would look for results a thousand times a second, and for a free fork ten times as often:
+    # that takes a whole core if there are more hosts than forks.
+    patient = vars(time) | {"sleep": lambda seconds: time.sleep(max(seconds, 0.01))}
+    vars(import_module("ansible.plugins.strategy"))["time"] = SimpleNamespace(**patient)
     if unfinished := json.loads(Path(sys.argv[1], "unfinished.json").read_text()):
         catch_up.install(unfinished)
     command.main(["ansible-playbook", *sys.argv[2:]])

@@ -1,0 +1,45 @@
+"""b2ct's ansible-playbook does not spin while it waits."""
+
+import os
+import re
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.waiting import until
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("hosts", ["one,", "one,two,"], ids=["for a result", "for a fork"])
+def test_it_wakes_rarely_while_it_waits(tmp_path, hosts):
+    (tmp_path / "unfinished.json").write_text("{}")
+    (tmp_path / "wait.yml").write_text(
+        "- hosts: all\n  gather_facts: false\n  tasks:\n"
+        f"    - raw: cd {tmp_path}; touch runs; until test -e end; do sleep 0.1; done\n"
+    )
+    argv = [sys.executable, "-m", "b2ct.deploy.start_ansible", tmp_path, tmp_path / "wait.yml"]
+    with subprocess.Popen(
+        [*argv, "-i", hosts, "--forks=1", "--connection=local"],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        env=os.environ | {"ANSIBLE_STRATEGY": "linear"},
+    ) as ansible:
+
+        def sleeps():
+            status = Path(f"/proc/{ansible.pid}/status").read_text()
+            return int(re.findall(r"\nvoluntary_ctxt_switches:\s+(\d+)", status)[0])
+
+        try:
+            until("the task runs", (tmp_path / "runs").exists)
+            begun, before = time.monotonic(), sleeps()
+            time.sleep(1)
+            # A slower machine only lowers it.
+            rate = (sleeps() - before) / (time.monotonic() - begun)
+        finally:
+            (tmp_path / "end").touch()
+    assert ansible.returncode == 0
+    assert rate < 300
