@@ -9,7 +9,7 @@ from b2ct.model import RELEASES, Hardware, Node, Release, Site, merged_hardware
 from b2ct.yaml_path import YamlPath
 
 #: Keys of ``hardware`` that a node can override.
-_OWN = frozenset({"bonds", "attach", "disk", "volumes"})
+_OWN = frozenset({"bonds", "attach", "disk", "disks", "volumes"})
 
 
 @dataclass(frozen=True)
@@ -51,6 +51,8 @@ class Setup:
         value = getattr(self.own, section)
         if not rest or value is None:
             return True
+        if section == "disks" and len(rest) > 1 and (disk := value.get(rest[0])):
+            return rest[1] in disk.model_fields_set
         return rest[0] in (value.model_fields_set if section == "disk" else value)
 
 

@@ -23,9 +23,11 @@ from b2ct.model.storage import (
     Disk,
     DiskRule,
     DiskType,
+    Drive,
     Erase,
     FileSystem,
     Volume,
+    VolumeGroup,
     VolumePurpose,
 )
 from b2ct.model.types import Role, format_size
@@ -47,6 +49,7 @@ __all__ = [
     "Disk",
     "DiskRule",
     "DiskType",
+    "Drive",
     "Erase",
     "Family",
     "FenceDevice",
@@ -82,6 +85,7 @@ __all__ = [
     "Site",
     "SquidFlavour",
     "Volume",
+    "VolumeGroup",
     "VolumePurpose",
     "as_addresses",
     "format_size",

@@ -11,7 +11,7 @@ from pydantic import BeforeValidator, Field
 from b2ct.model.addresses import Address4OrDhcp, Address6OrAuto, AnyAddress, bare_address
 from b2ct.model.fencing import FenceDevice
 from b2ct.model.releases import ReleaseId
-from b2ct.model.storage import Disk, Volume
+from b2ct.model.storage import Disk, DiskName, Volume, VolumeGroup, volume_groups
 from b2ct.model.types import DeviceName, Mac, Model, Role, SectionName, VolumeName, matching
 
 
@@ -81,6 +81,12 @@ def _left_out(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
     return None if value == "none" else value
 
 
+def _disk_left_out(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    if value is None:
+        raise ValueError("is empty; select a disk, or write none to leave out the hardware's")
+    return _left_out(value)
+
+
 class _Machine(Model):
     """What ``hardware`` and ``nodes`` have in common."""
 
@@ -91,7 +97,7 @@ class _Machine(Model):
     attach: dict[SectionName, Attachment] = Field(
         default_factory=dict, description="How each network is reached, by network name"
     )
-    disk: Disk | None = Field(None, description="The disk to install on")
+    disk: Disk | None = Field(None, description="The disk or mirror to install on")
     fence: tuple[FenceDevice, ...] = Field(
         (), description="How others switch the machine off: levels, tried in order"
     )
@@ -100,14 +106,33 @@ class _Machine(Model):
 class Hardware(_Machine):
     """What identical machines share; a node can override any of it."""
 
-    volumes: dict[VolumeName, Volume] = Field(
-        default_factory=dict, description="Logical volumes on the disk, by name"
+    disks: dict[DiskName, Disk] = Field(
+        default_factory=dict, description="Further disks or RAIDs, by name; each is a volume group"
     )
+    volumes: dict[VolumeName, Volume] = Field(
+        default_factory=dict, description="Logical volumes on the disks, by name"
+    )
+
+    @property
+    def groups(self) -> tuple[VolumeGroup, ...]:
+        """The volume groups, the system's first."""
+        return volume_groups(self.disk, self.disks, self.volumes)
 
 
 class Node(_Machine):
     """One machine."""
 
+    disks: dict[
+        DiskName,
+        Annotated[
+            Disk | None,
+            BeforeValidator(_disk_left_out, json_schema_input_type=Disk | Literal["none"]),
+        ],
+    ] = Field(
+        default_factory=dict,
+        description="Further disks besides those of its hardware, by name; one of the same name"
+        " changes the hardware's, and none removes it",
+    )
     volumes: dict[
         VolumeName,
         Annotated[

@@ -15,7 +15,7 @@ from b2ct.model.network import Network, Purpose
 from b2ct.model.node import Addresses, Attachment, Bond, Hardware, Node
 from b2ct.model.releases import Family, Release
 from b2ct.model.site import Site
-from b2ct.model.storage import Disk, Volume
+from b2ct.model.storage import SELECTORS, Disk, Volume, VolumeGroup, group_name, volume_groups
 from b2ct.model.types import Role
 
 _DEFAULT_ROUTE_ORDER = (Purpose.PUBLIC, Purpose.SERVICE, Purpose.PRIVATE)
@@ -95,10 +95,25 @@ class ResolvedNode:
     volumes: Mapping[str, Volume]
     fence: tuple[ResolvedDevice, ...] = ()
     trunks: Mapping[str, int] = field(default_factory=dict)
+    disks: Mapping[str, Disk] = field(default_factory=dict)
 
     def cards_of(self, device: str) -> tuple[str, ...]:
         """Return the network cards of a device: the members of a bond, or the card itself."""
         return self.bonds[device].members if device in self.bonds else (device,)
+
+    @property
+    def groups(self) -> tuple[VolumeGroup, ...]:
+        """The volume groups, the system's first."""
+        return volume_groups(self.disk, self.disks, self.volumes)
+
+    @property
+    def several_disks(self) -> bool:
+        """Whether the node is installed on more than one disk."""
+        return bool(self.disks) or (self.disk is not None and self.disk.raid is not None)
+
+    def group_of(self, volume: str) -> str:
+        """Return the name of the volume group that holds a volume."""
+        return group_name(self.volumes[volume].disk)
 
     @property
     def kept(self) -> tuple[str, ...]:
@@ -185,27 +200,36 @@ def merged_hardware(site: Site, node: Node) -> Hardware:
     """Return a node's hardware: its description, with what the node itself sets on top."""
     base = (site.hardware.get(node.hardware) if node.hardware else None) or Hardware()
     volumes = {**base.volumes, **node.volumes}
+    disks = {
+        **base.disks,
+        **{key: own and _merged_disk(base.disks.get(key), own) for key, own in node.disks.items()},
+    }
     return Hardware.model_construct(
         nics=tuple(dict.fromkeys((*base.nics, *node.nics, *node.macs))),
         bonds={**base.bonds, **node.bonds},
         attach={**base.attach, **node.attach},
         disk=_merged_disk(base.disk, node.disk),
+        disks={key: disk for key, disk in disks.items() if disk is not None},
         volumes={name: volume for name, volume in volumes.items() if volume is not None},
         fence=node.fence or base.fence,
     )
 
 
 def _merged_disk(base: Disk | None, own: Disk | None) -> Disk | None:
-    """A node that names its own drive keeps the size and the consent of its hardware.
+    """A node that names its own drive keeps the size, RAID level and consent of its hardware.
 
     A selector of its own replaces the hardware's; none of its own keeps it.
     """
     if base is None or own is None:
         return own or base
-    selectors = {"by_id", "by_path", "serial", "rule", "device"}
-    kept = {"size", "erase", "consent_to_unstable_name"} - own.model_fields_set
+    selectors = {*SELECTORS, "members"}
+    kept = {"size", "erase", "consent_to_unstable_name", "raid"}
     if not own.model_fields_set & selectors:
         kept |= selectors
+    single = "raid" in own.model_fields_set and own.raid is None
+    if not single and not own.model_fields_set & (selectors - {"rule"}):
+        kept.add("count")
+    kept -= own.model_fields_set
     return own.model_copy(update={key: getattr(base, key) for key in kept})
 
 
@@ -230,6 +254,7 @@ def resolve(site: Site, name: str, node: Node) -> ResolvedNode:
             if network_name in site.networks
         ),
         disk=hardware.disk,
+        disks=hardware.disks,
         volumes=hardware.volumes,
         fence=resolved_devices(name, hardware.fence),
         trunks=_trunks(site, hardware) if Role.HYPERVISOR in node.roles else {},

@@ -1,21 +1,59 @@
-"""The install disk and the logical volumes on it."""
+"""The disks of a machine, alone or as RAID, and the logical volumes on them."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from dataclasses import dataclass
 from enum import StrEnum
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Final, Literal
 
 from pydantic import BeforeValidator, Field
 
-from b2ct.model.types import Model, MountPoint, Size, SizeText, matching, parse_size
+from b2ct.model.paths import VOLUME_GROUP
+from b2ct.model.types import NOT_A_BOOLEAN, Model, MountPoint, Size, SizeText, matching, parse_size
+
+#: The keys that select one disk.
+SELECTORS: Final = ("by_id", "by_path", "serial", "rule", "device")
+#: The levels of software RAID, each with the fewest disks that the installers accept for it.
+LEAST_MEMBERS: Final = {0: 2, 1: 2, 5: 3, 6: 4, 10: 4}
+#: Short enough for the 32 bytes that an array has for its name.
+DiskName = Annotated[
+    str,
+    matching(
+        r"^[a-z][a-z0-9_]{0,19}$",
+        "a name such as data: small letters, digits and _, 20 at most, a letter first",
+    ),
+]
 
 _UDEV_NAME = matching(
     r"^[A-Za-z0-9][A-Za-z0-9_.:+@=-]*$", "the name alone, as ls shows it, without /dev/disk/…"
 )
 
 
+def _one_disk(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    if isinstance(value, list):
+        raise ValueError(
+            "this key names one disk, not a list; for a mirror write raid: 1 and members: with one"
+            " entry for each disk, such as members: [{by_path: A}, {by_path: B}]"
+        )
+    return value
+
+
+def _level(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    if value == "none":
+        return None
+    if str(value) not in map(str, LEAST_MEMBERS):
+        raise ValueError(
+            f"{value!r} is not a level of RAID; write 1 for a mirror, or 0, 5, 6, 10 or none"
+        )
+    return int(value)
+
+
+_ONE_DISK = BeforeValidator(_one_disk)
+
+
 class Erase(StrEnum):
-    """What may be erased on the install disk without asking."""
+    """What may be erased on a disk without asking."""
 
     BLANK = "blank"  #: nothing: the disk must carry no partition table and no signature
     OWN = "b2ct"  #: an installation that b2ct made for this very site
@@ -32,20 +70,20 @@ class DiskType(StrEnum):
 
 
 class DiskRule(Model):
-    """A rule that must match exactly one fixed disk; otherwise the installer refuses."""
+    """A rule that must match exactly one fixed disk, or as many as ``count`` says."""
 
     type: DiskType = Field(DiskType.ANY, description="What kind of drive matches")
     min_size: Size | None = Field(None, description="Smallest size that matches")
     max_size: Size | None = Field(None, description="Largest size that matches")
 
 
-class Disk(Model):
-    """The disk to install on, chosen by exactly one stable selector."""
+class Drive(Model):
+    """One disk, chosen by exactly one stable selector."""
 
-    by_id: Annotated[str, _UDEV_NAME] | None = Field(
+    by_id: Annotated[str, _UDEV_NAME, _ONE_DISK] | None = Field(
         None, description="Name below /dev/disk/by-id, such as wwn-0x5000c500a1b2c3d4"
     )
-    by_path: Annotated[str, _UDEV_NAME] | None = Field(
+    by_path: Annotated[str, _UDEV_NAME, _ONE_DISK] | None = Field(
         None, description="Name below /dev/disk/by-path, such as pci-0000:3b:00.0-scsi-0:2:0:0"
     )
     serial: (
@@ -56,24 +94,60 @@ class Disk(Model):
                 "the drive's serial number as lsblk -do +SERIAL prints it",
                 64,
             ),
+            _ONE_DISK,
         ]
         | None
     ) = Field(None, description="Serial number of the drive")
     rule: DiskRule | None = Field(None, description="Type and size that only one disk has")
     device: (
-        Annotated[str, matching(r"^[a-z][a-z0-9]*$", "a kernel name such as sda, without /dev/")]
+        Annotated[
+            str,
+            matching(r"^[a-z][a-z0-9]*$", "a kernel name such as sda, without /dev/"),
+            _ONE_DISK,
+        ]
         | None
-    ) = Field(None, description="Kernel name such as sda; needs the consent below")
+    ) = Field(None, description="Kernel name such as sda; needs consent_to_unstable_name")
+
+
+class Disk(Drive):
+    """One disk, or several as a software RAID, with a volume group on it."""
+
+    raid: Annotated[
+        Literal[0, 1, 5, 6, 10] | None,
+        BeforeValidator(_level, json_schema_input_type=Literal[0, 1, 5, 6, 10] | Literal["none"]),
+    ] = Field(
+        None,
+        description="Level of the software RAID; the system can be on 1, a mirror. At a node, none"
+        " replaces the hardware's level",
+    )
+    members: tuple[Drive, ...] = Field((), description="The disks of the RAID, a selector for each")
+    count: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] | None = Field(
+        None, description="Instead of members: how many disks the rule must match"
+    )
     consent_to_unstable_name: bool = Field(
         False, description="Kernel names change between boots; true accepts the risk"
     )
-    size: Size | None = Field(None, description="Size of the disk, to check the volumes against")
+    size: Size | None = Field(
+        None,
+        description="Size of the disk, or of the smallest member, to check the volumes against",
+    )
     erase: Erase = Field(
         Erase.BLANK,
         description="What may be erased without asking: blank: nothing, the disk must carry no"
         " partition table and no signature; b2ct: an installation of this very site; anything:"
         " whatever is found",
     )
+
+    @property
+    def drives(self) -> tuple[Drive, ...]:
+        """A selector for each disk; a rule is there as often as it must match."""
+        return self.members or (self,) * (self.count or 1)
+
+    def usable(self, each: int) -> int:
+        """Return the space for data if each disk has ``each``."""
+        number = len(self.drives)
+        halves = {None: 2, 0: 2 * number, 1: 2, 5: 2 * number - 2, 6: 2 * number - 4, 10: number}
+        return each * halves[self.raid] // 2
 
 
 class VolumePurpose(StrEnum):
@@ -98,8 +172,33 @@ def size_or_rest(value: Any) -> Any:  # noqa: ANN401 - raw YAML scalar
     return value if value == "rest" else parse_size(value)
 
 
+def _disk_name(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    if isinstance(value, dict | list):
+        raise ValueError(
+            "a volume names its disk, and does not select it; move the selector beside volumes:,"
+            " as disks: {data: {by_path: …}}, and write disk: data here"
+        )
+    return value
+
+
+def _option_list(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    if isinstance(value, str):
+        options = ", ".join(option.strip() for option in value.split(","))
+        raise ValueError(f"mount options are a list; write options: [{options}]")
+    return value
+
+
+_MountOption = Annotated[
+    str,
+    matching(
+        r"^[A-Za-z][A-Za-z0-9_.:=/+-]*$",
+        "one mount option such as noatime or logbsize=256k, without commas or blanks",
+    ),
+]
+
+
 class Volume(Model):
-    """One logical volume of the install disk's volume group."""
+    """One logical volume."""
 
     purpose: VolumePurpose = Field(
         VolumePurpose.SYSTEM,
@@ -112,8 +211,58 @@ class Volume(Model):
     ] = Field(description="Such as 40GiB, or rest for what is left")
     mount: MountPoint | None = Field(None, description="Mount point; none for swap and drbd")
     filesystem: FileSystem | None = Field(None, description="The release's own default if empty")
+    options: Annotated[tuple[_MountOption, ...], BeforeValidator(_option_list)] = Field(
+        (), description="Mount options, such as noatime or nodev"
+    )
+    disk: Annotated[DiskName, BeforeValidator(_disk_name)] | None = Field(
+        None, description="The entry of disks that it lies on; the system's disk if empty"
+    )
     keep: bool = Field(
         False,
-        description="Keeps its data when the server is installed again, which only keys with a"
-        " system image can do",
+        description="Keeps its data when the server is installed again. Keys with a system image"
+        " can keep any volume, Enterprise Linux only all volumes of a further disk",
+    )
+
+
+@dataclass(frozen=True)
+class VolumeGroup:
+    """A disk or RAID with its volumes. ``key`` is its entry of ``disks``, None for the system's.
+
+    ``disk`` is None where the site file names none: on an unknown machine.
+    """
+
+    key: str | None
+    disk: Disk | None
+    volumes: Mapping[str, Volume]
+
+    @property
+    def name(self) -> str:
+        """The name of the volume group in LVM, and of its array."""
+        return group_name(self.key)
+
+    @property
+    def raid(self) -> int | None:
+        """The level of its RAID; None on a single disk."""
+        return self.disk.raid if self.disk else None
+
+    @property
+    def kept(self) -> tuple[str, ...]:
+        """The names of the volumes that keep their data when the node is installed again."""
+        return tuple(name for name, volume in self.volumes.items() if volume.keep)
+
+
+def group_name(key: str | None) -> str:
+    """Return the name of the volume group on an entry of ``disks``, or on the system's disk."""
+    return f"{VOLUME_GROUP}_{key}" if key else VOLUME_GROUP
+
+
+def volume_groups(
+    disk: Disk | None, disks: Mapping[str, Disk], volumes: Mapping[str, Volume]
+) -> tuple[VolumeGroup, ...]:
+    """Return the volume groups of a machine, the system's first."""
+    return tuple(
+        VolumeGroup(
+            key, one, {name: volume for name, volume in volumes.items() if volume.disk == key}
+        )
+        for key, one in ((None, disk), *disks.items())
     )

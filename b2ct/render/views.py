@@ -18,6 +18,7 @@ from b2ct.model import (
     Role,
     Site,
     Volume,
+    VolumeGroup,
     VolumePurpose,
 )
 from b2ct.model.interfaces import name_servers
@@ -49,6 +50,11 @@ class UnknownMachine:
     mtu: int
     subnet: IPv4Network | None
     name: str = "@{hostname}"
+
+    @property
+    def groups(self) -> tuple[VolumeGroup, ...]:
+        """Its only volume group: the dialog chooses one disk."""
+        return (VolumeGroup(None, None, self.volumes),)
 
 
 @dataclass(frozen=True)
@@ -212,7 +218,7 @@ def _unknown_machine(site: Site, release: Release, kind: Kind, *, vlans: bool) -
         kind=kind,
         roles=(Role.CONTROL,) if kind is Kind.CONTROL else (Role.HYPERVISOR,),
         release=release,
-        volumes=model.volumes if model else _PLAIN_VOLUMES,
+        volumes=model.groups[0].volumes if model else _PLAIN_VOLUMES,
         rule=selector(model) if model and model.disk and model.disk.rule else None,
         vlan=vlan if vlans else None,
         mtu=network.mtu,
