@@ -14,7 +14,7 @@ SELECTORS: Final = ("by_id", "by_path", "serial", "rule", "device")
 _PARTITION: Final = re.compile(r"(?:[shv]d[a-z]+\d+|xvd[a-z]+\d+|(?:nvme\d+n\d+|mmcblk\d+)p\d+)")
 _WHOLE: Final = re.compile(r"(?:[shv]d[a-z]+|xvd[a-z]+|nvme\d+n\d+|mmcblk\d+)")
 #: Names below /dev/disk/by-id of devices on top of disks.
-_UPON_DISKS: Final = ("dm-", "lvm-", "md-")
+_UPON_DISKS: Final = ("dm-", "lvm-")
 
 
 def selectors(report: Report) -> None:
@@ -70,6 +70,13 @@ def _names(report: Report, setup: Setup, disk: Disk) -> None:
                 path,
                 f"{disk.by_id!r} is a USB device, like the install key",
                 "name the fixed disk of the machine",
+            )
+        elif disk.by_id.startswith("md-"):
+            report.problem(
+                path,
+                f"{disk.by_id!r} is not a disk, but a RAID of the firmware or of an older system",
+                "b2ct does not install on such an array: delete it (in the firmware's setup, if it"
+                " was made there), and name its disks with raid: 1 and members:",
             )
         elif disk.by_id.startswith(_UPON_DISKS):
             report.problem(

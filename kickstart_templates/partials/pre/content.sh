@@ -123,6 +123,45 @@ refuse_second_group() {
     done
 }
 
+# The UUIDs of the software RAIDs of which the disk NAME has a part, in $arrays.
+find_arrays() {
+    arrays=''
+    find_partitions "$1"
+    for part_path in "$1" $partitions; do
+        array=$(blkid "$R/dev/${part_path##*/}" 2>/dev/null |
+            sed -n '/ TYPE="linux_raid_member"/s/.* UUID="\([^"]*\)".*/\1/p')
+        arrays="$arrays${array:+ $array}"
+    done
+}
+
+# warn_of_old_mirror COMMAND DISK...: these disks are erased. Say with COMMAND which others share an array with them.
+warn_of_old_mirror() {
+    warn_with=$1
+    shift
+    erased_arrays=''
+    erased_paths=''
+    for erased_disk; do
+        find_arrays "$erased_disk"
+        erased_arrays=$erased_arrays$arrays
+        find_same_disk "$erased_disk"
+        erased_paths="$erased_paths $same_disk"
+    done
+    [ -n "$erased_arrays" ] || return 0
+    for other_disk in $disks; do
+        has_word "$erased_paths" "$other_disk" && continue
+        find_arrays "$other_disk"
+        for array in $arrays; do
+            has_word "$erased_arrays" "$array" || continue
+            read_disk "$other_disk"
+            "$warn_with" "WARNING: $other_disk ($d_model, serial $d_serial) has another part of the old software RAID on $*."
+            "$warn_with" "It is not erased, and the firmware may start the old system from it. Take $other_disk out, or erase it"
+            "$warn_with" 'afterwards (mdadm --stop --scan, then wipefs --all on its partitions and on the disk).'
+            break
+        done
+    done
+    read_disk "$chosen_disk"
+}
+
 # Stop the installation unless site.yml allows erasing the chosen disk of a known node.
 guard_disk() {
     refuse_second_group
@@ -131,12 +170,16 @@ guard_disk() {
     refuse_kept
     case $DISK_ERASE/$content in
     */blank) return 0 ;;
-    b2ct/own | anything/own)
+    b2ct/own | anything/*)
         guard_against_repetition
+        warn_of_old_mirror announce "$chosen_disk"
         return 0
         ;;
-    anything/*) return 0 ;;
     esac
+    kernel_argument b2ct.reinstall
+    [ "$same_medium" = no ] || [ "$value" = 1 ] ||
+        stop "This medium has already installed $NODE on disk $chosen_disk." 'Remove the medium and restart the machine.' \
+            "(To install it again, you need a medium that may erase the disk: this one has  erase: $DISK_ERASE.)"
     advice='Change erase: and build the medium again, or empty the disk yourself.'
     [ -z "${to_keep-}" ] ||
         advice="Change erase: and build the medium again. No value erases volumes with keep: true: $to_keep."

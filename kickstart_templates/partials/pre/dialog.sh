@@ -46,7 +46,7 @@ choose_role() {
 }
 
 choose_host_name() {
-    read -r _ card_mac <"$W/cards" || card_mac=00:00:00:00:00:00
+    read -r _ card_mac <"$W/fixed" || read -r _ card_mac <"$W/cards" || card_mac=00:00:00:00:00:00
     host_name=$kind-$(printf '%s' "$card_mac" | cut -d: -f4-6 | sed 's/://g')
     has_word "$ASK" hostname || return 0
     host_default=$host_name
@@ -88,13 +88,20 @@ find_eligible() {
         list_of_disks
         size_text $((DISK_NEED_MIB * 1048576))
         stop "No disk of this machine is suitable; $readable_size are needed." \
-            "It has:${disk_lines:- none}"
+            "It has:${disk_lines:- none}" ${disk_advice:+"$disk_advice"}
     fi
     doubt='Several disks are possible'
-    [ -n "$own_disks" ] || doubt='Other machines may be using every disk of this machine'
+    [ -n "$own_disks" ] || doubt='Each disk of this machine is removable or may be used by other machines'
     for suggested in "$rule_hits" "$own_disks"; do
         case $suggested in '' | *' '*) ;; *) suggested_disk=$suggested ;; esac
     done
+}
+
+risk_text() {
+    case $d_risk in
+    Other*) printf 'OTHER MACHINES MAY USE IT: %s' "$d_shared" ;;
+    *) printf '%s: %s' "$d_risk" "$d_shared" ;;
+    esac
 }
 
 choose_disk() {
@@ -107,7 +114,7 @@ choose_disk() {
             disk_number=$((disk_number + 1))
             read_disk "$candidate"
             examine_disk "$candidate"
-            [ -z "$d_shared" ] || content_text="$content_text [OTHER MACHINES MAY USE IT: $d_shared]"
+            [ -z "$d_shared" ] || content_text="$content_text [$(risk_text)]"
             set -- "$@" "$candidate: $d_model, serial $d_serial, $d_size; on it: $content_text"
             [ "$candidate" != "$suggested_disk" ] || disk_default=$disk_number
         done
@@ -150,7 +157,9 @@ last_screen() {
     fi
     tell "    model $d_model, serial $d_serial, $d_size"
     tell "    on it now: $content_text"
-    [ -z "$d_shared" ] || tell "    OTHER MACHINES MAY USE IT: $d_shared"
+    [ -z "$d_shared" ] || tell "    $(risk_text)"
+    [ "$same_medium" = no ] || tell '    This medium has already installed it. To start that system, remove the medium and restart.'
+    warn_of_old_mirror tell "$chosen_disk"
     tell '================================================================'
     if [ "$content" = blank ] && [ -z "$d_shared" ]; then
         flush_input

@@ -132,9 +132,11 @@ find_same_disk() {
     done <"$W/wwids"
 }
 
-# Why other machines may be using the disk NAME, in $d_shared; empty if it is this machine's own.
+# Why the disk NAME may not be this machine's own, in $d_shared, and what it may be instead, in $d_risk.
+# Only a person, by_id or serial chooses such a disk.
 find_sharing() {
     d_shared=''
+    d_risk='Other machines may be using it'
     find_same_disk "$1"
     case $same_disk in *' '*) d_shared="it is seen on several paths, $same_disk" ;; esac
     # The kernel has a handler for disks of storage arrays with two controllers.
@@ -153,10 +155,14 @@ find_sharing() {
     */session[0-9]*) d_shared='it is seen over iSCSI' ;;
     */expander-*) d_shared='it is seen over a SAS expander' ;;
     esac
+    # So do the volumes of some RAID controllers (aacraid).
+    read_value "$R/sys/block/$1/removable"
+    [ "$value$d_shared" != 1 ] || { d_shared='it calls itself removable' && d_risk='It may be a card or a cartridge'; }
 }
 
 # read_disk NAME: sets d_bytes, d_size, d_type, d_model, d_serials, d_serial, d_refusal (why it
-# can never be installed on; empty if it can) and d_shared (see above). `list_disks` comes first.
+# can never be installed on; empty if it can), d_remedy (for that, if there is one), d_fixed (no: it is
+# not a disk of the server at all) and d_shared (see above). `list_disks` comes first.
 read_disk() {
     read_value "$R/sys/block/$1/size"
     d_bytes=$((${value:-0} * 512))
@@ -186,20 +192,36 @@ read_disk() {
     d_serial=${d_serial:-unknown}
     find_sharing "$1"
     d_refusal=''
-    read_value "$R/sys/block/$1/removable"
-    [ "$value" != 1 ] || d_refusal='it is removable'
-    case $(readlink -f "$R/sys/block/$1") in */usb[0-9]*) d_refusal='it is a USB device' ;; esac
+    d_remedy=''
+    d_fixed=yes
+    case $(readlink -f "$R/sys/block/$1") in */usb[0-9]*) d_refusal='it is a USB device' d_fixed=no ;; esac
     read_value "$R/sys/block/$1/ro"
     [ "$value" != 1 ] || d_refusal='it is read-only'
-    [ "$d_bytes" -gt 0 ] || d_refusal='no medium is inserted'
+    [ "$d_bytes" -gt 0 ] || d_refusal='no medium is inserted' d_fixed=no
     for wwid in $wwids; do
         shared_by_site "$wwid"
         [ -z "$shared_place" ] || d_refusal="other machines use it, site.yml lists it in $shared_place"
     done
     for path_name in $same_disk; do
-        has_word "$medium_disks" "$path_name" && d_refusal='this installer runs from it'
+        has_word "$medium_disks" "$path_name" && d_refusal='this installer runs from it' d_fixed=no
     done
-    :
+    [ -n "$d_refusal" ] || find_firmware_raid "$1"
+}
+
+# Refuse the disk NAME if it is a member of Intel's VROC or RST, of DDF or the like, active or not. The firmware
+# would start from either member, or copy the other one over the new system.
+find_firmware_raid() {
+    file_system_text "$R/dev/$1"
+    case ${fs_text%% *} in
+    linux_raid_member) ;;
+    *_raid_member)
+        d_refusal="it belongs to a RAID of the firmware (${fs_text%%_raid_member*})"
+        d_remedy='b2ct installs neither on such an array nor on a member, whatever erase: says.
+    Delete the array in the setup of the firmware: its data are lost. If the setup shows none, run
+    mdadm --stop --scan  and then  wipefs --all  on each member, in a rescue system.
+    For a mirror, write  raid: 1  under disk: in site.yml.'
+        ;;
+    esac
 }
 
 # All disks of the machine, in $disks; a disk on several paths is listed once, by its first path. (Virtual
@@ -223,15 +245,40 @@ list_disks() {
     done
 }
 
-# A line about each disk for the message of `stop`, in $disk_lines.
+# For the message of `stop`: a line about each disk, in $disk_lines, and in $disk_advice what to do if no
+# change of site.yml can help.
 list_of_disks() {
     disk_lines=''
+    disk_advice=''
+    fixed_seen=no
+    usable_seen=no
     for listed in $disks; do
         read_disk "$listed"
+        [ "$d_fixed" = no ] || fixed_seen=yes
+        [ -n "$d_refusal" ] || usable_seen=yes
+        disk_advice=${d_remedy:-$disk_advice}
         [ -z "$d_refusal" ] || d_shared=''
         disk_lines="$disk_lines
         $listed: $d_type, $d_model, serial $d_serial, $d_size${d_refusal:+ - never: $d_refusal}"
         disk_lines="$disk_lines${d_shared:+ - only if by_id or serial names it: $d_shared}"
+    done
+    [ "$usable_seen" = no ] || disk_advice=''
+    [ "$fixed_seen" = yes ] || explain_no_disk
+}
+
+explain_no_disk() {
+    disk_advice='The installer sees no fixed disk. Usually one of these is the cause:
+    - The controller has no RAID volume yet: create one in its setup, or set the disks to JBOD.
+    - The mode of the controller is RAID or VMD: choose AHCI, or switch VMD off, in the firmware.
+    - This release has no driver for the controller: choose another release.'
+    for pci_path in "$R"/sys/bus/pci/devices/*; do
+        read_value "$pci_path/class"
+        case $value in 0x01*) [ ! -e "$pci_path/driver" ] || continue ;; *) continue ;; esac
+        read_value "$pci_path/vendor"
+        pci_vendor=${value#0x}
+        read_value "$pci_path/device"
+        disk_advice="$disk_advice
+    Disk controller without a driver: ${pci_path##*/} ($pci_vendor:${value#0x})"
     done
 }
 
@@ -266,6 +313,11 @@ select_disk() {
         [ "$DISK_MAX" -eq 0 ] || selector_text="$selector_text, at most $readable_size"
         for candidate in $disks; do
             read_disk "$candidate"
+            # The rule may mean the array: then it must not take another disk in its place.
+            if [ -n "$d_remedy" ] && [ -z "$d_shared" ] && disk_has_type_and_size; then
+                hits=$candidate
+                break
+            fi
             disk_fits_rule && hits="$hits${hits:+ }$candidate"
         done
         ;;
@@ -274,7 +326,7 @@ select_disk() {
     '')
         list_of_disks
         stop "The install disk of $NODE was not found: $selector_text." "This machine has:$disk_lines" \
-            'Correct disk: of this node in site.yml and build the medium again.'
+            "${disk_advice:-Correct disk: of this node in site.yml and build the medium again.}"
         ;;
     *' '*)
         list_of_disks
@@ -286,13 +338,13 @@ select_disk() {
     read_disk "$chosen_disk"
     [ -z "$d_refusal" ] || stop "The disk of $NODE, $selector_text, is $chosen_disk: $d_refusal." \
         "It is $d_model, serial $d_serial, $d_size." \
-        'b2ct never installs on such a disk. Name another one in site.yml.'
+        "${d_remedy:-b2ct never installs on such a disk. Name another one in site.yml.}"
     case $DISK_KIND/$d_shared in
     by_id/* | serial/* | */) ;;
     *)
         stop "The disk of $NODE, $selector_text, is $chosen_disk: $d_shared." \
             "It is $d_model, serial $d_serial, $d_size." \
-            'Other machines may be using it. If only this node uses it, name exactly this disk in' \
+            "$d_risk. If only this node uses it, name exactly this disk in" \
             'site.yml with by_id or serial, and build the medium again.'
         ;;
     esac
@@ -302,7 +354,10 @@ select_disk() {
 # Whether the disk that read_disk has read matches the rule. A rule never selects a disk that other
 # machines may be using.
 disk_fits_rule() {
-    [ -z "$d_refusal" ] && [ -z "$d_shared" ] || return 1
+    [ -z "$d_refusal" ] && [ -z "$d_shared" ] && disk_has_type_and_size
+}
+
+disk_has_type_and_size() {
     [ "$DISK_TYPE" = any ] || [ "$DISK_TYPE" = "$d_type" ] || return 1
     [ "$d_bytes" -ge "$DISK_MIN" ] || return 1
     [ "$DISK_MAX" -eq 0 ] || [ "$d_bytes" -le "$DISK_MAX" ]

@@ -3,10 +3,11 @@
 prepare_known() {
     kind=$NODE_KIND
     announce "this machine is $NODE of site $SITE"
-    select_disk
-    guard_disk
+    # The cards come first: a machine that only has the serial number of this node is recorded there.
     # shellcheck disable=SC2086 # one word a card
     resolve_cards $NODE_CARDS
+    select_disk
+    guard_disk
     fill_in_machine
     node_files "$NODE"
     check_fragments

@@ -79,30 +79,40 @@ probe_address() {
     log "probe of $1 on $2: $probe"
 }
 
+# Whether the card NAME can be the default. The USB card of a management board always has a link, but only to the board.
+is_usual_card() {
+    [ ! -s "$W/fixed" ] || grep "^$1 " "$W/fixed" >/dev/null
+}
+
 raise_cards() {
     while read -r card_name _; do
         ip link set dev "$card_name" up >/dev/null 2>&1
     done <"$W/cards"
     for _ in 1 2 3 4 5; do
-        grep -qs 1 "$R"/sys/class/net/*/carrier && return 0
+        while read -r card_name _; do
+            is_usual_card "$card_name" && grep -qs 1 "$R/sys/class/net/$card_name/carrier" && return 0
+        done <"$W/cards"
         sleep 1
     done
 }
 
 choose_card() {
     raise_cards
-    card_default=1
+    card_default=''
     card_number=0
     set --
     while read -r card_name card_mac; do
         card_number=$((card_number + 1))
         read_value "$R/sys/class/net/$card_name/carrier"
         card_link='no link'
-        if [ "$value" = 1 ]; then
-            [ "$card_link_seen" = yes ] || card_default=$card_number
+        [ "$value" != 1 ] || card_link='link up'
+        if ! is_usual_card "$card_name"; then
+            card_link="$card_link, not a fixed Ethernet card"
+        elif [ "$value" = 1 ] && [ "$card_link_seen" = no ]; then
+            card_default=$card_number
             card_link_seen=yes
-            card_link='link up'
         fi
+        ! is_usual_card "$card_name" || card_default=${card_default:-$card_number}
         set -- "$@" "$card_name, MAC $card_mac, $card_link"
     done <"$W/cards"
     [ $# -gt 0 ] || stop 'The installer found no network card in this machine.'

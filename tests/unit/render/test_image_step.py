@@ -83,7 +83,8 @@ def test_a_known_server_is_installed(machine, installer):
         "the mark goes last"
     )
     assert "--addtag b2ct-site-example" in calls
-    assert "sda" not in calls and digest(machine.root / "dev/sda") == before
+    assert not re.search("^(?!blkid).*sda", calls, re.MULTILINE)
+    assert digest(machine.root / "dev/sda") == before
     target = machine.root / "target"
     assert (target / "etc/os-release").read_text() == "ID=debian\n"
     assert (target / "etc/hostname").read_text() == "node1\n"

@@ -194,7 +194,7 @@ class TestUnknownMachine:
         machine.start(brisk(self.site(raw, EL)), shell)
         talk.hears("1) sda: ", "[OTHER MACHINES MAY USE IT: it is seen over a SAS expander]",
                    "Number [none]: ",
-                   "Other machines may be using every disk of this machine, and nobody chose one.",
+                   "removable or may be used by other machines, and nobody chose one.",
                    "Press Enter to leave the installer.")  # fmt: skip
         talk.console.send("\n")
         assert machine.finish() == 1
@@ -205,7 +205,7 @@ class TestUnknownMachine:
         machine.disk("sda", 900, bus=EXPANDER)
         machine.start(brisk(self.site(raw, EL)))
         talk.hears(
-            "every disk of this machine, and install.ask does not allow asking which one to use."
+            "by other machines, and install.ask does not allow asking which one to use."
         )
 
     def test_nobody_answers_debian(self, machine, talk, raw):
@@ -216,7 +216,7 @@ class TestUnknownMachine:
         installer.act("early")
         machine.disk("sda", 900, bus=EXPANDER)
         installer.start("disk")
-        talk.hears("Other machines may be using every disk", "Press Enter to leave the installer.")
+        talk.hears("may be used by other machines", "Press Enter to leave the installer.")
         talk.console.send("\n")
         assert machine.finish() == 1
         assert installer.given() is None
