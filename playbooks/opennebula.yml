@@ -45,6 +45,16 @@
     - role: b2ct.cloud.opennebula_node
       tags: [opennebula_node]
 
+- name: Connect the hypervisors to Ceph
+  hosts: ceph_client
+  become: true
+  gather_subset: [min]
+  module_defaults: {ansible.builtin.apt: {install_recommends: false}}
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.ceph_client
+      tags: [ceph_client]
+
 - name: Create the site's objects in OpenNebula
   hosts: control
   become: true

@@ -12,7 +12,7 @@
 - name: Set up bonds, VLANs, bridges and addresses
   ansible.builtin.import_playbook: network.yml
 
-- name: Let hypervisors fence each other and share the disks of a SAN
+- name: Set up shared storage and the fencing of hypervisors
   ansible.builtin.import_playbook: storage.yml
 
 - name: Make the control nodes a failover pair with replicated volumes

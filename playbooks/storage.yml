@@ -58,3 +58,13 @@
     - role: b2ct.cloud.san
       when: cluster_silent | default([]) | length == 0
       tags: [san]
+
+- name: Mount the folders of NFS servers
+  hosts: nfs_client
+  become: true
+  gather_facts: false
+  module_defaults: {ansible.builtin.apt: {install_recommends: false}}
+  tags: [storage]
+  roles:
+    - role: b2ct.cloud.nfs_client
+      tags: [nfs_client]

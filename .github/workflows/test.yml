@@ -56,6 +56,7 @@ jobs:
         scenario:
           - base
           - batch
+          - ceph_client
           - cluster
           - cvmfs_client
           - galera

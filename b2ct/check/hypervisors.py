@@ -8,27 +8,26 @@ from b2ct.check.report import Report, short_list
 from b2ct.check.setups import setups
 from b2ct.model import Family, Role
 from b2ct.model.cloud import DatastoreType
-from b2ct.model.datastore_folders import location, volumes_elsewhere
+from b2ct.model.datastore_folders import linked_volume, location, volumes_elsewhere
 
 _CLOUD: Final = "opennebula"
 _PAGE: Final = "docs/reference/hypervisors.md"
 
 
 def datastore_volumes(report: Report) -> None:
-    """A volume for datastores is mounted where OpenNebula writes them."""
+    """A volume for datastores is mounted where OpenNebula writes them, or can be linked there."""
     site = report.site
-    place = location(site)
+    place, cloud = location(site), set(site.with_role(Role.CONTROL, Role.HYPERVISOR))
     for setup in setups(site):
-        roles = {role for name in setup.nodes for role in site.nodes[name].roles}
-        if roles.isdisjoint({Role.CONTROL, Role.HYPERVISOR}):
-            continue
-        for name, mount in volumes_elsewhere(site, setup.hardware.volumes).items():
+        unlinked = (name for name in setup.nodes if name in cloud and not linked_volume(site, name))
+        node = next(unlinked, None)
+        for name, mount in volumes_elsewhere(site, node).items() if node else ():
             report.note(
                 setup.path("volumes", name, "mount"),
-                f"OpenNebula keeps images and disks in {place}, so it does not use the volume at"
+                f"OpenNebula has other storage for {place}, so it does not use the volume at"
                 f" {mount}",
-                f"mount it at {place}; on an installed node, link to it (see {_PAGE}, A volume"
-                " that is mounted elsewhere)",
+                f"mount it at {place}/ID, with the ID of a datastore; on an installed node, link"
+                f" to it (see {_PAGE}, A volume that is mounted elsewhere)",
                 depends_on=[*setup.depends_on("volumes"), (_CLOUD, "settings")],
             )
 

@@ -1,4 +1,4 @@
-"""Test that the machines of a datastore with a shared transfer driver really share its folder."""
+"""Test that the machines of a datastore with a shared transfer driver really share its storage."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ hosts = [
 ]
 print(json.dumps([
     {{
+        "id": one.findtext("ID"),
         "name": one.findtext("NAME"),
         "folder": one.findtext("BASE_PATH"),
         "driver": one.findtext("TM_MAD"),
@@ -46,6 +47,12 @@ test -O "$1/$2" || { echo "sees oneadmin's file as one of $(stat -c '%U (%u)' "$
 test -w "$1" -a -w "$1/$2" || echo "does not let oneadmin write there"
 """
 _REMOVE: Final = 'rm -f "$1/$2"; test "$3" != made || rmdir "$1"'
+
+#: What the LVM drivers do: they run LVM through sudo, and write to a volume without it.
+_LVM: Final = """
+sudo -n vgdisplay "$1" >/dev/null 2>&1 || echo "does not show oneadmin the volume group $1"
+id -Gn 2>/dev/null | grep -qw disk || echo "does not have oneadmin in the group disk"
+"""
 
 
 @dataclass(frozen=True)
@@ -101,4 +108,26 @@ def problems(hosts: RemoteHosts, store: SharedDatastore) -> list[str]:
         f"{where}: {name} {'cannot be asked: ' if done.code else ''}{done.reason}"
         for name, done in read.items()
         if done.code or done.text
+    ]
+
+
+def volume_groups(datastores: Sequence[Mapping[str, Any]]) -> dict[str, list[str]]:
+    """Return the volume groups that OpenNebula's LVM drivers look for, each with its hosts."""
+    return {
+        f"vg-one-{one['id']}": one["hosts"]
+        for one in datastores
+        if one["driver"] in (("fs_lvm", "fs_lvm_ssh") if one["system"] else ("lvm",))
+        and one["hosts"]
+    }
+
+
+def lvm_problems(hosts: RemoteHosts, group: str, names: Sequence[str]) -> list[str]:
+    """Return why oneadmin cannot use a volume group on the hosts that ``hosts`` can ask."""
+    command = shlex.join(["runuser", "-u", "oneadmin", "--", "sh", "-c", _LVM, "sh", group])
+    asked = hosts.run_each({name: command for name in names if name in hosts.connections})
+    return [
+        f"{name} {'cannot be asked: ' if done.code else ''}{line}"
+        for name, done in asked.items()
+        if done.code or done.text
+        for line in done.reason.splitlines()
     ]

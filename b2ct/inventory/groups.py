@@ -11,6 +11,7 @@ from typing import Final
 from b2ct.inventory.roles.batch import batch_members
 from b2ct.inventory.roles.cluster import cluster_members, sbd_members
 from b2ct.inventory.roles.mariadb import database_members
+from b2ct.inventory.roles.storage_clients import ceph_members, nfs_members
 from b2ct.inventory.roles.vm_network import members as vm_network_members
 from b2ct.model import RELEASES, HaEngine, Role, Site
 from b2ct.model.lvs_resolved import lvs_members
@@ -57,6 +58,8 @@ _MEMBERS: Final[Mapping[str, Callable[[Site], tuple[str, ...]]]] = {
     "cluster": cluster_members,
     "sbd": sbd_members,
     **{name: functools.partial(_service_members, name) for name in SERVICES},
+    "nfs_client": nfs_members,
+    "ceph_client": ceph_members,
     "lvs": lvs_members,
     "vm_network": vm_network_members,
 }
@@ -96,7 +99,7 @@ def groups(site: Site) -> tuple[Group, ...]:
     ``pair_pacemaker``; ``cluster`` are the hypervisors that fence each other, ``sbd`` those that do
     it through shared disks, ``san`` those that share disks, ``lvs`` directors and servers of
     service addresses, ``vm_network`` the nodes that the network with ``nat`` connects. ``batch`` is
-    the node of the Slurm controller.
+    the node of the Slurm controller. ``nfs_client`` and ``ceph_client`` use storage servers.
     """
     # An old name stands beside today's group, not within it: then the group_vars of today's win.
     old_names = renamed(Kind.GROUP).items()

@@ -61,6 +61,13 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
     # The management boards and disk arrays have their own rules for the length.
     "vault_fence_passwords": SecretRule("the boards that switch the machines off"),
     "vault_san_chap_password": SecretRule("the portals of the SAN"),
+    "vault_ceph_key": SecretRule(
+        "the user of Ceph",
+        1,
+        r"\A(?!A[A-Za-z0-9+/]{37,}={0,2}\Z)",
+        "is not a key of Ceph",
+        "give what 'ceph auth get-key client.USER' prints",
+    ),
     "vault_tls_key_opennebula": SecretRule(
         "the certificate of the web interface",
         1,

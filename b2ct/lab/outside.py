@@ -9,6 +9,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from b2ct.model import ResolvedNode, Role, Site
+from b2ct.model.datastores import ceph_datastores
 
 #: Stands for a server that a driver cannot do without. No name server resolves it (RFC 2606).
 _NOWHERE: Final = "is-not-in-the-lab.invalid"
@@ -24,8 +25,18 @@ _SLURM: Final = re.compile(
 def cut_off(site: Site, data: dict[str, Any], guests: Collection[str]) -> tuple[str, ...]:
     """Change the data of a site file so that it names no such server, and return the places."""
     places = []
+    for name, mount in site.nfs.items():
+        if not _is_inside(site, mount.server, guests):
+            del data["nfs"][name]
+            places.append(f"nfs.{name}")
+    of_ceph = {}
+    if site.ceph and not all(_is_inside(site, one, guests) for one in site.ceph.monitors):
+        # The datastores stay, for the images and templates that name them.
+        of_ceph = ceph_datastores(site)
+        del data["ceph"]
+        places.append("ceph")
     for name, store in site.opennebula.datastores.items():
-        attributes = _datastore(site, store.attributes, guests)
+        attributes = _datastore(site, of_ceph.get(name, store.attributes), guests)
         if attributes != store.attributes:
             stores = data["opennebula"]["datastores"]
             stores[name] = stores[name] | {"attributes": attributes}

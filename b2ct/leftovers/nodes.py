@@ -21,7 +21,7 @@ from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 
 #: Each of them imports only those before it.
-_FILES: Final = ("node", "accounts", "services", "search")
+_FILES: Final = ("node", "accounts", "services", "storage", "search")
 _PROGRAM: Final = """
 import json, sys, types
 files, request = json.loads(sys.argv[1])
@@ -67,6 +67,8 @@ def command(target: Target, fleet: Fleet, remove: list[str] | None = None) -> st
         "group_names": target.groups,
         "nodes": fleet.groups["all"],
         "ansible_user": target.connection.user,
+        "nfs_paths": [one["path"] for one in target.variables.get("nfs_client_mounts", ())],
+        "ceph_secret": target.variables.get("ceph_client_libvirt_uuid", ""),
     }
     for name in _NAMED.keys() & target.variables.keys():
         site[name] = [*(one["name"] for one in target.variables[name]), *_NAMED[name]]

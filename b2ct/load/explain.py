@@ -177,6 +177,8 @@ def _options(context: Mapping[str, Any]) -> list[str]:
 def _meant(word: str, known: list[str]) -> str:
     if set(known) == {*ReleaseId}:
         return release_hint(word)
+    if word.startswith("nfs") and "xfs" in known:
+        return "a volume is on the node's own disk: list NFS mounts in the section nfs"
     return did_you_mean(word, known, at_most=14)
 
 

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from pathlib import PurePosixPath
 from typing import Final
 
-from b2ct.model import Site, Volume, VolumePurpose
+from b2ct.model import Role, Site, VolumePurpose
+from b2ct.model.once import once
 from b2ct.model.paths import DATASTORES
 from b2ct.model.san import SanDriver
 
@@ -19,34 +20,81 @@ def location(site: Site) -> str:
     return str(PurePosixPath(str(site.opennebula.settings.get("DATASTORE_LOCATION", DATASTORES))))
 
 
-def volumes_elsewhere(site: Site, volumes: Mapping[str, Volume]) -> dict[str, str]:
-    """Return the mount points of the volumes for datastores that OpenNebula does not write to."""
-    place = PurePosixPath(location(site))
-    mounts = {name: volume.mount for name, volume in volumes.items() if volume.mount}
-    holder = max(filter(place.is_relative_to, mounts.values()), key=len, default="")
+def inside(path: str, folder: str) -> bool:
+    """Return whether a path is a folder, or below it."""
+    return PurePosixPath(path).is_relative_to(folder)
+
+
+def nested(one: str, other: str) -> bool:
+    """Return whether one of two folders holds the other."""
+    return inside(one, other) or inside(other, one)
+
+
+@once
+def nfs_mounts(site: Site) -> Mapping[str, Mapping[str, str]]:
+    """Return the mount points of the section ``nfs``, by node and by the name of the entry."""
+    found: dict[str, dict[str, str]] = {name: {} for name in site.nodes}
+    for name, one in site.nfs.items():
+        for node in one.nodes or site.with_role(Role.CONTROL, Role.HYPERVISOR):
+            found.get(node, {})[name] = one.mount or location(site)
+    return found
+
+
+def gfs2_mounts(site: Site, name: str) -> list[str]:
+    """Return the mount point of the SAN's file system, if a node has it."""
+    if site.san and site.san.driver is SanDriver.GFS2 and name in site.cluster_nodes:
+        return [site.san.filesystem.mount]
+    return []
+
+
+def replicated_mounts(site: Site, name: str) -> list[str]:
+    """Return the mount points that a node has while it is the active one of the failover pair."""
+    return (
+        [one.mount for one in site.ha.volumes.values()] if site.ha and name in site.ha_nodes else []
+    )
+
+
+def volumes_elsewhere(site: Site, name: str) -> dict[str, str]:
+    """Return the mount points of a node's volumes for datastores outside OpenNebula's folder."""
+    place, volumes = location(site), site.resolved[name].volumes
+    mounts = {key: volume.mount for key, volume in volumes.items() if volume.mount}
+    holder = max((one for one in mounts.values() if inside(place, one)), key=len, default="")
     return {
-        name: mount
-        for name, mount in mounts.items()
-        if volumes[name].purpose is VolumePurpose.DATASTORE
+        key: mount
+        for key, mount in mounts.items()
+        if volumes[key].purpose is VolumePurpose.DATASTORE
         and mount != holder
-        and not PurePosixPath(mount).is_relative_to(place)
+        and not inside(mount, place)
     }
+
+
+def linked_volume(site: Site, name: str) -> str | None:
+    """Return the mount point of the volume to which a node's folder of datastores is a link.
+
+    None unless that volume is the only storage that the node has for datastores.
+    """
+    place, volumes = location(site), site.resolved[name].volumes.values()
+    elsewhere = list(volumes_elsewhere(site, name).values())
+    if len(elsewhere) != 1 or sum(one.purpose is VolumePurpose.DATASTORE for one in volumes) > 1:
+        return None
+    shared = [*nfs_mounts(site)[name].values(), *gfs2_mounts(site, name)]
+    taken = any(nested(one, place) for one in (*shared, *replicated_mounts(site, name)))
+    below = any(one.mount and inside(one.mount, place) for one in volumes)
+    return None if taken or below else elsewhere[0]
 
 
 def folders(site: Site, name: str) -> list[str]:
     """Return the folders of a node that hold nothing but datastores, or are meant for them."""
     place = location(site)
     mounts = [
-        PurePosixPath(volume.mount)
+        volume.mount
         for volume in site.resolved[name].volumes.values()
         if volume.mount and volume.purpose is VolumePurpose.DATASTORE
     ]
-    if site.san and site.san.driver is SanDriver.GFS2 and name in site.cluster_nodes:
-        mounts.append(PurePosixPath(site.san.filesystem.mount))
     others = [
-        str(mount)
-        for mount in mounts
-        if mount.is_relative_to(place)
-        or not (str(mount) in {"/", "/srv"} or any(map(mount.is_relative_to, _OF_SYSTEM)))
+        mount
+        for mount in (*mounts, *gfs2_mounts(site, name))
+        if inside(mount, place)
+        or not (mount in {"/", "/srv"} or any(inside(mount, one) for one in _OF_SYSTEM))
     ]
     return list(dict.fromkeys([place, *others]))

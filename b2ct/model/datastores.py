@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
+from b2ct.model.ceph import CONFIGURATION, OWN_ACCESS
 from b2ct.model.cloud import CloudDatastore, DatastoreType
 from b2ct.model.site import Site
+from b2ct.model.types import Role
 
 #: What oned creates at its first start (its DatastorePool).
 BUILT_IN: Final = {
@@ -28,7 +30,8 @@ class Datastore:
     """A datastore as a first deployment makes it.
 
     ``keeps_tm_mad``: nothing in site.yml decides the transfer driver, so an existing datastore
-    keeps its own. ``section`` is what site.yml says; it is empty for an unlisted built-in one.
+    keeps its own. ``section`` is what site.yml says, with the attributes that follow from the
+    section ``ceph``; it is empty for an unlisted built-in one.
     """
 
     type: DatastoreType
@@ -58,6 +61,8 @@ def _resolved(site: Site, name: str, section: CloudDatastore) -> Datastore:
     tm_mad = section.tm_mad or (ds_mad if ds_mad in PAIRED_DRIVERS else None)
     if kind is DatastoreType.BACKUP:
         tm_mad = NO_DRIVER
+    if derived := ceph_datastores(site).get(name):
+        section = section.model_copy(update={"attributes": derived})
     return Datastore(
         type=kind,
         ds_mad=ds_mad,
@@ -66,6 +71,27 @@ def _resolved(site: Site, name: str, section: CloudDatastore) -> Datastore:
         clusters=(DEFAULT_CLUSTER,) if section.clusters is None else section.clusters,
         section=section,
     )
+
+
+def ceph_datastores(site: Site) -> dict[str, dict[str, Any]]:
+    """Return all attributes of the datastores that use the cluster of the section ``ceph``."""
+    if site.ceph is None:
+        return {}
+    derived = {
+        "DISK_TYPE": "RBD",
+        "POOL_NAME": site.ceph.pool,
+        "BRIDGE_LIST": " ".join(site.with_role(Role.HYPERVISOR)),
+        "CEPH_HOST": " ".join(site.ceph.monitors),
+        "CEPH_USER": site.ceph.user,
+        "CEPH_SECRET": site.ceph.secret,
+        "CEPH_CONF": CONFIGURATION,
+    }
+    return {
+        name: derived | section.attributes
+        for name, section in site.opennebula.datastores.items()
+        if (section.tm_mad or section.ds_mad) == "ceph"
+        and section.attributes.keys().isdisjoint(OWN_ACCESS)
+    }
 
 
 def system_drivers(site: Site, store: Datastore) -> tuple[str, ...]:

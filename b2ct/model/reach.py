@@ -79,6 +79,10 @@ def equipment(site: Site) -> Iterator[Endpoint]:
                 yield endpoint(f"fence device of {name}", host)
     for portal in site.san.iscsi.portals if site.san and site.san.iscsi else ():
         yield endpoint("iSCSI portal", portal, _ISCSI_PORT)
+    for name, mount in site.nfs.items():
+        yield endpoint(f"NFS server of {name}", mount.server, NFS_PORT)
+    for monitor in site.ceph.monitors if site.ceph else ():
+        yield endpoint("monitor of Ceph", monitor, _CEPH_PORT)
     for name, store in site.opennebula.datastores.items():
         for key, port in _STORAGE.items():
             for host in str(store.attributes.get(key, "")).split():

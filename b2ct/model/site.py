@@ -11,6 +11,7 @@ from pydantic import Field
 
 from b2ct.model.batch import Batch
 from b2ct.model.cache import Belle2, Cvmfs, Squid
+from b2ct.model.ceph import Ceph
 from b2ct.model.cluster import Cluster, Sbd, SbdTimes, sbd_times
 from b2ct.model.database import DatabaseMode, MariaDb
 from b2ct.model.general import General
@@ -19,6 +20,7 @@ from b2ct.model.install import Install, OpenNebula
 from b2ct.model.lvs import Lvs
 from b2ct.model.monitoring import Monitoring
 from b2ct.model.network import Network, Purpose
+from b2ct.model.nfs import NfsMount
 from b2ct.model.node import Hardware, Node
 from b2ct.model.releases import RELEASES, Release, ReleaseId
 from b2ct.model.rocci import Rocci
@@ -63,6 +65,12 @@ class Site(Model):
         None, description="The hypervisors as a cluster with fencing; none if absent"
     )
     san: San | None = Field(None, description="Disks that the hypervisors share; none if absent")
+    nfs: dict[SectionName, NfsMount] = Field(
+        default_factory=dict, description="Folders of NFS servers that nodes mount, by name"
+    )
+    ceph: Ceph | None = Field(
+        None, description="An existing Ceph cluster for datastores; none if absent"
+    )
     ha: Ha | None = Field(None, description="The control nodes as a failover pair; none without it")
     lvs: Lvs | None = Field(
         None, description="Load balancing over several nodes (LVS); none without it"

@@ -110,9 +110,13 @@ def folder_steps(run: Run, folders: Mapping[str, str]) -> Iterator[Step]:
         return
     listed = run("semanage", "fcontext", "-l", "-n", "-C")[1]
     own = {words[0]: words[-1] for words in map(str.split, listed.splitlines()) if words}
-    for folder, label in folders.items():
-        # Labels belong to the path without links.
-        path = os.path.realpath(folder)
+    # Labels belong to the path without links. A link needs one, too: programs must read it.
+    paths = {
+        str(path): label
+        for folder, label in folders.items()
+        for path in (Path(folder).resolve(), Path(folder).parent.resolve() / Path(folder).name)
+    }
+    for path, label in paths.items():
         pattern = re.sub(r"[.+]", r"\\\g<0>", path) + "(/.*)?"
         if f":{label}:" in own.get(pattern, ""):
             yield from path_steps(run, [path])

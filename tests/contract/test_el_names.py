@@ -33,6 +33,7 @@ HOLDS_PACKAGES = re.compile(r"(packages|tools|ping)$")
 #: Repositories besides the distribution's own: the role writes the repository's file, or the site
 #: names it in install.repositories.
 OWN_REPOSITORIES = {
+    "ceph_client": {"Ceph"},
     "cvmfs_client": {"CernVM"},
     "drbd": {"ELRepo"},
     "monitoring": {"EPEL"},

@@ -25,6 +25,7 @@ IN_THE_LAB = {
     "pair_heartbeat": ("test_ha", "ha2", "ha"),
     "pair_pacemaker": ("test_ha", "ha2p", "ha"),
     "san": ("test_san", "san3", "storage"),
+    "nfs_client": ("test_nfs", "nfs2", "storage"),
     "lvs": ("test_lvs", "lvs4", "lvs"),
 }
 #: Without this variable, a role only removes what it once set up.

@@ -23,7 +23,7 @@ def variable(name: str, folder: Path) -> object:
 
 
 @pytest.mark.parametrize(
-    ("mount", "used", "more"),
+    ("mount", "direct", "more"),
     [
         ("/var/lib/one", True, None),
         ("/var", True, None),
@@ -35,13 +35,21 @@ def variable(name: str, folder: Path) -> object:
         ("/home", False, None),
     ],
 )
-def test_a_volume_that_opennebula_does_not_use_is_reported(
-    tmp_path: Path, mount: str, used: bool, more: str | None
+def test_a_volume_for_datastores_is_used_wherever_it_is_mounted(
+    tmp_path: Path, mount: str, direct: bool, more: str | None
 ) -> None:
-    found = about("does not use the volume", tmp_path, BASE.replace(VOLUME, f"mount: {mount}}}"))
-    assert len(found) == (0 if used else 1)
-    assert all("hardware.box.volumes.images.mount" in note and mount in note for note in found)
+    assert about("not use the volume", tmp_path, BASE.replace(VOLUME, f"mount: {mount}}}")) == []
+    assert variable("datastore_volume", tmp_path) == (None if direct else mount)
     assert variable("datastore_folders", tmp_path) == (more and ["/var/lib/one/datastores", more])
+    front = inventory(load_site(tmp_path)).host_variables["control1"]
+    assert front.get("opennebula_frontend_datastore_volume") == (None if direct else mount)
+
+
+def test_a_second_volume_that_opennebula_does_not_use_is_reported(tmp_path: Path) -> None:
+    second = "\n      more: {purpose: datastore, size: 50GiB, mount: /mnt/more}"
+    (note,) = about("does not use the volume", tmp_path, BASE.replace(VOLUME, VOLUME + second))
+    assert "hardware.box.volumes.more.mount" in note
+    assert variable("datastore_volume", tmp_path) is None
 
 
 def test_the_datastores_can_be_moved_to_the_volume(tmp_path: Path) -> None:

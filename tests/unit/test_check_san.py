@@ -19,7 +19,7 @@ san:
     disk1: {wwid: "3600508b400105e210000900000490000"}
     disk2: {wwid: "3600508b400105e2100009000004a0000"}
 """
-STORE = "opennebula:\n  datastores:\n    shared: {type: image, ds_mad: fs, tm_mad: qcow2}\n"
+STORE = "opennebula:\n  datastores:\n    system: {tm_mad: qcow2}\n"
 #: The small site with a second hypervisor, fencing for all, and a SAN without fault.
 GOOD = (
     BASE.replace("    volumes:\n", FENCE + "    volumes:\n")
@@ -341,7 +341,7 @@ def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
         ),
         (
             "tm_mad: qcow2",
-            "tm_mad: local",
+            "tm_mad: dummy",
             "san.driver: no datastore of OpenNebula has the transfer driver shared or qcow2, so its"
             " virtual machines do not use the SAN; add one under opennebula.datastores"
             " (docs/explanation/shared-storage.md)",
@@ -405,3 +405,11 @@ def test_levels_of_a_node(tmp_path: Path) -> None:
     assert second["options"] == {"ip": "pdu1"}
     # What hardware says holds for each of its machines.
     assert hosts["node1"]["b2ct_fence"][0]["options"]["ip"] == "bmc-node1.example.org"
+
+
+def test_a_driver_that_would_delete_disks_on_the_shared_file_system_gets_a_note(
+    tmp_path: Path,
+) -> None:
+    text = GOOD.replace("system: {tm_mad: qcow2}", "own: {type: system, tm_mad: qcow2}")
+    (found,) = notes(tmp_path, text)
+    assert "share /var/lib/one/datastores/0, so the driver 'local' would delete the disks" in found

@@ -285,6 +285,10 @@ def test_a_hypervisor_labels_its_datastores_for_good_and_allows_nfs_if_it_has_so
     assert machine.module(**arguments) == []
     machine.run("restorecon", "-R", str(volume))
     assert machine.label(volume / "disk.0") == IMAGE_LABEL
+    # QEMU must read the link, too.
+    assert os.getxattr(link, "security.selinux", follow_symlinks=False).startswith(
+        IMAGE_LABEL.encode()
+    )
     assert machine.run("getsebool", "virt_use_nfs").split()[-1] == state
 
 

@@ -33,6 +33,7 @@ from b2ct.inventory.roles import (
     pair,
     precheck,
     rocci,
+    storage_clients,
     tls,
     vm_network,
 )
@@ -78,6 +79,7 @@ PARTS: Final = (
     Part(base.host_variables, site_variables=base.site_variables),
     Part(network.host_variables, site_variables=network.site_variables),
     Part(cluster.host_variables, cluster.ports),
+    Part(storage_clients.host_variables),
     Part(tls.host_variables, tls.ports, site_variables=tls.site_variables),
     Part(fence.host_variables),
     Part(pair.host_variables, pair.ports),

@@ -6,7 +6,7 @@ from typing import Any
 
 from b2ct.inventory.shared import shared_list
 from b2ct.model import OpenNebulaDatabase, ResolvedNode, Role, Site
-from b2ct.model.datastore_folders import folders
+from b2ct.model.datastore_folders import folders, linked_volume, location, nfs_mounts
 from b2ct.model.once import once
 from b2ct.model.pair import front_end_pair, front_url
 from b2ct.model.paths import DATASTORES, TLS_FOLDER
@@ -17,6 +17,7 @@ from b2ct.model.ports import (
     MIGRATION_PORTS,
     ONE_MONITOR_PORT,
 )
+from b2ct.model.san import SanDriver
 from b2ct.model.service import Ports, Secret
 from b2ct.model.sources import opennebula_source
 from b2ct.model.vault_values import secret_keys, with_secrets
@@ -94,7 +95,11 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         }
         if (found := folders(site, node.name)) != [DATASTORES]:
             variables["opennebula_node_datastore_folders"] = found
-        if any(
+        if volume := linked_volume(site, node.name):
+            variables["opennebula_node_datastore_volume"] = volume
+        if site.san and site.san.driver is SanDriver.LVM and node.name in site.cluster_nodes:
+            variables["opennebula_node_lvm"] = True
+        if nfs_mounts(site)[node.name] or any(
             str(store.attributes.get("NFS_AUTO_ENABLE")).upper() in {"YES", "TRUE"}
             for store in site.opennebula.datastores.values()
         ):
@@ -130,6 +135,10 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         variables["opennebula_frontend_fenced_hosts"] = fenced
     if secret_keys(cloud.settings):
         variables["opennebula_frontend_secret_settings"] = True
+    if location(site) != DATASTORES:
+        variables["opennebula_frontend_datastore_folder"] = location(site)
+    if volume := linked_volume(site, node.name):
+        variables["opennebula_frontend_datastore_volume"] = volume
     if site.workers:
         variables["opennebula_frontend_workers"] = True
     found = front_end_pair(site)

@@ -118,7 +118,7 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
     stores, found = datastores(site), []
     for name, section in site.opennebula.datastores.items():
         store = stores[name]
-        one = _plain(name, section, _OWNED | {"clusters"})
+        one = _plain(name, store.section, _OWNED | {"clusters"})
         for key in ("TYPE", "DS_MAD", "TM_MAD"):
             one.get("attributes", {}).pop(key, None)
         one["type"] = store.type.value

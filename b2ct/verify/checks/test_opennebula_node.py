@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import pytest
@@ -87,6 +87,22 @@ def test_datastore_folders(host: Host, variables: Mapping[str, Any]) -> None:
     folders = shlex.join([ONEADMIN_HOME, *variables["opennebula_node_datastore_folders"]])
     closed = host.check_output("runuser -u oneadmin -- sh -c %s sh " + folders, script).split()
     assert not closed, f"oneadmin cannot write to {', '.join(closed)}: run the stage opennebula"
+
+
+def test_datastore_volume(
+    host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]
+) -> None:
+    """The datastores are on the volume that is meant for them"""
+    volume = variables["opennebula_node_datastore_volume"]
+    if not volume:
+        pytest.skip("no volume for datastores is mounted outside their folder")
+    folder = variables["opennebula_node_datastore_folders"][0]
+    mounts = host.run("stat --format=%%m -- %s/. %s/*/.", folder, folder).stdout.split()
+    if volume not in mounts:
+        warn(
+            f"{folder} is not on the volume at {volume}"
+            " (see docs/reference/hypervisors.md, A volume that is mounted elsewhere)"
+        )
 
 
 def test_selinux(host: Host, variables: Mapping[str, Any]) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 from .accounts import former_accounts
 from .node import Item, RefusedError
 from .services import former_services
+from .storage import former_storage
 
 
 def find(site: dict[str, Any]) -> list[Item]:
@@ -18,7 +19,7 @@ def find(site: dict[str, Any]) -> list[Item]:
 
     :param site: the node's variables. Nothing is said about what depends on one that is missing.
     """
-    found = [*former_accounts(site), *former_services(site)]
+    found = [*former_accounts(site), *former_services(site), *former_storage(site)]
     return sorted(found, key=lambda item: not item.access)
 
 

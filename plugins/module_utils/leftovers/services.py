@@ -175,6 +175,11 @@ SERVICES = {
     "san": Service(
         "san", f"{_UNITS}/pacemaker.service.d/b2ct-san.conf",
         busy=(("/proc/mounts", " gfs2 ", "GFS2 is mounted; let Pacemaker unmount it here"),)),
+    "nfs": Service("nfs_client", "/usr/libexec/b2ct/nfs-probe", by_prune=True),
+    "ceph": Service(
+        "ceph_client", "/etc/ceph/b2ct.conf", by_prune=True, files=("/etc/ceph/b2ct.key",),
+        busy=(("/run/libvirt/qemu/*.xml", "protocol='rbd'",
+               "a virtual machine here has a disk in Ceph; move or end it"),)),
 }
 NAMED = (
     Named("fence-device", "nodes", "the login to the management board of a former node",

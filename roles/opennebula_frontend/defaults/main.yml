@@ -30,6 +30,8 @@ opennebula_frontend_db_name: opennebula
 opennebula_frontend_settings: {}
 opennebula_frontend_secret_settings: false
 opennebula_frontend_dummy_drivers: false
+opennebula_frontend_datastore_folder: /var/lib/one/datastores
+opennebula_frontend_datastore_volume: ""
 opennebula_frontend_peers: []
 
 opennebula_frontend_secure_logging: true

@@ -108,6 +108,12 @@ argument_specs:
         type: bool
         description: >-
           Whether to enable OpenNebula's C(dummy) drivers, which simulate hosts for trials.
+      opennebula_frontend_datastore_folder:
+        type: str
+        description: The folder of the datastores, as C(DATASTORE_LOCATION) of the settings names it. It belongs to oneadmin.
+      opennebula_frontend_datastore_volume:
+        type: str
+        description: Mount point of a volume. That folder becomes a link to its folder C(datastores), unless that would hide an image.
       opennebula_frontend_peers:
         type: list
         elements: str

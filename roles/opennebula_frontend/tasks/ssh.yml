@@ -1,4 +1,10 @@
 ---
+- name: Keep the datastores on their volume
+  b2ct.cloud.datastore_folder:
+    path: "{{ opennebula_frontend_datastore_folder }}"
+    volume: "{{ opennebula_frontend_datastore_volume }}"
+  when: opennebula_frontend_datastore_volume | length > 0
+
 # A volume that the installer has mounted belongs to root. sshd accepts no key from a home that others can write to.
 - name: Give oneadmin its home, datastores and .ssh folder
   ansible.builtin.file:

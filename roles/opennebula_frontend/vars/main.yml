@@ -7,10 +7,8 @@ __opennebula_frontend_core: "{{ __opennebula_frontend_line.core_units }}"
 __opennebula_frontend_others: "{{ ['opennebula-hem'] + __opennebula_frontend_line.services | map(attribute='unit') | list }}"
 
 __opennebula_frontend_home: /var/lib/one
-__opennebula_frontend_folders:
-  /var/lib/one: u+rwx,go-w
-  /var/lib/one/datastores: u+rwx
-  /var/lib/one/.ssh: "0700"
+__opennebula_frontend_folders: >-
+  {{ {'/var/lib/one': 'u+rwx,go-w', '/var/lib/one/.ssh': '0700', opennebula_frontend_datastore_folder: 'u+rwx'} }}
 # oned creates this file at its first start.
 __opennebula_frontend_started: /var/lib/one/.one/oneflow_auth
 __opennebula_frontend_managed: "{{ __opennebula_frontend_core + __opennebula_frontend_others + ['opennebula-guacd', 'opennebula-ssh-agent'] }}"

@@ -10,7 +10,9 @@ opennebula_node_peers: []
 opennebula_node_networks: []
 
 opennebula_node_datastore_folders: [/var/lib/one/datastores]
+opennebula_node_datastore_volume: ""
 opennebula_node_nfs: false
+opennebula_node_lvm: false
 opennebula_node_apparmor: true
 
 opennebula_node_emulation: false

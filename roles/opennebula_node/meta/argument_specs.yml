@@ -35,9 +35,15 @@ argument_specs:
         type: list
         elements: str
         description: Folders with datastores. They belong to oneadmin, and SELinux and AppArmor let virtual machines use the files in them.
+      opennebula_node_datastore_volume:
+        type: str
+        description: Mount point of a volume. The first of these folders becomes a link to its folder C(datastores), unless that would hide a disk.
+      opennebula_node_lvm:
+        type: bool
+        description: Whether disks of virtual machines are logical volumes. Installs what OpenNebula's LVM drivers need, and lets oneadmin write to disks.
       opennebula_node_nfs:
         type: bool
-        description: Whether OpenNebula mounts datastores over NFS. Installs the client, and sets SELinux's C(virt_use_nfs), as any NFS mount does.
+        description: Whether datastores are mounted over NFS. Installs the client, and sets SELinux's C(virt_use_nfs), as any NFS mount does.
       opennebula_node_apparmor:
         type: bool
         description: Whether libvirt confines virtual machines with AppArmor on Debian. Incremental backups need C(false).

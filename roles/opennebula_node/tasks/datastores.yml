@@ -1,4 +1,11 @@
 ---
+- name: Keep the datastores on their volume
+  b2ct.cloud.datastore_folder:
+    path: "{{ opennebula_node_datastore_folders | first }}"
+    volume: "{{ opennebula_node_datastore_volume }}"
+  register: __opennebula_node_link
+  when: opennebula_node_datastore_volume | length > 0
+
 # A volume that was mounted before the package came belongs to root. Only the folders themselves change, nothing in them.
 - name: Give oneadmin its home and the folders of the datastores
   ansible.builtin.file:
@@ -19,7 +26,7 @@
     marker: "# {mark} b2ct: OpenNebula's datastores"
     # libvirt compiles the profile of a machine when it starts it or changes its disks, so nothing needs a reload.
     block: |
-      {% for folder in opennebula_node_datastore_folders %}
+      {% for folder in opennebula_node_datastore_folders + [__opennebula_node_link.target | default('')] | select | list %}
       "{{ folder }}/**" rwk,
       {% endfor %}
   when: __opennebula_node_apparmor_file | length > 0

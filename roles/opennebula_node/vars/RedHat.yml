@@ -1,6 +1,8 @@
 ---
 __opennebula_node_selinux_packages: [policycoreutils-python-utils]
 __opennebula_node_nfs_packages: [nfs-utils]
+# After a restart, a cron job of OpenNebula activates the node's volumes.
+__opennebula_node_lvm_packages: [cronie]
 __opennebula_node_apparmor_file: ""
 # EL 8 sets libvirtd's timeout here, which overrides the unit and its drop-ins.
 __opennebula_node_arguments_file: /etc/sysconfig/libvirtd

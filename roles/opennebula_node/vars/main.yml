@@ -2,8 +2,9 @@
 __opennebula_node_line: "{{ opennebula_node_version | b2ct.cloud.opennebula_line }}"
 __opennebula_node_packages: >-
   {{ __opennebula_node_line.node_packages + __opennebula_node_filter + __opennebula_node_selinux_packages
-     + (__opennebula_node_nfs_packages if opennebula_node_nfs else []) }}
-__opennebula_node_groups: [libvirt, kvm]
+     + (__opennebula_node_nfs_packages if opennebula_node_nfs else []) + (__opennebula_node_lvm_packages if opennebula_node_lvm else []) }}
+# The LVM drivers copy an image into its volume without sudo.
+__opennebula_node_groups: "{{ ['libvirt', 'kvm'] + (['disk'] if opennebula_node_lvm else []) }}"
 __opennebula_node_units: [libvirtd]
 # libvirt's modular daemons. virtlogd and virtlockd serve libvirtd, too.
 __opennebula_node_daemons: virt(?:interface|network|nodedev|nwfilter|proxy|qemu|secret|storage)d

@@ -334,3 +334,32 @@ def test_what_may_be_the_last_copy_is_named_until_the_admin_has_deleted_it(node:
     assert disk.exists()
     shutil.rmtree(disk.parents[1])
     assert node.prune() == []
+
+
+def test_a_former_nfs_mount_is_removed_unless_it_is_busy(node: Pruned) -> None:
+    for name, text in (("a", "b2ct: NFS folder /a"), ("b", "b2ct: NFS folder /b"), ("c", "Mine")):
+        for kind in ("mount", "automount"):
+            node.write(f"{UNITS}/{name}.{kind}", f"[Unit]\nDescription={text}\n")
+    node.variables["nfs_client_mounts"] = [{"path": "/b"}]
+    busy = node.write("refuse-stop")
+    with pytest.raises(B2ctError, match=r"stop a\.mount"):
+        node.prune()
+    busy.unlink()
+    assert node.prune() == []
+    assert node.listed(UNITS[1:]) == ["b.automount", "b.mount", "c.automount", "c.mount"]
+
+
+def test_the_key_of_ceph_stays_while_a_machine_uses_it(node: Pruned) -> None:
+    uuid = "3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001"
+    node.write("/etc/ceph/b2ct.conf")
+    node.write("/etc/ceph/b2ct.key")
+    node.write("/etc/ceph/ceph.conf")
+    secret = node.write(f"/etc/libvirt/secrets/{uuid}.xml", f"<name>b2ct {uuid}</name>")
+    node.write("/etc/libvirt/secrets/other.xml", "<name>client.libvirt secret</name>")
+    node.write("bin/virsh", f'#!/bin/sh\nrm {secret.parent}/"$4".xml\n').chmod(0o755)
+    running = node.write("/run/libvirt/qemu/one-7.xml", f"protocol='rbd' uuid='{uuid}'")
+    assert node.prune() == ["files:ceph", f"secret:{uuid}"]
+    running.unlink()
+    assert node.prune() == []
+    assert node.listed("etc/ceph") == ["ceph.conf"]
+    assert node.listed("etc/libvirt/secrets") == ["other.xml"]

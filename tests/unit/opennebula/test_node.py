@@ -70,6 +70,7 @@ set -e
 mount -t overlay -o lowerdir=/etc,upperdir=etc,workdir=work overlay /etc
 mount --bind run /run
 mount --bind lib /var/lib
+mount -t tmpfs volume /mnt
 exec "$@"
 """
 
@@ -163,6 +164,13 @@ def test_apparmor_allows_the_datastores_and_keeps_the_admin_s_rules(machine: Pat
     rules = [line for line in file.read_text().splitlines() if not line.startswith("#")]
     assert rules == ["/dev/sev rw,", '"/var/lib/one/datastores/**" rwk,', '"/var/lib/big/**" rwk,']
     assert (machine / "lib/one/datastores").is_dir()
+
+
+def test_the_datastores_are_linked_to_their_volume_for_apparmor_too(machine: Path) -> None:
+    played(machine, "datastores", "Debian", opennebula_node_datastore_volume="/mnt")
+    assert (machine / "lib/one/datastores").readlink() == Path("/mnt/datastores")
+    rules = (machine / "etc/apparmor.d/local/abstractions/libvirt-qemu").read_text()
+    assert '"/mnt/datastores/**" rwk,' in rules
 
 
 def test_apparmor_can_be_switched_off_for_backups_and_on_again(machine: Path) -> None:

@@ -202,3 +202,14 @@ def test_verify_finds_what_was_changed_by_hand(cloud: Cloud, tmp_path: Path) -> 
         assert words in found
     del asked[2]["opennebula_objects_users"]  # as with a locked vault
     assert "attributes from the vault" in failures(*asked)["people_are_there"]
+
+
+def test_oned_takes_the_datastores_of_the_section_ceph(cloud: Cloud, tmp_path: Path) -> None:
+    stores = "datastores: {system: {tm_mad: ceph}, default: {ds_mad: ceph}, more: {ds_mad: ceph}}"
+    ceph = "{monitors: [mon1], fsid: 3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001}"
+    file = write_site(tmp_path, stores, ceph=ceph)
+    assert deploy(cloud, file)
+    for name in ("system", "default", "more"):
+        attributes = cloud.attributes("datastore", name)
+        assert (attributes["TM_MAD"], attributes["CEPH_HOST"]) == ("ceph", "mon1")
+    assert deploy(cloud, file) == []

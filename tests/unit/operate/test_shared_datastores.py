@@ -11,7 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.cloud.shared_datastores import DATASTORES, SharedDatastore, problems, shared
+from b2ct.cloud.shared_datastores import (
+    DATASTORES,
+    SharedDatastore,
+    lvm_problems,
+    problems,
+    shared,
+    volume_groups,
+)
 from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 from tests.unit.opennebula.conftest import Cloud, cloud  # noqa: F401 - a fixture
 
@@ -96,3 +103,19 @@ def test_the_machines_of_each_shared_datastore_come_from_oned(cloud: Cloud) -> N
         "running": ("kvm1", "kvm2"),
     }
     assert {store.name: store.folder for store in found}["nas"] == "/var/lib/one/datastores/101"
+
+
+def test_volume_groups_follow_the_ids_that_oned_gave(cloud: Cloud) -> None:  # noqa: F811 - a fixture
+    cloud.done("host", name="kvm1")
+    cloud.done("datastore", name="images", type="image", ds_mad="fs", tm_mad="fs_lvm_ssh")
+    cloud.done("datastore", name="running", type="system", tm_mad="fs_lvm_ssh")
+    argv = [sys.executable, "-c", DATASTORES, cloud.oned.endpoint, str(cloud.auth_file), ""]
+    assert volume_groups(json.loads(subprocess.check_output(argv))) == {"vg-one-101": ["kvm1"]}
+
+
+@needs_root
+def test_a_host_without_the_volume_group_is_named(disks: Path) -> None:
+    assert lvm_problems(Machines(disks), "vg-one-101", ["kvm1", "foreign"]) == [
+        "kvm1 does not show oneadmin the volume group vg-one-101",
+        "kvm1 does not have oneadmin in the group disk",
+    ]

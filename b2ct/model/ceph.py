@@ -1,0 +1,45 @@
+"""Section ``ceph``: an existing Ceph cluster for OpenNebula's datastores."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+from uuid import UUID, uuid5
+
+from pydantic import Field
+
+from b2ct.model.types import Model, matching
+
+#: Not ceph.conf: a node may have that of another cluster, or of Ceph's own tools.
+CONFIGURATION: Final = "/etc/ceph/b2ct.conf"
+#: A datastore with one of these attributes says by itself how it reaches its cluster.
+OWN_ACCESS: Final = ("CEPH_HOST", "CEPH_USER", "CEPH_SECRET", "CEPH_CONF", "CEPH_KEY")
+# oned takes what follows the first colon for the port (do_network_hosts in LibVirtDriverKVM.cc).
+_Monitor = Annotated[
+    str,
+    matching(
+        r"^[A-Za-z0-9][A-Za-z0-9.-]*(:[0-9]{1,5})?$",
+        "a name or IPv4 address, such as mon1.example.org or 10.40.0.1:3300 (for IPv6, a name)",
+    ),
+]
+_Name = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$"
+
+
+class Ceph(Model):
+    """A Ceph cluster that others run. The user's key is vault_ceph_key of the vault."""
+
+    monitors: tuple[_Monitor, ...] = Field(min_length=1, description="The cluster's monitors")
+    fsid: Annotated[
+        str,
+        matching(r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", "what 'ceph fsid' prints"),
+    ] = Field(description="ID of the cluster, as 'ceph fsid' prints it")
+    user: Annotated[str, matching(_Name, "a name of letters, digits, _, . and -")] = Field(
+        "libvirt", description="Ceph's user, without 'client.'"
+    )
+    pool: Annotated[str, matching(_Name, "a name of letters, digits, _, . and -")] = Field(
+        "one", description="Pool of the datastores that have no attribute POOL_NAME"
+    )
+
+    @property
+    def secret(self) -> str:
+        """The UUID under which libvirt has the user's key; it is the same on all hypervisors."""
+        return str(uuid5(UUID(self.fsid), self.user))

@@ -1,0 +1,62 @@
+"""Section ``nfs``: folders of NFS servers that nodes mount."""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Final
+
+from pydantic import AfterValidator, Field
+
+from b2ct.model.types import HostName, Model, MountPoint, for_editors, matching
+
+_SOURCE: Final = r"^([A-Za-z0-9][A-Za-z0-9.-]*|\[[0-9a-fA-F:]+\]):/[A-Za-z0-9_.,:+@=/-]*$"
+#: With these, mount reports success without having mounted, or systemd is not asked at all.
+_OF_B2CT: Final = re.compile(r"bg|noauto|x-systemd\..*")
+
+
+def _source(value: str) -> str:
+    if not re.fullmatch(_SOURCE, value):
+        raise ValueError(
+            f"{value!r} is not an NFS export; write SERVER:/FOLDER, such as filer:/export/one or"
+            " '[2001:db8::1]:/one'"
+        )
+    # As the kernel lists it.
+    server, _, folder = value.partition(":/")
+    return f"{server}:/{'/'.join(filter(None, folder.split('/')))}"
+
+
+def _option(value: str) -> str:
+    if _OF_B2CT.fullmatch(value):
+        raise ValueError(
+            f"b2ct decides when the folder is mounted, and {value!r} disturbs that; remove it"
+        )
+    return value
+
+
+_Option = Annotated[
+    str,
+    matching(r"^[a-z_][A-Za-z0-9_.:=-]*$", "one option in each entry, such as [vers=4.2, noatime]"),
+    AfterValidator(_option),
+]
+
+
+class NfsMount(Model):
+    """An export of an existing NFS server."""
+
+    source: Annotated[str, AfterValidator(_source), for_editors(_SOURCE, "SERVER:/FOLDER")] = Field(
+        description="Server and exported folder, such as filer:/export/one"
+    )
+    mount: MountPoint | None = Field(
+        None, description="Mount point; the folder of OpenNebula's datastores if absent"
+    )
+    options: tuple[_Option, ...] = Field((), description="Mount options of nfs(5)")
+    nodes: tuple[HostName, ...] | None = Field(
+        None,
+        min_length=1,
+        description="The nodes that mount it; all control nodes and hypervisors if absent",
+    )
+
+    @property
+    def server(self) -> str:
+        """The server's name or address; an IPv6 address is in brackets."""
+        return self.source.partition(":/")[0]

@@ -1,0 +1,46 @@
+"""Checks of the role ``nfs_client``: the folders are mounted, and will be again."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from testinfra.host import Host
+
+GROUPS = ("nfs_client",)
+
+
+def test_mounted(host: Host, variables: Mapping[str, Any]) -> None:
+    """Each NFS folder is mounted, and its server answers"""
+    limit = str(2 * variables["nfs_client_timeout"])
+    for one in variables["nfs_client_mounts"]:
+        path, source = one["path"], one["source"]
+        # This mounts it if need be, and the kernel does not answer it from its cache.
+        done = host.run("timeout --signal=KILL %s stat --file-system %s", limit, path)
+        assert done.rc == 0, f"{path} cannot be used: check that {source} is there for this node"
+        listed = host.check_output("findmnt --raw --noheadings --output TARGET,SOURCE")
+        assert f"{path} {source}" in listed.splitlines(), (
+            f"{source} is not mounted at {path}: run the stage storage"
+        )
+
+
+def test_units(host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]) -> None:
+    """Each NFS folder is mounted at boot, and again when its server is back"""
+    for one in variables["nfs_client_mounts"]:
+        unit = host.check_output("systemd-escape --path %s", one["path"])
+        for name in (f"{unit}.mount", f"{unit}.automount"):
+            state = host.run("systemctl is-enabled %s", name).stdout.strip()
+            assert state == "enabled", f"{name} is not enabled: run the stage storage"
+        if host.run("systemctl is-active %s", f"{unit}.automount").rc != 0:
+            warn(f"{one['path']} is not mounted on demand until the node's next start")
+
+
+def test_owner(host: Host, variables: Mapping[str, Any]) -> None:
+    """The NFS folders of datastores belong to oneadmin, who can write there"""
+    limit, owner = str(2 * variables["nfs_client_timeout"]), str(variables["nfs_client_owner"])
+    for one in variables["nfs_client_mounts"]:
+        if one.get("datastore"):
+            probe = "timeout --signal=KILL %s /usr/libexec/b2ct/nfs-probe %s try %s"
+            done = host.run(probe, limit, owner, one["path"])
+            reason = done.stderr.strip() or "the server does not answer"
+            assert done.rc == 0, f"{one['source']}: {reason}"

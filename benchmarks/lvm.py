@@ -1,0 +1,213 @@
+"""Start machines from one image with OpenNebula's own transfer drivers: LVM, and copies.
+
+    .venv/bin/python benchmarks/lvm.py CHECKOUT [--release release-7.4.0] [--machines 20]
+
+CHECKOUT is a clone of https://github.com/OpenNebula/one; the drivers, the sudo rules and the cron
+job are taken from it. This starts two hypervisors in the lab, deploys the stage `storage`, and
+gives them what the role opennebula_node adds for LVM. oned does not run: the drivers get their
+arguments from this program, and the descriptions of machines from files. libvirt starts each
+machine as oneadmin, under AppArmor; its disk has a boot sector that writes to the serial port. At
+the end a node is restarted, and must have its volumes again.
+"""
+
+from __future__ import annotations
+
+import argparse
+import base64
+import shlex
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import yaml
+
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
+
+from b2ct.lab.inventory import write_inventory  # noqa: E402
+from b2ct.lab.lab import Lab  # noqa: E402
+from tests.boot_sector import GREETING, SECTOR, domain  # noqa: E402
+from tests.lab import packages  # noqa: E402
+from tests.lab.runs import lab_of, played, until  # noqa: E402
+
+NODES = ("control1", "node1")
+STORES = "/var/lib/one/datastores"
+IMAGE, MIB = f"{STORES}/1/image", 64
+#: By transfer driver: the ID of the system datastore, and the image's source.
+DRIVERS = {"ssh": (0, IMAGE), "fs_lvm_ssh": (100, IMAGE), "lvm": (101, "vg-one-100/img-one-1")}
+SOURCES = (
+    "src/tm_mad",
+    "src/datastore_mad/remotes",
+    "src/mad",
+    "share/pkgs/sudoers",
+    "share/etc/cron.d",
+)
+#: What OpenNebula's packages and the role opennebula_node do; the archive is on standard input.
+INSTALL = r"""
+set -eu
+mkdir /opt/one && cd /opt/one && base64 -d | tar -xz
+groupadd -g 9869 oneadmin
+useradd -u 9869 -g 9869 -G libvirt,kvm,disk -d /var/lib/one -s /bin/bash oneadmin
+cat share/pkgs/sudoers/debian/opennebula share/pkgs/sudoers/opennebula-node-kvm >/etc/sudoers.d/one
+cp share/etc/cron.d/opennebula-node /etc/cron.d
+remotes=/var/lib/one/remotes
+mkdir -p $remotes/etc/tm/fs_lvm $remotes/etc/tm/ssh /usr/lib/one /var/lock/one /var/lib/one/.ssh
+mkdir -p /var/lib/one/datastores/1
+cp -a src/tm_mad $remotes/tm
+cp -a src/datastore_mad/remotes $remotes/datastore
+cp -a src/mad/sh src/mad/ruby /usr/lib/one
+cp src/mad/sh/scripts_common.sh $remotes
+cp src/tm_mad/fs_lvm/fs_lvm.conf $remotes/etc/tm/fs_lvm
+cp src/tm_mad/ssh/sshrc $remotes/etc/tm/ssh
+ln -s $remotes /var/tmp/one
+echo "$KEY" >/var/lib/one/.ssh/id_ed25519
+chmod 600 /var/lib/one/.ssh/id_ed25519
+ssh-keygen -yf /var/lib/one/.ssh/id_ed25519 >/var/lib/one/.ssh/authorized_keys
+echo 'StrictHostKeyChecking accept-new' >/var/lib/one/.ssh/config
+chown -R oneadmin: /var/lib/one /var/lock/one
+printf '10.77.0.11 control1\n10.77.0.21 node1\n' >>/etc/hosts
+printf 'user = "oneadmin"\ngroup = "oneadmin"\ndynamic_ownership = 0\n' >>/etc/libvirt/qemu.conf
+systemctl start virtlogd.socket libvirtd
+virsh capabilities >/dev/null
+"""
+#: In place of oned and its clients: each object is a file in /var/lib/one/objects.
+CLIENTS = r"""
+mkdir /var/lib/one/objects
+printf '#!/bin/sh\ncat /var/lib/one/objects/vm-$3\n' >/usr/local/bin/onevm
+printf '#!/bin/sh\ncat /var/lib/one/objects/ds\n' >/usr/local/bin/onedatastore
+chmod +x /usr/local/bin/one*
+echo '<DATASTORE><ID>100</ID><BASE_PATH>/</BASE_PATH></DATASTORE>' >/var/lib/one/objects/ds
+touch /usr/lib/one/ruby/load_opennebula_paths.rb
+cat >/usr/lib/one/ruby/opennebula.rb <<'END'
+require 'pathname'
+module OpenNebula
+  def self.is_error?(_) = false
+  Client = Class.new
+  Stored = Struct.new(:info, :to_xml)
+  module Datastore
+    def self.new_with_id(_, _) = Stored.new(nil, File.read('/var/lib/one/objects/ds'))
+  end
+  module VirtualMachine
+    VM_STATE = LCM_STATE = []
+    def self.new_with_id(id, _) = Stored.new(nil, File.read("/var/lib/one/objects/vm-#{id}"))
+  end
+end
+END
+"""
+#: The image as a file, half of it data, and as the volume into which the driver lvm imports it.
+IMPORT = f"""
+{{ base64 -d; head -c {MIB // 2}M /dev/urandom; }} >{IMAGE} && truncate -s {MIB}M {IMAGE} &&
+volume=vg-one-100/img-one-1 && sudo lvcreate -W n -L {MIB}M -n $volume -ky &&
+sudo lvchange -K -ay $volume && dd if={IMAGE} of=/dev/$volume bs=1M conv=fsync &&
+sudo lvchange -an $volume
+"""
+
+
+def run(lab: Lab, node: str, command: str, stdin: str | None = None, *, user: str = "root") -> str:
+    """Return the output of a command that must succeed."""
+    script = shlex.quote(f"cd / && export RUBYLIB=/usr/lib/one/ruby && {command}")
+    done = lab.run(node, f"runuser -u {user} -- sh -c {script}", stdin=stdin, limit_s=1800)
+    if done.returncode:
+        raise SystemExit(f"{node}: {command[:200]}\n{done.stdout}{done.stderr}")
+    return done.stdout.strip()
+
+
+def install(lab: Lab, checkout: Path, release: str) -> None:
+    """Put the drivers and the image on the nodes."""
+    argv = ["git", "-C", str(checkout), "archive", "--format=tar.gz", release, *SOURCES]
+    archive = base64.b64encode(
+        subprocess.run(argv, capture_output=True, check=True).stdout
+    ).decode()
+    of_role = yaml.safe_load((ROOT / "roles/opennebula_node/vars/Debian.yml").read_text())
+    key = run(lab, NODES[0], "ssh-keygen -qt ed25519 -N '' -f /root/key && cat /root/key")
+
+    def on(node: str) -> None:
+        of_front = ["ruby", "file"] if node == NODES[0] else []
+        packages.install(
+            lab, node, "qemu-utils", *of_role["__opennebula_node_lvm_packages"], *of_front
+        )
+        run(lab, node, f"KEY='{key}'\n{INSTALL}{CLIENTS}", archive)
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(on, NODES))
+    run(lab, NODES[0], IMPORT, base64.b64encode(SECTOR).decode(), user="oneadmin")
+
+
+def clone(lab: Lab, driver: str, number: int) -> None:
+    """Make the disk of a machine, as oned does in the state PROLOG."""
+    (store, source), node = DRIVERS[driver], NODES[number % 2]
+    machine = f"""<VM><ID>{number}</ID><STATE>3</STATE><LCM_STATE>1</LCM_STATE>
+<TEMPLATE><DISK><DISK_ID>0</DISK_ID><IMAGE_ID>1</IMAGE_ID><DATASTORE_ID>100</DATASTORE_ID>
+<SIZE>{MIB}</SIZE><ORIGINAL_SIZE>{MIB}</ORIGINAL_SIZE><TM_MAD>{driver}</TM_MAD></DISK></TEMPLATE>
+<HISTORY_RECORDS><HISTORY><HOSTNAME>{node}</HOSTNAME><DS_ID>{store}</DS_ID><TM_MAD>{driver}</TM_MAD>
+</HISTORY></HISTORY_RECORDS></VM>"""
+    script = f"/var/lib/one/remotes/tm/{driver}/clone"
+    words = f"{NODES[0]}:{source} {node}:{STORES}/{store}/{number}/disk.0 {number} 1"
+    command = f"cat >/var/lib/one/objects/vm-{number} && runuser -u oneadmin -- {script} {words}"
+    run(lab, NODES[0], command, machine)
+
+
+def start(lab: Lab, driver: str, number: int) -> None:
+    """Start a machine, and wait until it has run the boot sector of its disk."""
+    node, folder = NODES[number % 2], f"{STORES}/{DRIVERS[driver][0]}/{number}"
+    kind, key = ("file", "file") if driver == "ssh" else ("block", "dev")
+    disk = f"""<disk type="{kind}"><driver name="qemu" type="raw" cache="none"/>
+<source {key}="{folder}/disk.0"/><target dev="vda"/></disk>"""
+    text = domain(f"one-{number}", disk, f"{folder}/serial")
+    run(lab, node, "virsh -c qemu:///system create /dev/stdin", text)
+    until(
+        f"one-{number} has started",
+        lambda: GREETING in run(lab, node, f"cat {folder}/serial"),
+        limit_s=900,
+    )
+
+
+def timed(step: Callable[[Lab, str, int], None], lab: Lab, driver: str, numbers: range) -> float:
+    """Return the seconds that a step takes for all machines, four at a time."""
+    begun = time.monotonic()
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda number: step(lab, driver, number), numbers))
+    return time.monotonic() - begun
+
+
+def restart(lab: Lab, node: str) -> int:
+    """Restart a node, and return the number of its volumes when all are active again."""
+    links = f"find {STORES} -name disk.0 -type l"
+    run(lab, node, "sync")
+    lab.power(node, "reboot")
+    lab.await_ssh(lab.running.guest(node))
+    until("the volumes are active", lambda: not run(lab, node, f"{links} -xtype l"), limit_s=900)
+    return len(run(lab, node, links).split())
+
+
+def main(arguments: Sequence[str] | None = None) -> None:
+    """Start the lab, measure, print the results, and remove the lab."""
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("checkout", type=Path, help="a git repository of OpenNebula's source")
+    parser.add_argument("--release", default="release-7.4.0", help="its tag")
+    parser.add_argument("--machines", type=int, default=20)
+    parser.add_argument("--drivers", nargs="+", choices=DRIVERS, default=list(DRIVERS))
+    options = parser.parse_args(arguments)
+    with (
+        tempfile.TemporaryDirectory(prefix="b2ct-lvm-") as temporary,
+        lab_of(ROOT / "tests/lab/sites/lvm2", Path(temporary)) as lab,
+    ):
+        print("running the stage storage, installing the drivers", file=sys.stderr, flush=True)
+        played(write_inventory(lab.folder, lab.running), ROOT / "playbooks" / "storage.yml")
+        install(lab, options.checkout, options.release)
+        print("| driver | making the disks | starting the machines |\n|---|---|---|", flush=True)
+        for turn, driver in enumerate(options.drivers):
+            numbers = range(turn * options.machines, (turn + 1) * options.machines)
+            disks, machines = (timed(step, lab, driver, numbers) for step in (clone, start))
+            print(f"| `{driver}` | {disks:.0f} s | {machines:.0f} s |", flush=True)
+            for node in NODES:
+                run(lab, node, "virsh list --name | xargs -rn1 virsh destroy")
+        print(f"\nAfter a restart, {NODES[1]} has its {restart(lab, NODES[1])} volumes again.")
+
+
+if __name__ == "__main__":
+    main()

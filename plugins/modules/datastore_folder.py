@@ -1,0 +1,127 @@
+"""The module ``b2ct.cloud.datastore_folder``."""
+
+# ruff: noqa: E402 - Ansible expects the documentation before the imports
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+module: datastore_folder
+short_description: Links the folder of OpenNebula's datastores to a volume
+version_added: "0.3.0"
+description:
+  - Makes O(path) a link to the folder C(datastores) on a volume that is mounted elsewhere.
+  - Never moves or hides an image or a disk. If the folder holds one, if it already is a link or
+    a mount point, or if the volume is not mounted, the module changes nothing and warns.
+extends_documentation_fragment:
+  - b2ct.cloud.attributes
+options:
+  path:
+    description: OpenNebula's C(DATASTORE_LOCATION).
+    type: path
+    required: true
+  volume:
+    description: Mount point of the volume.
+    type: path
+    required: true
+author:
+  - The b2ct maintainers
+"""
+
+EXAMPLES = r"""
+- name: Keep the datastores on their volume
+  b2ct.cloud.datastore_folder:
+    path: /var/lib/one/datastores
+    volume: /mnt/datastore
+"""
+
+RETURN = r"""
+target:
+  description: The folder on the volume.
+  type: str
+  returned: success
+"""
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+from ansible.module_utils.basic import AnsibleModule
+
+#: The transfer drivers mark a datastore with this file, which stays when its last disk is gone.
+MARK = ".monitor"
+
+
+def entries(folder: Path) -> Iterator[Path]:
+    """Iterate over a folder and all in it, parents first; links are not followed."""
+    yield folder
+    if folder.is_dir() and not folder.is_symlink():
+        for entry in sorted(folder.iterdir()):
+            yield from entries(entry)
+
+
+def is_used(path: Path, volume: Path) -> bool:
+    """Return whether the folder, or that of one datastore, leads to the volume."""
+    folders = [path, *path.iterdir()] if path.is_dir() else []
+    return any(
+        one.is_symlink() and one.resolve().is_relative_to(volume.resolve()) for one in folders
+    )
+
+
+def obstacle(path: Path, volume: Path) -> str:
+    """Return why the folder must stay as it is; nothing if it can become a link."""
+    if not os.path.ismount(volume):
+        return "nothing is mounted there"
+    for entry in entries(path) if os.path.lexists(path) else ():
+        if os.path.ismount(entry):
+            return f"{entry} is a mount point"
+        if entry.is_symlink() or not (entry.is_dir() or entry.name == MARK):
+            return f"a link would hide {entry}"
+    return ""
+
+
+def link(path: Path, target: Path) -> None:
+    """Make the same empty folders on the volume, and replace ``path`` by a link to them."""
+    found = list(entries(path)) if path.exists() else []
+    for old in found:
+        new, was = target / old.relative_to(path), old.stat()
+        if not os.path.lexists(new):
+            if old.is_dir():
+                new.mkdir()
+            else:
+                new.write_bytes(old.read_bytes())
+            os.chown(new, was.st_uid, was.st_gid)
+            new.chmod(was.st_mode & 0o7777)
+    target.mkdir(exist_ok=True)
+    for old in reversed(found):
+        # rmdir fails if a driver has just put a disk there.
+        if old.is_dir():
+            old.rmdir()
+        else:
+            old.unlink()
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.symlink_to(target)
+
+
+def main() -> None:
+    """Run the module."""
+    spec = {name: {"type": "path", "required": True} for name in ("path", "volume")}
+    module = AnsibleModule(argument_spec=spec, supports_check_mode=True)
+    path, volume = Path(module.params["path"]), Path(module.params["volume"])
+    target = volume / "datastores"
+    try:
+        if is_used(path, volume):
+            module.exit_json(changed=False, target=str(target))
+        if reason := obstacle(path, volume):
+            module.warn(
+                f"OpenNebula does not use the volume at {volume}: {reason}"
+                " (see docs/reference/hypervisors.md, A volume that is mounted elsewhere)"
+            )
+        elif not module.check_mode:
+            link(path, target)
+    except OSError as error:
+        module.fail_json(msg=f"{path} cannot become a link to {target}: {error}")
+    module.exit_json(changed=not reason, target=str(target))
+
+
+if __name__ == "__main__":
+    main()

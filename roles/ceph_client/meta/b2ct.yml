@@ -1,0 +1,2 @@
+hosts: alone
+packages: {__ceph_client_packages: true}

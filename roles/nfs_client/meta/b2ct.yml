@@ -1,0 +1,2 @@
+hosts: together
+packages: {__nfs_client_packages: true}

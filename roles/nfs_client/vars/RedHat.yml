@@ -1,0 +1,2 @@
+---
+__nfs_client_packages: [nfs-utils]

@@ -1,0 +1,41 @@
+"""Further packages for a machine of the lab. The host fetches them: apt is slow in emulation."""
+
+from __future__ import annotations
+
+import base64
+import subprocess
+import tempfile
+from pathlib import Path
+
+from b2ct.lab.image import RELEASE
+from b2ct.lab.lab import Lab
+from tests.containers import apt
+
+_INSTALL = """
+cd "$(mktemp -d)" && base64 -d | tar -x &&
+DEBIAN_FRONTEND=noninteractive dpkg --force-unsafe-io --install *.deb
+"""
+
+
+def install(lab: Lab, node: str, *names: str) -> None:
+    """Install packages and what they depend on."""
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = Path(temporary)
+        folder.chmod(0o755)  # for the user _apt
+        for name in ("lists", "archives"):
+            (folder / name / "partial").mkdir(parents=True)
+        (folder / "status").write_text(lab.run(node, "cat /var/lib/dpkg/status").stdout)
+        (folder / "sources.list").write_text(apt.sources(str(RELEASE.suite)))
+        settings = {
+            "Dir::State": folder,
+            "Dir::State::status": folder / "status",
+            "Dir::Cache": folder,
+            "Dir::Etc::SourceList": folder / "sources.list",
+            "Dir::Etc::SourceParts": "-",
+        }
+        get = ["apt-get", "-qq", *(f"-o{key}={value}" for key, value in settings.items())]
+        for words in (["update"], ["install", "-d", "--no-install-recommends", *names]):
+            subprocess.run([*get, *words], check=True)
+        packed = subprocess.check_output("tar -c *.deb", shell=True, cwd=folder / "archives")
+    done = lab.run(node, _INSTALL, stdin=base64.b64encode(packed).decode(), limit_s=1800)
+    assert done.returncode == 0, done.stdout + done.stderr

@@ -1,0 +1,4 @@
+---
+memory: 1536
+luns:
+  lun0: {size: 8GiB}

@@ -1,0 +1,196 @@
+"""NFS, Ceph and LVM datastores: what `b2ct check` says, and what the roles get."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from b2ct.inventory import inventory, needed_secrets
+from b2ct.inventory.secrets import check_secret
+from b2ct.lab.site import lab_site
+from b2ct.load import check_text, load_site, read_site
+from b2ct.model.reach import closed_subnets
+from tests.unit.cloud_sites import checked, write_site
+
+SHARED = "datastores: {system: {tm_mad: qcow2}, default: {tm_mad: qcow2}}"
+IN_CEPH = "datastores: {system: {tm_mad: ceph}, default: {ds_mad: ceph}}"
+CEPH = "{monitors: [198.51.100.7, 'mon2:3300'], fsid: 3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001}"
+SAN = """{transport: fc, driver: lvm, volume_group: vg-one-100,
+          luns: {a: {wwid: '350000b2c70000001'}}}"""
+FENCED = "box: {fence: [{agent: fence_b2ctlab}]}"
+PLACE = "/var/lib/one/datastores"
+
+
+def nfs(keys: str = "") -> str:
+    return f"one: {{source: '198.51.100.9:/export//one/', {keys}}}"
+
+
+def variables(file: Path, node: str = "node1") -> dict[str, Any]:
+    return dict(inventory(load_site(file)).host_variables[node])
+
+
+def notes(file: Path) -> str:
+    return "\n".join(map(str, read_site(file).notes))
+
+
+def test_one_line_puts_the_datastores_on_nfs(tmp_path: Path) -> None:
+    file = write_site(tmp_path, SHARED, nfs=nfs())
+    assert checked(file) == ([], [])
+    mount = {"source": "198.51.100.9:/export/one", "path": PLACE, "options": [], "datastore": True}
+    for node in ("control1", "node1", "node2"):
+        assert variables(file, node)["nfs_client_mounts"] == [mount]
+    assert variables(file)["opennebula_node_nfs"]
+
+
+def test_another_folder_is_no_datastore_and_only_for_its_nodes(tmp_path: Path) -> None:
+    file = write_site(tmp_path, SHARED, nfs=nfs("mount: /srv/soft, options: [ro], nodes: [node2]"))
+    problems, found = checked(file)
+    assert problems == [] and "the site gives node1 and node2 none" in found[0]
+    assert "nfs_client_mounts" not in variables(file)
+    assert not variables(file, "node2")["nfs_client_mounts"][0]["datastore"]
+
+
+@pytest.mark.parametrize(
+    ("section", "message"),
+    [
+        ("one: {source: filer/one}", "nfs.one.source: 'filer/one' is not an NFS export"),
+        (nfs("nodes: [nod1]"), "unknown node 'nod1'; did you mean 'node1'?"),
+        (nfs("mount: /var/lib/one"), "would hide /var/lib/one, which each node needs"),
+        (nfs("mount: /"), "would hide /boot"),
+        (nfs("mount: /srv/../etc"), "has . or .. in it"),
+        (nfs("options: [bg]"), "'bg' disturbs that"),
+        (nfs("options: ['hard,intr']"), "one option in each entry"),
+        (nfs("options: [ro]"), "OpenNebula must write to its datastores"),
+        (f"{nfs()}\ntwo: {{source: 'a:/b', mount: {PLACE}/1}}", "one would be inside the other"),
+    ],
+)
+def test_wrong_mounts_are_refused(tmp_path: Path, section: str, message: str) -> None:
+    (problem,) = checked(write_site(tmp_path, SHARED, nfs=section))[0]
+    assert message in problem
+
+
+def test_a_mount_hides_no_volume(tmp_path: Path) -> None:
+    volume = f"box: {{volumes: {{images: {{mount: {PLACE}/0}}}}}}"
+    (problem,) = checked(write_site(tmp_path, SHARED, nfs=nfs(), hardware=volume))[0]
+    assert "would hide the volume images of control1" in problem
+
+
+def test_a_mount_is_not_inside_a_volume_of_the_pair(tmp_path: Path) -> None:
+    text = (Path(__file__).parents[1] / "lab/sites/ha2/site.yml").read_text()
+    mount = next(iter(check_text(text, tmp_path).ha.volumes.values())).mount
+    (tmp_path / "site.yml").write_text(f"{text}nfs: {{{nfs(f'mount: {mount}/nfs')}}}\n")
+    (problem,) = checked(tmp_path / "site.yml")[0]
+    assert "moves with the failover pair" in problem
+
+
+@pytest.mark.parametrize(
+    ("keys", "refused"),
+    [
+        ("", True),
+        (f"mount: {PLACE}/0", True),
+        (f"mount: {PLACE}/1", False),
+        ("nodes: [node1]", False),
+    ],
+)
+def test_a_driver_that_would_delete_shared_disks_is_refused(
+    tmp_path: Path, keys: str, refused: bool
+) -> None:
+    problems = checked(write_site(tmp_path, nfs=nfs(keys)))[0]
+    assert ["'local' would delete the disks" in one for one in problems] == [True] * refused
+
+
+def test_soft_mounts_get_a_note(tmp_path: Path) -> None:
+    assert "can damage" in notes(write_site(tmp_path, SHARED, nfs=nfs("options: [soft]")))
+
+
+def test_a_volume_with_nfs_points_to_the_section(tmp_path: Path) -> None:
+    volume = "box: {volumes: {images: {filesystem: nfs}}}"
+    (problem,) = checked(write_site(tmp_path, hardware=volume))[0]
+    assert "list NFS mounts in the section nfs" in problem
+
+
+def test_datastores_get_their_attributes_from_the_section_ceph(tmp_path: Path) -> None:
+    fast = "datastores: {fast: {ds_mad: ceph, attributes: {POOL_NAME: ssd}}}"
+    file = write_site(tmp_path, IN_CEPH, fast, ceph=CEPH)
+    assert checked(file) == ([], [])
+    stores = inventory(load_site(file)).site_variables["opennebula_objects_datastores"]
+    expected = {
+        "DISK_TYPE": "RBD",
+        "POOL_NAME": "one",
+        "BRIDGE_LIST": "node1 node2",
+        "CEPH_HOST": "198.51.100.7 mon2:3300",
+        "CEPH_USER": "libvirt",
+        "CEPH_SECRET": variables(file)["ceph_client_libvirt_uuid"],
+        "CEPH_CONF": "/etc/ceph/b2ct.conf",
+    }
+    assert [one["attributes"] for one in stores] == [
+        *[expected] * 2,
+        expected | {"POOL_NAME": "ssd"},
+    ]
+    assert variables(file)["ceph_client_pools"] == ["one", "ssd"]
+    assert "ceph_client_key" not in variables(file, "control1")
+    assert "vault_ceph_key" in [one.name for one in needed_secrets(load_site(file))]
+    assert "has no package ceph-common for node1 and node2" in notes(file)
+
+
+def test_a_datastore_with_its_own_access_to_ceph_is_left_alone(tmp_path: Path) -> None:
+    own = {"DISK_TYPE": "RBD", "BRIDGE_LIST": "node1", "CEPH_USER": "old"}
+    file = write_site(
+        tmp_path, f"datastores: {{a: {{ds_mad: ceph, attributes: {own}}}}}", ceph=CEPH
+    )
+    assert "in the section ceph, without CEPH_USER here" in notes(file)
+    assert "no datastore of OpenNebula uses this cluster" in notes(file)
+    (store,) = inventory(load_site(file)).site_variables["opennebula_objects_datastores"]
+    assert store["attributes"] == own
+
+
+@pytest.mark.parametrize(
+    ("keys", "message"),
+    [("monitors: ['[2001:db8::1]']", "for IPv6, a name"), ("user: client.one", "write user: one")],
+)
+def test_wrong_settings_of_ceph_are_refused(tmp_path: Path, keys: str, message: str) -> None:
+    file = write_site(tmp_path, IN_CEPH, ceph=f"{CEPH[:-1]}, {keys}}}")
+    (problem,) = checked(file)[0]
+    assert message in problem
+
+
+def test_a_keyring_is_not_taken_for_a_key() -> None:
+    key = "AQBkZXNpZ25lZBAAb25seS1mb3ItYS10ZXN0MQ=="
+    assert list(check_secret(("vault_ceph_key",), key, "vault.yml")) == []
+    (problem,) = check_secret(("vault_ceph_key",), f"key = {key}", "vault.yml")
+    assert "get-key" in problem.hint and key not in str(problem)
+
+
+def test_virtual_machines_behind_nat_and_the_lab_reach_no_storage_server(tmp_path: Path) -> None:
+    loaded = read_site(write_site(tmp_path, IN_CEPH, ceph=CEPH, nfs=nfs("mount: /srv/soft")))
+    assert {"198.51.100.7/32", "198.51.100.9/32"} <= set(map(str, closed_subnets(loaded.site)))
+    found = lab_site(loaded, loaded.site.nodes, rehearsal=True)
+    assert "198.51.100" not in found.text and "mon2" not in found.text
+    assert found.cut_off[:2] == ("nfs.one", "ceph")
+    store = check_text(found.text, tmp_path).opennebula.datastores["default"]
+    assert store.attributes["BRIDGE_LIST"] == "node1 node2"
+
+
+BRIDGED = "attributes: {BRIDGE_LIST: node1}"
+
+
+@pytest.mark.parametrize(
+    ("stores", "message"),
+    [
+        (f"a: {{type: system, tm_mad: fs_lvm_ssh, {BRIDGED}}}", None),
+        (f"a: {{ds_mad: lvm, {BRIDGED}}}, b: {{type: system, tm_mad: lvm}}", None),
+        (f"a: {{type: system, tm_mad: fs_lvm, {BRIDGED}}}", "also needs a shared file system"),
+        ("a: {ds_mad: lvm}", "write attributes: {BRIDGE_LIST: node1 node2}"),
+        (f"system: {{tm_mad: fs_lvm_ssh, {BRIDGED}}}", "looks for the volume group vg-one-0,"),
+    ],
+)
+def test_lvm_datastores_have_what_their_drivers_expect(
+    tmp_path: Path, stores: str, message: str | None
+) -> None:
+    file = write_site(tmp_path, f"datastores: {{{stores}}}", san=SAN, hardware=FENCED)
+    problems, found = checked(file)
+    assert problems == []
+    assert len(found) == bool(message) and all(message in one for one in found)
+    assert variables(file)["opennebula_node_lvm"]
