@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from pathlib import Path
 
@@ -13,3 +14,10 @@ def unpack(folder: Path, *packages: str) -> Path:
     for deb in folder.glob("*.deb"):
         subprocess.run(["dpkg-deb", "-x", str(deb), str(folder)], check=True)
     return folder
+
+
+def unpack_with_needs(folder: Path, *packages: str) -> Path:
+    """Unpack packages, and those that they need and this machine lacks; return the folder."""
+    argv = ["apt-get", "--simulate", "--no-install-recommends", "install", *packages]
+    plan = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
+    return unpack(folder, *{*packages, *re.findall(r"^Inst (\S+) \(", plan, re.MULTILINE)})

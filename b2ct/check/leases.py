@@ -268,6 +268,8 @@ def _services(site: Site) -> Iterator[_Holder]:
         yield _Holder(str(server), "a name server", ("site", "dns", "servers"), judged=True)
     for host in site.site.time_servers:
         yield _Holder(host, "a time server", ("site", "time_servers"), judged=True)
+    if site.site.proxy:
+        yield _Holder(_host(site.site.proxy.url), "the proxy", ("site", "proxy"))
     for watcher in site.monitoring.nagios:
         yield _Holder(str(watcher), "a Nagios server", ("monitoring", "nagios"))
     for portal in site.san.iscsi.portals if site.san and site.san.iscsi else ():

@@ -12,9 +12,10 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._site_path import SitePath
-from b2ct.load import VaultOptions
+from b2ct.load import VaultOptions, load_site
 from b2ct.model.types import parse_size
 from b2ct.old_names import Kind, old_names
+from b2ct.vendor.route import downloads_for
 from iso_builder.atomic import write_atomically
 
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -43,7 +44,26 @@ def site_argument(command: Command) -> Command:
 
     Pass it to :func:`b2ct.load.load_site` and :func:`b2ct.load.load_secrets` as it is.
     """
-    return click.argument("site", type=SitePath(), metavar="SITE")(command)
+    return click.argument("site", type=SitePath(), metavar="SITE", callback=_for_site)(command)
+
+
+def route_option(command: Command) -> Command:
+    """Add ``--site`` to a command that downloads, and has no site otherwise."""
+    return click.option(
+        "--site",
+        type=SitePath(),
+        expose_value=False,
+        callback=_for_site,
+        help="Download with the proxy and the certificate authorities of this site.",
+    )(command)
+
+
+def _for_site(ctx: click.Context, _: click.Parameter, site: Path | None) -> Path | None:
+    """Let the command's downloads use the site's proxy and authorities."""
+    if site is not None and not ctx.resilient_parsing:
+        # The root's resources are freed even if a later argument is wrong.
+        ctx.find_root().with_resource(downloads_for(lambda: load_site(site)))
+    return site
 
 
 def json_option(text: str = "Report as JSON.") -> Callable[[Command], Command]:

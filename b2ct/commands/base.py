@@ -10,7 +10,7 @@ from typing import TypeVar
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import json_option
+from b2ct.commands._options import json_option, route_option
 from b2ct.console import ProgressPrinter, aligned, human_size
 from b2ct.errors import B2ctError
 from b2ct.vendor.catalogue import (
@@ -111,6 +111,7 @@ def list_command(as_json: bool) -> None:
 @_fingerprint_option
 @_key_option
 @_mirror_option
+@route_option
 @click.option("--refresh", is_flag=True, help="Check whether the vendor has a newer medium.")
 @_older_option
 @_json_option
@@ -185,6 +186,7 @@ def fetch_command(
 @_fingerprint_option
 @_key_option
 @_mirror_option
+@route_option
 @click.option(
     "--copy", is_flag=True, help="Copy the file into the store. By default it is used where it is."
 )

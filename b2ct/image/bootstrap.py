@@ -14,6 +14,7 @@ from typing import Final
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Archive
 from b2ct.process import contained, tied
+from b2ct.vendor.route import route
 from iso_builder.progress import Progress
 
 _KEYRING: Final = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
@@ -94,6 +95,7 @@ def bootstrap(
         "INITRD": "No",
     }
     sources = archive.sources(place)
+    argv = with_route(argv, archive, place)
     with (
         subprocess.Popen(
             confined(argv, place),
@@ -120,6 +122,29 @@ def bootstrap(
             raise
     if making.returncode or packed.returncode:
         raise _failed(title, lines if making.returncode else [complaint])
+
+
+def with_route(argv: list[str], archive: Archive, place: Path) -> list[str]:
+    """Return :func:`mmdebstrap`'s command with the proxy and the authorities; no image keeps them.
+
+    apt runs outside of the new system first, and in the hooks inside it, without an environment.
+    """
+    addresses = [*(one for one, _ in archive.suites), *(one.address for one in archive.vendors)]
+    bundle = route().write_bundle(place)
+    outside = route().apt_settings(addresses, bundle)
+    if not outside:
+        return argv
+    copy, settings = Path("/etc/apt/b2ct-route.pem"), '"$1/etc/apt/apt.conf.d/99b2ct-route"'
+    (place / "outside.conf").write_text(outside, "utf-8")
+    (place / "inside.conf").write_text(route().apt_settings(addresses, bundle and copy), "utf-8")
+    for name in ("outside.conf", "inside.conf"):
+        (place / name).chmod(0o644)
+    first = [f'--setup-hook=cp "{place}/outside.conf" {settings}']
+    if bundle:
+        first.append(f'--customize-hook=cp "{place}/inside.conf" {settings}')
+        first.append(f'--customize-hook=cp "{bundle}" "$1{copy}"')
+    last = f'--customize-hook=rm -f {settings} "$1{copy}"'
+    return [argv[0], *first, *argv[1:-3], last, *argv[-3:]]
 
 
 def confined(argv: list[str], place: Path) -> list[str]:
@@ -163,8 +188,9 @@ def _failed(title: str, lines: list[str]) -> B2ctError:
     errors = [line for line in lines if line.startswith(("E: ", "Err:"))] or lines[-3:]
     return B2ctError(
         "\n  ".join([f"the image of {title} could not be built:", *errors[:6]]),
-        "a package that is not found may be misspelt in install.packages; else try again, or use"
-        " another Debian mirror (b2ct image build --mirror URL)",
+        "a package that is not found may be misspelt in install.packages, or need family: or"
+        " repository: there; else try again, or use another Debian mirror (b2ct image build"
+        " --mirror URL)",
     )
 
 

@@ -135,10 +135,10 @@ def recipe(site: Site, release: Release, *, services: bool = True) -> Recipe:
     :param services: also find the packages of services, which takes longer than all the rest.
     """
     nodes = [node for node in site.resolved.values() if node.release.id is release.id]
-    common = packages(site, ())
+    common = packages(site, release, ())
     hypervisors = any(Role.HYPERVISOR in node.roles for node in nodes)
     # The dialog for unknown servers also offers to make one a hypervisor.
-    wanted = packages(site, (Role.HYPERVISOR,)) if hypervisors or site.install.ask else common
+    wanted = packages(site, release, (Role.HYPERVISOR,) if hypervisors or site.install.ask else ())
     return Recipe(
         release=release,
         locale=language(site),

@@ -9,6 +9,7 @@ from typing import Final
 
 from b2ct.model import Release
 from b2ct.process import tied
+from b2ct.vendor.route import route
 
 #: The report in the folder of an image. It is published with the image.
 REPORT: Final = "vulnerabilities.txt"
@@ -36,6 +37,7 @@ def write_report(status: Path, release: Release, made: Path, *source: str) -> No
                 text=True,
                 timeout=_PATIENCE_S,
                 check=False,
+                env=route().environment(status.parent),
             )
         except subprocess.TimeoutExpired:
             text = f"Not checked: debsecan did not end within {_PATIENCE_S} seconds\n"

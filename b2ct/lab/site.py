@@ -56,7 +56,8 @@ def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) ->
     left_out: tuple[str, ...] = ()
     data = parse_site(text, file).data
     outside = cut_off(site, data, guests)
-    if outside or any(changes.values()):
+    # The lab's file is in another folder, so it needs the text of the authorities.
+    if outside or any(changes.values()) or site.site.trust:
         data["nodes"] = {name: node | changes[name] for name, node in data["nodes"].items()}
         site, left_out = _leave_out(loaded, data, site.nodes.keys() - guests if rehearsal else ())
         text = _dump(data)

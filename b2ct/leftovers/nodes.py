@@ -34,7 +34,7 @@ print(json.dumps(module.answer(request)))
 """
 #: The variables that tell what belongs on a node.
 VARIABLES: Final = (
-    *("base_admins", "batch_users", "vm_network_gateway", "rocci_enabled"),
+    *("base_admins", "batch_users", "vm_network_gateway", "rocci_enabled", "base_packages"),
     *("monitoring_enabled", "monitoring_server", "monitoring_nrpe_hosts"),
     *("opennebula_frontend_fenced_hosts", "opennebula_frontend_workers"),
 )

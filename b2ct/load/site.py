@@ -15,6 +15,7 @@ from b2ct.load.document import Document
 from b2ct.load.explain import explain
 from b2ct.load.repair import without_faults
 from b2ct.load.text import decode
+from b2ct.load.trust import with_authorities
 from b2ct.load.typed import read_document
 from b2ct.model import Site
 from b2ct.suggest import nearest
@@ -56,7 +57,7 @@ def check_text(text: str, file: Path) -> Site:
 
 def parse_site(text: str, file: str) -> Document:
     """Parse the text of a site file; each value has the type of its key."""
-    return read_document(text, file, Site)
+    return with_authorities(read_document(text, file, Site))
 
 
 def check_document(document: Document, file: Path) -> LoadedSite:

@@ -11,6 +11,7 @@ from b2ct.media.image_key import image_path
 from b2ct.media.plan import Selection, render_selection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, Role, Site
+from b2ct.model.sources import distribution_packages
 from b2ct.render import Hashes, Rendered, el
 from b2ct.render.el.facts import FACTS
 from b2ct.render.el.view import LiveImage
@@ -47,7 +48,8 @@ def choose_captured(site: Site, request: MediumRequest) -> Image:
 def _needed_packages(selection: Selection) -> set[str]:
     """Return the packages that a kickstart names for these nodes, kernel and boot loaders."""
     facts = FACTS[selection.release.major]
-    needed = {"kernel-core", *BOOT_LOADERS, *selection.site.install.packages}
+    own = distribution_packages(selection.site, selection.release)
+    needed = {"kernel-core", *BOOT_LOADERS, *(name for name in own if not name.startswith("@"))}
     for node in selection.nodes:
         kind = facts.hypervisor if Role.HYPERVISOR in node.roles else facts.control
         needed.update(kind.packages)

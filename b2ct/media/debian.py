@@ -11,7 +11,8 @@ from pathlib import Path
 from b2ct.errors import B2ctError
 from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
 from b2ct.media.request import MediumRequest
-from b2ct.model import RELEASES, Site
+from b2ct.model import RELEASES, Release, Site
+from b2ct.model.sources import proxy_for, security_mirror
 from b2ct.render import Rendered
 from b2ct.render.debian.facts import INSTALLER_ARGUMENTS, PRESEED_PATH, RESCUE_ARGUMENTS
 from b2ct.vendor.resolve import NetbootFiles, VerifiedBase
@@ -37,6 +38,7 @@ def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> Sel
             f"the base is {base.id}, but --release says {request.release}",
             f"use --base {RELEASES[request.release].base_id}",
         )
+    _refuse_proxy_and_trust(site, RELEASES[release])
     if request.everything:
         return select_nodes(site, MediumRequest(everything=True, release=release))
     selection = select_nodes(site, MediumRequest(request.nodes))
@@ -47,6 +49,22 @@ def select_debian(site: Site, request: MediumRequest, base: VerifiedBase) -> Sel
             f"use --base {selection.release.base_id}",
         )
     return selection
+
+
+def _refuse_proxy_and_trust(site: Site, release: Release) -> None:
+    """Raise an error if Debian's own installer would need the site's proxy or its authorities."""
+    mirrors = site.install.address(release), security_mirror(site, release)
+    own = (url for url in mirrors if not url.startswith(release.url))
+    if any(proxy_for(site, url) for url in mirrors):
+        key = "site.proxy"
+    elif site.site.trust and any(url.startswith("https://") for url in own):
+        key = "site.trust"
+    else:
+        return
+    raise B2ctError(
+        f"Debian's own installer does not get {key}, so it may not reach its mirror",
+        "install from a system image, which needs no network: leave out --from mirror and --base",
+    )
 
 
 def archive_path(rendered: Rendered) -> str:

@@ -7,6 +7,7 @@ from typing import Annotated
 from pydantic import Field
 
 from b2ct.model.addresses import AnyAddress
+from b2ct.model.proxy import AnyProxy, Authorities
 from b2ct.model.public_keys import SshKey
 from b2ct.model.types import (
     NOT_IN_INSTALL_FILES,
@@ -73,6 +74,12 @@ class General(Model):
     dns: Dns = Field(description="Name servers and search domains")
     time_servers: tuple[HostOrAddress, ...] = Field(
         min_length=1, description="NTP servers, names or addresses"
+    )
+    proxy: AnyProxy | None = Field(
+        None, description="HTTP proxy for all that comes from outside, or only its address"
+    )
+    trust: tuple[Authorities, ...] = Field(
+        (), description="Further certificate authorities: PEM files beside this one, or their text"
     )
 
     @property

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
-from pydantic import Field
+from pydantic import BeforeValidator, Field
 
 from b2ct.model.cloud import CloudObjects
 from b2ct.model.lines import Line, line_of
@@ -66,8 +66,37 @@ class Repository(Model):
     components: tuple[_SuiteName, ...] = Field(("main",), description="Debian only: the components")
 
 
+_PackageName = Annotated[
+    str,
+    matching(
+        r"^@?[A-Za-z0-9][\w.+-]*$", 'a package such as tmux, or a group such as "@development"'
+    ),
+]
+
+
+class Package(Model):
+    """A further package. An entry may also be only its name."""
+
+    name: _PackageName = Field(description="Its name; with @ before it, the ID of a group of EL")
+    family: Family | None = Field(
+        None, description="The family of releases that it is for; both if absent"
+    )
+    repository: SectionName | None = Field(
+        None, description="Which of install.repositories has it, if not the distribution"
+    )
+
+    @property
+    def is_group(self) -> bool:
+        """Whether it is a package group, which only Enterprise Linux has."""
+        return self.name.startswith("@")
+
+
+def _package(value: Any) -> Any:  # noqa: ANN401 - raw YAML
+    return {"name": value} if isinstance(value, str) else value
+
+
 class Mirror(Model):
-    """Where the installer takes a release from, if not from its vendor."""
+    """Where the installer and the nodes take a release from, if not from its vendor."""
 
     url: Url = Field(
         description="Base address; https:// for EL 8 to 10: Anaconda checks no signature"
@@ -89,8 +118,11 @@ class Install(Model):
     )
     repositories: tuple[Repository, ...] = Field((), description="Further package repositories")
     packages: tuple[
-        Annotated[str, matching(r"^[A-Za-z0-9][\w.+-]*$", "a package name such as tmux")], ...
-    ] = Field((), description="Further packages on every node")
+        Annotated[
+            Package, BeforeValidator(_package, json_schema_input_type=_PackageName | Package)
+        ],
+        ...,
+    ] = Field((), description="Further packages and package groups on the nodes")
     image_keys: dict[SectionName, MinisignKey] = Field(
         default_factory=dict,
         description="Who may publish system images for this site: public keys of minisign, by name",

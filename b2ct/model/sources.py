@@ -1,13 +1,16 @@
-"""The package repositories of a release or node: for media, roles and the precheck."""
+"""The packages and repositories of a release, and the way to them: for media and roles."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Final
-from urllib.parse import unquote
+from typing import Any, Final
+from urllib.parse import unquote, urlsplit
 
+from b2ct.model.install import Package
 from b2ct.model.lines import repository_address
+from b2ct.model.once import once
+from b2ct.model.proxy import is_among
 from b2ct.model.releases import Family, Release, trees
 from b2ct.model.resolved import ResolvedNode
 from b2ct.model.service import Secret
@@ -127,4 +130,62 @@ def indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str]:
     return found | {
         index(source.url, source.suite): source.login
         for source in (*cloud, *own_sources(site, release))
+    }
+
+
+def own_packages(site: Site, release: Release) -> tuple[Package, ...]:
+    """Return those of ``install.packages`` that are for a release."""
+    sources = {None, *(source.name for source in own_sources(site, release))}
+    return tuple(
+        package
+        for package in site.install.packages
+        if package.family in (None, release.family)
+        and package.repository in sources
+        and not (package.is_group and release.family is Family.DEBIAN)
+    )
+
+
+def distribution_packages(site: Site, release: Release) -> tuple[str, ...]:
+    """Return the names of the site's further packages that the distribution itself has."""
+    return tuple(one.name for one in own_packages(site, release) if one.repository is None)
+
+
+@once
+def direct(site: Site) -> tuple[str, ...]:
+    """Return the domains, hosts and subnets that are reached without the site's proxy.
+
+    Those servers of this file that are among them are listed once more, as hosts: apt knows
+    neither domains nor subnets, and curl before 7.86 no subnets.
+    """
+    if site.site.proxy is None:
+        return ()
+    cloud, install = site.opennebula, site.install
+    inside = ["localhost", "127.0.0.1", "::1", f".{site.site.domain}", *cloud.names]
+    inside += [*site.subnets, *site.site.proxy.direct]
+    addresses = [
+        *(url for mirror in install.mirrors.values() for url in (mirror.url, mirror.security)),
+        *(one.url for release in site.releases for one in own_sources(site, release)),
+        *(cloud.repository, site.cvmfs.package_repository),
+        *(image.path for image in cloud.images.values()),
+    ]
+    web = (url for url in addresses if url and url.startswith(("http://", "https://")))
+    hosts = (urlsplit(url).hostname or "" for url in web if is_among(url, inside))
+    return tuple(dict.fromkeys([*inside, *hosts]))
+
+
+def proxy_for(site: Site, url: str) -> str:
+    """Return the address of the proxy through which nodes reach an address; empty if none."""
+    proxy = site.site.proxy
+    return "" if proxy is None or is_among(url, direct(site)) else proxy.url
+
+
+def package_access(site: Site, release: Release) -> dict[str, Any]:
+    """Return the options of the module ``package_access`` for the nodes of a release."""
+    mirror = site.install.mirrors.get(release.id) if release.family is Family.EL else None
+    return {
+        "proxy": site.site.proxy.url if site.site.proxy else "",
+        "direct": list(direct(site)),
+        "trust": list(site.site.trust),
+        # Every user of a node can read the vendor's files, so they get no login.
+        "mirror": mirror.url if mirror and not split_login(mirror.url)[1] else "",
     }

@@ -13,11 +13,16 @@ _FAMILIES = {
 _FAMILY_NAMES = {"el": "Enterprise Linux", "debian": "Debian"}
 
 _LOGIN = "name its user:password of vault.yml in site.yml, as repository_login or login"
+_PROXY = "have the proxy admit this node and that server, or list it in site.proxy.direct"
 #: What to do about the answer of a repository.
 _REMEDIES = {
     "HTTP 401": _LOGIN,
     "HTTP 403": f"check its address; if it needs a login, {_LOGIN}",
     "HTTP 404": "correct its address in site.yml, or opennebula.version, or the node's release",
+    "HTTP 407": _PROXY,
+    "Tunnel connection failed": _PROXY,
+    "CERTIFICATE_VERIFY_FAILED": "check the clock; name its authority in site.trust of site.yml",
+    "": "allow it in the site's firewall, or set a mirror in site.yml, or site.proxy",
 }
 
 
@@ -79,7 +84,7 @@ def _network(seen: Mapping[str, Any]) -> Iterator[dict[str, str]]:
     for url, why in sorted(seen["silent"].items()):
         yield problem(
             f"the repository {url} cannot be reached: {why}",
-            _REMEDIES.get(why[-8:], "allow it in the site's firewall, or set a mirror in site.yml"),
+            next(remedy for sign, remedy in _REMEDIES.items() if sign in why),
         )
 
 

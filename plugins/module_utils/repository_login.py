@@ -7,6 +7,11 @@ from http.client import HTTPException, HTTPResponse
 from urllib.parse import unquote, urlsplit, urlunsplit
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import (
+    Settings,
+    handlers,
+    node_settings,
+)
 
 _KEY_BYTES = 1 << 20
 
@@ -37,9 +42,12 @@ class _Login(urllib.request.HTTPBasicAuthHandler):
         return None
 
 
-def open_address(url: str, login: str, timeout: float) -> HTTPResponse:
+def open_address(
+    url: str, login: str, timeout: float, access: Settings | None = None
+) -> HTTPResponse:
     """Request an address. Only its own server gets the login, also after a redirection.
 
+    :param access: the proxy and further authorities, if not those that the node has.
     :raises OSError: there is no answer, or it is an error (``HTTPError``).
     """
     address, own = split_login(url)
@@ -48,7 +56,8 @@ def open_address(url: str, login: str, timeout: float) -> HTTPResponse:
         user, _, password = (own or login.strip()).partition(":")
         server = urlunsplit((*urlsplit(address)[:2], "/", "", ""))
         passwords.add_password(None, server, user, password, is_authenticated=True)
-    opener = urllib.request.build_opener(_Login(passwords))
+    way = handlers(node_settings() if access is None else access)
+    opener = urllib.request.build_opener(_Login(passwords), *way)
     # As Ansible's modules: some content delivery networks refuse urllib's own name.
     opener.addheaders = [("User-Agent", "ansible-httpget")]
     response: HTTPResponse = opener.open(address, timeout=timeout)

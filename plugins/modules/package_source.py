@@ -72,6 +72,10 @@ from pathlib import Path
 from typing import Any, Optional
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import (
+    node_settings,
+    with_settings,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import (
     fetch_key,
     hide_logins,
@@ -132,7 +136,10 @@ def _dnf_files(params: dict[str, Any], dest: Path, url: str, login: str) -> File
         "sslverify=1",
         f"gpgkey={'file://' if key.startswith('/') else ''}{key}",
     )
-    return {dest: _text(*lines, private=bool(login or split_login(key)[1]))}
+    text, mode = _text(*lines, private=bool(login or split_login(key)[1]))
+    # As package_access would change it: a server inside the site is reached without the proxy.
+    access = node_settings(dest.parents[2]) if len(dest.parents) > 2 else {}
+    return {dest: (with_settings(text.decode(), access).encode(), mode)}
 
 
 def _apt_key(module: AnsibleModule, dest: Path, url: str, login: str) -> tuple[Path, Files]:

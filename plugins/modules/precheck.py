@@ -46,6 +46,12 @@ options:
     description: C(user:password) by URL, for those of O(repositories) that need one.
     type: dict
     default: {}
+  access:
+    description:
+      - How O(repositories) are reached, with the keys C(proxy), C(direct) and C(trust) of
+        M(b2ct.cloud.package_access).
+    type: dict
+    default: {}
   mounts:
     description: Folders on which a volume must be mounted.
     type: list
@@ -167,6 +173,7 @@ from http.client import HTTPException
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import Settings
 from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import open_address
 
 #: State of a listening socket in /proc/net; for UDP it is that of an unconnected one.
@@ -214,17 +221,17 @@ def resolve(name: str) -> str:
     return ""
 
 
-def fetch(url: str, timeout: float, login: str = "") -> str:
+def fetch(url: str, timeout: float, login: str = "", access: Settings | None = None) -> str:
     """Return why the index of a repository cannot be read; empty if it can."""
     try:
-        with open_address(url, login, timeout) as response:
+        with open_address(url, login, timeout, access) as response:
             status = response.status
     except urllib.error.HTTPError as error:
         status = error.code
     except (OSError, ValueError, HTTPException) as error:
         return str(getattr(error, "reason", None) or error)
     if status != 200 and url.endswith("/Release"):  # apt needs only one of the two
-        return fetch(url.removesuffix("Release") + "InRelease", timeout, login)
+        return fetch(url.removesuffix("Release") + "InRelease", timeout, login, access)
     # A role's variable may still name a folder, which many servers refuse to list.
     unlisted = status in (403, 405) and not url.endswith(("Release", "repomd.xml"))
     return "" if status == 200 or unlisted else f"it answers with HTTP {status}"
@@ -333,6 +340,7 @@ ARGUMENTS = {
     "names": {"type": "list", "elements": "str", "default": []},
     "repositories": {"type": "list", "elements": "str", "default": []},
     "logins": {"type": "dict", "default": {}, "no_log": True},
+    "access": {"type": "dict", "default": {}},
     "mounts": {"type": "list", "elements": "str", "default": []},
     "devices": {"type": "list", "elements": "str", "default": []},
     "ports": {
@@ -375,7 +383,7 @@ def main() -> None:
             "unresolved": in_parallel(params["names"], resolve, timeout),
             "silent": in_parallel(
                 params["repositories"],
-                lambda url: fetch(url, timeout, logins.get(url) or ""),
+                lambda url: fetch(url, timeout, logins.get(url) or "", params["access"]),
                 timeout + 2,
             ),
             "not_mounted": [path for path in params["mounts"] if not os.path.ismount(path)],

@@ -235,4 +235,4 @@ def test_base_repairs_the_sources_of_a_node(node: Node, tmp_path: Path) -> None:
         assert (tmp_path / name / "opennebula.repo").exists() == stays, name
     assert f"password={PASSWORD}\n" in (tmp_path / "cache/own.repo").read_text()
     steps = [str(task) for task in yaml.safe_load((ROLES / "base/tasks/main.yml").read_text())]
-    assert "repositories.yml" in steps[1], "before anything calls apt or dnf"
+    assert "repositories.yml" in steps[2], "before anything calls apt or dnf"

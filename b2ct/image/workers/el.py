@@ -11,9 +11,10 @@ from b2ct.image.workers import cvmfs
 from b2ct.model import RELEASES, Family, Release, Site
 from b2ct.render import Rendered, el
 from b2ct.render.el.facts import FACTS
-from b2ct.render.el.view import source_lines, system_lines
+from b2ct.render.el.view import source_lines, system_lines, trust_lines
 from b2ct.render.environment import render_template
 from b2ct.render.logins import refuse_logins
+from b2ct.render.package_access import access_lines
 from b2ct.render.parts import TargetFile
 
 #: The releases of Enterprise Linux that workers can have.
@@ -53,10 +54,12 @@ def worker_kickstart(site: Site, release: Release) -> Rendered:
         title=f"site {site.site.name}, virtual workers, {release.title}",
         display=facts.display,
         commands=(
-            *source_lines(facts, site.install.address(release)),
+            *source_lines(facts, site, release),
             *system_lines(facts, site, "poweroff"),
             facts.root_locked,
         ),
+        trust=trust_lines(site),
+        access=access_lines(site, release),
         packages=_PACKAGES,
         client=cvmfs.PACKAGES,
         files=(

@@ -10,7 +10,7 @@ from b2ct.inventory.shared import shared_list
 from b2ct.model import Family, ResolvedNode, Role, Site
 from b2ct.model.once import once
 from b2ct.model.reach import guest_bridges, guest_links
-from b2ct.model.sources import PINNED, needs_opennebula, own_sources
+from b2ct.model.sources import PINNED, needs_opennebula, own_packages, own_sources, package_access
 
 #: Time windows for updates in one night. Members of a larger cluster share a window, but never
 #: a majority of them.
@@ -40,6 +40,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "base_fqdn": node.fqdn,
         "base_keep_volumes": {name: volume.keep for name, volume in node.volumes.items()},
         **_repositories(site, node),
+        **_packages(site, node),
     }
     if Role.HYPERVISOR in node.roles:
         variables["base_firewall_bridges"] = True
@@ -50,6 +51,16 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         variables["base_firewall_node_subnets"] = list(site.service_subnets)
     turn = _turns(site).get(node.name, 0) % _WINDOWS
     return variables | ({"base_updates_turn": turn} if turn else {})
+
+
+def _packages(site: Site, node: ResolvedNode) -> dict[str, Any]:
+    """Return the site's further packages, and the settings by which the node reaches packages."""
+    access = package_access(site, node.release)
+    access["proxy_direct"] = access.pop("direct")
+    return {
+        "base_packages": list(dict.fromkeys(one.name for one in own_packages(site, node.release))),
+        **{f"base_{name}": value for name, value in access.items() if value},
+    }
 
 
 def _repositories(site: Site, node: ResolvedNode) -> dict[str, Any]:

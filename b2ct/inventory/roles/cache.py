@@ -8,6 +8,7 @@ from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.once import once
 from b2ct.model.ports import HTTP_PORT, SQUID_ICP_PORT, SQUID_PORT, SQUID_SNMP_PORT
 from b2ct.model.service import Ports
+from b2ct.model.sources import direct, proxy_for
 
 
 @once
@@ -106,6 +107,11 @@ def site_variables(site: Site) -> dict[str, Any]:
             for name, domain in cvmfs.domains.items()
         },
     }
+    if site.site.proxy:
+        variables["squid_parent"] = site.site.proxy.url
+        variables["squid_parent_direct"] = list(direct(site))
+        if cvmfs.package_repository and not proxy_for(site, cvmfs.package_repository):
+            variables["cvmfs_client_package_direct"] = True
     if squid.size is not None:
         variables["squid_cache_size"] = squid.size
     source = {

@@ -19,7 +19,7 @@ from b2ct.model.ports import (
 )
 from b2ct.model.san import SanDriver
 from b2ct.model.service import Ports, Secret
-from b2ct.model.sources import opennebula_source
+from b2ct.model.sources import direct, opennebula_source
 from b2ct.model.vault_values import secret_keys, with_secrets
 
 #: The certificate of the front-end, and of what else a control node serves over TLS.
@@ -139,6 +139,14 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         variables["opennebula_frontend_datastore_folder"] = location(site)
     if volume := linked_volume(site, node.name):
         variables["opennebula_frontend_datastore_volume"] = volume
+    if site.site.proxy:
+        # curl of EL 8 and 9 knows no subnets. Hypervisors serve no files, and oned need not restart
+        # for each new one.
+        servers = [one for one in site.resolved.values() if {*one.roles} != {Role.HYPERVISOR}]
+        own = [name for one in servers for name in (one.name, one.address)]
+        own += [str(a) for one in site.networks.values() for a in one.service_addresses.values()]
+        variables["opennebula_frontend_proxy"] = site.site.proxy.url
+        variables["opennebula_frontend_proxy_direct"] = [*direct(site), *own]
     if site.workers:
         variables["opennebula_frontend_workers"] = True
     found = front_end_pair(site)

@@ -11,7 +11,7 @@ from b2ct.model import ResolvedNode, Role, Site, VolumePurpose
 from b2ct.model import ports as numbers
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.service import Secret
-from b2ct.model.sources import indexes
+from b2ct.model.sources import indexes, package_access, proxy_for
 
 _NGINX: Final = ("nginx", "httpd", "apache2")
 #: Ports of the services of each role, and the programs that they are for.
@@ -38,7 +38,9 @@ _MEMORY_MB: Final = {Role.CONTROL: 3500, Role.HYPERVISOR: 3500, Role.CACHE: 900}
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the conditions that a node must meet for its roles."""
     repositories = indexes(site, node)
-    hosts = [urlsplit(url).hostname or "" for url in repositories]
+    # A proxy looks the names up itself.
+    hosts = [urlsplit(proxy_for(site, url) or url).hostname or "" for url in repositories]
+    access = package_access(site, node.release)
     names = [name for name in (*site.site.time_servers, *hosts) if name and not _is_address(name)]
     return {
         "precheck_family": node.release.family.value,
@@ -51,6 +53,9 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             url: replace(login, optional=True) if isinstance(login, Secret) else login
             for url, login in repositories.items()
             if login
+        },
+        "precheck_access": {
+            key: access[key] for key in ("proxy", "direct", "trust") if access[key]
         },
         "precheck_mounts": [
             str(volume.mount) for volume in node.volumes.values() if volume.mount is not None

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from urllib.parse import urlsplit
 
 from b2ct.model import Release, Role, Site
+from b2ct.model.sources import distribution_packages
 
 #: Kernel arguments of every boot entry. The plain text frontend leaves the console to our
 #: questions while it works (newt, bterm and screen would read the keys).
@@ -66,10 +67,10 @@ _INSTALLER_KEYBOARDS = (
 )
 
 
-def packages(site: Site, roles: Iterable[Role]) -> tuple[str, ...]:
+def packages(site: Site, release: Release, roles: Iterable[Role]) -> tuple[str, ...]:
     """Return the packages that a node with these roles needs in addition to the base system."""
     own = _HYPERVISOR if Role.HYPERVISOR in roles else ()
-    return tuple(sorted({*_COMMON, *own, *site.install.packages}))
+    return tuple(sorted({*_COMMON, *own, *distribution_packages(site, release)}))
 
 
 def language(site: Site) -> str:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from b2ct.model import Release, ResolvedNode, Role, Site, Volume
+from b2ct.model import Release, ResolvedNode, Site
 from b2ct.model.interfaces import interfaces
 from b2ct.model.sources import Source, media_sources
 from b2ct.render.debian import network
@@ -18,6 +17,7 @@ from b2ct.render.debian.sources import (
     repository_file,
 )
 from b2ct.render.debian.storage import needed_mib, raw_volumes, storage_lines, volume_lines
+from b2ct.render.package_access import access_lines
 from b2ct.render.parts import Fragment, TargetFile
 from b2ct.render.rendered import Hashes
 from b2ct.render.views import (
@@ -76,6 +76,7 @@ class PreseedView(InstallView):
     time_zone: str
     consoles: str
     kept: tuple[str, ...]
+    access: tuple[str, ...]
     services: tuple[str, ...] = SERVICES
 
 
@@ -92,6 +93,7 @@ def preseed(site: Site, release: Release, node: ResolvedNode | None, hashes: Has
         files=_common_files(site, release, mirror, common.admins, further),
         passwords=tuple((name, hashed) for name, hashed in passwords if hashed),
         repository_keys=tuple(f"{n}={url}" for n, url in key_addresses(further).items()),
+        access=access_lines(site, release),
         time_zone=site.site.timezone,
         consoles=consoles(site),
         kept=tuple(sorted({name for one in site.resolved.values() for name in one.kept})),
@@ -109,7 +111,7 @@ def _installation(site: Site, machine: ResolvedNode | UnknownMachine) -> Install
         addresses = ("@static @{address}", "@dhcp 127.0.1.1") if machine.subnet else ()
     return Installation(
         need_mib=needed_mib(machine.volumes),
-        fragments=(Fragment(NETWORK, directives), *_disk(site, machine.roles, machine.volumes)),
+        fragments=(Fragment(NETWORK, directives), *_disk(site, machine)),
         files=(
             *files,
             network.hosts(site, machine.name, addresses),
@@ -118,8 +120,9 @@ def _installation(site: Site, machine: ResolvedNode | UnknownMachine) -> Install
     )
 
 
-def _disk(site: Site, roles: Iterable[Role], volumes: Mapping[str, Volume]) -> tuple[Fragment, ...]:
-    chosen = f"d-i pkgsel/include string {' '.join(packages(site, roles))}"
+def _disk(site: Site, machine: ResolvedNode | UnknownMachine) -> tuple[Fragment, ...]:
+    volumes = machine.volumes
+    chosen = f"d-i pkgsel/include string {' '.join(packages(site, machine.release, machine.roles))}"
     found = (
         Fragment(ANSWERS, (*storage_lines(volumes), chosen)),
         Fragment(VOLUMES, volume_lines(volumes)),

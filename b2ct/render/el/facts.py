@@ -204,6 +204,7 @@ _GROUPS_78910 = {
     "performance",
     "remote-system-management",
     "hardware-monitoring",
+    "infiniband",
     "virtualization-client",
     "virtualization-hypervisor",
     "virtualization-platform",

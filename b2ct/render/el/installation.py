@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from b2ct.model import ResolvedNode, Role, Site
+from b2ct.model import Release, ResolvedNode, Role, Site
 from b2ct.model.interfaces import interfaces
+from b2ct.model.sources import distribution_packages, media_sources, own_packages
 from b2ct.render.el import network_files, network_install, unknown_network
-from b2ct.render.el.facts import Facts
+from b2ct.render.el.facts import GROUPS, Facts
 from b2ct.render.el.storage import BootLoader, needed_mib, raw_volumes, storage_lines
 from b2ct.render.parts import Fragment, TargetFile
 from b2ct.render.rendered import Hashes
@@ -37,15 +38,37 @@ def installation(
         fragments=(
             Fragment("network.ks", network),
             Fragment("storage.ks", storage_lines(facts, machine.volumes, boot_loader)),
-            Fragment("packages.ks", package_lines(facts, site, machine.roles)),
+            Fragment("packages.ks", package_lines(facts, site, machine.release, machine.roles)),
         ),
         files=files,
     )
 
 
-def package_lines(facts: Facts, site: Site, roles: Iterable[Role]) -> tuple[str, ...]:
+def package_lines(
+    facts: Facts, site: Site, release: Release, roles: Iterable[Role]
+) -> tuple[str, ...]:
     """Return the lines of %packages for a machine with these roles."""
     base = facts.hypervisor if Role.HYPERVISOR in roles else facts.control
     environment = (f"@^{base.environment}",) if base.environment else ()
     groups = tuple(f"@{group}" for group in base.groups)
-    return (*environment, *groups, *sorted({*base.packages, *site.install.packages}))
+    own = {*distribution_packages(site, release)} - {*later_packages(site, release), *groups}
+    return (*environment, *groups, *sorted({*base.packages, *own}))
+
+
+def later_packages(site: Site, release: Release) -> tuple[str, ...]:
+    """Return the site's packages that dnf installs in %post instead.
+
+    Anaconda would not verify the signatures of a further repository, and stops at a group that
+    does not exist.
+    """
+    sources = {source.name for source in media_sources(site, release)}
+    return tuple(
+        one.name
+        for one in own_packages(site, release)
+        if not release.legacy
+        and (
+            one.repository in sources
+            if one.repository
+            else one.is_group and one.name[1:] not in GROUPS[release.major]
+        )
+    )

@@ -5,16 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
+from typing import Final
 
 from b2ct.model import Release, ResolvedNode, Site
-from b2ct.model.sources import Source, media_sources
+from b2ct.model.sources import Source, media_sources, proxy_for
 from b2ct.render.el.facts import FACTS, Facts, TimeStyle
-from b2ct.render.el.installation import installation, package_lines
+from b2ct.render.el.installation import installation, later_packages, package_lines
 from b2ct.render.el.network_files import UNUSED_CARDS_DOWN
+from b2ct.render.package_access import access_lines
 from b2ct.render.parts import TargetFile
 from b2ct.render.quoting import kickstart_quote as q
 from b2ct.render.rendered import Hashes
 from b2ct.render.views import Account, InstallView, install_view
+
+#: The authorities that the installer's programs trust.
+_BUNDLE: Final = "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"
 
 
 @dataclass(frozen=True)
@@ -62,10 +67,13 @@ def kickstart(
         facts=facts,
         image=image,
         commands={
-            "source": source_lines(facts, site.install.address(release), image),
+            "source": source_lines(facts, site, release, image),
+            "trust": () if image else trust_lines(site),
+            "access": access_lines(site, release),
+            "later packages": () if image else later_packages(site, release),
             "system": system_lines(facts, site, "reboot --eject"),
             "accounts": _accounts(facts, common.admins, hashes.hashed("root")),
-            "packages": package_lines(facts, site, node.roles)
+            "packages": package_lines(facts, site, release, node.roles)
             if node
             else ("%include /tmp/b2ct/packages.ks",),
         },
@@ -74,14 +82,32 @@ def kickstart(
     )
 
 
-def source_lines(facts: Facts, mirror: str, image: LiveImage | None = None) -> tuple[str, ...]:
+def source_lines(
+    facts: Facts, site: Site, release: Release, image: LiveImage | None = None
+) -> tuple[str, ...]:
     """Return the commands that say what is installed: packages of a mirror, or an image."""
     if image:
         return (f"liveimg --url={q(f'file://{image.path}')} --checksum={image.sha256}",)
+    mirror = site.install.address(release)
     (_, tree), *more = facts.trees
     lines = [f"url --url={q(f'{mirror}/{tree}')}"]
     lines += [f"repo --name={name} --baseurl={q(f'{mirror}/{path}')}" for name, path in more]
-    return tuple(lines)
+    proxy = proxy_for(site, mirror)
+    options = f" --proxy={q(proxy)}" if proxy else ""
+    # Python's requests may have read the bundle before %pre, unless a file is named.
+    options += f" --sslcacert={_BUNDLE}" if site.site.trust else ""
+    return tuple(line + options for line in lines)
+
+
+def trust_lines(site: Site) -> tuple[str, ...]:
+    """Return the section that makes the installer trust the site's authorities, if it has any.
+
+    Anaconda runs %pre before it reads a repository. Only recent releases have %certificate.
+    """
+    if not site.site.trust:
+        return ()
+    pem = "".join(site.site.trust).splitlines()
+    return ("%pre --erroronfail", f"cat >>{_BUNDLE} <<'B2CT_END'", *pem, "B2CT_END", "%end", "")
 
 
 def system_lines(facts: Facts, site: Site, end: str) -> tuple[str, ...]:

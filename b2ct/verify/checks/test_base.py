@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.render.package_access import library
+
 GROUPS = ("all",)
 UNITS = ("chronyd", "chrony", "sshd", "ssh", "firewalld", "nftables")
 
@@ -73,6 +75,38 @@ def test_own_name(host: Host, variables: Variables) -> None:
         pytest.skip("the site gives it no name")
     present = host.run("hostname --fqdn").stdout.strip()
     assert present == name, f"hostname --fqdn says {present or 'nothing'}, not {name}"
+
+
+def test_package_access(host: Host, variables: Variables) -> None:
+    """The proxy, the certificate authorities and the mirror are those of the site"""
+    settings = {name: variables.get(f"base_{name}") or "" for name in ("proxy", "trust", "mirror")}
+    settings |= {"direct": list(variables.get("base_proxy_direct", ())), "ask_mirror": True}
+    program = f"{library()}\nimport sys\nprint(*apply(json.loads(sys.argv[1]), check=True))"
+    # The system's own Python is too old on EL 8.
+    python = "$(command -v python3.12 || command -v python3)"
+    done = host.run(f"{python} -c %s %s", program, json.dumps(settings))
+    assert done.rc == 0, f"the settings cannot be read: {done.stderr.strip()[-200:]}"
+    files = ", ".join(done.stdout.split())
+    assert not files, f"not as site.yml says: {files}; run the stage base again"
+
+
+def test_further_packages(host: Host, variables: Variables) -> None:
+    """The site's further packages are installed"""
+    names = variables.get("base_packages") or ()
+    if not names:
+        pytest.skip("the site names no further packages")
+    if _is_el(host):
+        found = {
+            n for n in names if host.run("rpm -q %s || rpm -q --whatprovides %s", n, n).rc == 0
+        }
+        if any(name.startswith("@") for name in names):
+            listed = host.run("dnf -q group list --installed --hidden --ids").stdout
+            found |= {f"@{group}" for group in re.findall(r"\((\S+)\)$", listed, re.MULTILINE)}
+    else:
+        rows = host.run("dpkg-query -Wf %s", "${Status} ${Package} ${Provides}\n").stdout
+        found = set(re.findall(r"[^\s,]+", " ".join(re.findall(r" ok installed (.*)", rows))))
+    missing = ", ".join(name for name in names if name not in found)
+    assert not missing, f"not installed: {missing}; run the stage base again"
 
 
 def test_clock_service(host: Host) -> None:

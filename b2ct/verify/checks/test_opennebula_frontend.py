@@ -213,3 +213,12 @@ def test_repository_is_verified(host: Host) -> None:
         assert re.search(r"(?m)^baseurl=https://", text), f"{el.path}: no TLS"
     else:
         pytest.skip("the repository is set up by other means")
+
+
+def test_proxy(host: Host, variables: Mapping[str, Any]) -> None:
+    """oned has the site's proxy"""
+    proxy = variables.get("opennebula_frontend_proxy")
+    if not proxy:
+        pytest.skip("the site has no proxy")
+    shown = host.run("systemctl show --property=Environment --value opennebula").stdout
+    assert f"https_proxy={proxy}" in shown, "it has not: run the stage opennebula again"

@@ -194,6 +194,10 @@ NAMED = (
     Named("repository", "base_repositories", "a source of packages, and its login",
           ("/etc/yum.repos.d/*.repo",),
           r"(?s)\A# Ansible managed\n\[(\S+)\]\nname=\1\n.*\nrepo_gpgcheck=.\nsslverify=1\n"),
+    Named("package", "base_packages", "a package that site.yml had asked for",
+          ("/etc/b2ct/packages/*",), "",
+          "other software may need it; if not, remove it with apt or dnf. Then remove its file in"
+          " /etc/b2ct/packages"),
     Named("volume", "drbd_resources", "a volume of the failover pair", ("/etc/drbd.d/*.res",),
           r"Ansible managed[#\s]*resource \S+ \{\n    device /dev/drbd",
           "it has data; on both nodes, take it down and remove its file in /etc/drbd.d"),

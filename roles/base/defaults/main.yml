@@ -3,6 +3,11 @@ base_hostname: ""
 base_fqdn: ""
 base_hosts: []
 base_hosts_extra: []
+base_proxy: ""
+base_proxy_direct: []
+base_trust: []
+base_mirror: ""
+base_packages: []
 base_repositories: []
 base_repository_logins: {}
 base_remove_opennebula_repository: false

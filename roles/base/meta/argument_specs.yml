@@ -34,6 +34,24 @@ argument_specs:
         elements: dict
         description: Additional lines of C(/etc/hosts), set by the admin.
         options: *hosts
+      base_proxy:
+        type: str
+        description: Address of the HTTP proxy for apt, dnf and the signing keys that roles fetch; none if empty.
+      base_proxy_direct:
+        type: list
+        elements: str
+        description: Domains, hosts and subnets that are reached without the proxy. For apt, only hosts count.
+      base_trust:
+        type: list
+        elements: str
+        description: Certificates in PEM form, of further authorities that the machine trusts.
+      base_mirror:
+        type: str
+        description: On EL, the base address of a mirror that replaces the vendor's addresses; the vendor's if empty.
+      base_packages:
+        type: list
+        elements: str
+        description: Further packages, and on EL package groups as C(@ID). One that leaves the list stays installed.
       base_repositories:
         type: list
         elements: dict

@@ -8,6 +8,9 @@
         - "{{ ansible_facts['os_family'] }}.yml"
       paths: ["{{ role_path }}/vars"]
 
+- name: Set the way to the package repositories
+  ansible.builtin.import_tasks: access.yml
+
 - name: Correct the package repositories
   ansible.builtin.import_tasks: repositories.yml
 

@@ -2,8 +2,8 @@
 - name: Refresh the package lists
   ansible.builtin.apt:
     update_cache: true
-    cache_valid_time: "{{ (__base_sources_added is changed) | ternary(0, 86400) }}"
-  when: ansible_facts['pkg_mgr'] == 'apt'
+    cache_valid_time: "{{ (__base_sources_added is changed or __base_access.sources_changed) | ternary(0, 86400) }}"
+  when: ansible_facts['pkg_mgr'] == 'apt' and not __base_sources_pending
   # Updated package lists do not change the machine.
   changed_when: false
 
@@ -13,6 +13,16 @@
     state: present
   register: __base_installed
   when: not __base_sources_pending
+
+# In check mode apt has not read a new repository, and would not find its packages.
+- name: Install the site's further packages
+  b2ct.cloud.package:
+    name: "{{ base_packages }}"
+    state: present
+  when:
+    - base_packages | length > 0
+    - not __base_sources_pending
+    - not (ansible_check_mode and __base_sources_added is changed)
 
 - name: Report what check mode cannot compare
   ansible.builtin.debug:

@@ -6,9 +6,10 @@ __base_login: "{{ ansible_user | default(lookup('ansible.builtin.config', 'DEFAU
 __base_lines_of_hosts: "{{ base_hosts + base_hosts_extra }}"
 # Empty if the node gets no packages of OpenNebula, or gets them by other means.
 __base_opennebula_repository: "{{ opennebula_frontend_repository | default('') or opennebula_node_repository | default('') }}"
-# In check mode a wrong repository stays, and dnf would fail.
+# In check mode a wrong repository stays, and dnf would fail; so would both apt and dnf without their proxy.
 __base_sources_pending: >-
-  {{ ansible_check_mode and ansible_facts['os_family'] == 'RedHat' and (__base_source_removed is changed or __base_sources_added is changed) }}
+  {{ ansible_check_mode and (__base_access.sources_changed | default(false) or
+     ansible_facts['os_family'] == 'RedHat' and (__base_source_removed is changed or __base_sources_added is changed)) }}
 # In check mode a missing package is not installed, so its files and units do not exist.
 __base_complete: "{{ not (__base_sources_pending or (ansible_check_mode and __base_installed is changed)) }}"
 # Start of this machine's time window. Between two windows there is a pause of the same length.

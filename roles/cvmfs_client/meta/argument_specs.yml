@@ -25,6 +25,9 @@ argument_specs:
         description: >-
           Settings of single domains, by domain. C(servers) is a list of URLs with @fqrn@, C(keys) a list of public keys in
           PEM format; without keys the vendor's are used.
+      cvmfs_client_package_direct:
+        type: bool
+        description: Whether dnf reaches O(cvmfs_client_package_repository) without its proxy.
       cvmfs_client_package_repository:
         type: str
         description: URL of the vendor's packages, or of a mirror with the same folders (apt and yum).

@@ -27,6 +27,8 @@ opennebula_frontend_db_user: oneadmin
 opennebula_frontend_db_password: ""
 opennebula_frontend_db_name: opennebula
 
+opennebula_frontend_proxy: ""
+opennebula_frontend_proxy_direct: []
 opennebula_frontend_settings: {}
 opennebula_frontend_secret_settings: false
 opennebula_frontend_dummy_drivers: false

@@ -99,6 +99,13 @@ argument_specs:
       opennebula_frontend_secret_settings:
         type: bool
         description: Whether the settings hold secrets. The changes of oned.conf are then not shown.
+      opennebula_frontend_proxy:
+        type: str
+        description: Address of the HTTP proxy for the downloads of images and for marketplaces; none if empty. A change restarts oned.
+      opennebula_frontend_proxy_direct:
+        type: list
+        elements: str
+        description: Domains, hosts and subnets from which images are downloaded without the proxy.
       opennebula_frontend_settings:
         type: dict
         description: >-

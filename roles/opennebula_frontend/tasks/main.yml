@@ -24,6 +24,9 @@
 - name: Install OpenNebula
   ansible.builtin.import_tasks: packages.yml
 
+- name: Set oned's proxy
+  ansible.builtin.import_tasks: proxy.yml
+
 - name: Configure oned
   ansible.builtin.import_tasks: oned.yml
 

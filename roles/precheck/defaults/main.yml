@@ -5,6 +5,7 @@ precheck_ansible_before: ""
 precheck_names: []
 precheck_repositories: []
 precheck_logins: {}
+precheck_access: {}
 precheck_mounts: []
 precheck_devices: []
 precheck_ports: []

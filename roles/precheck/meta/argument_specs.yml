@@ -28,6 +28,9 @@ argument_specs:
       precheck_logins:
         type: dict
         description: C(user:password) by URL, for the repositories that need one.
+      precheck_access:
+        type: dict
+        description: How the repositories are reached, with the keys C(proxy), C(direct) and C(trust) of M(b2ct.cloud.package_access).
       precheck_mounts:
         type: list
         elements: str

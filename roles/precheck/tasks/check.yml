@@ -7,6 +7,7 @@
     names: "{{ precheck_names }}"
     repositories: "{{ precheck_repositories }}"
     logins: "{{ precheck_logins }}"
+    access: "{{ precheck_access }}"
     mounts: "{{ precheck_mounts }}"
     devices: "{{ precheck_devices }}"
     ports: "{{ precheck_ports }}"

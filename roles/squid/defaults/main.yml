@@ -6,6 +6,8 @@ squid_visible_name: ""
 squid_client_networks: []
 squid_monitors: []
 squid_siblings: []
+squid_parent: ""
+squid_parent_direct: []
 squid_stratum_ones: []
 squid_conditions_servers: []
 squid_image_hosts: []

@@ -28,6 +28,13 @@ argument_specs:
         type: list
         elements: str
         description: Addresses of the site's other caches, which squid queries (ICP, UDP 3130) before it fetches from a remote server.
+      squid_parent:
+        type: str
+        description: Address of an HTTP proxy, with its port, through which the cache reaches servers outside; none if empty.
+      squid_parent_direct:
+        type: list
+        elements: str
+        description: Domains, hosts and subnets that the cache reaches without that proxy.
       squid_stratum_ones:
         type: list
         elements: str

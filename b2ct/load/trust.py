@@ -1,0 +1,47 @@
+"""Read the files of certificate authorities that ``site.trust`` names."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from b2ct.errors import Problem
+from b2ct.load.document import Document
+from b2ct.model.proxy import PEM_BEGIN
+from b2ct.yaml_path import dotted
+
+_MAX_BYTES: Final = 1 << 20
+
+
+def with_authorities(document: Document) -> Document:
+    """Return the document with the text of each such file in place of its name."""
+    general = document.data.get("site") if isinstance(document.data, dict) else None
+    if not isinstance(general, dict) or not isinstance(general.get("trust"), list):
+        return document
+    entries, problems = list(general["trust"]), {}
+    for position, name in enumerate(entries):
+        if not isinstance(name, str) or PEM_BEGIN in name:
+            continue
+        try:
+            entries[position] = _read(Path(document.file).parent / name)
+        except (OSError, ValueError) as error:
+            path = ("site", "trust", position)
+            problems[path] = Problem(
+                document.file,
+                document.line(path),
+                f"{dotted(path)}: cannot read {name!r}: {getattr(error, 'strerror', 0) or error}",
+                "put the certificate of the authority, in PEM form, beside site.yml",
+            )
+    return replace(
+        document,
+        data={**document.data, "site": {**general, "trust": entries}},
+        problems=(*document.problems, *problems.values()),
+        reported=document.reported.union(problems),
+    )
+
+
+def _read(file: Path) -> str:
+    if file.stat().st_size > _MAX_BYTES or not file.is_file():
+        raise ValueError("it is not a file of at most 1 MiB")
+    return file.read_text("ascii", "replace")

@@ -1,0 +1,29 @@
+"""The program that gives a new system the site's proxy, authorities and mirror."""
+
+from __future__ import annotations
+
+from functools import cache
+from pprint import pformat
+
+from b2ct.data import collection_folder
+from b2ct.model import Release, Site
+from b2ct.model.sources import package_access
+
+
+@cache
+def library() -> str:
+    """Return the text that the role ``base`` runs, too."""
+    return (collection_folder("plugins") / "module_utils/package_access.py").read_text("utf-8")
+
+
+def access_lines(site: Site, release: Release) -> tuple[str, ...]:
+    """Return the shell's command for the new system; nothing if the site has no such setting."""
+    settings = package_access(site, release)
+    if release.legacy or not any(settings.values()):
+        return ()
+    return (
+        f"{release.python or 'python3'} - <<'B2CT_END' || exit 1",
+        *library().splitlines(),
+        *f"apply({pformat(settings)})".splitlines(),
+        "B2CT_END",
+    )
