@@ -133,7 +133,7 @@ def without_settings(text: str) -> str:
     """Return a file of dnf as it was before :func:`with_settings`."""
 
     def foreign(block: re.Match[str]) -> str:
-        # dnf config-manager may have added an option here.
+        # A tool that enables repositories may have added an option here.
         return re.sub(r"(?m)^(?:baseurl|proxy|skip_if_unavailable) *=.*\n", "", block[1])
 
     text = re.sub(rf"(?ms)^{_BEGIN}\n(.*?)^{_END}\n", foreign, text)

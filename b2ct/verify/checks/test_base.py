@@ -83,7 +83,7 @@ def test_package_access(host: Host, variables: Variables) -> None:
     settings |= {"direct": list(variables.get("base_proxy_direct", ())), "ask_mirror": True}
     program = f"{library()}\nimport sys\nprint(*apply(json.loads(sys.argv[1]), check=True))"
     # The system's own Python is too old on EL 8.
-    python = "$(command -v python3.12 || command -v python3)"
+    python = "$(ls /usr/bin/python3.12 2>/dev/null || echo python3)"
     done = host.run(f"{python} -c %s %s", program, json.dumps(settings))
     assert done.rc == 0, f"the settings cannot be read: {done.stderr.strip()[-200:]}"
     files = ", ".join(done.stdout.split())
