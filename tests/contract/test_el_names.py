@@ -102,7 +102,7 @@ def installed(role: str, major: int) -> set[str]:
         name = (task.get("b2ct.cloud.package") or task.get("ansible.builtin.dnf") or {}).get("name")
         if "{{" not in (name or "{{"):
             found.add(name)
-        elif name is not None:
+        elif name not in (None, "{{ base_packages }}"):  # those are the site's own
             assert re.search(
                 r"\b__\w*(packages|tools|ping|packages_to_install)\b|__squid_chosen.packages", name
             ), f"{role} installs {name}, and nobody collects that"

@@ -142,8 +142,8 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if site.site.proxy:
         # curl of EL 8 and 9 knows no subnets. Hypervisors serve no files, and oned need not restart
         # for each new one.
-        servers = [one for one in site.resolved.values() if {*one.roles} != {Role.HYPERVISOR}]
-        own = [name for one in servers for name in (one.name, one.address)]
+        others = [one for one in site.resolved.values() if {*one.roles} != {Role.HYPERVISOR}]
+        own = [name for one in others for name in (one.name, one.address)]
         own += [str(a) for one in site.networks.values() for a in one.service_addresses.values()]
         variables["opennebula_frontend_proxy"] = site.site.proxy.url
         variables["opennebula_frontend_proxy_direct"] = [*direct(site), *own]
