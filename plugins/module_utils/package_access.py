@@ -68,7 +68,7 @@ class _Proxy(urllib.request.ProxyHandler):
     """Decides for each request, also after a redirection, whether it goes through the proxy."""
 
     def __init__(self, settings: Settings) -> None:
-        super().__init__(dict.fromkeys(("http", "https"), settings["proxy"]))
+        super().__init__(dict.fromkeys(("http", "https"), str(settings["proxy"])))
         self._settings = settings
 
     def proxy_open(self, req: urllib.request.Request, proxy: str, type: str) -> Any:  # noqa: ANN401 - urllib's signature
