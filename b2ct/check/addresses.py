@@ -125,8 +125,7 @@ def _address(text: str) -> Address | None:
 def _attached(site: Site, node: Node) -> set[str] | None:
     if not is_described(site, node):
         return None
-    base = site.hardware[node.hardware].attach if node.hardware else {}
-    return {*base, *node.attach}
+    return set(merged_hardware(site, node).attach)
 
 
 def _attach_paths(name: str, node: Node) -> list[YamlPath]:
@@ -143,7 +142,10 @@ def _usable(
     span = side.span_of(address)
     subnet = (*side.path, "subnet")
     if reason:
-        report.problem(path, reason, "choose a free address inside", depends_on=[subnet])
+        hint = "choose a free address inside"
+        if address not in side.subnet and side.network in report.site.service_networks:
+            hint += ", or see docs/how-to/use-a-second-subnet.md"
+        report.problem(path, reason, hint, depends_on=[subnet])
     elif address == side.gateway:
         line = report.line((*side.path, "gateway"))
         report.problem(path, f"{address} is the gateway of line {line}", "choose a free address")
@@ -188,13 +190,23 @@ def service_address(report: Report) -> None:
     DHCP server keep an address for it. So do router advertisements.
     """
     site = report.site
-    service = site.service_network
-    if service is None:
+    if site.service_network is None:
         return
     for name, node in site.nodes.items():
         attached = _attached(site, node)
         if attached is None:
             continue
+        own = [one for one in site.service_networks if one in attached]
+        named = [one for one in site.service_networks if one in node.addresses]
+        if len(own) > 1:
+            report.problem(
+                ("nodes", name),
+                f"is attached to the service networks {own[0]!r} and {own[1]!r}",
+                "a node has one: detach it from the other, or make that network private",
+                depends_on=[("networks",), *_attach_paths(name, node)],
+            )
+            continue
+        service = next(iter([*named, *own]), site.service_network)
         path: YamlPath = ("nodes", name, "addresses", service)
         depends: list[YamlPath] = [("networks",), *_attach_paths(name, node), path]
         if service not in attached and service in node.addresses:
@@ -240,11 +252,15 @@ def routes(report: Report) -> None:
         attached = _attached(site, node)
         if attached is None or any(network not in site.networks for network in attached):
             continue
-        if site.service_network not in attached & set(node.addresses):
+        if (attached & set(node.addresses)).isdisjoint(site.service_networks):
             continue  # reported by the rule above
         if any(_has_route(site, node, network) for network in attached):
             continue
-        if not all(_on_link(site, attached, server) for server in site.site.dns.servers):
+        static = [route.to for link in site.resolved[name].links for route in link.routes]
+        if not all(
+            _on_link(site, attached, server) or any(server in to for to in static)
+            for server in site.site.dns.servers
+        ):
             stranded.setdefault(frozenset(attached), []).append(name)
     for networks, names in stranded.items():
         report.problem(
@@ -275,7 +291,7 @@ def name_servers(report: Report) -> None:
         f"{short_list(mute)} cannot ask a name server during the installation: site.dns.servers has"
         f" IPv{theirs} addresses only, and the installation runs over IPv{other}",
         f"add the IPv{other} address of a name server to site.dns.servers, or give each node an"
-        f" IPv{theirs} address on network {site.service_network!r}",
+        f" IPv{theirs} address on network {site.service_network_of(mute[:1])!r}",
         depends_on=[("networks",), ("site", "dns"), ("hardware",), ("nodes", mute[0])],
     )
 

@@ -80,8 +80,8 @@ def links(report: Report) -> None:
     named = with_paths(("cluster", "links"), site.cluster.links)
     for path, network in check_names(report, "networks", named):
         _fixed(report, path, network)
-    if not site.cluster.links and site.service_network is not None:
-        _fixed(report, ("cluster",), site.service_network)
+    for network in () if site.cluster.links else site.cluster_links:
+        _fixed(report, ("cluster",), network)
     if len(site.cluster_links) == 1:
         _second_link(report)
 

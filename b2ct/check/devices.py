@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final
+from itertools import product
 
 from b2ct.check.named import report_missing
 from b2ct.check.report import Report, short_list
 from b2ct.check.setups import Setup, setups
 from b2ct.model import Attachment, BondMode, Site
+from b2ct.model.bonding import option_problems
+from b2ct.model.resolved import vlan_name
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
 
-#: IFNAMSIZ of the kernel, without the final NUL.
-_NAME_MAX: Final = 15
-
 
 def bonds(report: Report) -> None:
-    """A card is in one bond, and a bond has cards of its own and a switch that fits."""
+    """A card is in one bond, and a bond has cards of its own, and options that fit."""
     for setup in setups(report.site):
         member_of: dict[str, str] = {}
         for name, bond in setup.hardware.bonds.items():
@@ -35,6 +34,8 @@ def bonds(report: Report) -> None:
                         place, f"{card!r} is a bond itself", "list the network cards themselves"
                     )
                 member_of.setdefault(card, name)
+            for option, message, hint in option_problems(bond.mode, bond.options, bond.members):
+                report.problem((*path, "options", option), message, hint, depends_on=[path])
             if bond.mode is BondMode.LACP and setup.node is None:
                 report.note(
                     path,
@@ -155,7 +156,7 @@ def attachments(report: Report) -> None:
                     depends_on=[("networks", network, "vlan")],
                 )
             if tag is not None and attachment.tagged is not False:
-                _vlan_device(report, (*path, "device"), f"{device}.{tag}")
+                _vlan_device(report, setup, (*path, "device"), vlan_name(device, tag))
                 continue
             if device in untagged:
                 report.problem(
@@ -167,12 +168,14 @@ def attachments(report: Report) -> None:
             untagged.setdefault(device, network)
 
 
-def _vlan_device(report: Report, path: YamlPath, name: str) -> None:
-    if len(name) > _NAME_MAX:
+def _vlan_device(report: Report, setup: Setup, path: YamlPath, name: str) -> None:
+    hardware = setup.hardware
+    bridges = (attachment.bridge for attachment in hardware.attach.values())
+    if name in {*hardware.nics, *hardware.bonds, *bridges, *_cards_of(report.site, setup.nodes)}:
         report.problem(
             path,
-            f"its VLAN device {name!r} has {len(name)} characters, the kernel allows {_NAME_MAX}",
-            "put the card in a bond with a short name",
+            f"its VLAN device gets the short name {name!r}, which another device has",
+            "rename that device",
         )
 
 
@@ -215,10 +218,7 @@ def _cards_of(site: Site, nodes: Iterable[str]) -> set[str]:
 
 def vlan_at_installation(report: Report) -> None:
     """The installer can bring up the service network; that of CentOS 6 knows no VLANs."""
-    service = report.site.service_network
-    if service is None:
-        return
-    for setup in setups(report.site):
+    for setup, service in product(setups(report.site), report.site.service_networks):
         attachment = setup.hardware.attach.get(service)
         old = [release for release in setup.releases if release.legacy and release.major == 6]
         if attachment is not None and old and _is_tagged(report.site, service, attachment):

@@ -219,6 +219,22 @@ def consoles(report: Report) -> None:
                 )
 
 
+def console_addresses(report: Report) -> None:
+    """Consoles listen on an IP version that the hypervisors have."""
+    site = report.site
+    links = {name: site.resolved[name].service_link for name in site.with_role(Role.HYPERVISOR)}
+    names = [name for name, link in links.items() if link and link.ip_versions == {6}]
+    for path, given in _templates(site) if names else ():
+        for where, keys in _vectors(path, given, "GRAPHICS"):
+            if keys.get("LISTEN") == "0.0.0.0":  # noqa: S104 - it only reads
+                report.note(
+                    where,
+                    f"the console listens on IPv4 only, which {short_list(names)} cannot be reached"
+                    " with",
+                    'write LISTEN: "::"',
+                )
+
+
 def tokens(report: Report) -> None:
     """Guests with a token for OneGate have a way to the front-end's service address."""
     site = report.site
@@ -227,7 +243,7 @@ def tokens(report: Report) -> None:
     closed = {
         name
         for name, network in site.networks.items()
-        if name != site.service_network
+        if name not in site.service_networks
         and not any(side and side.gateway for side in (network.ipv4, network.ipv6))
     }
     for path, given in _templates(site):

@@ -138,24 +138,25 @@ def fencing(report: Report) -> None:
 def address(report: Report) -> None:
     """The address that moves is one of the service network's."""
     site = report.site
-    if site.ha is None or site.service_network is None:
+    service = site.service_network_of(site.ha_nodes)
+    if site.ha is None or service is None:
         return
-    moving = site.networks[site.service_network].service_addresses
+    moving = site.networks[service].service_addresses
     if site.ha.address not in moving:
         report.problem(
             ("ha", "address"),
-            f"the network {site.service_network!r} has no service address {site.ha.address!r}",
+            f"the network {service!r} has no service address {site.ha.address!r}",
             did_you_mean(site.ha.address, moving)
             if moving
-            else f"add it under networks.{site.service_network}.service_addresses",
-            depends_on=[("networks", site.service_network)],
+            else f"add it under networks.{service}.service_addresses",
+            depends_on=[("networks", service)],
         )
     elif isinstance(moving[site.ha.address], IPv6Address):
         report.problem(
             ("ha", "address"),
             f"{moving[site.ha.address]} is an IPv6 address, the pair moves IPv4 only",
             "name an IPv4 address under service_addresses",
-            depends_on=[("networks", site.service_network)],
+            depends_on=[("networks", service)],
         )
 
 
@@ -164,7 +165,8 @@ def links(report: Report) -> None:
     site = report.site
     if site.ha is None:
         return
-    links = site.ha.links or ((site.service_network,) if site.service_network else ())
+    service = site.service_network_of(site.ha_nodes)
+    links = site.ha.links or ((service,) if service else ())
     if site.ha.links:
         named = with_paths(("ha", "links"), links)
     else:

@@ -261,6 +261,10 @@ def _services(site: Site) -> Iterator[_Holder]:
                 yield _Holder(
                     str(side.gateway), "the gateway", (*side.path, "gateway"), judged=True
                 )
+            for position, route in enumerate(side.routes):
+                yield _Holder(
+                    str(route.via), "a router", (*side.path, "routes", position), judged=True
+                )
         for vip, address in network.service_addresses.items():
             where = ("networks", name, "service_addresses", vip)
             yield _Holder(str(address), f"the service address {vip!r}", where, judged=True)

@@ -77,7 +77,7 @@ def addresses(report: Report) -> None:
         elif (
             site.ha is not None
             and site.ha.address == service.address
-            and network == site.service_network
+            and network == site.service_network_of(site.ha_nodes)
         ):
             report.problem(
                 path,

@@ -41,7 +41,7 @@ def organisations(report: Report) -> None:
         hint = f"give them a network without nodes, such as: {_behind_nat(site, name)}"
         for below in _site_networks(site, virtual[one.network]):
             nodes = [node for node, entry in site.nodes.items() if below in entry.addresses]
-            if below == site.service_network:
+            if below in site.service_networks:
                 message = f"{what} on the service network, to which the nodes open more ports"
                 report.fault(path, message, hint, depends_on=_NETWORKS)
             elif nodes:

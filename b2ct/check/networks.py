@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 
 from b2ct.check.report import Report
-from b2ct.model import IPv4, IPv6, Network, Purpose, Range4, Range6
+from b2ct.model import Network, Range4, Range6
+from b2ct.model.network import Route
 from b2ct.yaml_path import YamlPath
 
 Address = IPv4Address | IPv6Address
@@ -34,6 +35,7 @@ class Side:
     subnet: Subnet
     gateway: Address | None
     spans: tuple[Span, ...]
+    routes: tuple[Route, ...] = ()
 
     @property
     def path(self) -> YamlPath:
@@ -61,10 +63,7 @@ class Side:
 
 def sides(name: str, network: Network) -> Iterator[Side]:
     """Iterate over the IPv4 and IPv6 sides of a network."""
-    both: tuple[tuple[int, IPv4 | IPv6 | None], ...] = ((4, network.ipv4), (6, network.ipv6))
-    for version, side in both:
-        if side is None:
-            continue
+    for version, side in network.sides.items():
         ranges: tuple[Range4 | Range6, ...] = side.vm_ranges
         spans = tuple(
             Span(
@@ -75,7 +74,7 @@ def sides(name: str, network: Network) -> Iterator[Side]:
             )
             for position, one in enumerate(ranges)
         )
-        yield Side(name, version, side.subnet, side.gateway, spans)
+        yield Side(name, version, side.subnet, side.gateway, spans, side.routes)
 
 
 def all_sides(report: Report) -> list[Side]:
@@ -84,8 +83,8 @@ def all_sides(report: Report) -> list[Side]:
 
 
 def service(report: Report) -> None:
-    """Exactly one network is the service network, and it has a subnet."""
-    names = [name for name, net in report.site.networks.items() if net.purpose is Purpose.SERVICE]
+    """There is a service network, and each has a subnet."""
+    names = report.site.service_networks
     if not names:
         report.problem(
             ("networks",),
@@ -93,20 +92,13 @@ def service(report: Report) -> None:
             "give it to the network of installation, ssh and storage",
         )
         return
-    for name in names[1:]:
-        line = report.line(("networks", names[0]))
-        report.problem(
-            ("networks", name, "purpose"),
-            f"a second service network, beside {names[0]!r} on line {line}",
-            "keep one and make this one private",
-        )
-    first = report.site.networks[names[0]]
-    if first.ipv4 is None and first.ipv6 is None:
-        report.problem(
-            ("networks", names[0]),
-            "the service network has no subnet",
-            "add ipv4: {subnet: …} or ipv6: {subnet: …}",
-        )
+    for name in names:
+        if not report.site.networks[name].sides:
+            report.problem(
+                ("networks", name),
+                "the service network has no subnet",
+                "add ipv4: {subnet: …} or ipv6: {subnet: …}",
+            )
 
 
 def subnets(report: Report) -> None:
@@ -257,12 +249,12 @@ def vm_ranges(report: Report) -> None:
 
 
 def vlans(report: Report) -> None:
-    """A VLAN tag belongs to one network."""
+    """A VLAN tag belongs to one network, or to service networks, which share no wire."""
     seen: dict[int, str] = {}
     for name, net in report.site.networks.items():
         if net.vlan is None:
             continue
-        if net.vlan in seen:
+        if net.vlan in seen and not {name, seen[net.vlan]} <= set(report.site.service_networks):
             line = report.line(("networks", seen[net.vlan], "vlan"))
             report.problem(
                 ("networks", name, "vlan"),

@@ -10,7 +10,8 @@ from b2ct.check.report import Report, short_list
 from b2ct.model import Role, Site
 from b2ct.model.cloud import BRIDGING, FILTERING, VLAN, VXLAN
 from b2ct.model.cloud_resolved import NAT_BRIDGE, VXLAN_BYTES, nat_network
-from b2ct.model.interfaces import LONGEST_NAME, Interface, Layer
+from b2ct.model.interfaces import Interface, Layer
+from b2ct.model.resolved import LONGEST_NAME
 from b2ct.model.wiring import (
     KEEP_BRIDGE,
     Wiring,
@@ -36,6 +37,13 @@ def path_of(site: Site, one: Wiring, *keys: str | int) -> YamlPath:
     if one.name in site.opennebula.virtual_networks:
         return (*_SECTION, one.name, *keys)
     return ("networks", one.name)
+
+
+def is_offered(site: Site, one: Wiring, hypervisor: str) -> bool:
+    """Whether a hypervisor is in one of the clusters of a virtual network."""
+    host = site.opennebula.hosts.get(hypervisor)
+    cluster = (host.cluster if host else None) or "default"
+    return cluster in (one.section.clusters or ("default",))
 
 
 class _Rules:
@@ -256,7 +264,9 @@ class _Rules:
                 "give their attachments one name in bridge:",
                 fatal=False,
             )
-        elif lacking := [name for name in every if name not in able and self._is_offered(name)]:
+        elif lacking := [
+            name for name in every if name not in able and is_offered(site, one, name)
+        ]:
             self._say(
                 "PHYDEV",
                 f"{one.phydev or one.bridge!r} is missing on {short_list(lacking)}, where machines"
@@ -265,11 +275,6 @@ class _Rules:
                 fatal=False,
             )
         return False
-
-    def _is_offered(self, hypervisor: str) -> bool:
-        host = self._site.opennebula.hosts.get(hypervisor)
-        cluster = (host.cluster if host else None) or "default"
-        return cluster in (self._one.section.clusters or ("default",))
 
     def other_bridge(self) -> bool:
         """Its machines get the addresses of the network on whose bridge they are."""
@@ -283,7 +288,9 @@ class _Rules:
         if nat := nat_network(self._site):
             bridges[NAT_BRIDGE] = nat
         there = bridges.get(one.section.bridge or "")
-        if one.below is None or there in (None, one.below):
+        # Each service network can have a bridge of this name; routes.py judges that.
+        routed = {there, one.below} <= set(self._site.service_networks)
+        if one.below is None or there in (None, one.below) or routed:
             return False
         return self._say(
             "bridge",

@@ -12,6 +12,7 @@ from b2ct.errors import Problem
 from b2ct.load import shape
 from b2ct.load.document import Document
 from b2ct.model import Site
+from b2ct.model.bonding import OPTIONS as BOND_OPTIONS
 from b2ct.model.releases import ReleaseId, release_hint
 from b2ct.model.types import PATTERNS, decimal_comma
 from b2ct.suggest import did_you_mean, misspelt
@@ -124,6 +125,8 @@ def _missing(path: YamlPath, name: str, root: type[BaseModel]) -> tuple[str, str
 def _unknown(path: YamlPath, root: type[BaseModel]) -> tuple[str, str]:
     name = str(path[-1])
     known = [key for key in shape.fields(path[:-1], root) if key != "plugin"]
+    if path[-3:-2] == ("bonds",) and name in BOND_OPTIONS:
+        return f"key {name!r} does not belong here", f"write it as options: {{{name}: …}}"
     near = misspelt(name, known)
     if near is not None:
         return f"unknown key {name!r}", f"did you mean {near!r}?"

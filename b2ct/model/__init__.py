@@ -4,6 +4,7 @@ One module a section. A new section is one module here and one field of
 :class:`b2ct.model.site.Site`; one that a role sets up is a :class:`b2ct.model.service.Service`.
 """
 
+from b2ct.model.bonding import BondMode
 from b2ct.model.cache import SquidFlavour
 from b2ct.model.cluster import SBD_AGENT, WATCHDOG_PATHS_S, Sbd
 from b2ct.model.database import DatabaseMode
@@ -13,7 +14,7 @@ from b2ct.model.ha import Ha, HaEngine, HaService
 from b2ct.model.install import OWN_SETTINGS, OpenNebulaDatabase, Question
 from b2ct.model.lvs import Lvs, LvsKind, LvsService
 from b2ct.model.network import IPv4, IPv6, Network, Purpose, Range4, Range6
-from b2ct.model.node import Addresses, Attachment, BondMode, Hardware, Node
+from b2ct.model.node import Addresses, Attachment, Hardware, Node
 from b2ct.model.releases import DEBIAN_RELEASES, RELEASES, Family, Release, ReleaseId
 from b2ct.model.resolved import Kind, Link, ResolvedNode, as_addresses, merged_hardware
 from b2ct.model.rocci import Rocci

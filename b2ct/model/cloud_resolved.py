@@ -84,10 +84,11 @@ def nat_network(site: Site) -> str | None:
 
 def guest_mtu(site: Site, network: Network) -> int:
     """Return the MTU of the virtual machines on a network."""
-    if not network.nat or site.service_network is None:
+    if not network.nat:
         return network.mtu
+    room = (site.networks[name].mtu - VXLAN_BYTES for name in site.service_networks)
     # The devices of the role vm_network have the usual MTU.
-    return min(network.mtu, 1500, site.networks[site.service_network].mtu - VXLAN_BYTES)
+    return min(network.mtu, 1500, *room)
 
 
 def _has_vm_ranges(network: Network) -> bool:

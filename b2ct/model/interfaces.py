@@ -7,17 +7,17 @@ cards first, then bonds, VLANs and bridges.
 from __future__ import annotations
 
 import uuid
-from collections.abc import Container, Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Container, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
 from typing import Final, Literal
 
 from b2ct.errors import B2ctError
 from b2ct.model import BondMode, Link, ResolvedNode, Site
+from b2ct.model.network import InfinibandMode, Route
+from b2ct.model.resolved import vlan_name
 
-#: IFNAMSIZ less the final NUL: the longest name that the kernel takes.
-LONGEST_NAME = 15
 #: Names of connections must not change from one rendering to the next.
 _NAMESPACE: Final = uuid.uuid5(uuid.NAMESPACE_DNS, "b2ct")
 
@@ -47,6 +47,11 @@ class Ip:
     default6: bool
     dns: tuple[IPv4Address | IPv6Address, ...]
     search: tuple[str, ...]
+    routes: tuple[Route, ...] = ()
+
+    def routes_of(self, version: int) -> list[Route]:
+        """Return the static routes of one IP version."""
+        return [route for route in self.routes if route.to.version == version]
 
 
 @dataclass(frozen=True)
@@ -55,7 +60,7 @@ class Interface:
 
     ``controller`` is the name of the bond or bridge that it is a port of, ``parent`` the name of
     the device that carries a VLAN, ``vlan`` its tag. ``mac`` is known for cards only, and not
-    always.
+    always. ``options`` are those of a bond that site.yml sets.
     """
 
     name: str
@@ -68,6 +73,8 @@ class Interface:
     mode: BondMode | None = None
     parent: str | None = None
     vlan: int | None = None
+    options: Mapping[str, str] = field(default_factory=dict)
+    infiniband: InfinibandMode | None = None
 
 
 def connection_uuid(*names: str) -> str:
@@ -117,6 +124,7 @@ def link_ip(site: Site, node: ResolvedNode, link: Link) -> Ip | None:
         default6=default6,
         dns=name_servers(site, link.ip_versions) if link is named else (),
         search=site.site.search_domains if link is named else (),
+        routes=link.routes,
     )
 
 
@@ -124,7 +132,7 @@ def interfaces(site: Site, node: ResolvedNode) -> tuple[Interface, ...]:
     """Return every device of ``node`` that a network needs.
 
     Raises :class:`B2ctError` for what no system can set up: two untagged networks on one
-    device, or a name that the kernel does not take.
+    device, or two devices of one name.
     """
     devices = list(dict.fromkeys(link.device for link in node.links))
     mtu = {
@@ -152,19 +160,20 @@ def interfaces(site: Site, node: ResolvedNode) -> tuple[Interface, ...]:
         for member in bond.members:
             card = new(member, Layer.CARD, mtu[device])
             cards.append(replace(card, mac=node.macs.get(member), controller=device))
-        bonds.append(bare(replace(new(device, Layer.BOND, mtu[device]), mode=bond.mode)))
+        joined = replace(new(device, Layer.BOND, mtu[device]), mode=bond.mode, options=bond.options)
+        bonds.append(bare(joined))
     vlans: list[Interface] = []
     bridges: list[Interface] = []
     for link in node.links:
         if link.vlan is not None:
-            tagged = new(f"{link.device}.{link.vlan}", Layer.VLAN, link.network.mtu)
+            tagged = new(vlan_name(link.device, link.vlan), Layer.VLAN, link.network.mtu)
             tagged = replace(tagged, vlan=link.vlan, parent=link.device)
             vlans.append(_with_untagged(tagged, link, site, node))
         if link.bridge:
             bridge = new(link.bridge, Layer.BRIDGE, link.network.mtu)
             bridges.append(replace(bridge, ip=link_ip(site, node, link)))
     devices_in_order = (*cards, *bonds, *vlans, *bridges)
-    _refuse_bad_names(node, [device.name for device in devices_in_order])
+    _refuse_doubles(node, [device.name for device in devices_in_order])
     return devices_in_order
 
 
@@ -187,17 +196,13 @@ def _with_untagged(
         return interface
     if link.bridge:
         return replace(interface, controller=link.bridge)
-    return replace(interface, ip=link_ip(site, node, link))
+    infiniband = link.network.infiniband
+    return replace(
+        interface, ip=link_ip(site, node, link), infiniband=infiniband.mode if infiniband else None
+    )
 
 
-def _refuse_bad_names(node: ResolvedNode, names: Sequence[str]) -> None:
-    for name in names:
-        if len(name) > LONGEST_NAME:
-            raise B2ctError(
-                f"{node.name}: device name {name} has {len(name)} characters, "
-                f"the kernel takes {LONGEST_NAME}",
-                "shorten the name of the card, bond or bridge",
-            )
+def _refuse_doubles(node: ResolvedNode, names: Sequence[str]) -> None:
     twice = sorted({name for name in names if names.count(name) > 1})
     if twice:
         raise B2ctError(

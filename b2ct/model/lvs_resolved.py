@@ -55,7 +55,8 @@ class BalancedService:
 
 def network_of(site: Site, address: str) -> str | None:
     """Return the network that has a service address of this name, the service network first."""
-    names = sorted(site.networks, key=lambda name: name != site.service_network)
+    service = site.service_network_of(site.lvs.directors if site.lvs else ())
+    names = sorted(site.networks, key=lambda name: name != service)
     return next((name for name in names if address in site.networks[name].service_addresses), None)
 
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from enum import StrEnum
 from functools import partial
+from ipaddress import IPv4Network, IPv6Network
 from typing import Annotated, Any, Literal
 
-from pydantic import BeforeValidator, Field
+from pydantic import BeforeValidator, Field, model_validator
 
 from b2ct.model.addresses import (
     Address4,
@@ -52,11 +53,30 @@ _Range6 = Annotated[
 ]
 
 
+class Route(Model):
+    """A static route of the nodes on a network."""
+
+    to: AnySubnet = Field(description="Destination: a subnet, or one address")
+    via: AnyAddress = Field(description="The router's address on this network")
+
+    def leads_to(self, subnet: IPv4Network | IPv6Network) -> bool:
+        """Whether its destination includes all of a subnet."""
+        return subnet[0] in self.to and subnet[-1] in self.to
+
+    def is_inside(self, subnet: IPv4Network | IPv6Network) -> bool:
+        """Whether a subnet includes all of its destination."""
+        return self.to[0] in subnet and self.to[-1] in subnet
+
+
+_ROUTES = "Static routes of the nodes, to what the gateway does not reach"
+
+
 class IPv4(Model):
     """The IPv4 side of a network."""
 
     subnet: Subnet4 = Field(description="Such as 10.20.0.0/24, without host bits")
     gateway: Address4 | None = Field(None, description="The router, if the network has one")
+    routes: tuple[Route, ...] = Field((), description=_ROUTES)
     vm_ranges: tuple[_Range4, ...] = Field((), description="Addresses that virtual machines get")
 
 
@@ -67,6 +87,7 @@ class IPv6(Model):
     gateway: Address6 | None = Field(
         None, description="The router; without one, router advertisements are accepted"
     )
+    routes: tuple[Route, ...] = Field((), description=_ROUTES)
     vm_ranges: tuple[_Range6, ...] = Field((), description="Addresses that virtual machines get")
 
 
@@ -90,11 +111,28 @@ class Allowed(Model):
     protocol: Literal["tcp", "udp"] = Field("tcp", description="Protocol of the ports")
 
 
+class InfinibandMode(StrEnum):
+    """How IP packets travel over InfiniBand."""
+
+    DATAGRAM = "datagram"
+    CONNECTED = "connected"
+
+
+class Infiniband(Model):
+    """IP over InfiniBand (IPoIB)."""
+
+    mode: InfinibandMode = Field(
+        InfinibandMode.DATAGRAM,
+        description="connected allows an MTU of 65520, on Enterprise Linux with cards that have it",
+    )
+
+
 class Network(Model):
     """One layer-2 network with its subnets."""
 
     purpose: Purpose = Field(
-        description="service (installation, ssh and storage; exactly one), private or public"
+        description="service (installation, ssh and storage; each node is on exactly one), private"
+        " or public"
     )
     vlan: Annotated[int, Field(ge=1, le=4094), NOT_A_BOOLEAN] | None = Field(
         None, description="VLAN tag on the wire; none means untagged"
@@ -109,8 +147,11 @@ class Network(Model):
         description="With nat: what its machines may reach of the site and of private addresses,"
         " besides what b2ct opens for them",
     )
-    mtu: Annotated[int, Field(ge=1280, le=9216), NOT_A_BOOLEAN] = Field(
-        1500, description="MTU in bytes"
+    mtu: Annotated[int, Field(ge=1280, le=65520), NOT_A_BOOLEAN] = Field(
+        1500, description="MTU in bytes: 9216 at most on Ethernet; 2044 by default on InfiniBand"
+    )
+    infiniband: Infiniband | None = Field(
+        None, description="Makes it IP over InfiniBand; Ethernet if absent"
     )
     ipv4: IPv4 | None = Field(None, description="Its IPv4 subnet")
     ipv6: IPv6 | None = Field(None, description="Its IPv6 subnet")
@@ -118,3 +159,16 @@ class Network(Model):
         default_factory=dict,
         description="Virtual addresses (VIPs) that move between nodes, by name",
     )
+
+    @model_validator(mode="before")
+    @classmethod
+    def _usual_mtu(cls, value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+        if isinstance(value, dict) and value.get("infiniband") is not None:
+            return {"mtu": 2044, **value}
+        return value
+
+    @property
+    def sides(self) -> dict[int, IPv4 | IPv6]:
+        """The sides that it has, by IP version."""
+        both: dict[int, IPv4 | IPv6 | None] = {4: self.ipv4, 6: self.ipv6}
+        return {version: side for version, side in both.items() if side is not None}

@@ -2,34 +2,41 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
 from ipaddress import IPv4Address, IPv6Address
 from typing import Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field
 
 from b2ct.model.addresses import Address4OrDhcp, Address6OrAuto, AnyAddress, bare_address
+from b2ct.model.bonding import BondMode
 from b2ct.model.fencing import FenceDevice
 from b2ct.model.releases import ReleaseId
 from b2ct.model.storage import Disk, DiskName, Volume, VolumeGroup, volume_groups
 from b2ct.model.types import DeviceName, Mac, Model, Role, SectionName, VolumeName, matching
 
 
-class BondMode(StrEnum):
-    """Modes of the kernel's bonding driver that make sense for a site."""
+def _option_text(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+    """Return the value of a bond's option as the kernel takes it."""
+    if isinstance(value, list):
+        return ",".join(map(str, value))
+    return str(int(value)) if isinstance(value, int) else value
 
-    ACTIVE_BACKUP = "active-backup"
-    LACP = "802.3ad"
-    BALANCE_ALB = "balance-alb"
-    BALANCE_XOR = "balance-xor"
+
+_OptionValue = Annotated[
+    str, BeforeValidator(_option_text, json_schema_input_type=int | str | list[str])
+]
 
 
 class Bond(Model):
     """Several network cards as one device."""
 
-    members: tuple[DeviceName, ...] = Field(min_length=2, description="Network cards by name")
+    members: tuple[DeviceName, ...] = Field(min_length=1, description="Network cards by name")
     mode: BondMode = Field(
         BondMode.ACTIVE_BACKUP, description="Bonding mode; 802.3ad needs a switch that takes part"
+    )
+    options: dict[str, _OptionValue] = Field(
+        default_factory=dict,
+        description="Options of the kernel's bonding driver, such as lacp_rate: slow",
     )
 
 

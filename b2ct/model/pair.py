@@ -50,10 +50,11 @@ def pair(site: Site) -> Pair | None:
     """Return the failover pair of a site; None without one, or where the site is narrowed."""
     section = site.ha
     names = site.ha_nodes
-    if section is None or site.service_network is None or len(names) != 2:
+    service = site.service_network_of(names)
+    if section is None or service is None or len(names) != 2:
         return None
     nodes = [site.resolved[name] for name in names if name in site.resolved]
-    network = site.networks[site.service_network]
+    network = site.networks[service]
     moving = network.service_addresses.get(section.address)
     if len(nodes) != 2 or moving is None or network.ipv4 is None:
         return None
@@ -65,7 +66,7 @@ def pair(site: Site) -> Pair | None:
         section=section,
         engine=engine,
         nodes=(nodes[0], nodes[1]),
-        links=section.links or (site.service_network,),
+        links=section.links or (service,),
         address=IPv4Interface(f"{moving}/{network.ipv4.subnet.prefixlen}"),
     )
 

@@ -124,8 +124,8 @@ def spare_address(site: Site) -> IPv4Address | None:
 def network_below(site: Site, one: Wiring) -> str | None:
     """Return the site's network that a virtual network is on, also if only its bridge tells."""
     links = (link for node in site.resolved.values() for link in node.links if link.bridge)
-    bridged = (link.network_name for link in links if link.bridge == one.bridge)
-    return next(bridged, one.below)
+    bridged = [link.network_name for link in links if link.bridge == one.bridge]
+    return bridged[0] if bridged and one.below not in bridged else one.below
 
 
 def guest_bridges(site: Site, node: ResolvedNode) -> list[str]:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
 from typing import Literal
@@ -11,13 +11,15 @@ from typing import Literal
 from b2ct.model.cloud import BRIDGING, VLAN
 from b2ct.model.cluster import SBD_AGENT
 from b2ct.model.fencing import ResolvedDevice, resolved_devices
-from b2ct.model.network import Network, Purpose
+from b2ct.model.network import Network, Purpose, Route
 from b2ct.model.node import Addresses, Attachment, Bond, Hardware, Node
 from b2ct.model.releases import Family, Release
 from b2ct.model.site import Site
 from b2ct.model.storage import SELECTORS, Disk, Volume, VolumeGroup, group_name, volume_groups
 from b2ct.model.types import Role
 
+#: IFNAMSIZ less the final NUL: the longest name that the kernel takes.
+LONGEST_NAME = 15
 _DEFAULT_ROUTE_ORDER = (Purpose.PUBLIC, Purpose.SERVICE, Purpose.PRIVATE)
 
 
@@ -28,12 +30,19 @@ class Kind(StrEnum):
     HYPERVISOR = "hypervisor"
 
 
+def vlan_name(device: str, tag: int) -> str:
+    """Return the name of a VLAN's device; ``vlan103`` where ``eno1.103`` would be too long."""
+    name = f"{device}.{tag}"
+    return name if len(name) <= LONGEST_NAME else f"vlan{tag}"
+
+
 @dataclass(frozen=True)
 class Link:
     """A node's connection to one network, with everything filled in.
 
     ``device`` is the card or bond; ``vlan`` is the tag that this node puts on frames, None
     for untagged; ``interface`` is where the addresses live (bridge, VLAN device or device).
+    ``routes`` are the node's static routes here, those to the other service networks among them.
     """
 
     network_name: str
@@ -44,6 +53,7 @@ class Link:
     interface: str
     ipv4: IPv4Interface | Literal["dhcp"] | None
     ipv6: IPv6Interface | Literal["auto"] | None
+    routes: tuple[Route, ...] = ()
 
     @property
     def is_service(self) -> bool:
@@ -122,8 +132,9 @@ class ResolvedNode:
 
     @property
     def used_cards(self) -> tuple[str, ...]:
-        """The network cards that its networks use."""
-        devices = (*(link.device for link in self.links), *self.trunks)
+        """The Ethernet cards that its networks use; installers do not see those of InfiniBand."""
+        ethernet = (link.device for link in self.links if link.network.infiniband is None)
+        devices = (*ethernet, *self.trunks)
         names = (name for device in devices for name in self.cards_of(device))
         return tuple(dict.fromkeys(names))
 
@@ -207,12 +218,19 @@ def merged_hardware(site: Site, node: Node) -> Hardware:
     return Hardware.model_construct(
         nics=tuple(dict.fromkeys((*base.nics, *node.nics, *node.macs))),
         bonds={**base.bonds, **node.bonds},
-        attach={**base.attach, **node.attach},
+        attach=_merged_attachments(site, base, node),
         disk=_merged_disk(base.disk, node.disk),
         disks={key: disk for key, disk in disks.items() if disk is not None},
         volumes={name: volume for name, volume in volumes.items() if volume is not None},
         fence=node.fence or base.fence,
     )
+
+
+def _merged_attachments(site: Site, base: Hardware, node: Node) -> dict[str, Attachment]:
+    """A service network that a node attaches itself replaces that of its hardware."""
+    service = set(site.service_networks)
+    replaced = service - set(node.attach) if service & set(node.attach) else set()
+    return {name: one for name, one in base.attach.items() if name not in replaced} | node.attach
 
 
 def _merged_disk(base: Disk | None, own: Disk | None) -> Disk | None:
@@ -237,6 +255,11 @@ def resolve(site: Site, name: str, node: Node) -> ResolvedNode:
     """Return a node with everything filled in, without unknown names: the rules report those."""
     release = site.release_of(node)
     hardware = merged_hardware(site, node)
+    links = [
+        _link(site.networks[network_name], network_name, attachment, node)
+        for network_name, attachment in hardware.attach.items()
+        if network_name in site.networks
+    ]
     return ResolvedNode(
         name=name,
         fqdn=f"{name}.{site.site.domain}",
@@ -248,17 +271,44 @@ def resolve(site: Site, name: str, node: Node) -> ResolvedNode:
         nics=hardware.nics,
         macs=node.macs,
         bonds=hardware.bonds,
-        links=tuple(
-            _link(site.networks[network_name], network_name, attachment, node)
-            for network_name, attachment in hardware.attach.items()
-            if network_name in site.networks
-        ),
+        links=tuple(replace(link, routes=_routes(site, link, links)) for link in links),
         disk=hardware.disk,
         disks=hardware.disks,
         volumes=hardware.volumes,
         fence=resolved_devices(name, hardware.fence),
         trunks=_trunks(site, hardware) if Role.HYPERVISOR in node.roles else {},
     )
+
+
+def _routes(site: Site, link: Link, links: Sequence[Link]) -> tuple[Route, ...]:
+    """Return a network's routes without those that a node on ``links`` has no use for."""
+    direct = [
+        side.subnet
+        for other in links
+        for version, side in other.network.sides.items()
+        if version in other.ip_versions
+    ]
+    return tuple(
+        route
+        for route in network_routes(site, link.network_name)
+        if route.to.version in link.ip_versions
+        and str(route.via) not in link.fixed
+        and not any(map(route.is_inside, direct))
+    )
+
+
+def network_routes(site: Site, name: str) -> Iterator[Route]:
+    """Yield a network's routes, and for a service network those to the others.
+
+    Without the latter, a node whose default route is on a public network would answer there.
+    """
+    service = site.service_networks
+    others = [site.networks[other] for other in service if other != name and name in service]
+    for version, side in site.networks[name].sides.items():
+        yield from side.routes
+        for far in (other.sides[version].subnet for other in others if version in other.sides):
+            if side.gateway and not any(route.leads_to(far) for route in side.routes):
+                yield Route(to=far, via=side.gateway)
 
 
 def _trunks(site: Site, hardware: Hardware) -> dict[str, int]:
@@ -294,7 +344,7 @@ def _link(network: Network, name: str, attachment: Attachment, node: Node) -> Li
         device=device,
         vlan=vlan,
         bridge=attachment.bridge,
-        interface=attachment.bridge or (f"{device}.{vlan}" if vlan else device),
+        interface=attachment.bridge or (vlan_name(device, vlan) if vlan else device),
         ipv4=ipv4,
         ipv6=ipv6,
     )

@@ -83,17 +83,32 @@ class Site(Model):
     )
 
     @cached_property
+    def service_networks(self) -> tuple[str, ...]:
+        """Names of the networks of installation, ssh and storage; routers connect them."""
+        return tuple(name for name, one in self.networks.items() if one.purpose is Purpose.SERVICE)
+
+    @cached_property
     def service_network(self) -> str | None:
-        """Name of the network of installation, ssh and storage; the checks demand one."""
-        for name, network in self.networks.items():
-            if network.purpose is Purpose.SERVICE:
-                return name
-        return None
+        """Name of the first service network, that of unknown machines; the checks demand one."""
+        return next(iter(self.service_networks), None)
+
+    def by_service_network(self, nodes: Iterable[str]) -> dict[str, list[str]]:
+        """Group nodes by their service network, without unknown ones and those that have none."""
+        found: dict[str, list[str]] = {}
+        for name in nodes:
+            if name in self.resolved and (link := self.resolved[name].service_link):
+                found.setdefault(link.network_name, []).append(name)
+        return found
+
+    def service_network_of(self, nodes: Iterable[str]) -> str | None:
+        """Return the service network that some nodes share; None if they are on several."""
+        found = self.by_service_network(nodes)
+        return None if len(found) > 1 else next(iter(found), self.service_network)
 
     @cached_property
     def service_subnets(self) -> tuple[str, ...]:
         """The subnets over which the site's machines talk to each other."""
-        return self._subnets((self.service_network,) if self.service_network else ())
+        return self._subnets(self.service_networks)
 
     @cached_property
     def subnets(self) -> tuple[str, ...]:
@@ -146,7 +161,8 @@ class Site(Model):
         """Names of the networks over which the cluster's members communicate."""
         if self.cluster is not None and self.cluster.links:
             return self.cluster.links
-        return (self.service_network,) if self.service_network else ()
+        shared = self.service_network_of(self.cluster_nodes)
+        return (shared,) if shared else ()
 
     @property
     def sbd(self) -> Sbd | None:
@@ -202,15 +218,16 @@ class Site(Model):
         """IPv4 addresses of the service network that this file assigns.
 
         Ascending ranges (first, last) of addresses as numbers, neighbours merged: nodes, the
-        gateway, service addresses and what virtual machines get.
+        routers, service addresses and what virtual machines get.
         """
         name = self.service_network
         network = self.networks[name] if name is not None else None
         if network is None or network.ipv4 is None:
             return ()
         given = [*network.service_addresses.values(), network.ipv4.gateway]
+        given += [route.via for route in network.ipv4.routes]
         for node in self.resolved.values():
-            link = node.service_link
+            link = node.link_on(name or "")
             if link is not None and isinstance(link.ipv4, IPv4Interface):
                 given.append(link.ipv4.ip)
         ranges = [(int(one), int(one)) for one in given if isinstance(one, IPv4Address)]

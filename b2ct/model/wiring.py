@@ -116,7 +116,7 @@ def wiring(site: Site, name: str, section: CloudNetwork) -> Wiring:
         return replace(
             found, phydev=phydev, vlan_id=vlan_id, automatic=automatic, mtu=mtu or wanted
         )
-    phydev = found.phydev or _common(one.interface for one in _links(site, site.service_network))
+    phydev = found.phydev or _common(one.interface for one in _links(site, *site.service_networks))
     room = [link.network.mtu - VXLAN_BYTES for link in tunnel_links(site, phydev).values()]
     return replace(
         found,
@@ -127,9 +127,9 @@ def wiring(site: Site, name: str, section: CloudNetwork) -> Wiring:
     )
 
 
-def _links(site: Site, network: str | None) -> list[Link]:
-    found = (site.resolved[name].link_on(network or "") for name in site.with_role(Role.HYPERVISOR))
-    return [link for link in found if link is not None]
+def _links(site: Site, *networks: str) -> list[Link]:
+    nodes = (site.resolved[name] for name in site.with_role(Role.HYPERVISOR))
+    return [link for node in nodes for link in node.links if link.network_name in networks]
 
 
 def _common(values: Iterable[_T]) -> _T | None:
@@ -177,6 +177,9 @@ def carriers(site: Site, one: Wiring) -> tuple[str, ...]:
     devices = own_devices(site)
     needed = one.phydev or one.bridge
     having = tuple(name for name in every if name not in devices or needed in devices[name])
+    if one.below in site.service_networks and not one.is_tagged:
+        # A bridge of the same name on another service network is another layer 2.
+        return tuple(name for name in having if site.service_network_of([name]) == one.below)
     if one.phydev:
         return having
     # Without a network of the site, the bridge may be the admin's own, or one without a way out.

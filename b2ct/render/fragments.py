@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from b2ct.model.resolved import vlan_name
 from b2ct.render.quoting import shell_unquote
 
 #: What the rules of a linter yield: the number of a line, what is wrong there, and what to do.
@@ -20,6 +21,7 @@ FOLDER = "/tmp/b2ct/"  # noqa: S108 - a path in the installer's memory
 _PUT = re.compile(r"^ +put (\S+) \\$")
 _CARDS = re.compile(r"^ {8}NODE_CARDS=(.*)$")
 _PLACEHOLDER = re.compile(r"@\{([a-z0-9_]+)(?::([^}]*))?\}")
+_VLAN = re.compile(r"@<([^>]*)\.(\d+)>")
 _CONDITION = re.compile(r"@([a-z]+) ")
 _SAMPLES = {
     "disk": "sda",
@@ -88,7 +90,8 @@ def fragment_sets(lines: Sequence[str]) -> tuple[FragmentSet, ...]:
 
 def fill_placeholders(text: str) -> str:
     """Replace the placeholders by sample values."""
-    return _PLACEHOLDER.sub(lambda match: _SAMPLES.get(match[1], match[2] or match[0]), text)
+    text = _PLACEHOLDER.sub(lambda match: _SAMPLES.get(match[1], match[2] or match[0]), text)
+    return _VLAN.sub(lambda match: vlan_name(match[1], int(match[2])), text)
 
 
 def kept_lines(lines: Iterable[NumberedLine], variant: frozenset[str]) -> list[NumberedLine]:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from b2ct.errors import B2ctError
 from b2ct.model import Erase, ResolvedNode, Volume
+from b2ct.model.interfaces import Interface
+from b2ct.model.resolved import vlan_name
 
 MIB = 1 << 20
 #: The smallest size of a volume that takes the remaining space, and the space that LVM and the
@@ -44,6 +46,12 @@ class TargetFile:
         return text
 
 
+def infiniband_files(interfaces: Iterable[Interface]) -> tuple[TargetFile, ...]:
+    """Return the file that loads the driver of IP over InfiniBand, which no card asks for."""
+    loads = TargetFile("/etc/modules-load.d/b2ct-infiniband.conf", "0644", ("ib_ipoib",))
+    return (loads,) if any(interface.infiniband for interface in interfaces) else ()
+
+
 def card(name: str) -> str:
     """Return the placeholder of the kernel's name of a card."""
     return f"@{{nic:{name}}}"
@@ -52,6 +60,14 @@ def card(name: str) -> str:
 def card_mac(name: str) -> str:
     """Return the placeholder of a card's MAC address."""
     return f"@{{mac:{name}}}"
+
+
+def vlan_device(parent: str, tag: int) -> str:
+    """Return the name of a VLAN's device; a placeholder if that of its parent is one.
+
+    The installer's script then applies the rule of :func:`b2ct.model.resolved.vlan_name`.
+    """
+    return f"@<{parent}.{tag}>" if parent.startswith("@") else vlan_name(parent, tag)
 
 
 @dataclass(frozen=True)

@@ -22,8 +22,10 @@ from b2ct.model import (
     VolumePurpose,
 )
 from b2ct.model.interfaces import name_servers
+from b2ct.model.network import Route
 from b2ct.model.paths import VOLUME_GROUP
-from b2ct.render.parts import Fragment, Selector, TargetFile, node_cards, selector
+from b2ct.model.resolved import network_routes
+from b2ct.render.parts import Fragment, Selector, TargetFile, node_cards, selector, vlan_device
 from b2ct.render.rendered import Hashes
 
 #: The volumes of an unknown machine if the site has no node of its kind.
@@ -50,6 +52,12 @@ class UnknownMachine:
     mtu: int
     subnet: IPv4Network | None
     name: str = "@{hostname}"
+    routes: tuple[Route, ...] = ()
+
+    @property
+    def device(self) -> str:
+        """The placeholder of the device with its address: the chosen card, or a VLAN on it."""
+        return vlan_device("@{card}", self.vlan) if self.vlan else "@{card}"
 
     @property
     def groups(self) -> tuple[VolumeGroup, ...]:
@@ -211,8 +219,9 @@ def _unknown_machine(site: Site, release: Release, kind: Kind, *, vlans: bool) -
     """Return an unknown machine with the volumes and the VLAN of the first node of its kind."""
     nodes = (node for node in site.resolved.values() if node.kind is kind)
     model = next((node for node in nodes if node.release == release), None)
-    network = _service_network(site)[1]
-    link = model.service_link if model else None
+    name, network = _service_network(site)
+    link = model.link_on(name) if model else None
+    version = 4 if network.ipv4 else 6
     vlan = link.vlan if link else network.vlan
     return UnknownMachine(
         kind=kind,
@@ -223,6 +232,7 @@ def _unknown_machine(site: Site, release: Release, kind: Kind, *, vlans: bool) -
         vlan=vlan if vlans else None,
         mtu=network.mtu,
         subnet=network.ipv4.subnet if network.ipv4 else None,
+        routes=tuple(one for one in network_routes(site, name) if one.to.version == version),
     )
 
 

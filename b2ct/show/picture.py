@@ -17,8 +17,10 @@ from b2ct.model import (
     Site,
     format_size,
 )
+from b2ct.model.resolved import vlan_name
 
 #: The order of the networks from left to right.
+
 _ORDER = {Purpose.SERVICE: 0, Purpose.PRIVATE: 1, Purpose.PUBLIC: 2}
 _HEADINGS = {
     Role.CONTROL: "Control",
@@ -145,7 +147,7 @@ def _bus(name: str, network: Network) -> Bus:
     return Bus(
         name=name,
         purpose=network.purpose,
-        tag="NAT" if network.nat else f"VLAN {network.vlan}" if network.vlan else "untagged",
+        tag=_tag(network),
         mtu=network.mtu,
         subnets=tuple(str(side.subnet) for side in sides),
         gateways=tuple(str(side.gateway) for side in sides if side.gateway),
@@ -172,6 +174,12 @@ def _row(site: Site, node: ResolvedNode) -> Row:
     )
 
 
+def _tag(network: Network) -> str:
+    if network.nat or network.infiniband:
+        return "NAT" if network.nat else "InfiniBand"
+    return f"VLAN {network.vlan}" if network.vlan else "untagged"
+
+
 def _stop(node: ResolvedNode, link: Link) -> Stop:
     addresses = []
     for address in (link.ipv4, link.ipv6):
@@ -181,7 +189,7 @@ def _stop(node: ResolvedNode, link: Link) -> Stop:
             addresses.append("DHCP")
         elif address == "auto":
             addresses.append("IPv6 auto")
-    below = f"{link.device}.{link.vlan}" if link.vlan else link.device
+    below = vlan_name(link.device, link.vlan) if link.vlan else link.device
     carrier = f"{link.bridge} on {below}" if link.bridge else below
     bond = node.bonds.get(link.device)
     if bond is not None and not link.bridge and not link.vlan:

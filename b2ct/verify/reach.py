@@ -55,7 +55,7 @@ def _kind(site: Site, below: str | None) -> str:
     network = site.networks[below]
     if network.nat:
         return "nat"
-    if below == site.service_network:
+    if below in site.service_networks:
         return "service"
     # Without a gateway, IPv6 has the router that advertises itself.
     return "routed" if network.ipv6 or (network.ipv4 and network.ipv4.gateway) else "bridged"

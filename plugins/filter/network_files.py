@@ -86,6 +86,10 @@ def network_files(
         raise AnsibleFilterError(f"network_interfaces of {host}: {error}") from None
     if backend == "NetworkManager":
         files = [*el.keyfiles(interfaces), el.UNUSED_CARDS_DOWN]
+    elif any(interface.infiniband == "connected" for interface in interfaces):
+        raise AnsibleFilterError(
+            f"network_interfaces of {host}: systemd-networkd cannot set the mode connected"
+        )
     else:
         files = [*debian.network_files(interfaces)]
         files += [debian.resolv_conf(servers, search)] if servers else []

@@ -35,6 +35,11 @@ class Device:
     parent: str = ""
     controller: str = ""
 
+    @property
+    def is_infiniband(self) -> bool:
+        """Whether it is a card for IP over InfiniBand."""
+        return "type=infiniband" in self.text.lower().splitlines()
+
 
 @dataclass(frozen=True)
 class Activation:
@@ -127,7 +132,7 @@ def _keyfiles(files: Mapping[str, str], cards: Mapping[str, str]) -> list[Device
             cards.get(mac.lower(), mac) if mac else _first(values, "connection", "interface-name")
         )
         device = Device(name or _first(values, "connection", "id") or "")
-        device.kind = "card" if kind == "ethernet" else kind
+        device.kind = "card" if kind in {"ethernet", "infiniband"} else kind
         device.text = meaning(files[path])
         device.making = "".join(
             f"{section}.{key}={value}\n"

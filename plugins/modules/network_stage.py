@@ -247,13 +247,18 @@ class Change:
                 " when its time is over (see /var/log/b2ct/network.log): run again then"
             )
         present = {path.name for path in Path("/sys/class/net").iterdir()}
+        # In check mode the role has not loaded the driver that makes such cards appear.
+        unseen = self.module.check_mode and not Path("/sys/module/ib_ipoib").exists()
         missing = [
             device.name
             for device in self.after.values()
-            if device.kind == "card" and device.name not in present
+            if device.kind == "card"
+            and device.name not in present
+            and not (unseen and device.is_infiniband)
         ]
         if missing:
-            known = ", ".join(f"{name} ({mac})" for mac, name in sorted(self.cards.items()))
+            cards = [f"{name} ({mac})" for mac, name in sorted(self.cards.items())]
+            known = ", ".join([*cards, *sorted(name for name in present if name.startswith("ib"))])
             self.module.fail_json(
                 msg=f"this host has no network card {' and no '.join(sorted(missing))}; it has"
                 f" {known or 'none'}: correct macs:, nics: or attach: of the node in site.yml"

@@ -41,6 +41,25 @@ def with_name_servers(site: dict[str, Any], *servers: str) -> dict[str, Any]:
     return site
 
 
+ROUTED = {
+    "purpose": "service",
+    "ipv4": {
+        "subnet": "10.20.0.0/24",
+        "gateway": "10.20.0.1",
+        "routes": [
+            {"to": "10.0.0.0/8", "via": "10.20.0.254"},
+            {"to": "192.0.2.80", "via": "10.20.0.253"},
+        ],
+    },
+    "ipv6": {
+        "subnet": "2001:db8:20::/64",
+        "gateway": "2001:db8:20::1",
+        "routes": [{"to": "2001:db8:100::/48", "via": "fe80::fe"}],
+    },
+}
+BY_ARP = {"primary": "eno2", "arp_interval": 500, "arp_ip_target": ["10.20.0.1", "10.20.0.2"]}
+LONG_CARD = "enp130s0f0np0"
+
 #: A name -> the site, of which node1 is looked at.
 SHAPES: dict[str, dict[str, Any]] = {
     "example": EXAMPLE,
@@ -128,6 +147,31 @@ SHAPES: dict[str, dict[str, Any]] = {
             addresses={"service": "10.20.0.21", "public": {"ipv6": "2001:db8:40::21"}},
         ),
         "10.20.0.53",
+    ),
+    "routes": shape(
+        networks={"service": ROUTED},
+        attach={"service": {"device": "eno1"}},
+        addresses={"service": {"ipv4": "10.20.0.21", "ipv6": "2001:db8:20::21"}},
+    ),
+    "bond-options": shape(
+        bonds={"bond0": {"members": ["eno1", "eno2"], "options": BY_ARP}},
+        attach={"service": {"device": "bond0"}},
+        addresses={"service": "10.20.0.21"},
+    ),
+    "vlan-on-long-card": shape(
+        networks={"service": {**ROUTED, "vlan": 103}},
+        nics=[LONG_CARD],
+        macs={},
+        attach={"service": {"device": LONG_CARD}},
+        addresses={"service": "10.20.0.21"},
+    ),
+    "infiniband": shape(
+        networks={
+            "ib": {"purpose": "private", "infiniband": {}, "ipv4": {"subnet": "10.2.0.0/16"}}
+        },
+        nics=["eno1", "ib0"],
+        attach={"service": {"device": "eno1"}, "ib": {"device": "ib0"}},
+        addresses={"service": "10.20.0.21", "ib": "10.2.100.1"},
     ),
     "two-search-domains": {
         **shape(attach={"service": {"device": "eno1"}}, addresses={"service": "10.20.0.21"}),

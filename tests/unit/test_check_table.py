@@ -89,13 +89,6 @@ NETWORKS = [
         " give it to the network of installation, ssh and storage",
     ),
     Apple(
-        "two_service_networks",
-        "purpose: private",
-        "purpose: service #!",
-        "networks.private.purpose: a second service network, beside 'service' on line 15;"
-        " keep one and make this one private",
-    ),
-    Apple(
         "overlap",
         "subnet: 10.30.0.0/16",
         "subnet: 10.0.0.0/8 #!",
@@ -257,7 +250,7 @@ ADDRESSES = [
         "{service: 10.20.0.21}",
         "{service: 10.21.0.21} #!",
         "nodes.node1.addresses.service: 10.21.0.21 is outside of the subnet 10.20.0.0/24;"
-        " choose a free address inside",
+        " choose a free address inside, or see docs/how-to/use-a-second-subnet.md",
     ),
     Apple(
         "address_is_gateway",
@@ -555,13 +548,6 @@ DEVICES = [
         "    vlan: 30\n    mtu: 9000\n",
         "hardware.box.attach.private.device: 'private' has MTU 9000, more than the 1500 of"
         " 'service' on the same device; lower the one, or raise the other in networks: (line 15)",
-    ),
-    Apple(
-        "vlan_device_name_too_long",
-        "private: {device: bond0, bridge: br-private}",
-        "private: {device: enp134s0f1np1} #!",
-        "hardware.box.attach.private.device: its VLAN device 'enp134s0f1np1.30' has 16 characters,"
-        " the kernel allows 15; put the card in a bond with a short name",
     ),
 ]
 

@@ -111,7 +111,7 @@ def _hosts(site: Site) -> list[dict[str, Any]]:
     for node in site.resolved.values():
         for link in node.links:
             for address in link.fixed:
-                if link.network_name == site.service_network:
+                if link.is_service:
                     service.append({"address": address, "names": [node.fqdn, node.name]})
                 else:
                     name = f"{node.name}-{link.network_name.replace('_', '-')}"

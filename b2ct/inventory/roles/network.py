@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from ipaddress import ip_address, ip_interface
+from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any
 
 from b2ct.model import BondMode, ResolvedNode, Site
+from b2ct.model.bonding import option_problems
 from b2ct.model.interfaces import Interface, Ip, Layer, connection_uuid, interfaces
+from b2ct.model.network import InfinibandMode, Route
 
 
 def site_variables(site: Site) -> dict[str, Any]:
@@ -32,6 +34,8 @@ def _variable(interface: Interface) -> dict[str, Any]:
         "mac": interface.mac,
         "controller": interface.controller,
         "mode": interface.mode.value if interface.mode else None,
+        "options": dict(interface.options) or None,
+        "infiniband": interface.infiniband.value if interface.infiniband else None,
         "parent": interface.parent,
         "vlan": interface.vlan,
         **(_ip_variables(interface.ip) if interface.ip else {}),
@@ -54,6 +58,8 @@ def _ip_variables(ip: Ip) -> dict[str, Any]:
         if gateway:
             side["gateway"] = str(gateway)
         values[version] = {**side, "default": default}
+    if ip.routes:
+        values["routes"] = [{"to": str(route.to), "via": str(route.via)} for route in ip.routes]
     return values
 
 
@@ -78,9 +84,15 @@ def interfaces_of(
             mode=BondMode(values["mode"]) if values.get("mode") else None,
             parent=values.get("parent"),
             vlan=values.get("vlan"),
+            options=_options(values),
+            infiniband=InfinibandMode(values["infiniband"]) if values.get("infiniband") else None,
         )
         for values in variables
     )
+
+
+def _options(values: Mapping[str, Any]) -> dict[str, str]:
+    return {name: str(value) for name, value in (values.get("options") or {}).items()}
 
 
 def _problems(variables: Sequence[Mapping[str, Any]]) -> Iterator[str]:
@@ -93,6 +105,16 @@ def _problems(variables: Sequence[Mapping[str, Any]]) -> Iterator[str]:
         for key in ("controller", "parent"):
             if values.get(key) and values[key] not in names:
                 yield f"{values[key]}, the {key} of {values['name']}, is not listed"
+        if values.get("mode"):
+            members = [one["name"] for one in variables if one.get("controller") == values["name"]]
+            for name, *words in option_problems(
+                BondMode(values["mode"]), _options(values), members
+            ):
+                yield f"option {name} of {values['name']}: {', '.join(words)}"
+        for route in values.get("routes") or ():
+            version = ip_network(route["to"]).version
+            if ip_address(route["via"]).version != version or not values.get(f"ipv{version}"):
+                yield f"the route to {route['to']} needs IPv{version} in via and on the device"
 
 
 def _ip(values: Mapping[str, Any], servers: Iterable[str], search: Iterable[str]) -> Ip:
@@ -111,4 +133,5 @@ def _ip(values: Mapping[str, Any], servers: Iterable[str], search: Iterable[str]
         **sides,
         dns=tuple(map(ip_address, servers)) if has_dns else (),
         search=tuple(search) if has_dns else (),
+        routes=tuple(Route(to=one["to"], via=one["via"]) for one in values.get("routes") or ()),
     )

@@ -7,7 +7,8 @@ stays installed and keeps the loopback.
 The installer's netcfg knows neither bonds nor VLANs. Its kernel does; so our script brings up
 the service link itself, from a list of directives, and netcfg never starts:
 
-``card NAME`` up · ``bond NAME MODE CARD…`` · ``vlan PARENT TAG`` ·
+``card NAME`` up · ``bond NAME MODE [OPTION=VALUE…] CARD…`` · ``vlan PARENT TAG`` ·
+``route DESTINATION ROUTER DEVICE`` ·
 ``address DEVICE ADDRESS/PREFIX`` · ``gateway ADDRESS DEVICE`` · ``dhcp DEVICE`` ·
 ``auto DEVICE`` (router advertisements) · ``dns ADDRESS`` · ``search DOMAIN``.
 """
@@ -16,7 +17,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from b2ct.model import BondMode, Link, ResolvedNode, Site
+from b2ct.model import Link, ResolvedNode, Site
+from b2ct.model.bonding import OPTIONS, in_order, with_defaults
 from b2ct.model.interfaces import (
     Interface,
     Ip,
@@ -25,13 +27,13 @@ from b2ct.model.interfaces import (
     link_ip,
     name_servers,
 )
-from b2ct.render.parts import TargetFile, card, card_mac
+from b2ct.model.network import Route
+from b2ct.render.parts import TargetFile, card, card_mac, infiniband_files, vlan_device
 from b2ct.render.views import UnknownMachine
 
 _FOLDER = "/etc/systemd/network"
 #: Devices first, then what stands on them: networkd sorts by name.
 _NETDEV_PREFIX, _NETWORK_PREFIX = "20-b2ct", "30-b2ct"
-_HASHED = {BondMode.LACP, BondMode.BALANCE_XOR}
 
 
 def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:
@@ -41,16 +43,21 @@ def install_directives(site: Site, node: ResolvedNode) -> tuple[str, ...]:
     assert ip is not None
     lines: list[str] = []
     if bond := node.bonds.get(link.device):
-        cards = " ".join(card(member) for member in bond.members)
-        lines.append(f"bond {link.device} {bond.mode.value} {cards}")
+        options = [
+            f"{name}={card(value) if name == 'primary' else value}"
+            for name, value in in_order(bond.options).items()
+        ]
+        words = " ".join([*options, *map(card, bond.members)])
+        lines.append(f"bond {link.device} {bond.mode.value} {words}")
         device = link.device
     else:
         device = card(link.device)
         lines.append(f"card {device}")
     if link.vlan is not None:
         lines.append(f"vlan {device} {link.vlan}")
-        device = f"{device}.{link.vlan}"
+        device = vlan_device(device, link.vlan)
     lines += _address_directives(link, ip, device)
+    lines += _route_directives(link.routes, device)
     lines += [f"dns {server}" for server in name_servers(site, link.ip_versions)]
     return (*lines, f"search {' '.join(site.site.search_domains)}")
 
@@ -72,13 +79,16 @@ def _address_directives(link: Link, ip: Ip, device: str) -> list[str]:
     return lines
 
 
+def _route_directives(routes: Iterable[Route], device: str) -> list[str]:
+    return [f"route {route.to} {route.via} {device}" for route in routes]
+
+
 def profile_directives(site: Site, machine: UnknownMachine) -> tuple[str, ...]:
     """Write the same for a machine that the site does not know, by the dialog's answers."""
     lines = ["card @{card}"]
-    device = "@{card}"
+    device = machine.device
     if machine.vlan:
-        lines.append(f"vlan {device} {machine.vlan}")
-        device = f"{device}.{machine.vlan}"
+        lines.append(f"vlan @{{card}} {machine.vlan}")
     if machine.subnet:
         lines += [
             f"@static address {device} @{{address}}/{machine.subnet.prefixlen}",
@@ -87,23 +97,26 @@ def profile_directives(site: Site, machine: UnknownMachine) -> tuple[str, ...]:
         ]
     else:
         lines.append(f"auto {device}")
+    lines += _route_directives(machine.routes, device)
     return (*lines, "dns @{dns}", f"search {' '.join(site.site.search_domains)}")
 
 
 def network_files(interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
     """Return the files with which systemd-networkd sets up the devices of a node."""
-    layers = {interface.name: interface.layer for interface in interfaces}
+    devices = {interface.name: interface for interface in interfaces}
     files: list[TargetFile] = []
     for interface in interfaces:
         if interface.layer is not Layer.CARD:
             files.append(_file(_NETDEV_PREFIX, interface.name, "netdev", _netdev(interface)))
         attached = [f"VLAN={other.name}" for other in interfaces if other.parent == interface.name]
         if interface.controller:
-            controller = layers[interface.controller].value.capitalize()
-            attached.insert(0, f"{controller}={interface.controller}")
+            controller = devices[interface.controller]
+            attached.insert(0, f"{controller.layer.value.capitalize()}={controller.name}")
+            if controller.options.get("primary") == interface.name:
+                attached.append("PrimarySlave=yes")
         lines = _network(interface, attached)
         files.append(_file(_NETWORK_PREFIX, interface.name, "network", lines))
-    return tuple(files)
+    return (*files, *infiniband_files(interfaces))
 
 
 def resolv_conf(servers: Iterable[str], search: Sequence[str]) -> TargetFile:
@@ -149,10 +162,11 @@ def profile_network_files(machine: UnknownMachine) -> tuple[TargetFile, ...]:
             "IPv6AcceptRA=no",
             "LinkLocalAddressing=no",
         ]
+    address += _routes(machine.routes)
     match = ["[Match]", "PermanentMACAddress=@{mac}", "", "[Link]", f"MTUBytes={machine.mtu}", ""]
     if not machine.vlan:
         return (_file(_NETWORK_PREFIX, "@{card}", "network", [*match, *address]),)
-    name = f"@{{card}}.{machine.vlan}"
+    name = machine.device
     nothing = ["[Network]", f"VLAN={name}", "LinkLocalAddressing=no", "IPv6AcceptRA=no"]
     netdev = ["[NetDev]", f"Name={name}", "Kind=vlan", "", "[VLAN]", f"Id={machine.vlan}"]
     return (
@@ -171,11 +185,10 @@ def _netdev(interface: Interface) -> list[str]:
     lines = ["[NetDev]", f"Name={interface.name}", f"Kind={kind}"]
     if interface.layer is Layer.BOND:
         assert interface.mode is not None
-        lines += ["", "[Bond]", f"Mode={interface.mode.value}", "MIIMonitorSec=100ms"]
-        if interface.mode in _HASHED:
-            lines.append("TransmitHashPolicy=layer3+4")
-        if interface.mode is BondMode.LACP:
-            lines.append("LACPTransmitRate=fast")
+        lines += ["", "[Bond]", f"Mode={interface.mode.value}"]
+        for name, value in in_order(with_defaults(interface.mode, interface.options)).items():
+            if line := OPTIONS[name].networkd:
+                lines.append(line.format(value.replace(",", " ")))
     elif interface.layer is Layer.VLAN:
         lines += ["", "[VLAN]", f"Id={interface.vlan}"]
     elif interface.layer is Layer.BRIDGE:
@@ -188,11 +201,13 @@ def _network(interface: Interface, attached: list[str]) -> list[str]:
     if interface.mac:
         # All cards of a bond have the bond's address: only the permanent one identifies a card.
         match = f"PermanentMACAddress={card_mac(interface.name)}"
-    elif interface.layer is Layer.CARD:
+    elif interface.layer is Layer.CARD and not interface.infiniband:
         match = f"Name={card(interface.name)}"
     else:
         match = f"Name={interface.name}"
-    lines = ["[Match]", match, "", "[Link]", f"MTUBytes={interface.mtu}"]
+    # The mode stays the kernel's, datagram: networkd 252 ignores [IPoIB] here, despite its manual.
+    kind = ["Type=infiniband"] if interface.infiniband else []
+    lines = ["[Match]", match, *kind, "", "[Link]", f"MTUBytes={interface.mtu}"]
     if interface.ip is None:
         lines.append("RequiredForOnline=no")
     lines += ["", "[Network]", *attached]
@@ -202,7 +217,15 @@ def _network(interface: Interface, attached: list[str]) -> list[str]:
             lines.append("KeepMaster=yes")
         lines += ["LinkLocalAddressing=no", "IPv6AcceptRA=no"]
         return lines
-    return lines + _ip(interface.ip)
+    return lines + _ip(interface.ip) + _routes(interface.ip.routes)
+
+
+def _routes(routes: Iterable[Route]) -> list[str]:
+    return [
+        line
+        for route in routes
+        for line in ("", "[Route]", f"Destination={route.to}", f"Gateway={route.via}")
+    ]
 
 
 def _ip(ip: Ip) -> list[str]:

@@ -21,9 +21,11 @@ def installation(
     """Return how a node or an unknown machine is installed."""
     if isinstance(machine, ResolvedNode):
         network = network_install.network_lines(facts, site, machine)
+        routes = network_install.node_routes(machine)
         files = network_files.network_files(facts, interfaces(site, machine))
     else:
         network = unknown_network.network_lines(facts, site, machine)
+        routes = unknown_network.routes(machine)
         files = unknown_network.network_files(facts, site, machine)
     files = (*files, installed_json(site, machine))
     if raw := raw_volumes(machine.volumes):
@@ -37,6 +39,7 @@ def installation(
         need_mib=needed_mib(facts, machine.volumes),
         fragments=(
             Fragment("network.ks", network),
+            *routes,
             Fragment("storage.ks", storage_lines(facts, machine.volumes, boot_loader)),
             Fragment("packages.ks", package_lines(facts, site, machine.release, machine.roles)),
         ),

@@ -13,27 +13,42 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from b2ct.model import BondMode
+from b2ct.model.bonding import with_defaults
 from b2ct.model.interfaces import Interface, Ip, Layer
+from b2ct.model.network import Route
 from b2ct.render.el.facts import Facts, NetworkFiles
-from b2ct.render.parts import TargetFile, card, card_mac
+from b2ct.render.parts import TargetFile, card, card_mac, infiniband_files, vlan_device
 
+_SCRIPTS: Final = "/etc/sysconfig/network-scripts"
 #: Without it, NetworkManager would set up every further card by DHCP.
 UNUSED_CARDS_DOWN: Final = TargetFile(
     "/etc/NetworkManager/conf.d/10-b2ct.conf",
     "0644",
     ("[main]", "# Cards that site.yml does not use stay down.", "no-auto-default=*"),
 )
-_BOND_OPTIONS = {
-    BondMode.ACTIVE_BACKUP: {"miimon": "100"},
-    BondMode.LACP: {"lacp_rate": "fast", "miimon": "100", "xmit_hash_policy": "layer3+4"},
-    BondMode.BALANCE_ALB: {"miimon": "100"},
-    BondMode.BALANCE_XOR: {"miimon": "100", "xmit_hash_policy": "layer3+4"},
-}
 
 
-def bond_options(mode: BondMode) -> dict[str, str]:
-    """Return the bonding driver's options for ``mode``, the mode itself first."""
-    return {"mode": mode.value, **_BOND_OPTIONS[mode]}
+def bond_options(mode: BondMode, own: Mapping[str, str]) -> list[str]:
+    """Return the bonding driver's options as ``NAME=VALUE``, the mode first."""
+    options = {"mode": mode.value, **with_defaults(mode, own)}
+    if "primary" in options:
+        options["primary"] = card(options["primary"])
+    return [f"{name}={value}" for name, value in options.items()]
+
+
+def route_files(device: str, routes: Sequence[Route]) -> tuple[TargetFile, ...]:
+    """Return the files with the static routes of a device that has an ifcfg file."""
+    files = []
+    for version, name in ((4, "route"), (6, "route6")):
+        own = (one for one in routes if one.to.version == version)
+        if lines := tuple(f"{one.to} via {one.via} dev {device}" for one in own):
+            files.append(TargetFile(f"{_SCRIPTS}/{name}-{device}", "0644", lines))
+    return tuple(files)
+
+
+def keyfile_routes(routes: Sequence[Route]) -> list[str]:
+    """Return the lines of a keyfile for the static routes of one IP version."""
+    return [f"route{number}={one.to},{one.via}" for number, one in enumerate(routes, 1)]
 
 
 def network_files(facts: Facts, interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
@@ -41,17 +56,19 @@ def network_files(facts: Facts, interfaces: Sequence[Interface]) -> tuple[Target
     if facts.network_files is NetworkFiles.KEYFILE:
         return keyfiles(interfaces)
     devices = {interface.name: interface for interface in interfaces}
-    return tuple(_ifcfg(facts, interface, devices) for interface in interfaces)
+    return tuple(file for interface in interfaces for file in _ifcfg(facts, interface, devices))
 
 
 def keyfiles(interfaces: Sequence[Interface]) -> tuple[TargetFile, ...]:
     """Return the connections of NetworkManager that set up the devices of a node."""
     devices = {interface.name: interface for interface in interfaces}
-    return tuple(_keyfile(interface, devices) for interface in interfaces)
+    connections = (_keyfile(interface, devices) for interface in interfaces)
+    return (*connections, *infiniband_files(interfaces))
 
 
 def _device(interface: Interface) -> str:
-    return card(interface.name) if interface.layer is Layer.CARD else interface.name
+    is_ethernet = interface.layer is Layer.CARD and not interface.infiniband
+    return card(interface.name) if is_ethernet else interface.name
 
 
 _KEYFILE_TYPES = {
@@ -67,7 +84,7 @@ def _keyfile(interface: Interface, devices: Mapping[str, Interface]) -> TargetFi
         "[connection]",
         f"id={interface.name}",
         f"uuid={interface.uuid}",
-        f"type={_KEYFILE_TYPES[interface.layer]}",
+        f"type={'infiniband' if interface.infiniband else _KEYFILE_TYPES[interface.layer]}",
         # Connections that others have made for the same device give way.
         "autoconnect-priority=100",
     ]
@@ -77,12 +94,15 @@ def _keyfile(interface: Interface, devices: Mapping[str, Interface]) -> TargetFi
     if interface.controller:
         lines.append(f"master={interface.controller}")
         lines.append(f"slave-type={devices[interface.controller].layer.value}")
-    lines += ["", "[ethernet]", f"mtu={interface.mtu}"]
+    if interface.infiniband:
+        lines += ["", "[infiniband]", f"transport-mode={interface.infiniband}"]
+    else:
+        lines += ["", "[ethernet]"]
+    lines.append(f"mtu={interface.mtu}")
     if interface.mac:
         lines.append(f"mac-address={card_mac(interface.name)}")
     if interface.mode:
-        lines += ["", "[bond]"]
-        lines += [f"{key}={value}" for key, value in bond_options(interface.mode).items()]
+        lines += ["", "[bond]", *bond_options(interface.mode, interface.options)]
     if interface.parent:
         parent = devices[interface.parent].uuid
         lines += ["", "[vlan]", f"id={interface.vlan}", f"parent={parent}"]
@@ -104,7 +124,7 @@ def _keyfile_ipv4(ip: Ip | None) -> list[str]:
         lines.append(f"gateway={ip.gateway4}")
     if not ip.default4:
         lines.append("never-default=true")
-    return lines + _keyfile_dns(servers, ip.search)
+    return lines + keyfile_routes(ip.routes_of(4)) + _keyfile_dns(servers, ip.search)
 
 
 def _keyfile_ipv6(ip: Ip | None) -> list[str]:
@@ -120,7 +140,7 @@ def _keyfile_ipv6(ip: Ip | None) -> list[str]:
         lines.append(f"gateway={ip.gateway6}")
     if not ip.default6:
         lines.append("never-default=true")
-    return lines + _keyfile_dns(servers, ip.search)
+    return lines + keyfile_routes(ip.routes_of(6)) + _keyfile_dns(servers, ip.search)
 
 
 def _keyfile_dns(servers: list[str], search: tuple[str, ...]) -> list[str]:
@@ -140,12 +160,15 @@ _IFCFG_TYPES = {
 }
 
 
-def _ifcfg(facts: Facts, interface: Interface, devices: Mapping[str, Interface]) -> TargetFile:
+def _ifcfg(
+    facts: Facts, interface: Interface, devices: Mapping[str, Interface]
+) -> tuple[TargetFile, ...]:
     device = _device(interface)
     parent = _device(devices[interface.parent]) if interface.parent else None
-    if parent:
-        # The network scripts demand that a VLAN is called after the kernel's name of its parent.
-        device = f"{parent}.{interface.vlan}"
+    if parent and interface.vlan:
+        # The network scripts demand that a VLAN is called after the kernel's name of its parent,
+        # or after its tag alone.
+        device = vlan_device(parent, interface.vlan)
     lines = [f"DEVICE={device}", f"TYPE={_IFCFG_TYPES[interface.layer]}", "ONBOOT=yes"]
     if facts.systemd:
         lines += [f"NAME={interface.name}", f"UUID={interface.uuid}"]
@@ -156,7 +179,7 @@ def _ifcfg(facts: Facts, interface: Interface, devices: Mapping[str, Interface])
     if interface.mac:
         lines.append(f"HWADDR={card_mac(interface.name)}")
     if interface.mode:
-        options = " ".join(f"{key}={value}" for key, value in bond_options(interface.mode).items())
+        options = " ".join(bond_options(interface.mode, interface.options))
         lines += ["BONDING_MASTER=yes", f'BONDING_OPTS="{options}"']
     if parent:
         lines += ["VLAN=yes", f"PHYSDEV={parent}", f"VLAN_ID={interface.vlan}"]
@@ -167,7 +190,8 @@ def _ifcfg(facts: Facts, interface: Interface, devices: Mapping[str, Interface])
     elif interface.controller:
         lines.append(f"BRIDGE={interface.controller}")
     lines += _ifcfg_ip(interface.ip)
-    return TargetFile(f"/etc/sysconfig/network-scripts/ifcfg-{device}", "0644", tuple(lines))
+    routes = route_files(device, interface.ip.routes if interface.ip else ())
+    return (TargetFile(f"{_SCRIPTS}/ifcfg-{device}", "0644", tuple(lines)), *routes)
 
 
 def _ifcfg_ip(ip: Ip | None) -> list[str]:

@@ -7,15 +7,16 @@ line). Bridges are not needed to install: the address sits on what the bridge wi
 
 from __future__ import annotations
 
-from collections.abc import Container, Set
+from collections.abc import Container, Iterable, Set
 from ipaddress import IPv4Interface
 
 from b2ct.errors import B2ctError
 from b2ct.model import Link, ResolvedNode, Site
 from b2ct.model.interfaces import Ip, install_links, link_ip, name_servers, naming_link
+from b2ct.model.network import Route
 from b2ct.render.el.facts import Facts
 from b2ct.render.el.network_files import bond_options
-from b2ct.render.parts import card
+from b2ct.render.parts import Fragment, card, vlan_device
 
 
 def network_lines(facts: Facts, site: Site, node: ResolvedNode) -> tuple[str, ...]:
@@ -42,6 +43,31 @@ def network_lines(facts: Facts, site: Site, node: ResolvedNode) -> tuple[str, ..
     return tuple(lines)
 
 
+def vlan_words(device: str, tag: int) -> list[str]:
+    """Return the options for a VLAN; Anaconda's own name for it can be too long for the kernel."""
+    name = vlan_device(device, tag)
+    return [f"--vlanid={tag}", *([] if name == f"{device}.{tag}" else [f"--interfacename={name}"])]
+
+
+def node_routes(node: ResolvedNode) -> tuple[Fragment, ...]:
+    """Return the script that gives a node's installer its static routes, if it has some."""
+    routes = []
+    for link in install_links(node):
+        device = link.device if link.device in node.bonds else card(link.device)
+        device = vlan_device(device, link.vlan) if link.vlan else device
+        routes += [(device, route) for route in link.routes]
+    return routes_script(routes)
+
+
+def routes_script(routes: Iterable[tuple[str, Route]]) -> tuple[Fragment, ...]:
+    """Return a script for NetworkManager-dispatcher(8) that sets routes, each on its device."""
+    lines = [
+        f'[ "$1" != {device} ] || ip route replace {route.to} via {route.via} dev {device}'
+        for device, route in routes
+    ]
+    return (Fragment("routes.sh", ("#!/bin/sh", *lines)),) if lines else ()
+
+
 def _link_lines(
     node: ResolvedNode, link: Link, address_words: list[str], bonds: set[str]
 ) -> list[str]:
@@ -57,7 +83,9 @@ def _link_lines(
     if bond and link.device not in bonds:
         bonds.add(link.device)
         members = ",".join(card(member) for member in bond.members)
-        options = ",".join(f"{key}={value}" for key, value in bond_options(bond.mode).items())
+        words = bond_options(bond.mode, bond.options)
+        # Anaconda splits at semicolons if there are any, so that a value can have commas.
+        options = (";" if any("," in word for word in words) else ",").join(words)
         of_bond = [f"--bondslaves={members}", f"--bondopts={options}"]
         if link.vlan is None:
             own += of_bond
@@ -68,7 +96,7 @@ def _link_lines(
                 )
             )
     if link.vlan is not None:
-        own.append(f"--vlanid={link.vlan}")
+        own += vlan_words(device, link.vlan)
     lines.append(" ".join(["network", *own, *address_words, mtu, "--onboot=yes --activate"]))
     return lines
 

@@ -166,7 +166,7 @@ def _validate_set(
     """
     problems: list[Problem] = []
     for name, fragment in fragments.fragments.items():
-        if name == "packages.ks":
+        if name == "packages.ks" or not name.endswith(".ks"):
             continue
         seen = {tuple(kept_lines(fragment, VARIANTS[0]))} if combined else set()
         for variant in VARIANTS:

@@ -12,8 +12,9 @@ from ipaddress import IPv4Network
 
 from b2ct.model import Site
 from b2ct.render.el.facts import Facts, NetworkFiles
-from b2ct.render.el.network_install import nameserver_words
-from b2ct.render.parts import TargetFile
+from b2ct.render.el.network_files import keyfile_routes, route_files
+from b2ct.render.el.network_install import nameserver_words, routes_script, vlan_words
+from b2ct.render.parts import Fragment, TargetFile
 from b2ct.render.views import UnknownMachine
 
 _KEYFILES = "/etc/NetworkManager/system-connections"
@@ -23,7 +24,8 @@ _IFCFG = "/etc/sysconfig/network-scripts"
 def network_lines(facts: Facts, site: Site, machine: UnknownMachine) -> tuple[str, ...]:
     """Write the ``network`` commands, for each way to get an address."""
     subnet = machine.subnet
-    device = "--device=@{card}" + (f" --vlanid={machine.vlan}" if machine.vlan else "")
+    tagged = vlan_words("@{card}", machine.vlan) if machine.vlan else []
+    device = " ".join(["--device=@{card}", *tagged])
     end = f"--mtu={machine.mtu} --onboot=yes --activate"
     options = " ".join([*nameserver_words(facts, site, {4 if subnet else 6}), end])
     lines = [f"network --hostname={machine.name}.{site.site.domain}"]
@@ -40,12 +42,17 @@ def network_lines(facts: Facts, site: Site, machine: UnknownMachine) -> tuple[st
     return tuple(lines)
 
 
+def routes(machine: UnknownMachine) -> tuple[Fragment, ...]:
+    """Return the script that gives the installer its static routes, if it has some."""
+    return routes_script((machine.device, route) for route in machine.routes)
+
+
 def network_files(facts: Facts, site: Site, machine: UnknownMachine) -> tuple[TargetFile, ...]:
     """Return the files of the card and of its VLAN, as the release reads them."""
     search = site.site.search_domains
     if facts.network_files is NetworkFiles.KEYFILE:
         return _keyfiles(machine, search)
-    return _ifcfg(facts, machine, search)
+    return (*_ifcfg(facts, machine, search), *route_files(machine.device, machine.routes))
 
 
 def _keyfiles(machine: UnknownMachine, search: tuple[str, ...]) -> tuple[TargetFile, ...]:
@@ -60,11 +67,11 @@ def _keyfiles(machine: UnknownMachine, search: tuple[str, ...]) -> tuple[TargetF
         "",
     )
     path = f"{_KEYFILES}/b2ct-@{{card}}.nmconnection"
-    addresses = _keyfile_addresses(machine.subnet, search)
+    addresses = _keyfile_addresses(machine, search)
     if not machine.vlan:
         return (TargetFile(path, "0600", (*ethernet, *addresses)),)
     nothing = ("[ipv4]", "method=disabled", "", "[ipv6]", "method=disabled")
-    name = f"@{{card}}.{machine.vlan}"
+    name = machine.device
     tagged = (
         *("[connection]", f"id={name}", "type=vlan", f"interface-name={name}", ""),
         *("[ethernet]", f"mtu={machine.mtu}", ""),
@@ -77,9 +84,10 @@ def _keyfiles(machine: UnknownMachine, search: tuple[str, ...]) -> tuple[TargetF
     )
 
 
-def _keyfile_addresses(subnet: IPv4Network | None, search: tuple[str, ...]) -> tuple[str, ...]:
+def _keyfile_addresses(machine: UnknownMachine, search: tuple[str, ...]) -> tuple[str, ...]:
+    subnet, static = machine.subnet, keyfile_routes(machine.routes)
     if subnet is None:
-        return ("[ipv4]", "method=disabled", "", "[ipv6]", "method=auto")
+        return ("[ipv4]", "method=disabled", "", "[ipv6]", "method=auto", *static)
     return (
         "[ipv4]",
         "@dhcp method=auto",
@@ -88,6 +96,7 @@ def _keyfile_addresses(subnet: IPv4Network | None, search: tuple[str, ...]) -> t
         "@static @gateway gateway=@{gateway}",
         "@static dns=@{dns_list}",
         f"@static dns-search={';'.join(search)};",
+        *static,
         "",
         "[ipv6]",
         "method=disabled",
@@ -104,7 +113,7 @@ def _ifcfg(
     addresses = _ifcfg_addresses(machine.subnet, search)
     if not machine.vlan:
         return (TargetFile(path, "0644", (*ethernet, *addresses)),)
-    name = f"@{{card}}.{machine.vlan}"
+    name = machine.device
     tagged = (f"DEVICE={name}", "TYPE=Vlan", "VLAN=yes", "PHYSDEV=@{card}", *common)
     return (
         TargetFile(path, "0644", (*ethernet, "BOOTPROTO=none", "IPV6INIT=no")),

@@ -150,6 +150,61 @@ def test_bonds(interfaces: Sequence[Interface], links: Mapping[str, Link]) -> No
     assert not problems, "; ".join(problems)
 
 
+def test_bond_options(
+    host: Host, interfaces: Sequence[Interface], links: Mapping[str, Link]
+) -> None:
+    """Every bond has the options of site.yml."""
+    problems = []
+    for each in _having(interfaces, "options", "options of bonds"):
+        for name, value in each["options"].items():
+            expected = links.get(value, {}).get("ifname", value) if name == "primary" else value
+            words = host.run(
+                "cat %s", f"/sys/class/net/{each['name']}/bonding/{name}"
+            ).stdout.split()
+            # The kernel writes the number of a choice behind its name.
+            has = ",".join(words if name == "arp_ip_target" else words[:1])
+            if set(has.split(",")) != set(str(expected).split(",")):
+                problems.append(f"{each['name']} has {name} {has or 'unset'} instead of {expected}")
+    assert not problems, "; ".join(problems)
+
+
+def test_infiniband(host: Host, interfaces: Sequence[Interface]) -> None:
+    """Every InfiniBand card is one, and has the mode of site.yml."""
+    problems = []
+    for each in _having(interfaces, "infiniband", "InfiniBand cards"):
+        mode = host.run("cat %s", f"/sys/class/net/{each['name']}/mode").stdout.strip()
+        if not mode:
+            problems.append(f"{each['name']} is missing, or is not an InfiniBand card")
+        elif mode != each["infiniband"]:
+            problems.append(f"{each['name']} is in mode {mode} instead of {each['infiniband']}")
+    assert not problems, "; ".join(problems)
+
+
+def test_static_routes(
+    host: Host, interfaces: Sequence[Interface], links: Mapping[str, Link]
+) -> None:
+    """Every static route of site.yml is there, and no other one to its destination is better."""
+    problems = []
+    for each in _having(interfaces, "routes", "static routes"):
+        device = links.get(each["name"], {}).get("ifname", each["name"])
+        for route in each["routes"]:
+            family = "-6" if ":" in route["to"] else "-4"
+            shown = host.check_output("ip %s -json route show exact %s", family, route["to"])
+            found = sorted(json.loads(shown or "[]"), key=lambda one: int(one.get("metric", 0)))
+            has = f"{found[0].get('gateway')} on {found[0].get('dev')}" if found else "none"
+            if has != (expected := f"{route['via']} on {device}"):
+                problems.append(f"route to {route['to']}: {has} instead of {expected}")
+    assert not problems, "; ".join(problems)
+
+
+def _having(interfaces: Sequence[Interface], key: str, what: str) -> list[Interface]:
+    """Return the devices that have a setting; the check is skipped where there is none."""
+    found = [interface for interface in interfaces if interface.get(key)]
+    if not found:
+        pytest.skip(f"site.yml names no {what} for this host")
+    return found
+
+
 @pytest.mark.parametrize("version", [4, 6])
 def test_default_route(
     host: Host, interfaces: Sequence[Interface], links: Mapping[str, Link], version: int

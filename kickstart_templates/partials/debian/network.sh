@@ -36,6 +36,15 @@ raise() {
     ip link set dev "$1" up || no_network "$1 cannot be brought up"
 }
 
+# set_bond_option NAME VALUE, of the bond $bond. The kernel takes ARP targets one by one, with a plus.
+set_bond_option() {
+    option_values=$2
+    [ "$1" != arp_ip_target ] || option_values=$(printf '+%s\n' "$2" | sed 's/,/ +/g')
+    for option_value in $option_values; do
+        echo "$option_value" >"$bonding/$bond/bonding/$1" || no_network "$bond does not take $1=$2"
+    done
+}
+
 make_bond() {
     bond=$1
     bonding=$R/sys/class/net
@@ -49,6 +58,7 @@ make_bond() {
     esac
     shift 2
     for member; do
+        case $member in *=*) set_bond_option "${member%%=*}" "${member#*=}" && continue ;; esac
         ip link set dev "$member" down
         echo "+$member" >"$bonding/$bond/bonding/slaves" || no_network "$member cannot join $bond"
     done
@@ -58,11 +68,13 @@ make_bond() {
 
 make_vlan() {
     [ -e "$R/proc/net/vlan/config" ] || modprobe 8021q || no_network 'this kernel does not support VLANs'
-    [ -e "$R/sys/class/net/$1.$2" ] || {
-        vconfig set_name_type DEV_PLUS_VID_NO_PAD >/dev/null 2>&1
+    vlan_name=$1.$2 vlan_naming=DEV_PLUS_VID_NO_PAD
+    [ ${#vlan_name} -le 15 ] || vlan_name=vlan$2 vlan_naming=VLAN_PLUS_VID_NO_PAD
+    [ -e "$R/sys/class/net/$vlan_name" ] || {
+        vconfig set_name_type "$vlan_naming" >/dev/null 2>&1
         vconfig add "$1" "$2" >/dev/null || no_network "VLAN $2 cannot be created on $1"
     }
-    raise "$1.$2"
+    raise "$vlan_name"
 }
 
 add_address() {
@@ -76,6 +88,14 @@ add_gateway() {
     *:*) ip -6 route add default via "$1" dev "$2" ;;
     *) ip route add default via "$1" dev "$2" ;;
     esac || no_network "gateway $1 cannot be set on $2"
+}
+
+# add_route DESTINATION ROUTER DEVICE
+add_route() {
+    case $1 in
+    *:*) ip -6 route add "$1" via "$2" dev "$3" ;;
+    *) ip route add "$1" via "$2" dev "$3" ;;
+    esac || no_network "the route to $1 over $2 cannot be set on $3"
 }
 
 request_dhcp() {
@@ -125,7 +145,7 @@ write_resolv() {
 bring_up_network() {
     write_resolv
     raise lo
-    # shellcheck disable=SC2086 # a bond's mode and cards are one word each
+    # shellcheck disable=SC2086 # the rest of a bond's or route's line is several words
     while read -r directive one two; do
         case $directive in
         card) raise "$one" && wait_carrier "$one" ;;
@@ -133,6 +153,7 @@ bring_up_network() {
         vlan) make_vlan "$one" "$two" ;;
         address) add_address "$one" "$two" ;;
         gateway) add_gateway "$one" "$two" ;;
+        route) add_route "$one" $two ;;
         dhcp) request_dhcp "$one" ;;
         auto) await_router "$one" ;;
         dns | search) ;;

@@ -41,6 +41,16 @@ check_fragments() {
     grep '^clearpart' "$W/storage.ks" >/dev/null || stop 'The kickstart has no disk configuration: please report this.'
 }
 
+# A kickstart cannot name static routes. NetworkManager runs this script before it reports a device as
+# connected, which the installer waits for.
+hand_over_routes() {
+    [ -f "$W/routes.sh" ] || return 0
+    hook=$R/etc/NetworkManager/dispatcher.d/pre-up.d/50-b2ct-routes
+    if ! { mkdir -p "${hook%/*}" && cp "$W/routes.sh" "$hook" && chmod 700 "$hook"; }; then
+        stop "$hook could not be written, so the installer would lack the routes of site.yml."
+    fi
+}
+
 main() {
     trap unexpected_end EXIT
     : >"$W/names.sed"
@@ -53,6 +63,7 @@ main() {
     find_medium
     choose_node
     if [ -n "$NODE" ]; then prepare_known; else prepare_unknown; fi
+    hand_over_routes
     case $kickstart_sha256 in unknown) ;; *) printf '%s\n' "$kickstart_short" >"$W/kickstart" ;; esac
     finished=yes
     close_consoles

@@ -1,7 +1,8 @@
 # --- Write the files of this installation ---------------------------------------------------------
 # Kickstart fragments that the main text includes, and files for the installed system below
 # root/. In all of them @{NAME} is a placeholder for a value of this machine, and a line that
-# begins with @WORD is kept only after `keep WORD`.
+# begins with @WORD is kept only after `keep WORD`. @<CARD.TAG> is a VLAN's device: CARD.TAG, or vlanTAG
+# if that is longer than the kernel's 15 characters.
 
 # fill_in NAME VALUE: set the value of the placeholder @{NAME}.
 fill_in() {
@@ -19,6 +20,7 @@ put() {
         cat "$W/keep.sed"
         printf '%s\n' '/^@[a-z][a-z]* /d'
         cat "$W/names.sed"
+        printf '%s\n' 's/@<\([^>]\{1,15\}\)>/\1/g' 's/@<[^>]*\.\([0-9]*\)>/vlan\1/g'
     } >"$W/put.sed"
     put_name=$W/$(printf '%s\n' "$1" | sed -f "$W/put.sed")
     shift

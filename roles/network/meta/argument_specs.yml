@@ -45,6 +45,27 @@ argument_specs:
             type: str
             choices: [active-backup, 802.3ad, balance-alb, balance-xor]
             description: Mode of a bond.
+          options:
+            type: dict
+            description: Options of a bond under the kernel's names, on top of b2ct's for its mode. Several addresses have
+              commas between them.
+          infiniband:
+            type: str
+            choices: [datagram, connected]
+            description: Makes a card one for IP over InfiniBand, in this mode. Debian has only V(datagram).
+          routes:
+            type: list
+            elements: dict
+            description: Static routes over the device, of the IP versions that it has.
+            options:
+              to:
+                type: str
+                required: true
+                description: Destination, such as V(10.0.0.0/8).
+              via:
+                type: str
+                required: true
+                description: Address of the router.
           parent:
             type: str
             description: Device on which a VLAN runs.

@@ -7,3 +7,4 @@ __network_packages: [iproute2, systemd]
 __network_owned:
   - /etc/systemd/network/20-b2ct-*
   - /etc/systemd/network/30-b2ct-*
+  - /etc/modules-load.d/b2ct-infiniband.conf

@@ -50,7 +50,7 @@ def anacondas_keyfiles(lines: str, major: int) -> dict[str, str]:
 
 def _connections(line: Any) -> Iterator[tuple[str, dict[str, dict[str, Any]]]]:
     """Give the connection of a line, then one for each card of its bond."""
-    name = f"{line.device}.{line.vlanid}" if line.vlanid else line.device
+    name = (line.interfacename or f"{line.device}.{line.vlanid}") if line.vlanid else line.device
     settings: dict[str, dict[str, Any]] = {
         "connection": {"id": name, "type": "ethernet", "interface-name": name},
         "ethernet": {"mtu": line.mtu} if line.mtu else {},
@@ -65,7 +65,10 @@ def _connections(line: Any) -> Iterator[tuple[str, dict[str, dict[str, Any]]]]:
         settings["vlan"] = {"id": line.vlanid, "parent": line.device}
     elif line.bondslaves:
         settings["connection"]["type"] = "bond"
-        settings["bond"] = dict(option.split("=") for option in line.bondopts.split(","))
+        settings["bond"] = dict(
+            option.split("=")
+            for option in line.bondopts.split(";" if ";" in line.bondopts else ",")
+        )
     yield name, settings
     for card in filter(None, line.bondslaves.split(",")):
         port = {"type": "ethernet", "interface-name": card, "master": name, "slave-type": "bond"}

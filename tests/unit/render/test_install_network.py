@@ -15,6 +15,7 @@ _LACP = (
 )
 _SERVICE = "--bootproto=static --ip=10.20.0.21 --netmask=255.255.255.0"
 _PUBLIC = "--bootproto=static --ip=198.51.100.21 --netmask=255.255.255.0 --gateway=198.51.100.1"
+_VLAN_40 = "--device=@{nic:eno2} --vlanid=40 --interfacename=@<@{nic:eno2}.40>"
 
 LINES = {
     "card-dhcp": [
@@ -36,12 +37,11 @@ LINES = {
     "ipv6-service-ipv4-default-route": [
         "--device=@{nic:eno1} --noipv4 --ipv6=2001:db8:20::21/64 --ipv6gateway=2001:db8:20::1"
         f" --nodefroute --nameserver=2001:db8::53 {_END}",
-        f"--device=@{{nic:eno2}} --vlanid=40 {_PUBLIC} --noipv6 {_END}",
+        f"{_VLAN_40} {_PUBLIC} --noipv6 {_END}",
     ],
     "ipv4-name-server-ipv6-default-route": [
         f"--device=@{{nic:eno1}} {_SERVICE} --noipv6 --nodefroute --nameserver=10.20.0.53 {_END}",
-        "--device=@{nic:eno2} --vlanid=40 --noipv4 --ipv6=2001:db8:40::21/64"
-        f" --ipv6gateway=2001:db8:40::1 {_END}",
+        f"{_VLAN_40} --noipv4 --ipv6=2001:db8:40::21/64 --ipv6gateway=2001:db8:40::1 {_END}",
     ],
 }
 

@@ -186,17 +186,6 @@ class TestCannotBeWritten:
         (found,) = self.refused(raw)
         assert "node1: networks service and private are both untagged on eno1" in found
 
-    def test_name_that_the_kernel_does_not_take(self, raw):
-        raw["hardware"]["control"]["bonds"] = {
-            "a-long-bond0": {"members": ["eno1", "eno2"]},
-        }
-        raw["hardware"]["control"]["attach"] = {
-            "service": {"device": "a-long-bond0"}, "public": {"device": "a-long-bond0"},
-        }  # fmt: skip
-        raw["networks"]["public"]["vlan"] = 4000
-        found = self.refused(raw)
-        assert "device name a-long-bond0.4000 has 17 characters, the kernel takes 15" in found[0]
-
     def test_a_card_twice(self, raw):
         raw["nodes"]["node1"]["attach"] = {"service": {"device": "ens1f0"}}
         (found,) = self.refused(raw)

@@ -358,7 +358,7 @@ def test_tagged_service_network(machine, talk, raw):
     talk("Name servers")
     talk("Install?")
     assert machine.finish() == 0, machine.log()
-    assert "--device=eno2 --vlanid=20 " in machine.written("network.ks")
+    assert "--device=eno2 --vlanid=20 --interfacename=eno2.20 " in machine.written("network.ks")
     assert "parent=eno2" in machine.written(
         "root/etc/NetworkManager/system-connections/b2ct-eno2.20.nmconnection"
     )

@@ -188,7 +188,11 @@ VOLUMES = {"root": {"size": "20GiB", "mount": "/"}, "swap": {"purpose": "swap", 
         ),
         (
             {"networks__service__vlan": 20},
-            ["'vlan @{nic:eno1} 20'", "'address @{nic:eno1}.20 10.20.0.21/24'", "'VLAN=eno1.20'"],
+            [
+                "'vlan @{nic:eno1} 20'",
+                "'address @<@{nic:eno1}.20> 10.20.0.21/24'",
+                "'VLAN=eno1.20'",
+            ],
         ),
         (
             {"nodes__node1__attach": {"service": {"device": "bond0"}}},

@@ -1,0 +1,37 @@
+==> /etc/NetworkManager/system-connections/b2ct-eno1.nmconnection 0600
+# Managed by b2ct: the next deployment overwrites changes.
+[connection]
+id=eno1
+uuid=0b2b9a0d-7505-59b6-9356-0371cedf8c52
+type=ethernet
+autoconnect-priority=100
+
+[ethernet]
+mtu=1500
+mac-address=52:54:00:20:01:11
+
+[ipv4]
+method=manual
+address1=10.20.0.21/24
+gateway=10.20.0.1
+route1=10.0.0.0/8,10.20.0.254
+route2=192.0.2.80/32,10.20.0.253
+ignore-auto-dns=true
+dns=192.0.2.53;
+dns-search=cloud.example.org;
+
+[ipv6]
+method=manual
+address1=2001:db8:20::21/64
+gateway=2001:db8:20::1
+route1=2001:db8:100::/48,fe80::fe
+ignore-auto-dns=true
+dns=2001:db8::53;
+dns-search=cloud.example.org;
+
+==> /etc/NetworkManager/conf.d/10-b2ct.conf 0644
+# Managed by b2ct: the next deployment overwrites changes.
+[main]
+# Cards that site.yml does not use stay down.
+no-auto-default=*
+

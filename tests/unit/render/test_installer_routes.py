@@ -1,0 +1,135 @@
+"""Routes, options of bonds and long card names in the installers' own scripts."""
+
+from __future__ import annotations
+
+import subprocess
+
+import pytest
+
+from b2ct.model import Site
+from b2ct.render import NoHashes, render_node
+from tests.unit.network_sites import BY_ARP, LONG_CARD, ROUTED, site_of
+
+from .machine import script
+from .network_manager import anacondas_keyfiles, refused
+from .test_pre_dialog import Talk, asking
+from .test_preseed_acts import Installer, made
+
+HOOK = "etc/NetworkManager/dispatcher.d/pre-up.d/50-b2ct-routes"
+ROUTES = ["10.0.0.0/8 via 10.20.0.254", "192.0.2.80/32 via 10.20.0.253"]
+
+
+def node1(machine, site, card):
+    """Make the machine node1, whose first card has another name here than in site.yml."""
+    node = site.resolved["node1"]
+    machine.dmi("PE", "R640", node.serial or "none")
+    machine.card(card, node.macs["eno1"])
+    for number, name in enumerate(one for one in node.used_cards if one != "eno1"):
+        machine.card(name, f"52:54:00:00:00:0{number}")
+    machine.key()
+    machine.disk("nvme0n1", 894, serial="X")
+
+
+def installed(machine, rendered):
+    machine.start(script(rendered, "%pre"))
+    assert machine.finish() == 0, machine.log()
+    keyfiles = machine.root.glob("tmp/b2ct/root/etc/NetworkManager/system-connections/*")
+    texts = {file.name: file.read_text() for file in keyfiles}
+    assert refused(texts | anacondas_keyfiles(machine.written("network.ks"), 9)) == {}
+    return texts
+
+
+def dispatched(machine, device):
+    """Return the routes that the hook sets when NetworkManager has connected a device."""
+    before = machine.calls()
+    hook = machine.root / HOOK
+    assert hook.stat().st_mode & 0o7777 == 0o700, "NetworkManager skips what others can write"
+    subprocess.run([hook, device, "pre-up"], env={"PATH": str(machine.root / "bin")}, check=True)
+    return machine.calls().removeprefix(before).splitlines()
+
+
+def tagged(raw):
+    raw["networks"]["service"] = {**ROUTED, "vlan": 103}
+    raw["nodes"]["node1"] |= {"attach": {"service": {"device": "eno1"}}}
+    return Site.model_validate(raw)
+
+
+@pytest.mark.parametrize(("card", "device"), [("eno1", "eno1.103"), (LONG_CARD, "vlan103")])
+def test_anaconda_gets_the_routes_on_a_device_that_can_exist(machine, raw, card, device):
+    site = tagged(raw)
+    node1(machine, site, card)
+    installed(machine, render_node(site, site.resolved["node1"], NoHashes()))
+    assert f"--interfacename={device} " in machine.written("network.ks")
+    assert dispatched(machine, card) == []
+    assert dispatched(machine, device) == [f"ip route replace {one} dev {device}" for one in ROUTES]
+
+
+def test_an_unknown_machine_with_a_long_card_name(machine, raw):
+    tagged(raw)
+    machine.card(LONG_CARD, "52:54:00:20:09:99")
+    machine.key()
+    machine.disk("nvme0n1", 894)
+    machine.cmdline("console=ttyS0")
+    talk = Talk(machine.console("ttyS0"))
+    machine.start(script(asking(raw, "role"), "%pre"))
+    talk.role()
+    talk("Install?")
+    assert machine.finish() == 0, machine.log()
+    keyfile = machine.written(
+        "root/etc/NetworkManager/system-connections/b2ct-vlan103.nmconnection"
+    )
+    assert "\ninterface-name=vlan103\n" in keyfile
+    assert "\nroute1=10.0.0.0/8,10.20.0.254\n" in keyfile
+    assert refused({"vlan103": keyfile}) == {}
+    assert len(dispatched(machine, "vlan103")) == 2
+
+
+def test_the_installer_need_not_see_an_infiniband_card(machine):
+    site = site_of("infiniband", "almalinux-9")
+    node1(machine, site, "eno1")
+    texts = installed(machine, render_node(site, site.resolved["node1"], NoHashes()))
+    assert "\ntype=infiniband\n" in texts["b2ct-ib0.nmconnection"]
+    assert machine.written("root/etc/modules-load.d/b2ct-infiniband.conf") == "ib_ipoib\n"
+    assert not (machine.root / HOOK).exists()
+
+
+def test_centos_7_gets_files_of_routes():
+    site = site_of("vlan-on-long-card", "centos-7")
+    text = render_node(site, site.resolved["node1"], NoHashes()).text
+    assert f"network-scripts/route-@<@{{nic:{LONG_CARD}}}.103>" in text
+    assert "'10.0.0.0/8 via 10.20.0.254 dev @<" in text
+
+
+def test_debian_gets_the_routes_on_a_device_that_can_exist(machine, raw):
+    node1(machine, Site.model_validate(raw), LONG_CARD)
+    rendered = made(networks__service={**ROUTED, "vlan": 103})
+    Installer(machine, rendered, "busybox").act("early")
+    calls = machine.calls().splitlines()
+    assert "vconfig set_name_type VLAN_PLUS_VID_NO_PAD" in calls
+    assert "ip addr add 10.20.0.21/24 dev vlan103" in calls
+    assert [call for call in calls if " route add 1" in call] == [
+        f"ip route add {one} dev vlan103" for one in ROUTES
+    ]
+
+
+def test_debian_sets_the_options_of_a_bond(machine, raw):
+    node1(machine, Site.model_validate(raw), "eno1")
+    first, second = "eno1", "ens1f1"
+    bond = {"members": [first, second], "options": BY_ARP | {"primary": second}}
+    rendered = made(
+        hardware__hypervisor__bonds={"bond7": bond},
+        hardware__hypervisor__attach={"service": {"device": "bond7"}},
+    )
+    machine.write("sys/class/net/bonding_masters", "\n")
+    machine.write("sys/class/net/bond7/carrier", "1\n")
+    machine.write("sys/class/net/bond7/bonding/mode", "")
+    Installer(machine, rendered, "busybox").act("early")
+    written = (machine.root / "sys/class/net/bond7/bonding").iterdir()
+    assert {file.name: file.read_text().strip() for file in written} == {
+        "mode": "active-backup",
+        "miimon": "100",
+        "arp_interval": "500",
+        "arp_ip_target": "+10.20.0.2",
+        "primary": second,
+        "slaves": f"+{second}",
+    }
