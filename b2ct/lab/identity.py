@@ -10,6 +10,7 @@ import json
 import uuid
 from typing import Any, Final
 
+from b2ct.lab.networks import lab_networks
 from b2ct.lab.plan import OWN_DISK, Guest
 from b2ct.lab.running import HOST
 from b2ct.model import Site
@@ -31,7 +32,8 @@ def identity(
     site: Site, guest: Guest, *, lab_key: str, host_key: KeyPair, power_port: int, token: str
 ) -> dict[str, Any]:
     """Return the identity of a guest. It holds secrets: a host key and the power switch's token."""
-    node = guest.node
+    site = site.with_sections(networks=site.networks | lab_networks(site))
+    node = site.resolved[guest.name]
     macs = {card.name: card.mac for card in guest.cards}
     system_files = (
         *network_files(interfaces(site, node)),

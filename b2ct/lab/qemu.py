@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from b2ct.lab import translate
 from b2ct.lab.plan import HOST_MAC, OWN_DISK, Guest
 
 PROGRAM: Final = "qemu-system-x86_64"
@@ -170,11 +171,20 @@ def gateway_argv(
     :param inner: leads from the servers to the filter (:mod:`b2ct.lab.gateway`), and ``outer`` from
         there to QEMU's network.
     """
+    words = [sys.executable, "-m", "b2ct.lab.gateway"]
     user = f"user,net={subnet},host={gateway},dns={dns}"
+    if ":" in subnet:
+        words.append(f"--ipv6={','.join([gateway, dns, *ports])}")
+        inside = translate.SUBNET
+        user = (
+            f"user,net={inside},host={inside[translate.HOST]},dns={inside[translate.NAME_SERVER]}"
+        )
+        user += f",ipv6-net={subnet},ipv6-host={dns}"
+        numbered = enumerate(ports.values(), translate.FIRST_SERVER)
+        ports = {str(inside[number]): port for number, port in numbered}
     user += "".join(
         f",hostfwd=tcp:127.0.0.1:{port}-{address}:22" for address, port in ports.items()
     )
-    words = [sys.executable, "-m", "b2ct.lab.gateway"]
     words += [str(end) for cable in (inner, outer) for end in (cable.server, cable.gateway)]
     words += [PROGRAM, "-machine", "none", "-nodefaults", "-no-user-config", "-display", "none"]
     networks = [(0, cable.end(at_server=False)) for cable in (*cables, inner)]

@@ -6,10 +6,12 @@ import secrets
 import shutil
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
 from typing import Final
 
+from b2ct.check.leases import held_addresses
+from b2ct.check.networks import Address
 from b2ct.errors import B2ctError
 from b2ct.image.bootstrap import demand_room
 from b2ct.image.build import ensure
@@ -18,6 +20,7 @@ from b2ct.lab import inventory, make, running
 from b2ct.lab.accel import accelerator
 from b2ct.lab.image import Say
 from b2ct.lab.lab import Lab
+from b2ct.lab.networks import lab_networks
 from b2ct.lab.plan import Guest, Plan, guest_macs, plan
 from b2ct.lab.qemu import (
     FASTER,
@@ -75,7 +78,7 @@ def create_servers(
     memory = max(settings.memory, _MEMORY_MIB)
     planned = plan(loaded.site, settings.model_copy(update={"memory": memory}), DEBIAN)
     nodes = [guest.node for guest in planned.guests]
-    addresses = {node.name: _address(node) for node in nodes}
+    addresses = _addresses(loaded.site, nodes)
     make.require_programs()
     uefi = settings.firmware == "uefi"
     if uefi:
@@ -114,16 +117,31 @@ def with_debian(site: Site, say: Say) -> tuple[str, ...]:
     return tuple(name for name in site.nodes if name not in {node.name for node in others})
 
 
-def _address(node: ResolvedNode) -> IPv4Address:
-    """Return the address on the service network, at which ssh reaches the node."""
-    link = node.service_link
-    if link is None or not isinstance(link.ipv4, IPv4Interface) or link.vlan is not None:
+def _addresses(site: Site, nodes: Sequence[ResolvedNode]) -> dict[str, Address]:
+    """Return the addresses at which ssh reaches the nodes: all of IPv4, or else all of IPv6."""
+    networks = site.by_service_network(node.name for node in nodes)
+    if len(networks) > 1:
         raise B2ctError(
-            f"{node.name} cannot be rehearsed: it has no fixed IPv4 address on an untagged service"
-            " network",
+            f"a rehearsal has one service network, and these nodes are on {' and '.join(networks)}",
+            f"rehearse those of one, by their names: {' '.join(next(iter(networks.values())))}",
+        )
+    fixed = {
+        node.name: {one.version: one for one in map(ip_address, link.fixed)}
+        if (link := node.service_link) and link.vlan is None
+        else {}
+        for node in nodes
+    }
+    lacking = {
+        version: [name for name in fixed if version not in fixed[name]] for version in (4, 6)
+    }
+    version = min(lacking, key=lambda one: len(lacking[one]))
+    if lacking[version]:
+        raise B2ctError(
+            f"{lacking[version][0]} cannot be rehearsed: it has no fixed IPv{version} address on an"
+            " untagged service network",
             "rehearse other nodes, by their names",
         )
-    return link.ipv4.ip
+    return {name: own[version] for name, own in fixed.items()}
 
 
 def as_rehearsed(site: Site, guests: Iterable[Guest], ssh_key: str) -> Site:
@@ -148,6 +166,7 @@ def as_rehearsed(site: Site, guests: Iterable[Guest], ssh_key: str) -> Site:
     console = site.install.serial_console or "ttyS0"
     return site.with_sections(
         nodes=nodes,
+        networks=site.networks | lab_networks(site),
         site=site.site.model_copy(update={"admins": admins}),
         install=site.install.model_copy(update={"serial_console": console, "menu_timeout": 1}),
     )
@@ -172,7 +191,7 @@ def _lay_out(
     site: Site,
     site_file: Path,
     planned: Plan,
-    addresses: Mapping[str, IPv4Address],
+    addresses: Mapping[str, Address],
     *,
     folder: Path,
     accel: str,
@@ -182,9 +201,8 @@ def _lay_out(
     make.make_disks(folder, planned.disks)
     sockets = Path(tempfile.mkdtemp(prefix="b2ct-lab-"))
     wires = [multicast(make.new_wire()) for _ in planned.segments]
-    of_gateway = next(
-        i for i, names in enumerate(planned.segments) if site.service_network in names
-    )
+    service = site.service_network_of(addresses)
+    of_gateway = next(i for i, names in enumerate(planned.segments) if service in names)
     cables: list[Cable] = []
     power_port, *ports = make.free_ports(len(planned.guests) + 1)
     guests = []
@@ -228,6 +246,7 @@ def _lay_out(
             )
         )
     forwards = {str(addresses[guest.name]): guest.ssh_port for guest in guests}
+    own_addresses = _gateway_addresses(site, addresses)
     return Running(
         name=planned.name,
         site_file=site_file.absolute(),
@@ -239,29 +258,28 @@ def _lay_out(
         segments=planned.segments,
         guests=tuple(guests),
         self_test_s=planned.self_test_s,
-        gateway=tuple(_gateway(site, forwards, cables, sockets)),
-        host=_gateway_addresses(site)[1],
+        gateway=tuple(_gateway(own_addresses, forwards, cables, sockets)),
+        host=own_addresses[1],
     )
 
 
 def _gateway(
-    site: Site, forwards: Mapping[str, int], cables: Sequence[Cable], sockets: Path
+    own: tuple[str, str, str], forwards: Mapping[str, int], cables: Sequence[Cable], sockets: Path
 ) -> list[str]:
     """Return the command line of the gateway that site.yml names, with its name server."""
     inner, outer = (
         Cable(sockets / f"{name}-filter", sockets / f"{name}-qemu") for name in ("inner", "outer")
     )
-    return gateway_argv(*_gateway_addresses(site), forwards, cables, inner=inner, outer=outer)
+    return gateway_argv(*own, forwards, cables, inner=inner, outer=outer)
 
 
-def _gateway_addresses(site: Site) -> tuple[str, str, str]:
-    """Return the subnet of the service network, and in it the host and the name server."""
-    name = site.service_network
-    assert name is not None
-    network = site.networks[name].ipv4
-    assert network is not None
+def _gateway_addresses(site: Site, addresses: Mapping[str, Address]) -> tuple[str, str, str]:
+    """Return the subnet of the nodes' addresses, and in it the host and the name server."""
+    version = next(iter(addresses.values())).version
+    network = site.networks[site.service_network_of(addresses) or ""].sides[version]
     subnet = network.subnet
-    unused = _unused(subnet, site.taken_service_ipv4)
+    taken = [(int(one), int(one)) for one in held_addresses(site) if one.version == version]
+    unused = _unused(subnet, [*taken, *((int(v.first), int(v.last)) for v in network.vm_ranges)])
     dns = next((server for server in site.site.dns.servers if server in subnet), None)
     dns = dns or next(unused)
     # QEMU's network has two addresses, for the host and for the name server. Both work as gateway.
@@ -269,9 +287,13 @@ def _gateway_addresses(site: Site) -> tuple[str, str, str]:
     return str(subnet), str(gateway), str(dns)
 
 
-def _unused(subnet: IPv4Network, taken: Iterable[tuple[int, int]]) -> Iterator[IPv4Address]:
+def _unused(
+    subnet: IPv4Network | IPv6Network, taken: Sequence[tuple[int, int]]
+) -> Iterator[Address]:
     """Yield the addresses of a subnet that site.yml does not use, the last one first."""
-    ranges = tuple(taken)
-    for number in range(int(subnet.broadcast_address) - 1, int(subnet.network_address), -1):
-        if not any(first <= number <= last for first, last in ranges):
-            yield IPv4Address(number)
+    lowest, number = int(subnet[0]), int(subnet[-1]) - 1
+    while number > lowest:
+        begins = [first for first, last in taken if first <= number <= last]
+        if not begins:
+            yield subnet[number - lowest]
+        number = min(begins, default=number) - 1

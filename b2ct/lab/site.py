@@ -13,6 +13,7 @@ from typing import Any, Final
 import yaml
 
 from b2ct.errors import B2ctError, Problem, ProblemsError
+from b2ct.lab.networks import lab_networks
 from b2ct.lab.outside import cut_off, is_on_link
 from b2ct.lab.plan import guest_macs
 from b2ct.load import LoadedSite, check_text
@@ -56,8 +57,11 @@ def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) ->
     left_out: tuple[str, ...] = ()
     data = parse_site(text, file).data
     outside = cut_off(site, data, guests)
+    networks = lab_networks(site)
     # The lab's file is in another folder, so it needs the text of the authorities.
-    if outside or any(changes.values()) or site.site.trust:
+    if outside or networks or any(changes.values()) or site.site.trust:
+        for name, network in networks.items():
+            data["networks"][name] = network.model_dump(mode="json", exclude_defaults=True)
         data["nodes"] = {name: node | changes[name] for name, node in data["nodes"].items()}
         site, left_out = _leave_out(loaded, data, site.nodes.keys() - guests if rehearsal else ())
         text = _dump(data)

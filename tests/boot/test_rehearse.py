@@ -12,7 +12,7 @@ import ssl
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
@@ -131,6 +131,15 @@ nodes:
     macs: {lan0: "52:54:00:77:00:22"}
     addresses: {service: 10.0.2.22}
 """
+#: For :func:`as_ipv6`.
+WITHOUT_IPV4 = """\
+  virtual_networks:
+    lan:
+      bridge: br-service
+      ranges: [{type: IP6_STATIC, ip6: "2001:db8:2::100", prefix_length: 64, size: 10}]
+squid:
+  packages: [node1.lab.example.org]
+""" + CLOUD[CLOUD.index("hardware:") :]
 #: One machine with both roles: in emulation, each further one costs as much again.
 ALONE = """\
   virtual_networks:
@@ -203,6 +212,17 @@ vault_fence_passwords: {control1: of-a-board, control2: of-a-board, node1: of-a-
 """
 
 
+def as_ipv6(text: str) -> str:
+    """Return a text with IPv6 in place of IPv4; a site's service network also gets a route."""
+    route = 'routes: [{to: "2001:db8:99::/48", via: "2001:db8:2::fe"}]'
+    text = text.replace(f"gateway: {GATEWAY}}}", f"gateway: {GATEWAY}, {route}}}")
+    text = text.replace("ipv4:", "ipv6:").replace("10.78.0.0/24", '"2001:db8:78::/64"')
+    text = text.replace(SUBNET, '"2001:db8:2::/64"')
+    text = re.sub(r"//10\.0\.2\.(\d+)", r"//[2001:db8:2::\1]", text)
+    text = re.sub(r"^10\.0\.2\.(\d+)$", r"2001:db8:2::\1", text)
+    return re.sub(r"10\.0\.2\.(\d+)", r'"2001:db8:2::\1"', text)
+
+
 class Admin:
     """Runs b2ct as an admin would, with folders of the test."""
 
@@ -238,11 +258,16 @@ class Admin:
 
 
 @contextmanager
-def admin_of(folder: Path, sections: str, release: str = RELEASE) -> Iterator[Admin]:
-    """Write a site file with these sections, for packages from the host's mirror."""
+def admin_of(
+    folder: Path, sections: str, release: str = RELEASE, addresses: Callable[[str], str] = str
+) -> Iterator[Admin]:
+    """Write a site file with these sections, for packages from the host's mirror.
+
+    :param addresses: changes the addresses in a text.
+    """
     with archive(release) as mirror:
         text = _COMMON.replace("{mirror}", mirror.address).replace("{release}", release)
-        with admin_with(folder, text + sections) as admin:
+        with admin_with(folder, addresses(text + sections)) as admin:
             yield admin
 
 
@@ -287,12 +312,12 @@ def opennebula_packages() -> Iterator[str]:
             server.shutdown()
 
 
-def trust_packages(admin: Admin, node: str) -> None:
+def trust_packages(admin: Admin, node: str, gateway: str = GATEWAY) -> None:
     """Let an installed server find the server of the packages, and trust its certificate."""
     certificate = shlex.quote((build() / "ca.pem").read_text())
     # update-ca-certificates takes half a minute in emulation, and the role tls runs it anyway.
     script = f"""
-        echo {GATEWAY} {SERVER} >>/etc/hosts
+        echo {gateway} {SERVER} >>/etc/hosts
         printf %s {certificate} >/usr/local/share/ca-certificates/packages.crt
         cat /usr/local/share/ca-certificates/packages.crt >>/etc/ssl/certs/ca-certificates.crt"""
     as_root(admin, node, f"set -e\n{script}")
@@ -365,19 +390,21 @@ def test_from_the_key_to_the_acceptance_report(admin: Admin) -> None:
 
 
 @contextmanager
-def installed_cloud(folder: Path, sections: str, *nodes: str) -> Iterator[Admin]:
+def installed_cloud(
+    folder: Path, sections: str, *nodes: str, addresses: Callable[[str], str] = str
+) -> Iterator[Admin]:
     """Install the servers of a site with OpenNebula, and let them find its packages."""
     with opennebula_packages() as packages:
         head = _OPENNEBULA.format(packages=packages, fingerprint=which.fingerprint().strip())
         with (
-            admin_of(folder, head + sections) as admin,
+            admin_of(folder, head + sections, addresses=addresses) as admin,
             with_vault(admin.site, folder, VAULT),
         ):
-            hosts = [{"address": GATEWAY, "names": [SERVER]}]
+            hosts = [{"address": addresses(GATEWAY), "names": [SERVER]}]
             write_variables(admin.site / "group_vars/all.yml", base_hosts_extra=hosts)
             print(admin.run("rehearse", str(admin.site), "--until", "install")[-500:])
             with ThreadPoolExecutor() as pool:
-                list(pool.map(partial(trust_packages, admin), nodes))
+                list(pool.map(partial(trust_packages, admin, gateway=addresses(GATEWAY)), nodes))
             yield admin
 
 
@@ -413,6 +440,20 @@ def test_a_control_node_and_a_hypervisor_become_a_cloud(tmp_path: Path) -> None:
         assert "rehearsed: accepted" in told
         if which.is_real():
             print(work(admin))
+
+
+@pytest.mark.install
+def test_a_site_without_ipv4_becomes_a_cloud(tmp_path: Path) -> None:
+    nodes = ("control1", "node1")
+    with installed_cloud(tmp_path, WITHOUT_IPV4, *nodes, addresses=as_ipv6) as admin:
+        if which.is_real():
+            as_root(admin, "control1", patience.script())
+        told = admin.run("rehearse", str(admin.site))
+        print(told[-1500:])
+        assert "rehearsed: accepted" in told
+        for node in nodes:
+            assert "inet " not in as_root(admin, node, "ip -4 address show scope global")
+            assert "via 2001:db8:2::2" in as_root(admin, node, "ip -6 route show 2001:db8:99::/48")
 
 
 @pytest.mark.install

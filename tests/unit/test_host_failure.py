@@ -47,7 +47,8 @@ class Fake:
         self.gateways = ["10.0.0.1"]
         monkeypatch.setattr(hook.subprocess, "Popen", self.ping)
         monkeypatch.setattr(hook.socket, "gethostname", lambda: "control1.example.org")
-        monkeypatch.setattr(hook.socket, "gethostbyname", lambda _name: "10.0.0.21")
+        found = [(socket.AF_INET, socket.SOCK_STREAM, 6, "", ("10.0.0.21", 0))]
+        monkeypatch.setattr(hook.socket, "getaddrinfo", lambda *_: found)
         monkeypatch.setattr(hook.Client, "__init__", lambda _self: None)
         monkeypatch.setattr(hook.Client, "call", lambda _self, *words: self.call(*words))
         monkeypatch.setattr(hook.subprocess, "run", self.run)
@@ -259,3 +260,17 @@ def test_no_role_writes_its_rules_into_the_file_of_an_admin() -> None:
     tasks = [file.read_text() for file in FILE.parents[2].glob("*/tasks/*.yml")]
     names = {part[0] for text in tasks for part in text.split("dest: /etc/sudoers.d/b2ct-")[1:]}
     assert names == {"{"}  # the admin's name
+
+
+def test_the_router_of_a_host_without_ipv4_is_found(
+    hook: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A link-local address can be pinged only with its device."""
+    shown = {
+        "ip -j route get 2001:db8::21": [{"dst": "2001:db8::21", "dev": "eth1"}],
+        "ip -j -6 route show default dev eth1": [{"dst": "default", "gateway": "fe80::1"}],
+    }
+    monkeypatch.setattr(
+        hook, "run", lambda *words: types.SimpleNamespace(stdout=json.dumps(shown[" ".join(words)]))
+    )
+    assert hook.routers("2001:db8::21") == ["fe80::1%eth1"]

@@ -6,16 +6,20 @@ import copy
 import json
 import re
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import yaml
+from ansible.plugins.filter.core import combine
+from jinja2.nativetypes import NativeEnvironment
 
 from b2ct.inventory import inventory
+from b2ct.inventory.roles.cache import stratum_ones
 from b2ct.load import read_site
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_node
 from tests.unit.network_sites import EXAMPLE
-from tests.unit.site_texts import told
+from tests.unit.site_texts import notes, told
 
 IPV4 = re.compile(r"\b\d+\.\d+\.\d+\.\d+\b")
 
@@ -61,3 +65,29 @@ def test_a_galera_cluster_is_refused(tmp_path: Path) -> None:
         f" {name} has no IPv4 address on the service network; give it one, or write mode: single"
         for name in ("cache1", "control1", "control2")
     ]
+
+
+def test_consoles_that_listen_on_ipv4_are_noted(tmp_path: Path) -> None:
+    raw = without_ipv4()
+    graphics = {"TYPE": "VNC", "LISTEN": "0.0.0.0", "RANDOM_PASSWD": True}
+    raw["opennebula"].setdefault("templates", {})["six"] = {"attributes": {"GRAPHICS": graphics}}
+    (note,) = [one for one in notes(tmp_path, yaml.safe_dump(raw)) if "templates.six.a" in one]
+    assert note.endswith('write LISTEN: "::"')
+
+
+def test_a_server_of_cvmfs_can_have_an_ipv6_address() -> None:
+    servers = ["http://[2001:db8::80]/cvmfs/@fqrn@", "http://[2001:db8::81]:8000/cvmfs/@fqrn@"]
+    domain = SimpleNamespace(servers=servers)
+    site = SimpleNamespace(cvmfs=SimpleNamespace(stratum_ones=(), domains={"own.org": domain}))
+    assert stratum_ones(site) == ["2001:db8::80", "2001:db8::81"]
+
+
+def test_monitord_listens_on_the_version_of_the_front_end() -> None:
+    """The file of OpenNebula 6.10 has ADDRESS = "0.0.0.0"."""
+    tasks = Path(__file__).parents[2] / "roles/opennebula_frontend/tasks/oned.yml"
+    (task,) = [one for one in yaml.safe_load(tasks.read_text()) if "monitoring data" in one["name"]]
+    environment = NativeEnvironment()
+    environment.filters["combine"] = combine
+    network = environment.from_string(task["b2ct.cloud.oned_conf"]["settings"]["NETWORK"])
+    assert network.render(opennebula_frontend_address="10.0.0.1") == {"MONITOR_ADDRESS": "10.0.0.1"}
+    assert network.render(opennebula_frontend_address="2001:db8::1")["ADDRESS"] == "::"

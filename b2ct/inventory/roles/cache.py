@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from b2ct.model import ResolvedNode, Role, Site
@@ -28,7 +29,7 @@ def proxies(site: Site) -> list[str]:
 def stratum_ones(site: Site) -> list[str]:
     """Return the hosts of the CVMFS repositories: the configured ones, and those of own domains."""
     own = [
-        server.split("://", 1)[1].split("/", 1)[0].rsplit(":", 1)[0]
+        re.sub(r":\d*$", "", server.split("://", 1)[1].split("/", 1)[0]).strip("[]")
         for domain in site.cvmfs.domains.values()
         for server in domain.servers
     ]

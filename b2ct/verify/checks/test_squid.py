@@ -111,7 +111,8 @@ def test_fetches(host: Host, variables: Mapping[str, Any]) -> None:
     if not names:
         pytest.skip("its lists have only domains")
     ports = variables["squid_destination_ports"][:2]
-    urls = [f"http://{name}:{port}/" for name in names for port in ports]
+    hosts = [f"[{name}]" if ":" in name else name for name in names]
+    urls = [f"http://{name}:{port}/" for name in hosts for port in ports]
     proxy = f"127.0.0.1:{variables['squid_port']}"
     answers = clients.run(host, clients.THROUGH_PROXY, proxy, "HEAD", *urls).splitlines()
     if any(answer.split()[1] == "server" for answer in answers):

@@ -48,8 +48,10 @@
   b2ct.cloud.oned_conf:
     path: /etc/one/monitord.conf
     settings:
-      NETWORK:
-        MONITOR_ADDRESS: "{{ opennebula_frontend_address }}"
+      # The file of 6.10 listens on IPv4 only; those of later releases have this address.
+      NETWORK: >-
+        {{ {'MONITOR_ADDRESS': opennebula_frontend_address}
+           | combine({'ADDRESS': '::'} if ':' in opennebula_frontend_address else {}) }}
     owner: root
     group: oneadmin
     mode: "0640"
