@@ -261,6 +261,7 @@ def test_one_message_names_the_cause(text: str, told: str) -> None:
         ("    serial: SN0001", "rack", "choose from"),
         ("    serial: SN0001", "memory", "choose from"),
         ("    serial: SN0001", "cores", "choose from"),
+        ("    serial: SN0001", "arch", "choose from"),
         ("  label: UNIT", "hostname", "choose from"),
         ("  label: UNIT", "email", "choose from"),
         ("  label: UNIT", "timezoen", "did you mean 'timezone'?"),
