@@ -26,6 +26,8 @@ from iso_builder.atomic import atomic_output
 if TYPE_CHECKING:
     from b2ct.discover import Finding, Plan, ServerList, ServerRecord
 
+_SHARED = "Several servers have the serial number {}: no node gets or keeps it."
+
 
 def _nodes(
     _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
@@ -133,7 +135,7 @@ def command(
       b2ct discover servers.csv torino --like node1 --dry-run
       b2ct discover delivery.xlsx torino --column 'Port A=eno1' --column Owner=ignore
     """
-    from b2ct.discover import Wishes, compare, edited_site, plan_nodes
+    from b2ct.discover import Wishes, compare, edited_site, plan_nodes, shared_serials
     from b2ct.discover.listed import differences
     from b2ct.load.site import check_document, parse_site, read_bytes
     from b2ct.load.text import decode
@@ -148,17 +150,19 @@ def command(
             f"--like: site.yml has no node {like}", f"it has: {', '.join(before.nodes)}"
         )
     listed, records = _read(source, before, columns, sheet)
-    findings = compare(before, records)
-    _check_numbers(nodes, findings)
     asks = not (yes or dry_run or as_json) and sys.stdin.isatty() and sys.stdout.isatty()
+    is_node = _is_node if asks else lambda _record, _node: None
+    compared = compare(before, records, shared=shared_serials(text), names=nodes, is_node=is_node)
+    findings = compared.findings
+    _check_numbers(nodes, findings)
     plan = plan_nodes(
         before,
         document.data,
-        [finding.record for finding in findings if finding.node is None],
+        compared,
         Wishes(nodes, like, disk),
         _choose if asks else _suggested,
     )
-    after = edited_site(text, plan, findings)
+    after = edited_site(text, before, plan, compared)
     notes = [
         note for finding in findings for note in differences(finding, _node(finding, plan), before)
     ]
@@ -167,7 +171,8 @@ def command(
             click.echo("\n".join(_reading(listed, _cards(findings, plan, before))) + "\n")
         head = ("no.", "server", "serial number", "network card", "in site.yml")
         click.echo(table(head, [_row(finding, plan, before) for finding in findings]))
-        for note in notes:
+        shared = sorted(compared.shared & {record.serial for record in records})
+        for note in (*notes, *(_SHARED.format(serial) for serial in shared)):
             click.echo(note)
     if dry_run and not as_json:
         lines = text.splitlines(keepends=True), after.splitlines(keepends=True)
@@ -284,7 +289,8 @@ def _replace(file: Path, before: bytes, after: bytes) -> None:
 
 def _check_numbers(nodes: Mapping[int, str], findings: Sequence[Finding]) -> None:
     new = {finding.record.number for finding in findings if finding.node is None}
-    if strange := [str(number) for number in nodes if number not in new]:
+    known = {finding.record.number: finding.node for finding in findings}
+    if strange := [str(n) for n, name in nodes.items() if n not in new and known.get(n) != name]:
         raise B2ctError(
             f"--node: not among the new servers: {', '.join(strange)}",
             f"new servers: {', '.join(map(str, sorted(new))) or 'none'}",
@@ -299,6 +305,15 @@ def _choose(question: str, options: Sequence[str], suggested: int) -> int:
         "Number", default=suggested + 1, type=click.IntRange(1, len(options))
     )
     return chosen - 1
+
+
+def _is_node(record: ServerRecord, node: str) -> bool:
+    question = f"Server {record.number} has the serial number of {node}, but none of its cards."
+    options = (
+        "it is a further server with the same number, as in a chassis with several",
+        f"it is {node}, with new network cards",
+    )
+    return _choose(question, options, 0) == 1
 
 
 def _suggested(_question: str, _options: Sequence[str], suggested: int) -> int:
@@ -337,18 +352,21 @@ def _changes(finding: Finding) -> Iterator[str]:
 
 def _place(record: ServerRecord, plan: Plan, before: Site) -> str:
     one = next(one for one in plan.placements if one.record is record)
-    erase = f"; erase: {one.erase}" if one.erase else ""
+    disk = one.entries.get("disk", {})
+    serials = [drive["serial"] for drive in disk.get("members", [disk]) if "serial" in drive]
+    terms = f"; disk with serial: {', '.join(serials)}" if serials else ""
+    terms += f"; erase: {one.erase}" if one.erase else ""
     if not one.is_new:
         old = before.nodes[one.node]
         history = "replaced" if old.macs or old.serial else "which had no MAC address"
-        return f"{one.node}, {history}{erase}"
+        return f"{one.node}, {history}{terms}"
     addresses = [
         address
         for value in one.entries["addresses"].values()
         for address in (value.values() if isinstance(value, dict) else [value])
     ]
     roles = f" ({', '.join(one.entries['roles'])})" if getattr(record, "roles", ()) else ""
-    return f"new: {', '.join([one.node, *addresses])}{roles}{erase}"
+    return f"new: {', '.join([one.node, *addresses])}{roles}{terms}"
 
 
 def _node(finding: Finding, plan: Plan) -> str:

@@ -6,7 +6,7 @@ from b2ct.discover.plan import Plan, Wishes, plan_nodes
 from b2ct.discover.record import ServerRecord
 from b2ct.discover.sheet import is_list
 from b2ct.discover.sources import read_records
-from b2ct.discover.write import edited_site
+from b2ct.discover.write import edited_site, shared_serials
 
 __all__ = [
     "Finding",
@@ -20,4 +20,5 @@ __all__ = [
     "plan_nodes",
     "read_list",
     "read_records",
+    "shared_serials",
 ]

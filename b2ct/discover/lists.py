@@ -21,6 +21,9 @@ _YES: Final = ("true", "yes", "1", "x")
 #: NetBox's types of interfaces that are not cards, as values and as labels; and Linux's names.
 _VIRTUAL_TYPE: Final = re.compile(r"virtual|bridge|lag|link aggregation.*", re.IGNORECASE)
 _VIRTUAL_NAME: Final = re.compile(r"lo|(bond|team|br|vlan)[\d-].*|\w+\.\d+")
+#: The kernel's and systemd's names of USB cards. A management board shows itself as one.
+_USB_NAME: Final = re.compile(r"usb\d+|en(p\d+)?s\d+(f\d+)?(u\d+)+(c\d+)?(i\d+)?")
+_SHARED_SERIAL: Final = ", or if servers share it, leave it out with --column 'HEADER=ignore'"
 _SUM: Final = re.compile(r"(grand |sub)?(totale?s?|sum|summe|gesamt|count)\b", re.IGNORECASE)
 
 
@@ -95,7 +98,7 @@ class _Reader:
                 empty_cards=tuple(card for card, mac in server.macs.items() if not mac),
             )
             self._once(server.line, "node", listed.node)
-            self._once(server.line, "serial number", listed.usable_serial)
+            self._once(server.line, "serial number", listed.usable_serial, _SHARED_SERIAL)
             for address in listed.addresses:
                 self._once(server.line, "address", str(address))
             servers.append(listed)
@@ -111,11 +114,13 @@ class _Reader:
     def _refuse(self, line: int, message: str, hint: str = "") -> None:
         self.problems.append(Problem(self.sheet.name, line, message, hint))
 
-    def _once(self, line: int, what: str, value: str | None) -> None:
+    def _once(self, line: int, what: str, value: str | None, hint: str = "") -> None:
         """Refuse a value that belongs to one server or card, and was there before."""
         key = f"{what} {value}"
         if value and key in self._seen:
-            self._refuse(line, f"{key} is also in line {self._seen[key]}", "correct one of them")
+            self._refuse(
+                line, f"{key} is also in line {self._seen[key]}", f"correct one of them{hint}"
+            )
         self._seen.setdefault(key, line)
 
     def _read(self, row: Row, column: Column, read: Callable[[str], _T]) -> _T | None:
@@ -232,6 +237,8 @@ class _Reader:
             self.left_out[row.line] = "MAC address of the management board"
             if addresses := self._addresses(row):
                 server.facts.setdefault("board", str(addresses[0]))
+        elif unknown and not chosen and _USB_NAME.fullmatch(text):
+            self.left_out[row.line] = "MAC address of a USB card"
         elif primary and row not in primary:
             self.left_out[row.line] = "not the primary MAC address"
         else:

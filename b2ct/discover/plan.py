@@ -5,18 +5,18 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import Callable, Container, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from b2ct.check.report import short_list
 from b2ct.console import human_count
+from b2ct.discover import disks
 from b2ct.discover.addresses import FreeAddresses
+from b2ct.discover.compare import Comparison
 from b2ct.discover.listed import MisfitError, listed_addresses, listed_cards, may_be
 from b2ct.discover.record import ListedServer, RecordedDisk, ServerRecord
 from b2ct.errors import ProblemsError
-from b2ct.load.document import parse
-from b2ct.model import Disk, DiskType, Erase, ResolvedNode, Role, Site, as_addresses
-from b2ct.new.disk import disk_lines
+from b2ct.model import Disk, Erase, ResolvedNode, Role, Site, as_addresses
 
 #: Chooses one of several options: question, options, and the position of the suggested one.
 Choose = Callable[[str, Sequence[str], int], int]
@@ -61,7 +61,7 @@ class Plan:
 def plan_nodes(
     site: Site,
     data: Mapping[str, Any],
-    servers: Sequence[ServerRecord],
+    compared: Comparison,
     wishes: Wishes,
     choose: Choose,
 ) -> Plan:
@@ -72,9 +72,9 @@ def plan_nodes(
 
     :raises ProblemsError: each server that cannot become a node, and why.
     """
-    planner = _Planner(site, data, wishes, choose, servers)
+    planner = _Planner(site, data, wishes, choose, compared)
     placements, problems = [], []
-    for record in servers:
+    for record in planner.new:
         try:
             placements.append(planner.place(record))
         except MisfitError as misfit:
@@ -91,8 +91,12 @@ class _Planner:
         data: Mapping[str, Any],
         wishes: Wishes,
         choose: Choose,
-        servers: Sequence[ServerRecord],
+        compared: Comparison,
     ) -> None:
+        self.new = servers = [one.record for one in compared.findings if one.node is None]
+        self._servers = [one.record for one in compared.findings]
+        self._shared = compared.shared
+        self._replaced: set[str] = set()
         self.site = site
         self.data = data
         self.wishes = wishes
@@ -127,14 +131,21 @@ class _Planner:
         name = name or self._next_name(like.name)
         self._placed.add(name)
         raw = self.data["nodes"][like.name]
-        entries: dict[str, Any] = {"roles": raw["roles"], "hardware": self._hardware(record, like)}
+        own_disk = self._own_disk(record, like)
+        hardware = self._hardware(record, like, has_disk=bool(own_disk))
+        entries: dict[str, Any] = {"roles": raw["roles"], "hardware": hardware}
         if _roles(record) and set(_roles(record)) != set(like.roles):
             entries["roles"] = [role.value for role in _roles(record)]
         if "release" in raw:
             entries["release"] = raw["release"]
         erase = self._consent(record, entries["hardware"])
         if erase is Erase.BLANK:
-            entries["disk"] = {"erase": erase.value}
+            own_disk["erase"] = erase.value
+        if own_disk:
+            entries["disk"] = own_disk
+        if further := self._further_disks(like):
+            entries["disks"] = further
+        self._check_further_disks(record, self._with_disk(like, hardware, own_disk))
         entries |= self._identity(record, like)
         entries["addresses"] = self._addresses(like.name, listed_addresses(record, like, self.site))
         return Placement(record, name, True, entries, erase)
@@ -160,17 +171,40 @@ class _Planner:
         node = self.site.resolved[name]
         entries = self._identity(record, node)
         old = [f"macs.{card}" for card in node.macs if card not in entries["macs"]]
-        old += ["serial"] if node.serial and "serial" not in entries else []
+        if node.serial and "serial" not in entries and node.serial not in self._shared:
+            old.append("serial")
         if old:
             raise MisfitError(
                 f"it has nothing that replaces {', '.join(old)} of {name}",
                 "remove that from site.yml first",
             )
-        fits = self.wishes.disk is None and _fits(record, node.disk)
-        if self.site.nodes[name].hardware and self.site.nodes[name].disk is None and not fits:
+        self._replaced.add(name)
+        erase: Erase | None = None
+        if node.disk and node.disk.erase is not Erase.BLANK:
+            erase = node.disk.erase
+        written = self.site.nodes[name]
+        if not written.hardware or set(self.data["nodes"][name].get("disk") or ()) - {"erase"}:
+            if node.disk and not _finds(record, node, node.disk):
+                raise MisfitError(
+                    f"disk: of {name} does not match its disks; {_has(record)}",
+                    "correct that in site.yml first",
+                )
+        elif own_disk := self._own_disk(record, node):
+            # The consent was not given for a disk that other machines may be using.
+            erase = erase and Erase.BLANK
+            entries["disk"] = {**own_disk, "erase": erase.value} if erase else own_disk
+            node = self._with_disk(node, written.hardware, own_disk)
+        elif self.wishes.disk is not None or not self._fits(record, node, node.disk):
             entries = {"hardware": self._hardware(record, node), **entries}
-        erase = node.disk.erase if node.disk and node.disk.erase is not Erase.BLANK else None
+            node = self._with_disk(node, entries["hardware"], {})
+        self._check_further_disks(record, node)
         return Placement(record, name, False, entries, erase)
+
+    def _with_disk(self, node: ResolvedNode, hardware: str, own: Mapping[str, Any]) -> ResolvedNode:
+        """Return a node with the system's disk that is planned for a server."""
+        described = self.hardware.get(hardware) or self.data["hardware"][hardware]
+        disk = own if set(own) - {"erase"} else described.get("disk")
+        return replace(node, disk=Disk.model_validate(disk)) if disk else node
 
     # -- what the new node is like
 
@@ -258,17 +292,21 @@ class _Planner:
                 record, f"Which network card of {{}} is {card} of site.yml?", options, 0
             )
             macs[card] = rest.pop(chosen).mac
-        serial = record.usable_serial
+        serial = "" if record.serial in self._shared else record.usable_serial
         return {"serial": serial, "macs": macs} if serial else {"macs": macs}
 
-    def _hardware(self, record: ServerRecord, like: ResolvedNode) -> str:
-        """Return the description of hardware that fits: the copied node's, or a new one."""
+    def _hardware(self, record: ServerRecord, like: ResolvedNode, *, has_disk: bool = False) -> str:
+        """Return the description of hardware that fits: the copied node's, or a new one.
+
+        :param has_disk: the new node names its disk itself.
+        """
         raw = self.data["nodes"][like.name]
         own = {key: raw[key] for key in _MACHINE if key in raw}
-        if set(own.get("disk") or ()) == {"erase"}:
-            del own["disk"]  # a consent describes no hardware
+        if has_disk or set(own.get("disk") or ()) == {"erase"}:
+            own.pop("disk", None)  # a consent describes no hardware
         described = self.site.nodes[like.name].hardware
-        if described and not own and self.wishes.disk is None and _fits(record, like.disk):
+        fits = has_disk or (self.wishes.disk is None and self._fits(record, like, like.disk))
+        if described and not own and fits:
             return described
         description = dict(self.data["hardware"][described]) if described else {}
         for section, value in own.items():
@@ -280,7 +318,8 @@ class _Planner:
                 description[section] = value
         volumes = description.get("volumes", {})
         description["volumes"] = {name: v for name, v in volumes.items() if v != "none"}
-        description["disk"] = self._disk(record, like, description.get("disk", {}))
+        if not has_disk:
+            description["disk"] = self._disk(record, like, description.get("disk", {}))
         for name, known in self.hardware.items():
             if known == description:
                 return name
@@ -288,37 +327,130 @@ class _Planner:
         self.hardware[name] = description
         return name
 
+    def _fits(self, record: ServerRecord, node: ResolvedNode, disk: Disk | None) -> bool:
+        """Return whether a selector is one for this and for equal servers."""
+        return disk is not None and disks.is_general(disk) and _finds(record, node, disk)
+
+    def _wished(self, like: ResolvedNode) -> dict[str, Any] | None:
+        """Return the selector that ``--disk`` stands for."""
+        if self.wishes.disk is None:
+            return None
+        wished = disks.selector(self.wishes.disk, like.disk)
+        if "raid" in wished and "rule" not in wished:
+            raise MisfitError(
+                f"--disk names one disk, and {like.name} is installed on a mirror",
+                "give type and size of its disks, such as --disk 'ssd 480GB'",
+            )
+        return wished
+
+    def _own_disk(self, record: ServerRecord, like: ResolvedNode) -> dict[str, Any]:
+        """Offer the disks that the installer uses only by name; empty if none is chosen."""
+        wished = self._wished(like)
+        wanted = Disk.model_validate(wished) if wished else like.disk
+        if self._fits(record, like, wanted):
+            return {}
+        taken = [
+            group.disk
+            for name, node in self.site.resolved.items()
+            for group in node.groups
+            if group.disk and name not in self._replaced
+        ]
+        least = _needed(like)
+        free = [one for one in disks.nameable(record, self._servers, taken) if one.size > least]
+        drives = wanted.drives if wanted else ()
+        fitting = [one for one in free if any(disks.matches(one, drive) for drive in drives)]
+        has_others = not wished and any(one.size > least for one in record.own_disks)
+        offered = fitting if fitting or wished or has_others else free
+        count = len(drives) or 1
+        if len(offered) < count:
+            return {}
+        is_plain = len(offered) == count and all(map(disks.is_usually_own, offered))
+        question = "Which disk of {} is for its system, and is used by no other machine?"
+        chosen: list[RecordedDisk] = []
+        while len(chosen) < count:
+            options = [*map(disks.described, offered), "none of them"]
+            suggested = 0 if is_plain and not has_others else len(offered)
+            answer = self._ask(record, question, options, suggested)
+            if answer == len(offered):
+                return {}
+            chosen.append(offered.pop(answer))
+        return dict(disks.by_key("serial", chosen, like.disk))
+
     def _disk(
         self, record: ServerRecord, like: ResolvedNode, before: Mapping[str, Any]
     ) -> dict[str, Any]:
         """Return the selector of the disk to install on; it fits all servers of this kind."""
         kept = {"erase": before["erase"]} if "erase" in before else {}
-        if self.wishes.disk is not None:
-            return {**_selector(self.wishes.disk), **kept}
-        if not record.disks and like.disk is not None and (like.disk.rule or like.disk.by_path):
+        wished = self._wished(like)
+        wanted = Disk.model_validate(wished) if wished else None
+        if wished and self._fits(record, like, wanted):
+            return {**wished, **kept}
+        if not record.disks and disks.is_general(like.disk):
             return dict(before)
-        needed = sum(volume.size for volume in like.volumes.values() if volume.size != "rest")
+        count = len(like.disk.drives) if like.disk else 1
+        further = [drive for disk in like.disks.values() for drive in disk.drives]
         kinds: dict[str, list[RecordedDisk]] = {}
-        for disk in sorted(record.own_disks, key=lambda disk: disk.size):
-            if disk.size > needed:
-                kinds.setdefault(f"{disk.type} {disk.size / 10**9:.0f}GB", []).append(disk)
+        for one in sorted(record.own_disks, key=lambda one: one.size):
+            is_wanted = wanted is None or disks.matches(one, wanted)
+            is_free = not any(disks.matches(one, drive) for drive in further if not drive.rule)
+            if one.size > _needed(like) and is_wanted and is_free:
+                kinds.setdefault(disks.kind_of(one), []).append(one)
+        kinds = {kind: equal for kind, equal in kinds.items() if len(equal) >= count}
         if not kinds:
+            raise self._no_disk(record, count)
+        question = "On which disk of {} is the system installed?"
+        kind = list(kinds)[self._ask(record, question, list(kinds), 0)]
+        selector = disks.selector(kind, like.disk)
+        if self._fits(record, like, Disk.model_validate(selector)):
+            return {**selector, **kept}
+        placed = [one for one in kinds[kind] if one.by_path][:count]
+        if len(placed) < count:
             raise MisfitError(
+                f"it has several disks like {kind}, and their places are not known",
+                "add the node to site.yml, without macs:, and name its disk there with serial:",
+            )
+        return {**disks.by_key("by_path", placed, like.disk), **kept}
+
+    def _no_disk(self, record: ServerRecord, count: int) -> MisfitError:
+        if not record.disks:
+            return MisfitError(
                 "no disk to install on is known",
                 "say which one the servers have, such as --disk 'ssd 480GB'",
             )
-        question = "On which disk of {} is the system installed?"
-        kind = list(kinds)[self._ask(record, question, list(kinds), 0)]
-        selector = _selector(kind)
-        if _fits(record, Disk.model_validate(selector)):
-            return {**selector, **kept}
-        by_path = next((disk.by_path for disk in kinds[kind] if disk.by_path), "")
-        if not by_path:
-            raise MisfitError(
-                f"it has several disks like {kind}",
-                "name one of them with --disk, as below /dev/disk/by-path",
+        what = "no disk" if count == 1 else f"no {count} equal disks"
+        wish = f" like {self.wishes.disk!r}" if self.wishes.disk else ""
+        hint = "correct --disk" if wish else "copy a node with smaller volumes with --like"
+        if any(one.shared for one in record.disks):
+            hint = (
+                "if no other machine uses one of these, choose it when b2ct asks (in a terminal,"
+                " without --yes), or name it at the node with serial: or by_id:"
             )
-        return {"by_path": by_path, "size": selector["size"], **kept}
+        return MisfitError(
+            f"it has {what}{wish} of its own with room for the volumes; {_has(record)}", hint
+        )
+
+    def _further_disks(self, like: ResolvedNode) -> dict[str, Any]:
+        """Return the further disks of a copied node, without any consent to erase them."""
+        further = dict(self.data["nodes"][like.name].get("disks") or {})
+        for key, disk in like.disks.items():
+            if not disks.is_general(disk):
+                raise MisfitError(
+                    f"disks.{key} of {like.name} names drives of that server",
+                    "copy another node with --like, or add this one to site.yml without macs:",
+                )
+            if disk.erase is not Erase.BLANK:
+                further[key] = {**further.get(key, {}), "erase": Erase.BLANK.value}
+        return further
+
+    def _check_further_disks(self, record: ServerRecord, node: ResolvedNode) -> None:
+        """Refuse a server on which the installer would not find the further disks of a node."""
+        for key, disk in node.disks.items():
+            others = [one for other, one in node.disks.items() if other != key]
+            if not disks.finds(record, disk, filter(None, [node.disk, *others])):
+                raise MisfitError(
+                    f"disks.{key} of {node.name} does not match its disks; {_has(record)}",
+                    "copy another node with --like, or describe its disks in site.yml",
+                )
 
     def _ask(
         self, record: ServerRecord, question: str, options: Sequence[str], suggested: int
@@ -351,32 +483,18 @@ def _stem(name: str) -> str:
 
 def _kind(record: ServerRecord) -> tuple[Any, ...]:
     """Return what equal machines share."""
-    disks = tuple((disk.type, disk.size, disk.by_path) for disk in record.own_disks)
-    return record.model, tuple(card.name for card in record.cards), disks
+    own = tuple((disk.type, disk.size, disk.by_path) for disk in record.own_disks)
+    return record.model, tuple(card.name for card in record.cards), own
 
 
-def _fits(record: ServerRecord, disk: Disk | None) -> bool:
-    """Return whether a selector finds one disk on this server, as far as its disks are known."""
-    if disk is None or not (disk.rule or disk.by_path):
-        return False  # it names the drive of one server
-    if not record.disks:
-        return True
-    if disk.by_path:
-        return disk.by_path in {one.by_path for one in record.disks}
-    return len([one for one in record.own_disks if _matches(one, disk)]) == 1
+def _needed(node: ResolvedNode) -> int:
+    """Return the size of the volumes on the system's disk."""
+    return sum(one.size for one in node.groups[0].volumes.values() if one.size != "rest")
 
 
-def _matches(one: RecordedDisk, disk: Disk) -> bool:
-    rule = disk.rule
-    assert rule is not None
-    return (
-        rule.type in (DiskType.ANY, one.type)
-        and one.size >= (rule.min_size or 0)
-        and (rule.max_size is None or one.size <= rule.max_size)
-    )
+def _finds(record: ServerRecord, node: ResolvedNode, disk: Disk) -> bool:
+    return disks.finds(record, disk, node.disks.values(), _needed(node))
 
 
-def _selector(text: str) -> dict[str, Any]:
-    """Return the selector for a disk described as in ``b2ct new --disk``."""
-    data: dict[str, Any] = parse("\n".join(disk_lines(text)), "disk").data
-    return data
+def _has(record: ServerRecord) -> str:
+    return f"it has: {' | '.join(map(disks.described, record.disks))}"

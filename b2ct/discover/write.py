@@ -2,18 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import re
+from collections.abc import Mapping
+from typing import Any, Final
 
-from b2ct.discover.compare import Finding
+from b2ct.discover.compare import Comparison
 from b2ct.discover.plan import Plan
 from b2ct.discover.record import ServerRecord
-from b2ct.load.edit import add_entries, replace_value
+from b2ct.load.edit import add_entries, remove_entry, replace_value
+from b2ct.model import Site
 from b2ct.yaml_path import YamlPath
 
+#: A later server of the same chassis may come alone on its key: the site file must remember.
+_SHARED: Final = "# Several servers have this serial number, so b2ct discover gives it to no node: "
 
-def edited_site(text: str, plan: Plan, findings: Iterable[Finding]) -> str:
+
+def shared_serials(text: str) -> set[str]:
+    """Return the serial numbers that a site file has noted as those of several servers."""
+    return set(re.findall(rf"^ *{re.escape(_SHARED)}(\S+)", text, re.MULTILINE))
+
+
+def edited_site(text: str, site: Site, plan: Plan, compared: Comparison) -> str:
     """Return the text with the nodes of a plan, and with the MAC addresses of replaced cards."""
-    for finding in findings:
+    placed = {one.node for one in plan.placements}
+    for name, node in site.nodes.items():
+        if node.serial in compared.shared and (node.macs or name in placed):
+            text = remove_entry(text, ("nodes", name, "serial"))
+    for finding in compared.findings:
         macs = {card: mac for card, (_, mac) in finding.changed.items() if mac is not None}
         text = _with_values(text, ("nodes", str(finding.node), "macs"), macs)
     if plan.hardware:
@@ -25,13 +40,17 @@ def edited_site(text: str, plan: Plan, findings: Iterable[Finding]) -> str:
     for placement in plan.placements:
         if not placement.is_new:
             path = ("nodes", placement.node)
-            macs = placement.entries["macs"]
-            others = {key: value for key, value in placement.entries.items() if key != "macs"}
-            text = _with_values(_with_values(text, path, others), (*path, "macs"), macs)
+            plain = {k: v for k, v in placement.entries.items() if not isinstance(v, dict)}
+            text = _with_values(text, path, plain)
+            for key in sorted(placement.entries.keys() - plain.keys()):
+                text = _with_values(text, (*path, key), placement.entries[key])
+    newline = "\r\n" if "\r\n" in text else "\n"
+    for serial in sorted(compared.shared - shared_serials(text)):
+        text += f"{'' if text.endswith(newline) else newline}{_SHARED}{serial}{newline}"
     return text
 
 
-def _with_values(text: str, path: YamlPath, values: Mapping[str, str]) -> str:
+def _with_values(text: str, path: YamlPath, values: Mapping[str, Any]) -> str:
     """Replace the values that a section has, and add the others."""
     missing = {}
     for key, value in values.items():

@@ -124,3 +124,18 @@ def replace_value(text: str, path: YamlPath, value: str) -> str | None:
     if not isinstance(node, yaml.ScalarNode):
         return None
     return text[: node.start_mark.index] + _dump(value, flow=True) + text[node.end_mark.index :]
+
+
+def remove_entry(text: str, path: YamlPath) -> str:
+    """Remove a key and its scalar from a section that has further keys. Its comment stays."""
+    section = _node_at(text, path[:-1])
+    pairs = section.value if isinstance(section, yaml.MappingNode) else []
+    for key, value in pairs:
+        if key.value == path[-1]:
+            before, after = text[: key.start_mark.index], text[value.end_mark.index :]
+            if line_end := re.match(r"[ \t]*,?[ \t]*(?:\r?\n|\Z)", after):
+                head, newline, indent = before.rpartition("\n")
+                if not indent.strip():
+                    return head + newline + after[line_end.end() :]
+            return before + re.sub(r"\A[ \t]*,?[ \t]*", "", after)
+    return text

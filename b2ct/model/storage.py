@@ -14,6 +14,7 @@ from b2ct.model.types import NOT_A_BOOLEAN, Model, MountPoint, Size, SizeText, m
 
 #: The keys that select one disk.
 SELECTORS: Final = ("by_id", "by_path", "serial", "rule", "device")
+DRIVE_SERIAL: Final = r"^[A-Za-z0-9_.:+@=-]+$"
 #: The levels of software RAID, each with the fewest disks that the installers accept for it.
 LEAST_MEMBERS: Final = {0: 2, 1: 2, 5: 3, 6: 4, 10: 4}
 #: Short enough for the 32 bytes that an array has for its name.
@@ -90,7 +91,7 @@ class Drive(Model):
         Annotated[
             str,
             matching(
-                r"^[A-Za-z0-9_.:+@=-]+$",
+                DRIVE_SERIAL,
                 "the drive's serial number as lsblk -do +SERIAL prints it",
                 64,
             ),

@@ -161,7 +161,7 @@ def test_a_new_description_has_the_cards_of_node_and_hardware(tmp_path: Path, no
     text = without_address().replace("  node1:\n", "  node1:\n    nics: [ens9]\n")
     (tmp_path / "site.yml").write_text(text)
     words = ("--yes", "--like", "node1", "--node", "1=node2", "--disk", "ssd 480GB")
-    done = discover(noted(record(1)), tmp_path, *words)
+    done = discover(noted(record(1, disks=[SSD])), tmp_path, *words)
     assert done.exit_code == 0, done.output
     described = load_site(tmp_path).hardware["hpe_dl360"]
     assert described.nics == ("eno1", "ens1f0", "ens1f1", "ens9")
@@ -225,7 +225,7 @@ def test_questions_only_where_there_is_a_choice(tmp_path: Path, noted) -> None:
         (("--yes", "--node", "node9"), "write number and name: 7=node3"),
         (("--yes", "--like", "node9"), "site.yml has no node node9"),
         (("--yes", "--like", "cache1", "--disk", "big"), "'big' does not describe a disk"),
-        (("--yes", "--disk", "ssd 50GB"), "volumes"),
+        (("--yes", "--disk", "ssd 480GB"), "no disk like 'ssd 480GB' of its own"),
     ],
 )
 def test_a_refusal_leaves_the_file(site: Path, noted, words: tuple[str, ...], told: str) -> None:

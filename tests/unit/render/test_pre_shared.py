@@ -204,9 +204,7 @@ class TestUnknownMachine:
         raw["install"]["ask"] = ["role"]
         machine.disk("sda", 900, bus=EXPANDER)
         machine.start(brisk(self.site(raw, EL)))
-        talk.hears(
-            "by other machines, and install.ask does not allow asking which one to use."
-        )
+        talk.hears("by other machines, and install.ask does not allow asking which one to use.")
 
     def test_nobody_answers_debian(self, machine, talk, raw):
         ks = self.site(raw, DEBIAN)
