@@ -53,6 +53,7 @@ def _needed_packages(selection: Selection) -> set[str]:
     for node in selection.nodes:
         kind = facts.hypervisor if Role.HYPERVISOR in node.roles else facts.control
         needed.update(kind.packages)
+        needed.update("mdadm" for group in node.groups if group.raid is not None)
     return needed
 
 

@@ -22,7 +22,7 @@ _PUT = re.compile(r"^ +put (\S+) \\$")
 _CARDS = re.compile(r"^ {8}NODE_CARDS=(.*)$")
 _PLACEHOLDER = re.compile(r"@\{([a-z0-9_]+)(?::([^}]*))?\}")
 _VLAN = re.compile(r"@<([^>]*)\.(\d+)>")
-_CONDITION = re.compile(r"@([a-z]+) ")
+_CONDITION = re.compile(r"@([a-z]+)(?::\w+)? ")
 _SAMPLES = {
     "disk": "sda",
     "card": "eth0",
@@ -35,7 +35,7 @@ _SAMPLES = {
 }
 #: The sets of conditions that %pre may keep; the first one keeps the most lines.
 VARIANTS: tuple[frozenset[str], ...] = (
-    frozenset({"efi", "static", "gateway"}),
+    frozenset({"efi", "static", "gateway", "new"}),
     frozenset({"bios", "static", "nogateway"}),
     frozenset({"bios", "dhcp"}),
 )
@@ -90,7 +90,7 @@ def fragment_sets(lines: Sequence[str]) -> tuple[FragmentSet, ...]:
 
 def fill_placeholders(text: str) -> str:
     """Replace the placeholders by sample values."""
-    text = _PLACEHOLDER.sub(lambda match: _SAMPLES.get(match[1], match[2] or match[0]), text)
+    text = _PLACEHOLDER.sub(lambda match: match[2] or _SAMPLES.get(match[1], match[0]), text)
     return _VLAN.sub(lambda match: vlan_name(match[1], int(match[2])), text)
 
 

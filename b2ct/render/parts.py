@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from b2ct.errors import B2ctError
-from b2ct.model import Erase, ResolvedNode, Volume
+from b2ct.model import Disk, Drive, Erase, Family, ResolvedNode, Volume
 from b2ct.model.interfaces import Interface
 from b2ct.model.resolved import vlan_name
 
@@ -15,6 +15,8 @@ MIB = 1 << 20
 #: partition table need, in MiB.
 LEAST_REST = 1024
 OVERHEAD = 64
+#: What an array takes of each member, generously: mdadm leaves up to 130 MiB before the data.
+RAID_OVERHEAD = 256
 #: LVM allocates space in extents of this size.
 _EXTENT_MIB = 4
 
@@ -89,11 +91,15 @@ def selector(node: ResolvedNode) -> Selector:
         raise B2ctError(
             f"{node.name} has no install disk", "name one below disk: by_id, by_path, serial, rule"
         )
-    kinds = {"by_id": disk.by_id, "by_path": disk.by_path, "serial": disk.serial}
+    return _selector(disk, disk.drives[0])
+
+
+def _selector(disk: Disk, drive: Drive) -> Selector:
+    kinds = {"by_id": drive.by_id, "by_path": drive.by_path, "serial": drive.serial}
     if disk.consent_to_unstable_name:
-        kinds["device"] = disk.device
+        kinds["device"] = drive.device
     kind, value = next(((kind, value) for kind, value in kinds.items() if value), ("rule", ""))
-    rule = disk.rule
+    rule = drive.rule
     return Selector(
         kind=kind,
         value=value or "",
@@ -102,6 +108,39 @@ def selector(node: ResolvedNode) -> Selector:
         max_size=(rule.max_size if rule else None) or 0,
         erase=disk.erase,
     )
+
+
+def disk_rows(node: ResolvedNode, system_mib: int) -> tuple[str, ...]:
+    """Return a row for each selector of a node with several disks, as groups.sh reads it.
+
+    ``system_mib`` is the smallest single disk for the system.
+    """
+    if not node.several_disks:
+        return ()
+    rows = []
+    for group in node.groups:
+        disk = group.disk
+        assert disk is not None
+        level = "none" if disk.raid is None else disk.raid
+        need = member_mib(disk, volumes_mib(group.volumes) + OVERHEAD if group.key else system_mib)
+        # A key with a system image keeps single volumes, and has its own list of them.
+        keeps = "+".join(group.kept) if group.key and node.release.family is Family.EL else ""
+        for drive in disk.members or (disk,):
+            one = _selector(disk, drive)
+            head = (group.name, level, disk.erase.value, need, keeps, disk.count or 1)
+            tail = (one.kind, one.disk_type, one.min_size, one.max_size, one.value)
+            rows.append(",".join(map(str, (*head, *tail))))
+    return tuple(rows)
+
+
+def volumes_mib(volumes: Mapping[str, Volume]) -> int:
+    """Return the least that ``volumes`` take from their volume group, in MiB."""
+    return sum(whole_extents(size_mib(volume)) or LEAST_REST for volume in volumes.values())
+
+
+def member_mib(disk: Disk, mib: int) -> int:
+    """Return how large each disk must be, in MiB, to hold ``mib`` together."""
+    return mib if disk.raid is None else -(-2 * mib // disk.usable(2)) + RAID_OVERHEAD
 
 
 def node_cards(node: ResolvedNode) -> tuple[str, ...]:

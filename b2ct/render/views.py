@@ -25,7 +25,15 @@ from b2ct.model.interfaces import name_servers
 from b2ct.model.network import Route
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.resolved import network_routes
-from b2ct.render.parts import Fragment, Selector, TargetFile, node_cards, selector, vlan_device
+from b2ct.render.parts import (
+    Fragment,
+    Selector,
+    TargetFile,
+    disk_rows,
+    node_cards,
+    selector,
+    vlan_device,
+)
 from b2ct.render.rendered import Hashes
 
 #: The volumes of an unknown machine if the site has no node of its kind.
@@ -79,7 +87,7 @@ class NodeView(Installation):
     """One node: how it is recognised, and how it is installed.
 
     ``cards`` are ``NAME=MAC`` of every card that is used, with nothing after the equals sign
-    where the MAC address is not known.
+    where the MAC address is not known. ``disk_rows`` are empty if it has one disk.
     """
 
     name: str
@@ -88,6 +96,7 @@ class NodeView(Installation):
     macs: tuple[str, ...]
     cards: tuple[str, ...]
     disk: Selector
+    disk_rows: tuple[str, ...]
 
 
 @dataclass(frozen=True)
@@ -212,6 +221,7 @@ def _node_view(node: ResolvedNode, installation: Installation) -> NodeView:
         macs=tuple(node.macs.values()),
         cards=node_cards(node),
         disk=selector(node),
+        disk_rows=disk_rows(node, installation.need_mib),
     )
 
 

@@ -4,8 +4,8 @@
 # installer lacks a program, the scripts use another one, or ask `command -v` first.
 
 programs: [arping, awk, base64, basename, blkid, blockdev, cat, chmod, chown, chvt, cksum, clear, cmp, cp, cut, date,
-  dd, diff, egrep, env, expr, fgrep, find, flock, gawk, getent, getopt, grep, head, hexdump, id, install, ip, ln,
-  logger, losetup, ls, lsblk, lvm, md5sum, mkdir, mknod, mktemp, mount, mountpoint, multipathd, mv, od, ping, ps,
+  dd, diff, dmsetup, egrep, env, expr, fgrep, find, flock, gawk, getent, getopt, grep, head, hexdump, id, install, ip, ln,
+  logger, losetup, ls, lsblk, lvm, md5sum, mdadm, mkdir, mknod, mktemp, mount, mountpoint, multipathd, mv, od, ping, ps,
   readlink, realpath, rm, rmdir, sed, seq, sha1sum, sha256sum, sha512sum, sleep, sort, stat, stty, sync, tac, tail, tee,
   timeout, tmux, touch, tr, truncate, tty, udevadm, umount, uname, wc, xargs]
 
@@ -35,5 +35,5 @@ installers:
   debian:
     source: the files of Debian 13's netboot initrd; busybox, debian/config/pkg/udeb; lvm comes with the component lvm2-udeb
     python: null
-    lacks: [chvt, cksum, clear, diff, flock, gawk, getent, hexdump, losetup, lsblk, mountpoint, multipathd, od, stat, tac,
-      tee, timeout, tmux, truncate, xargs]
+    lacks: [chvt, cksum, clear, diff, dmsetup, flock, gawk, getent, hexdump, losetup, lsblk, mdadm, mountpoint,
+      multipathd, od, stat, tac, tee, timeout, tmux, truncate, xargs]

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from b2ct.model import Release, ResolvedNode, Role, Site
 from b2ct.model.interfaces import interfaces
 from b2ct.model.sources import distribution_packages, media_sources, own_packages
 from b2ct.render.el import network_files, network_install, unknown_network
 from b2ct.render.el.facts import GROUPS, Facts
-from b2ct.render.el.storage import BootLoader, needed_mib, raw_volumes, storage_lines
+from b2ct.render.el.storage import BootLoader, kept_mounts, needed_mib, raw_volumes, storage_lines
 from b2ct.render.parts import Fragment, TargetFile
 from b2ct.render.rendered import Hashes
 from b2ct.render.views import Installation, UnknownMachine, installed_json
@@ -28,33 +26,41 @@ def installation(
         routes = unknown_network.routes(machine)
         files = unknown_network.network_files(facts, site, machine)
     files = (*files, installed_json(site, machine))
-    if raw := raw_volumes(machine.volumes):
-        # %post creates these volumes, and removes the list.
-        lines = tuple(f"{volume.name} {volume.mib}" for volume in raw)
-        files = (*files, TargetFile("/etc/b2ct/volumes", "0644", lines))
+    groups = machine.groups
+    raw = tuple(
+        f"{volume.name} {volume.mib}" + (f" {group.name}" if group.key else "")
+        for group in groups
+        for volume in raw_volumes(group.volumes)
+    )
+    # %post creates the first volumes, mounts the others, and removes both lists.
+    for name, lines in (("volumes", raw), ("fstab", kept_mounts(groups))):
+        if lines:
+            files = (*files, TargetFile(f"/etc/b2ct/{name}", "0644", lines))
     serial = site.install.serial_console
     append = f"console=tty0 console={serial}" if serial else ""
     boot_loader = BootLoader(append, hashes.bootloader_hash())
     return Installation(
-        need_mib=needed_mib(facts, machine.volumes),
+        need_mib=needed_mib(facts, groups[0].volumes),
         fragments=(
             Fragment("network.ks", network),
             *routes,
-            Fragment("storage.ks", storage_lines(facts, machine.volumes, boot_loader)),
-            Fragment("packages.ks", package_lines(facts, site, machine.release, machine.roles)),
+            Fragment("storage.ks", storage_lines(facts, groups, boot_loader)),
+            Fragment("packages.ks", package_lines(facts, site, machine)),
         ),
         files=files,
     )
 
 
 def package_lines(
-    facts: Facts, site: Site, release: Release, roles: Iterable[Role]
+    facts: Facts, site: Site, machine: ResolvedNode | UnknownMachine
 ) -> tuple[str, ...]:
-    """Return the lines of %packages for a machine with these roles."""
-    base = facts.hypervisor if Role.HYPERVISOR in roles else facts.control
+    """Return the lines of %packages for a machine."""
+    release = machine.release
+    base = facts.hypervisor if Role.HYPERVISOR in machine.roles else facts.control
     environment = (f"@^{base.environment}",) if base.environment else ()
     groups = tuple(f"@{group}" for group in base.groups)
     own = {*distribution_packages(site, release)} - {*later_packages(site, release), *groups}
+    own.update("mdadm" for group in machine.groups if group.raid is not None)
     return (*environment, *groups, *sorted({*base.packages, *own}))
 
 

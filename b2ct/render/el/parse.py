@@ -28,6 +28,8 @@ from b2ct.render.fragments import (
 )
 
 _ON_LINE = re.compile(r"\bon line (\d+)")
+#: Each disk of a mirror needs its own BIOS boot partition; Anaconda goes on after this warning.
+_BIOS_BOOT_TWICE = "mountpoint biosboot has already been defined"
 _DEFINED_TWICE = re.compile(r"A network device with the name (\S+) has already been defined")
 _SECTIONS = frozenset(
     {"%packages", "%pre", "%post", "%pre-install", "%onerror", "%traceback", "%addon", "%anaconda"}
@@ -224,7 +226,7 @@ def _validate(handler: str, lines: Sequence[str]) -> _Messages:
     found = list(parser.found)
     for index, warning in enumerate(caught):
         message = _one_line(warning.message)
-        if not _is_vlan_of_same_device(parser.handler, message):
+        if _BIOS_BOOT_TWICE not in message and not _is_vlan_of_same_device(parser.handler, message):
             match = _ON_LINE.search(message)
             found.append((int(match[1]) if match else parser.lines.get(index, 0), message))
     return tuple(found)

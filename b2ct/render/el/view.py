@@ -73,7 +73,7 @@ def kickstart(
             "later packages": () if image else later_packages(site, release),
             "system": system_lines(facts, site, "reboot --eject"),
             "accounts": _accounts(facts, common.admins, hashes.hashed("root")),
-            "packages": package_lines(facts, site, release, node.roles)
+            "packages": package_lines(facts, site, node)
             if node
             else ("%include /tmp/b2ct/packages.ks",),
         },

@@ -12,6 +12,7 @@ flush_input() {
 # The volume group of an LVM physical volume, in $lvm_group and $lvm_tags, and on how many disks it lies, in
 # $lvm_disks.
 read_lvm() {
+    ! read_array "$1" || return 0
     lvm_group=''
     lvm_tags=''
     lvm_disks=''

@@ -1,5 +1,5 @@
 # Runs in the installer, outside of the new system: copy the files that %pre wrote for this node, create
-# the volumes without a file system, and tag the volume group with the site's name.
+# the volumes without a file system, and tag the volume groups with the site's name.
 # R is the root folder (empty on a real machine), W our working folder, T the new system's root.
 R=${B2CT_ROOT-}
 W=$R/tmp/b2ct
@@ -33,18 +33,36 @@ sed "s/\"installed_at\": null/\"installed_at\": \"$now\"/" "$W/root/etc/b2ct/ins
 mkdir -p "$T/var/log/b2ct" && chmod 700 "$T/var/log/b2ct" && cp "$W/log" "$T/var/log/b2ct/install.log"
 
 if [ -f "$T/etc/b2ct/volumes" ]; then
-    while read -r volume mib; do
+    while read -r volume mib group; do
         if [ "$mib" -eq 0 ]; then
-            lvm lvcreate --yes --wipesignatures y --extents 100%FREE --name "$volume" "$GROUP" </dev/null
+            lvm lvcreate --yes --wipesignatures y --extents 100%FREE --name "$volume" "${group:-$GROUP}" </dev/null
         else
-            lvm lvcreate --yes --wipesignatures y --size "${mib}m" --name "$volume" "$GROUP" </dev/null
+            lvm lvcreate --yes --wipesignatures y --size "${mib}m" --name "$volume" "${group:-$GROUP}" </dev/null
         fi || fail "volume $volume could not be created"
     done <"$T/etc/b2ct/volumes"
     rm -f "$T/etc/b2ct/volumes"
 fi
-lvm vgchange --addtag "b2ct-site-$SITE" "$GROUP" || fail 'the volume group could not be tagged'
-if [ -f "$W/kickstart" ]; then
-    lvm vgchange --addtag "b2ct-kickstart-$(cat "$W/kickstart")" "$GROUP" ||
-        fail 'the volume group could not be tagged'
+[ -f "$W/created" ] || echo "$GROUP" >"$W/created"
+while read -r group keeps; do
+    tags=b2ct-site-$SITE
+    [ ! -f "$W/kickstart" ] || tags="$tags b2ct-kickstart-$(cat "$W/kickstart")"
+    for volume in $keeps; do tags="$tags b2ct-keep-$volume"; done
+    for tag in $tags; do
+        lvm vgchange --addtag "$tag" "$group" </dev/null || fail 'the volume group could not be tagged'
+    done
+done <"$W/created"
+
+# The installer has left out the groups that keep their data. From EL 9 on, LVM sees only the devices in its list.
+if [ -f "$W/staying" ]; then
+    while read -r group array; do
+        # This fails if the array runs already; the next command says whether it does.
+        [ -z "$array" ] || mdadm --assemble --scan --uuid="$array" </dev/null
+        chroot "$T" lvm vgs "$group" </dev/null || chroot "$T" lvm vgimportdevices "$group" </dev/null ||
+            fail "the new system does not see the volume group $group; its data have not been touched"
+    done <"$W/staying"
+    while read -r device folder rest; do
+        { mkdir -p "$T$folder" && echo "$device $folder $rest" >>"$T/etc/fstab"; } || fail 'fstab could not be written'
+    done <"$T/etc/b2ct/fstab"
 fi
+rm -f "$T/etc/b2ct/fstab"
 echo 'b2ct: files of this node are in place'

@@ -17,6 +17,7 @@ flush_input() {
 # label in sector 1, metadata area at 4096, whose first location says where the current text
 # is (on-disk format of LVM2). No program of LVM is needed, and no other disk is touched.
 read_lvm() {
+    ! read_array "$1" || return 0
     lvm_group=''
     lvm_tags=''
     dd if="$1" bs=8 skip=64 count=1 2>/dev/null | grep LABELONE >/dev/null || return 0

@@ -23,6 +23,8 @@ examine_disk() {
     content_text=''
     same_medium=no
     disk_keeps=''
+    other_keeps=''
+    own_array=''
     own_groups=0
     foreign=0
     find_partitions "$1"
@@ -61,9 +63,14 @@ examine_volume() {
     else
         read_kept
         part_text="LVM volume group $lvm_group${kept_names:+ with data to keep on: $kept_names}"
-        [ "$lvm_group" != "$GROUP" ] || disk_keeps=$kept_names
+        part_text="${array_uuid:+part of a RAID $array_level with }$part_text"
+        case $lvm_group in
+        "$GROUP") disk_keeps=$kept_names ;;
+        "$SYSTEM_GROUP" | "$SYSTEM_GROUP"_*) [ -z "$kept_names" ] || other_keeps=$kept_names other_group=$lvm_group ;;
+        esac
         if [ "$lvm_group" = "$GROUP" ] && has_word "$lvm_tags" "b2ct-site-$SITE"; then
             part_own=yes
+            own_array=${array_uuid:+$array_level,$array_disks,$array_uuid}
             own_groups=$((own_groups + 1))
             has_word "$lvm_tags" "b2ct-kickstart-$kickstart_short" && same_medium=yes
         fi
@@ -89,6 +96,16 @@ refuse_kept() {
         "vgchange --deltag b2ct-keep-VOLUME $GROUP"
 }
 
+# Stop if the disk that examine_disk has read has volumes with keep: true in another group than it is chosen for.
+refuse_misplaced() {
+    [ -n "$other_keeps" ] || return 0
+    stop "Disk $chosen_disk is chosen for the volume group $GROUP, but it holds $other_group, with data to keep on: $other_keeps." \
+        "It is $d_model, serial $d_serial, $d_size." \
+        'The disks may have changed places, or their names in site.yml. Correct that, and install again.' \
+        'If nobody needs the data, run this on the server or in a rescue system for each of these volumes:' \
+        "vgchange --deltag b2ct-keep-VOLUME $other_group"
+}
+
 # Stop if the volume group that read_lvm has found lies on several disks.
 refuse_several_disks() {
     case ${lvm_disks-} in
@@ -106,7 +123,7 @@ refuse_several_disks() {
 refuse_second_group() {
     find_same_disk "$chosen_disk"
     for other_disk in $disks; do
-        has_word "$same_disk" "$other_disk" && continue
+        has_word "$same_disk ${chosen_paths-}" "$other_disk" && continue
         find_partitions "$other_disk"
         for part_path in "$other_disk" $partitions; do
             read_lvm "$R/dev/${part_path##*/}"
@@ -139,7 +156,7 @@ warn_of_old_mirror() {
     warn_with=$1
     shift
     erased_arrays=''
-    erased_paths=''
+    erased_paths=${chosen_paths-}
     for erased_disk; do
         find_arrays "$erased_disk"
         erased_arrays=$erased_arrays$arrays
@@ -167,6 +184,7 @@ guard_disk() {
     refuse_second_group
     examine_disk "$chosen_disk"
     log "disk $chosen_disk ($d_model, serial $d_serial, $d_size): $content_text"
+    refuse_misplaced
     refuse_kept
     case $DISK_ERASE/$content in
     */blank) return 0 ;;
@@ -193,13 +211,15 @@ guard_disk() {
 
 # A USB key that stays in the machine must not install it again at every start.
 guard_against_repetition() {
-    [ "$same_medium" = yes ] || return 0
+    [ "$same_medium" = yes ] && [ -z "${reinstall_asked-}" ] || return 0
+    reinstall_asked=yes
     kernel_argument b2ct.reinstall
     [ "$value" != 1 ] || return 0
     open_dialog
     tell ''
     tell "This medium has already installed $NODE on disk $chosen_disk."
     tell 'Remove the medium and restart, or type reinstall to erase the disk and install again.'
+    [ -z "${DISK_ROWS-}" ] || tell "The answer counts for all its disks, but for volumes with keep: true: $chosen_disks."
     [ -z "${to_keep-}" ] || tell "The volumes with keep: true are kept: $to_keep."
     tell '(The kernel argument b2ct.reinstall=1 does the same without a question.)'
     ask_consent 'Your answer: ' 0

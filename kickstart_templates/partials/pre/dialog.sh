@@ -136,6 +136,7 @@ choose_disk() {
     refuse_second_group
     read_disk "$chosen_disk"
     examine_disk "$chosen_disk"
+    refuse_misplaced
     refuse_kept
 }
 

@@ -6,8 +6,9 @@ prepare_known() {
     # The cards come first: a machine that only has the serial number of this node is recorded there.
     # shellcheck disable=SC2086 # one word a card
     resolve_cards $NODE_CARDS
-    select_disk
-    guard_disk
+    select_disks
+    guard_disks
+    [ -z "$DISK_ROWS" ] || { fill_in_disks && stop_arrays; }
     fill_in_machine
     node_files "$NODE"
     check_fragments

@@ -18,7 +18,7 @@ keep() {
 put() {
     {
         cat "$W/keep.sed"
-        printf '%s\n' '/^@[a-z][a-z]* /d'
+        printf '%s\n' '/^@[a-z][a-z0-9_:]* /d'
         cat "$W/names.sed"
         printf '%s\n' 's/@<\([^>]\{1,15\}\)>/\1/g' 's/@<[^>]*\.\([0-9]*\)>/vlan\1/g'
     } >"$W/put.sed"

@@ -40,7 +40,7 @@ BAD = [
     ),
     ("--only-use=@{disk}", "--only-use=sdb", "ignoredisk names another disk than the one"),
     ("--initlabel --drives=@{disk}", "--initlabel", "clearpart takes every disk"),
-    ("    guard_disk\n", "", "%pre writes clearpart without asking whether"),
+    ("    guard_disks\n", "", "%pre writes clearpart without asking whether"),
     ("        last_screen && break\n", "", "%pre writes clearpart without asking whether"),
     ("    run_dialog\n", "", "%pre writes clearpart without asking whether"),
     # includes

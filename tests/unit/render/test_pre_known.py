@@ -418,7 +418,7 @@ def test_a_bug_is_said_and_not_installed(machine, site_ks):
     machine.disk("sda", 447)
     machine.cmdline("console=ttyS0")
     console = machine.console("ttyS0")
-    broken = script(site_ks, "%pre").replace("\n    guard_disk\n", "\n    exit 0\n")
+    broken = script(site_ks, "%pre").replace("\n    guard_disks\n", "\n    exit 0\n")
     assert broken != script(site_ks, "%pre")
     machine.start(broken)
     stopped(machine, console, "The script of b2ct ended unexpectedly.")

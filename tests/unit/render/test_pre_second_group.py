@@ -122,6 +122,7 @@ def test_groups_of_one_name_are_told_apart(two_groups, tmp_path, release):
     """Each disk's own tags decide whether it may be erased."""
     partials = data_folder("kickstart_templates") / "partials"
     text = f"W={tmp_path}; python=python3; . {partials / READERS[release]}\n" + (
+        f". {partials}/pre/arrays.sh\n"
         'for device; do read_lvm "$device"; echo "$lvm_group $lvm_tags"; done\n'
     )
     done = subprocess.run(

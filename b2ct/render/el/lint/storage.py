@@ -5,20 +5,21 @@ from __future__ import annotations
 import re
 
 from b2ct.render.el.parse import Command, ParsedKickstart
-from b2ct.render.fragments import Findings, placeholders
+from b2ct.render.fragments import Findings
 
 _ERASING = frozenset({"clearpart", "zerombr", "autopart"})
 _PLACING = frozenset({"part", "partition", "raid", "clearpart", "ignoredisk", "bootloader"})
 _OPTIONS = ("--drives", "--ondisk", "--ondrive", "--only-use", "--boot-drive", "--driveorder")
 _KERNEL_NAME = re.compile(r"(?:/dev/)?(?:[shv]d[a-z]+|xvd[a-z]+|nvme\d+n\d+|mmcblk\d+|\*)")
 _USB = re.compile(r"by-id/usb-|by-path/.*usb", re.IGNORECASE)
-_CONDITION = re.compile(r"@[a-z]+")
+_CONDITION = re.compile(r"@[a-z]+(?::\w+)?")
+_CHOSEN = re.compile(r"[a-z-]+=@\{disk(?::[\w-]+)?\}")
 _FUNCTION = re.compile(r"^([a-z_]+)\(\) \{")
 #: (writer, guard): a function of %pre that calls the writer must call the guard before. The
-#: fragments of a known node need guard_disk, those of an unknown machine the dialog, which calls
+#: fragments of a known node need guard_disks, those of an unknown machine the dialog, which calls
 #: last_screen, and those of virtual workers find_empty_disk.
 _BEFORE = (
-    ("node_files", "guard_disk"),
+    ("node_files", "guard_disks"),
     ("profile_files", "run_dialog"),
     ("worker_files", "find_empty_disk"),
 )
@@ -87,7 +88,7 @@ def _fragments(parsed: ParsedKickstart) -> Findings:
             name = words[0]
             erasing = erasing or name in _ERASING
             named = [word for word in words if word.startswith(_OPTIONS)]
-            if any(("disk", "") not in placeholders(word) for word in named):
+            if not all(_CHOSEN.fullmatch(word) for word in named):
                 yield (
                     line.number,
                     f"{name} names another disk than the one that %pre has checked",
@@ -99,11 +100,17 @@ def _fragments(parsed: ParsedKickstart) -> Findings:
                     f"{name} takes every disk, the install key included",
                     "limit it to @{disk}",
                 )
+            if name in {"part", "partition"} and not named:
+                yield (
+                    line.number,
+                    f"{name} may land on any of the disks",
+                    "add --ondisk=@{disk}",
+                )
     if erasing and not _guarded(parsed):
         yield (
             0,
             "%pre writes clearpart without asking whether the disk may be erased",
-            "call guard_disk, or last_screen in the dialog, before the fragments are written",
+            "call guard_disks, or last_screen in the dialog, before the fragments are written",
         )
 
 

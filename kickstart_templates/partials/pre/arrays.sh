@@ -1,0 +1,158 @@
+# --- Software RAID that is on the disks already ---------------------------------------------------
+# An array is read from its members, because assembling it could start a rebuild before anybody has
+# consented to a change. The offsets are those of struct mdp_superblock_1 (linux/raid/md_p.h); with
+# metadata 1.2 it begins at byte 4096.
+members_listed=no
+
+# bytes_of FILE OFFSET COUNT: print each byte as a number.
+bytes_of() {
+    if command -v od >/dev/null 2>&1; then
+        dd if="$1" bs=1 skip="$2" count="$3" 2>/dev/null | od -An -v -tu1
+        return 0
+    fi
+    byte_place=$2
+    while [ "$byte_place" -lt $(($2 + $3)) ]; do
+        # The dot keeps a line feed, and stands alone after a zero byte.
+        { byte=$(dd if="$1" bs=1 skip="$byte_place" count=1 && echo .); } 2>/dev/null
+        byte=${byte%.}
+        printf '%d ' $(($(printf '%d' "'$byte") & 255))
+        byte_place=$((byte_place + 1))
+    done
+}
+
+# number_in FILE OFFSET: the little-endian number of four bytes, in $value.
+number_in() {
+    # shellcheck disable=SC2046 # one word a byte
+    set -- $(bytes_of "$1" "$2" 4) 0 0 0 0
+    value=$(($1 + $2 * 256 + $3 * 65536 + $4 * 16777216))
+}
+
+# Print the UUID of the array that DEVICE is a member of. Status 1: it has no such superblock.
+array_of() {
+    case $(dd if="$1" bs=8 skip=512 count=1 2>/dev/null | sha256sum) in
+    975c560fc64f92d84ab7d5cf6f02ab941d1d6b9168210b70c5cbcbf4a45469c2*) ;; # the magic number, and version 1
+    *) return 1 ;;
+    esac
+    # shellcheck disable=SC2046 # one word a byte
+    printf '%02x' $(bytes_of "$1" 4112 16)
+}
+
+# A line "UUID EVENTS ROLE DATA_OFFSET DEVICE" for each member on the machine's disks, in $W/members.
+list_members() {
+    [ "$members_listed" = no ] || return 0
+    members_listed=yes
+    # In a subshell, because the callers are in loops over disks and partitions.
+    (
+        for candidate in $disks; do
+            find_partitions "$candidate"
+            for part_path in "$candidate" $partitions; do
+                member=$R/dev/${part_path##*/}
+                line=$(array_of "$member") || continue
+                number_in "$member" 4104
+                [ $((value & 2)) -eq 0 ] || continue # it is being rebuilt
+                number_in "$member" 4296
+                line="$line $value"
+                number_in "$member" 4256
+                number_in "$member" $((4352 + value * 2))
+                [ $((value & 65535)) -lt 65280 ] || continue # a spare, or faulty
+                line="$line $((value & 65535))"
+                number_in "$member" 4224
+                printf '%s\n' "$line $value $member"
+            done
+        done
+    ) >"$W/members"
+}
+
+# Print the sector NUMBER of the array. Status 1: no member that is up to date has it. The layouts are
+# mdadm's defaults: left-symmetric for RAID 5 and 6, two near copies for RAID 10.
+array_sector() {
+    chunk=$(($1 / array_chunk))
+    case $array_level/$array_layout in
+    1/*) places='' ;;
+    0/*) places=$chunk ;;
+    10/258) places="$((chunk * 2)) $((chunk * 2 + 1))" ;;
+    5/2 | 6/2)
+        data_disks=$((array_disks + 4 - array_level))
+        [ "$data_disks" -gt 0 ] || return 1
+        stripe=$((chunk / data_disks))
+        first_role=$((array_level - 5 + array_disks - stripe % array_disks))
+        places=$((stripe * array_disks + (first_role + chunk % data_disks) % array_disks))
+        ;;
+    *) return 1 ;;
+    esac
+    while read -r member_uuid member_events member_role member_offset member_device; do
+        # The kernel, too, accepts a member that has missed one event.
+        [ "$member_uuid" = "$array_uuid" ] && [ $((member_events + 1)) -ge "$array_events" ] || continue
+        for place in ${places:-$((chunk * array_disks + member_role))}; do
+            [ $((place % array_disks)) -eq "$member_role" ] || continue
+            stripe=$((place / array_disks))
+            dd if="$member_device" bs=512 skip=$((member_offset + stripe * array_chunk + $1 % array_chunk)) \
+                count=1 2>/dev/null && return 0
+        done
+    done <"$W/members"
+    return 1
+}
+
+# Like read_lvm, for the volume group on the array that DEVICE is a member of. Also sets $array_uuid,
+# $array_level and $array_disks (how many it should have). Status 1: DEVICE is no member.
+read_array() {
+    lvm_disks=''
+    array_uuid=$(array_of "$1") || return 1
+    number_in "$1" 4168
+    array_level=$value
+    number_in "$1" 4172
+    array_layout=$value
+    number_in "$1" 4184
+    array_chunk=$((value > 0 ? value : 1))
+    number_in "$1" 4188
+    array_disks=$value
+    list_members
+    array_events=$(sed -n "s/^$array_uuid \([0-9]*\).*/\1/p" "$W/members" | sort -n | tail -n 1)
+    lvm_group=''
+    lvm_tags=''
+    read_array_lvm && return 0
+    # The name of the array says whether it is ours.
+    ! dd if="$1" bs=32 skip=129 count=1 2>/dev/null | grep b2ct >/dev/null || lvm_group=unreadable
+}
+
+# LVM has its label in sector 1, and from sector 8 on a ring of texts, with a header that says where the
+# current one is. Status 1: a sector cannot be read.
+read_array_lvm() {
+    [ "$array_disks" -gt 0 ] && array_sector 1 >"$W/sector" || return 1
+    grep LABELONE "$W/sector" >/dev/null || return 0
+    array_sector 8 >"$W/sector" || return 1
+    number_in "$W/sector" 32
+    ring_sectors=$((value / 512 - 1))
+    [ "$ring_sectors" -gt 0 ] || return 1
+    number_in "$W/sector" 40
+    for text_sector in 0 1 2 3 4 5 6 7; do
+        array_sector $((9 + (value / 512 - 1 + text_sector) % ring_sectors)) || return 1
+    done >"$W/sector"
+    sed '/^logical_volumes/,$d; /^contents/,$d' "$W/sector" >"$W/lvm"
+    lvm_group=$(sed -n '1s/^\([A-Za-z0-9_.+-]*\) {.*/\1/p' "$W/lvm")
+    lvm_group=${lvm_group:-unreadable}
+    lvm_tags=$(sed -n '/^physical_volumes/q; s/^tags *= *\[\(.*\)\]/\1/p' "$W/lvm" | sed 's/[",]//g')
+    lvm_disks=$(grep -c '^pv[0-9]* {' "$W/lvm") || :
+}
+
+# Stop the arrays that the installer has assembled from the chosen disks: they keep them busy.
+stop_arrays() {
+    for candidate in $chosen_disks; do
+        for holder in "$R/sys/block/$candidate"/holders/md* "$R/sys/block/$candidate/$candidate"*/holders/md*; do
+            [ ! -e "$holder" ] || release_device "${holder##*/}" >>"$W/log" 2>&1 ||
+                stop "Disk $candidate belongs to the old RAID ${holder##*/}, which is in use and cannot be stopped." \
+                    "$(tail -n 1 "$W/log")" 'Restart the machine, and install again.'
+        done
+    done
+}
+
+# Stop the array or mapped device NAME, after all that is built upon it.
+release_device() {
+    for upper in "$R/sys/block/$1"/holders/* "$R/sys/block/$1/$1"*/holders/*; do
+        [ ! -e "$upper" ] || release_device "${upper##*/}" || return 1
+    done
+    case $1 in
+    md*) mdadm --stop "$R/dev/$1" ;;
+    *) read_value "$R/sys/block/$1/dm/name" && dmsetup remove --noudevsync "$value" ;;
+    esac
+}
