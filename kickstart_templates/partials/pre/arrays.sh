@@ -81,8 +81,9 @@ array_sector() {
     *) return 1 ;;
     esac
     while read -r member_uuid member_events member_role member_offset member_device; do
+        [ "$member_uuid" = "$array_uuid" ] || continue
         # The kernel, too, accepts a member that has missed one event.
-        [ "$member_uuid" = "$array_uuid" ] && [ $((member_events + 1)) -ge "$array_events" ] || continue
+        [ $((member_events + 1)) -ge "$array_events" ] || continue
         for place in ${places:-$((chunk * array_disks + member_role))}; do
             [ $((place % array_disks)) -eq "$member_role" ] || continue
             stripe=$((place / array_disks))
@@ -137,7 +138,7 @@ read_array_lvm() {
 
 # Stop the arrays that the installer has assembled from the chosen disks: they keep them busy.
 stop_arrays() {
-    for candidate in $chosen_disks; do
+    for candidate in ${chosen_disks-}; do
         for holder in "$R/sys/block/$candidate"/holders/md* "$R/sys/block/$candidate/$candidate"*/holders/md*; do
             [ ! -e "$holder" ] || release_device "${holder##*/}" >>"$W/log" 2>&1 ||
                 stop "Disk $candidate belongs to the old RAID ${holder##*/}, which is in use and cannot be stopped." \

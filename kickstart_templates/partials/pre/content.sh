@@ -70,6 +70,7 @@ examine_volume() {
         esac
         if [ "$lvm_group" = "$GROUP" ] && has_word "$lvm_tags" "b2ct-site-$SITE"; then
             part_own=yes
+            # shellcheck disable=SC2034 # for groups.sh, which the kickstart of workers lacks
             own_array=${array_uuid:+$array_level,$array_disks,$array_uuid}
             own_groups=$((own_groups + 1))
             has_word "$lvm_tags" "b2ct-kickstart-$kickstart_short" && same_medium=yes
@@ -219,7 +220,7 @@ guard_against_repetition() {
     tell ''
     tell "This medium has already installed $NODE on disk $chosen_disk."
     tell 'Remove the medium and restart, or type reinstall to erase the disk and install again.'
-    [ -z "${DISK_ROWS-}" ] || tell "The answer counts for all its disks, but for volumes with keep: true: $chosen_disks."
+    [ -z "${DISK_ROWS-}" ] || tell "The answer counts for all disks of site.yml, except for volumes with keep: true."
     [ -z "${to_keep-}" ] || tell "The volumes with keep: true are kept: $to_keep."
     tell '(The kernel argument b2ct.reinstall=1 does the same without a question.)'
     ask_consent 'Your answer: ' 0

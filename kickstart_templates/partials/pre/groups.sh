@@ -93,7 +93,7 @@ select_by_rule() {
     set --
     for candidate in $disks; do
         read_disk "$candidate"
-        ! has_word "$named_paths" "$candidate" && disk_has_type_and_size && [ -z "$d_shared" ] || continue
+        if has_word "$named_paths" "$candidate" || [ -n "$d_shared" ] || ! disk_has_type_and_size; then continue; fi
         # The rule may mean the array of the firmware: then it must not take other disks in its place.
         [ -z "$d_remedy" ] || stop "The rule of $disk_key of $NODE matches $candidate: $d_refusal." "$d_remedy"
         [ -n "$d_refusal" ] || set -- "$@" "$candidate"

@@ -49,6 +49,8 @@ tar
 
 [content.sh]
 
+[arrays.sh]
+
 [write.sh]
 
 [worker.sh]

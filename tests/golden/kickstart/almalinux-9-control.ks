@@ -60,6 +60,10 @@ xfsprogs
 
 [content.sh]
 
+[arrays.sh]
+
+[groups.sh]
+
 [network.sh]
 
 [dialog.sh]
@@ -70,7 +74,7 @@ xfsprogs
 
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
-RELEASE='AlmaLinux 9' GROUP=b2ct
+RELEASE='AlmaLinux 9' GROUP=b2ct SYSTEM_GROUP=b2ct
 ASK='role hostname network disk' ASK_TIMEOUT=120
 NODES=control1
 ONLY_NODE=control1

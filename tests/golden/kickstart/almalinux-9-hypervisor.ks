@@ -63,6 +63,10 @@ xfsprogs
 
 [content.sh]
 
+[arrays.sh]
+
+[groups.sh]
+
 [network.sh]
 
 [dialog.sh]
@@ -73,7 +77,7 @@ xfsprogs
 
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
-RELEASE='AlmaLinux 9' GROUP=b2ct
+RELEASE='AlmaLinux 9' GROUP=b2ct SYSTEM_GROUP=b2ct
 ASK='role hostname network disk' ASK_TIMEOUT=120
 NODES=node1
 ONLY_NODE=node1

@@ -43,6 +43,10 @@ sshkey --username=ada "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1mnM5oQ7XkqYbYlZTz9
 
 [content.sh]
 
+[arrays.sh]
+
+[groups.sh]
+
 [network.sh]
 
 [dialog.sh]
@@ -53,7 +57,7 @@ sshkey --username=ada "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1mnM5oQ7XkqYbYlZTz9
 
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
-RELEASE='AlmaLinux 9' GROUP=b2ct
+RELEASE='AlmaLinux 9' GROUP=b2ct SYSTEM_GROUP=b2ct
 ASK='role hostname network disk' ASK_TIMEOUT=120
 NODES='control1 control2 node1 node2'
 ONLY_NODE=''

@@ -55,6 +55,10 @@ xfsprogs
 
 [content.sh]
 
+[arrays.sh]
+
+[groups.sh]
+
 [network.sh]
 
 [dialog.sh]
@@ -65,7 +69,7 @@ xfsprogs
 
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
-RELEASE='CentOS 6.7' GROUP=b2ct
+RELEASE='CentOS 6.7' GROUP=b2ct SYSTEM_GROUP=b2ct
 ASK='role hostname network disk' ASK_TIMEOUT=120
 NODES=control1
 ONLY_NODE=control1

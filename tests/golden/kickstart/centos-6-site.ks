@@ -39,6 +39,10 @@ user --name=ada --groups=wheel --gecos="Ada Example" --iscrypted --password="$6$
 
 [content.sh]
 
+[arrays.sh]
+
+[groups.sh]
+
 [network.sh]
 
 [dialog.sh]
@@ -49,7 +53,7 @@ user --name=ada --groups=wheel --gecos="Ada Example" --iscrypted --password="$6$
 
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
-RELEASE='CentOS 6.7' GROUP=b2ct
+RELEASE='CentOS 6.7' GROUP=b2ct SYSTEM_GROUP=b2ct
 ASK='role hostname network disk' ASK_TIMEOUT=120
 NODES='control1 control2 node1 node2'
 ONLY_NODE=''

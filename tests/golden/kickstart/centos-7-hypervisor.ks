@@ -58,6 +58,10 @@ xfsprogs
 
 [content.sh]
 
+[arrays.sh]
+
+[groups.sh]
+
 [network.sh]
 
 [dialog.sh]
@@ -68,7 +72,7 @@ xfsprogs
 
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
-RELEASE='CentOS 7.9' GROUP=b2ct
+RELEASE='CentOS 7.9' GROUP=b2ct SYSTEM_GROUP=b2ct
 ASK='role hostname network disk' ASK_TIMEOUT=120
 NODES=node1
 ONLY_NODE=node1

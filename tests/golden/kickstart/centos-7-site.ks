@@ -40,6 +40,10 @@ user --name=ada --groups=wheel --gecos="Ada Example" --iscrypted --password="$6$
 
 [content.sh]
 
+[arrays.sh]
+
+[groups.sh]
+
 [network.sh]
 
 [dialog.sh]
@@ -50,7 +54,7 @@ user --name=ada --groups=wheel --gecos="Ada Example" --iscrypted --password="$6$
 
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
-RELEASE='CentOS 7.9' GROUP=b2ct
+RELEASE='CentOS 7.9' GROUP=b2ct SYSTEM_GROUP=b2ct
 ASK='role hostname network disk' ASK_TIMEOUT=120
 NODES='control1 control2 node1 node2'
 ONLY_NODE=''
