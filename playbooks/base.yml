@@ -9,3 +9,5 @@
     - role: b2ct.cloud.base
     - role: b2ct.cloud.tls
       tags: [tls]
+    - role: b2ct.cloud.hardware
+      tags: [hardware]

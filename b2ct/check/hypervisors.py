@@ -50,15 +50,3 @@ def backups(report: Report) -> None:
             f"make full backups, or set opennebula_node_apparmor: false (see {_PAGE}, AppArmor)",
             depends_on=[("nodes",), ("install",)],
         )
-
-
-def pci_devices(report: Report) -> None:
-    """A template with PCI devices needs hypervisors that the admin has prepared."""
-    for name, template in report.site.opennebula.templates.items():
-        if template.attributes.get("PCI"):
-            report.note(
-                (_CLOUD, "templates", name, "attributes", "PCI"),
-                "b2ct sets up neither the IOMMU nor the driver vfio-pci, which PCI devices of"
-                " virtual machines need",
-                f"prepare the hypervisors by hand (see {_PAGE}, PCI devices)",
-            )

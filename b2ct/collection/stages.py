@@ -16,6 +16,14 @@ from b2ct.suggest import did_you_mean
 
 #: The stage that only checks the nodes.
 PRECHECK: Final = "precheck"
+#: The stages with the site's own playbooks, and the name under which those count as one role.
+BEFORE: Final = "before"
+AFTER: Final = "after"
+OWN_ROLE: Final = "site.playbooks"
+OWN_STAGES: Final = {
+    BEFORE: "Run site.playbooks.before, right after the precheck",
+    AFTER: "Run site.playbooks.after",
+}
 
 
 def playbook(stage: str) -> Path:
@@ -30,12 +38,19 @@ STAGES: Final[dict[str, str]] = {
 }
 
 
-def select_stages(names: Iterable[str]) -> tuple[str, ...]:
-    """Return the named stages in the order in which they run; every stage without names."""
-    selected = set(names)
-    for name in sorted(selected - set(STAGES)):
-        raise B2ctError(f"unknown stage {name!r}", did_you_mean(name, STAGES))
-    return tuple(stage for stage in STAGES if stage in selected or not selected)
+def select_stages(names: Iterable[str], own: Collection[str] = ()) -> tuple[str, ...]:
+    """Return the named stages in the order in which they run; every stage without names.
+
+    :param own: the stages for which the site has playbooks.
+    """
+    selected, (first, *rest) = set(names), STAGES
+    known = [one for one in (first, BEFORE, *rest, AFTER) if one in STAGES or one in own]
+    for name in sorted(selected - set(known)):
+        if name in OWN_STAGES:
+            hint = f"list them in site.yml under site.playbooks.{name}"
+            raise B2ctError(f"the site has no playbooks for the stage {name!r}", hint)
+        raise B2ctError(f"unknown stage {name!r}", did_you_mean(name, known))
+    return tuple(stage for stage in known if stage in selected or not selected)
 
 
 @dataclass(frozen=True)
@@ -53,6 +68,8 @@ class StageRole:
 
 def stage_roles(stage: str) -> tuple[StageRole, ...]:
     """Return the roles of a stage, in the order in which they run."""
+    if stage in OWN_STAGES:
+        return (StageRole(stage, OWN_ROLE, 0, "all"),)
     return tuple(
         StageRole(stage, _role_name(role), number, play["hosts"])
         for number, play in enumerate(_plays(stage))
@@ -80,6 +97,11 @@ def plays_for(
             if selected:
                 plays.append({**play, "hosts": ",".join(selected), "roles": list(roles)})
     return yaml.safe_dump(plays, sort_keys=False)
+
+
+def importing(files: Iterable[Path]) -> str:
+    """Return a playbook that runs some others."""
+    return yaml.safe_dump([{"ansible.builtin.import_playbook": str(f.absolute())} for f in files])
 
 
 def ran_to_its_end(plays: Path | str, begun: int) -> bool:

@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from b2ct.collection.stages import PRECHECK, STAGES, select_stages
+from b2ct.collection.stages import OWN_STAGES, PRECHECK, STAGES
 from b2ct.commands._options import (
     login_options,
     old_flags,
@@ -75,11 +75,12 @@ def deploy(
     verbose: int = 0,
 ) -> bool:
     """Deploy a site, and report on it; return whether every node is finished."""
-    from b2ct.deploy.session import open_session
+    from b2ct.deploy.session import open_session, stages_of
     from b2ct.deploy.view import view
     from b2ct.leftovers import report, sources
 
-    chosen, loaded, again = select_stages(names), read_site(site), _again(site, names, limit)
+    loaded, again = read_site(site), _again(site, names, limit)
+    chosen = stages_of(loaded.site, names)
     with open_session(
         loaded,
         "deploy",
@@ -118,7 +119,7 @@ def deploy(
     return not behind
 
 
-_STAGES = "\n".join(f"  {name:<11} {purpose}" for name, purpose in STAGES.items())
+_STAGES = "\n".join(f"  {name:<11} {purpose}" for name, purpose in (STAGES | OWN_STAGES).items())
 command.help = f"{inspect.cleandoc(command.help or '')}\n\n\b\nStages:\n{_STAGES}"
 
 

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import click
 
-from b2ct.collection.stages import select_stages
 from b2ct.commands._options import stage_options
 from b2ct.commands._site import EXIT_PROBLEMS, site_options
 from b2ct.load import VaultOptions, read_site
@@ -58,10 +57,11 @@ def command(
     """
     from b2ct.deploy import plan_text
     from b2ct.deploy.plan import Planner
-    from b2ct.deploy.session import open_session
+    from b2ct.deploy.session import open_session, stages_of
     from b2ct.leftovers import sources
 
-    chosen, loaded = select_stages(names), read_site(site)
+    loaded = read_site(site)
+    chosen = stages_of(loaded.site, names)
     planner = Planner(sys.stderr, chosen)
     with open_session(
         loaded, "plan", vault, login, limit=limit, check=True, verbosity=verbose

@@ -99,7 +99,14 @@ class Result:
     missed: bool = False
 
 
-Event = PlayBegun | TaskBegun | Notified | Result
+@dataclass(frozen=True)
+class ReadOutside:
+    """A playbook of the site's own has read something that its receipts do not cover."""
+
+    what: str
+
+
+Event = PlayBegun | TaskBegun | Notified | Result | ReadOutside
 
 
 def parse(line: str) -> Event | None:
@@ -109,8 +116,8 @@ def parse(line: str) -> Event | None:
     except ValueError:
         return None
     kind = data.get("event") if isinstance(data, dict) else None
-    if kind == "play":
-        return PlayBegun(data["name"])
+    if kind in {"play", "outside"}:
+        return PlayBegun(data["name"]) if kind == "play" else ReadOutside(data["what"])
     if kind not in {"task", "notify", "result"}:
         return None
     task = _made(Task, data, name=data["task"], module=data["module"].rpartition(".")[2])

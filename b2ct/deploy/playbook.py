@@ -23,6 +23,7 @@ from typing import IO, Any, Final
 from b2ct.deploy import mitogen
 from b2ct.deploy.events import Event, parse
 from b2ct.deploy.on_host import Unfinished
+from b2ct.deploy.own_playbooks import WATCH
 from b2ct.process import ansible_locale, tied
 from b2ct.redact import Redactor
 
@@ -52,6 +53,8 @@ class Call:
     vault: tuple[tuple[str, bytes], ...] = field(default=(), repr=False)
     extra: tuple[str, ...] = ()
     verbosity: int = 0
+    #: Report what is read outside of the inventory's folder.
+    watch: bool = False
     #: By default Mitogen is used, unless Ansible's settings name a strategy.
     mitogen: bool = field(default_factory=lambda: _is_default("DEFAULT_STRATEGY"))
 
@@ -181,6 +184,7 @@ def _environment(events: int, call: Call) -> Mapping[str, str]:
         "ANSIBLE_NOCOLOR": "1",
         "B2CT_EVENTS_FD": str(events),
         "PYTHONUNBUFFERED": "1",
+        WATCH: str(call.inventory.parent) if call.watch else "",
     }
     kept.pop("ANSIBLE_FORCE_COLOR", None)
     kept |= ansible_locale()

@@ -22,12 +22,12 @@ from uuid import uuid4
 
 from b2ct import __version__
 from b2ct.collection.roles import declaration, inputs
-from b2ct.collection.stages import PRECHECK, StageRole, stage_roles
+from b2ct.collection.stages import AFTER, OWN_ROLE, PRECHECK, StageRole, stage_roles
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
 from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
-from b2ct.inventory.shared import Shared
+from b2ct.inventory.shared import SITE_FILE, Shared
 from b2ct.leaves import leaves
 from b2ct.load import LoadedSite
 from b2ct.model.lines import TABLE
@@ -50,6 +50,7 @@ OTHERS: Final = "it depends on nodes that are not in this run"
 FOLLOWS: Final = "it depends on a role that repairs something"
 TOGETHER: Final = "it runs on all of its nodes together"
 UNDECLARED: Final = "it has no meta/b2ct.yml, or Ansible takes it from another collection"
+LAST: Final = "it comes after roles that run"
 _NO_REPAIR: Final = frozenset({NEW, CHANGED, SILENT, FACTS, OTHERS, FOLLOWS, TOGETHER, UNDECLARED})
 
 #: The variables by which other hosts know a host.
@@ -71,12 +72,14 @@ class Receipts:
     """The receipts on the hosts of a run.
 
     :param key: the key of their hashes, from :func:`key_from`.
+    :param own: the hash of the site's folder, for its own playbooks.
     """
 
-    def __init__(self, remote: RemoteHosts, fleet: Fleet, key: bytes) -> None:
+    def __init__(self, remote: RemoteHosts, fleet: Fleet, key: bytes, own: str = "") -> None:
         self._remote = remote
         self._fleet = fleet
         self._key = key
+        self._own = own
         self._run = uuid4().hex
         self._targets = {target.name: target for target in fleet.targets}
         self._local = fleet.targets[0].variables.get(LOCAL_FILES, {}) if fleet.targets else {}
@@ -128,6 +131,8 @@ class Receipts:
                 for other in roles
             ):
                 due[role] = dict.fromkeys(members, FOLLOWS) | due[role]
+            if role.stage == AFTER and any(map(due.get, roles)):
+                due[role] = dict.fromkeys(members, LAST) | due[role]
             if source.together and due[role]:
                 due[role] = dict.fromkeys(members, TOGETHER) | due[role]
         for role in roles:
@@ -232,6 +237,9 @@ class Receipts:
     def _hash(self, role: StageRole, name: str) -> str | None:
         """Hash everything on which a role depends on a host; None if that is not known."""
         source = _source(role.name)
+        if role.name == OWN_ROLE and role not in self._of_members:
+            everything = {one: self._all_values(one) for one in self._members(role)}
+            self._of_members[role] = self._keyed([self._own, everything])
         if source.together and role not in self._of_members:
             each = {member: self._values(member, source.inputs) for member in self._members(role)}
             self._of_members[role] = None if None in each.values() else self._keyed(each)
@@ -258,6 +266,15 @@ class Receipts:
         # An empty text is the default of those that only some workstations set.
         given = target.variables
         return self._short({key: given[key] for key in names & given.keys() if given[key] != ""})
+
+    def _all_values(self, name: str) -> object:
+        """Return a host's variables and secrets, without those of a workstation or a login.
+
+        The files of the site's folder stand for the variables that need a running playbook.
+        """
+        target = self._targets[name]
+        names = (key for key in target.variables if not key.startswith(("ansible_", "__b2ct")))
+        return [self._values(name, frozenset(names) - {SITE_FILE}), target.secrets]
 
     def _short(self, value: object) -> object:
         """Return a value with a hash in place of each long part that other hosts have too.
@@ -319,6 +336,9 @@ class _Source:
 
 @cache
 def _source(role: str) -> _Source:
+    if role == OWN_ROLE:  # they may use the roles of b2ct
+        ours = "" if _is_overridden() else _digest(collection_folder("roles"))
+        return _Source(ours, together=True, others=True)
     roles, hosts = [role], set()
     for name in roles:  # it grows
         declared = declaration(name)

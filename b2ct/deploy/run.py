@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import IO, Final
 
 from b2ct.collection import stages
-from b2ct.collection.stages import PRECHECK
+from b2ct.collection.stages import OWN_ROLE, PRECHECK
 from b2ct.console import say
 from b2ct.deploy import mitogen, playbook
 from b2ct.deploy.catch_up import WRITING
-from b2ct.deploy.events import Event, PlayBegun, Result, Status, TaskBegun
+from b2ct.deploy.events import Event, PlayBegun, ReadOutside, Result, Status, TaskBegun
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.receipts import Due, Receipts
 from b2ct.redact import Redactor
@@ -116,6 +116,8 @@ class Runner:
     due: Due = field(default_factory=dict)
     hosts: tuple[str, ...] = ()
     optional: frozenset[str] = frozenset()
+    #: The playbooks of the stages that are the site's own.
+    own: Mapping[str, Sequence[Path]] = field(default_factory=dict)
     _ahead: Sequence[str] = ()
     _left_out: frozenset[str] = frozenset()
     _ansible: playbook.Ansible | None = None
@@ -163,7 +165,8 @@ class Runner:
                 if self.receipts
                 else ({}, {})
             )
-            if self.call.mitogen and not (self._mitogen_tried or silent or stage == PRECHECK):
+            plain = stage == PRECHECK or stage in self.own
+            if self.call.mitogen and not (self._mitogen_tried or silent or plain):
                 self._try_mitogen()
             self.view.stage(stage)
             failed = [
@@ -181,7 +184,10 @@ class Runner:
             # If the loss of a node has ended the playbook for the others, they need it again.
             if failed or not left or played.whole or self._nothing_due(stage):
                 break
-        if receipts and not failed:
+        if receipts and not failed and played.outside:
+            receipts.unmark(self._due(stage))
+            say(f"note: the stage {stage} runs each time, because it reads {played.outside}")
+        elif receipts and not failed:
             receipts.finish(self._due(stage), played.paths, self._due(self._following()))
         seconds, once = time.monotonic() - begun, tuple(dict.fromkeys(unfinished))
         end = StageEnd(stage, seconds, tuple(failed), unfinished=once)
@@ -243,14 +249,16 @@ class Runner:
 
         def on_event(event: Event) -> None:
             played.add(event)
-            self.view.event(event)
+            if not isinstance(event, ReadOutside):
+                self.view.event(event)
 
-        plays = self._reduced(stage, self._due(stage))
-        if before:
+        own = self.own.get(stage)
+        plays = stages.importing(own) if own else self._reduced(stage, self._due(stage))
+        if before or own:
             self.close()
-            self.prepare(before)
+            self._ansible = playbook.Ansible(self._own_call() if own else self.call, before)
         ended = self._run(plays, on_event)
-        if before or played.changed_network:
+        if before or own or played.changed_network:
             self.close()
         if not ended.code:
             # Ansible handled the failures in a rescue block: the stage did not fail.
@@ -259,8 +267,21 @@ class Runner:
             output = "\n".join(ended.last[-6:])
             message = output or f"ansible-playbook ended with code {ended.code}"
             played.failed.append(Failure(stage, "", "", message))
-        played.whole = stage == PRECHECK or stages.ran_to_its_end(plays, played.plays)
+        if not own:
+            played.whole = stage == PRECHECK or stages.ran_to_its_end(plays, played.plays)
         return played
+
+    def _own_call(self) -> playbook.Call:
+        """Return the call for the site's playbooks.
+
+        They get an Ansible of their own, so that their facts do not override variables of b2ct's
+        roles; and plain ssh, for which they are written.
+        """
+        limit = self.call.limit
+        if self._left_out:
+            hosts = [name for name in self.hosts if name not in self._left_out]
+            limit = ",".join(hosts if limit else [*hosts, "localhost"])
+        return replace(self.call, limit=limit, mitogen=False, watch=True)
 
     def _reduced(self, stage: str, due: Due) -> Path | str:
         """Return the playbook of a stage, or one with the roles and hosts that are due."""
@@ -288,6 +309,8 @@ class _Played:
     #: A task went on without a host that it asked.
     missed: bool = False
     changed_network: bool = False
+    #: The first thing that was read although no receipt covers it.
+    outside: str = ""
     #: Every task ran on the hosts that did not fail.
     whole: bool = False
     #: For each role that began, the number of its last play.
@@ -311,13 +334,18 @@ class _Played:
     def add(self, event: Event) -> None:
         """Take note of an event."""
         self.plays += isinstance(event, PlayBegun)
+        own = self.stage in stages.OWN_STAGES
+        if isinstance(event, ReadOutside):
+            self.outside = self.outside or event.what
         if isinstance(event, TaskBegun):
-            self._begun[event.task.role] = self.plays
+            self._begun[OWN_ROLE if own else event.task.role] = self.plays
         if not isinstance(event, Result):
             return
         task = event.task
         # A role that another one includes counts for that one.
-        self._role = task.role if task.role in self.roles else self._role
+        self._role = OWN_ROLE if own else task.role if task.role in self.roles else self._role
+        if own and task.module == "synchronize":
+            self.outside = self.outside or "files with rsync"
         if task.module in WRITING:
             self.paths.setdefault((event.host, self._role), set()).update(event.paths)
         self.missed |= event.missed

@@ -15,15 +15,17 @@ from pathlib import Path
 from typing import IO
 
 from b2ct.cloud.images import fetch_image, images_in_cloud, missing_images
-from b2ct.collection.stages import PRECHECK
+from b2ct.collection.stages import PRECHECK, select_stages
 from b2ct.console import ProgressPrinter, say
 from b2ct.deploy import lock, playbook, site_lock, state
+from b2ct.deploy.own_playbooks import folder_digest
 from b2ct.deploy.receipts import Receipts, failed_checks, key_from, reasons
 from b2ct.deploy.run import Outcome, Runner, StageEnd, View
 from b2ct.deploy.view import view as view_for
 from b2ct.errors import B2ctError, Interrupted, Problem, ProblemsError
 from b2ct.load import LoadedSite, VaultOptions
-from b2ct.model import Role
+from b2ct.load.own_steps import check_playbook
+from b2ct.model import Role, Site
 from b2ct.model.cloud import WORKER_IMAGE
 from b2ct.process import contained
 from b2ct.redact import Redactor
@@ -64,6 +66,7 @@ class Session:
         """Run the roles of some stages that are due, and say why; with ``full`` all of them."""
         with socket_folder() as sockets, self._runner(self.call, view, interrupted) as runner:
             runner.hosts = self.selected.hosts
+            runner.own = self.loaded.site.site.playbooks.stages
             runner.optional = frozenset(runner.hosts) - {*self.loaded.site.with_role(Role.CONTROL)}
             if set(names) != {PRECHECK} and not (full and self.call.check):
                 self._read_receipts(runner, names, sockets, full=full)
@@ -84,7 +87,8 @@ class Session:
         site = self.loaded.site
         remote = RemoteHosts(site, {one.name: one.connection for one in fleet.targets}, sockets)
         key = key_from((password for _, password in self.selected.vault), site.site.name)
-        runner.receipts = Receipts(remote, fleet, key)
+        own = folder_digest(self.loaded.path.parent) if runner.own.keys() & set(names) else ""
+        runner.receipts = Receipts(remote, fleet, key, own)
         runner.due = every = runner.receipts.every(names)
         if not full:
             checks = partial(failed_checks, self.loaded, fleet, sockets)
@@ -102,6 +106,15 @@ class Session:
         except KeyboardInterrupt:
             say(f"{interrupted}\nLog: {self.log}")
             raise Interrupted from None
+
+
+def stages_of(site: Site, names: Collection[str]) -> tuple[str, ...]:
+    """Return the named stages of a site, or all; refuse a playbook of its own that cannot start."""
+    own = site.site.playbooks.stages
+    chosen = select_stages(names, own)
+    for file in (file for stage in chosen for file in own.get(stage, ())):
+        check_playbook(file)
+    return chosen
 
 
 @contextlib.contextmanager

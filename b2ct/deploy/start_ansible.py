@@ -4,13 +4,15 @@ The first argument is a folder with ``unfinished.json``; the others are Ansible'
 """
 
 import json
+import os
 import sys
 import time
 from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
 
-from b2ct.deploy import catch_up
+from b2ct.data import collection_folder
+from b2ct.deploy import catch_up, own_playbooks
 from b2ct.gc_tuning import collect_rarely
 
 #: Ansible forks for each task and host, and each of these processes would import them again.
@@ -32,4 +34,7 @@ if __name__ == "__main__":
     vars(import_module("ansible.plugins.strategy"))["time"] = SimpleNamespace(**patient)
     if unfinished := json.loads(Path(sys.argv[1], "unfinished.json").read_text()):
         catch_up.install(unfinished)
+    if site := os.environ.get(own_playbooks.WATCH):
+        ours = [str(collection_folder(name)) for name in ("meta", "playbooks", "plugins", "roles")]
+        own_playbooks.watch(site, [sys.argv[1], *ours])
     command.main(["ansible-playbook", *sys.argv[2:]])

@@ -9,7 +9,7 @@ from b2ct.model import RELEASES, Link, ResolvedNode, Site
 
 def site_facts(site: Site) -> dict[str, Any]:
     """Return the facts about the whole site: variables of the group ``all``."""
-    general = site.site.model_dump(mode="json")
+    general = site.site.model_dump(mode="json", exclude={"playbooks"})
     service = site.service_network
     return {
         "b2ct_site": general["name"],

@@ -44,6 +44,10 @@ def cut_off(site: Site, data: dict[str, Any], guests: Collection[str]) -> tuple[
     for key in filter(_SLURM.fullmatch, site.batch.settings):
         del data["batch"]["settings"][key]
         places.append(f"batch.settings.{key}")
+    # They may register the guests, which have the names of real nodes, with real servers.
+    for section, key in (("install", "script"), ("site", "playbooks")):
+        if data[section].pop(key, None):
+            places.append(f"{section}.{key}")
     return tuple(places)
 
 

@@ -34,6 +34,7 @@ from b2ct.lab.qemu import (
 )
 from b2ct.lab.running import Running, RunningGuest
 from b2ct.lab.settings import Settings
+from b2ct.lab.site import guest_arguments
 from b2ct.load import LoadedSite, Secrets
 from b2ct.media.image_key import fetch_keys
 from b2ct.media.make import make_usb_from_image
@@ -148,7 +149,8 @@ def as_rehearsed(site: Site, guests: Iterable[Guest], ssh_key: str) -> Site:
     """Return the site with the hardware of its virtual servers, for their install key.
 
     That differs in the MAC addresses that site.yml lacks, and in serial numbers of disks. All
-    admins accept the lab's ssh key, too, and messages also go to a serial console.
+    admins accept the lab's ssh key, too, and messages also go to a serial console. The site's
+    script is left out: it may act on real servers.
     """
     nodes = dict(site.nodes)
     for guest in guests:
@@ -159,6 +161,8 @@ def as_rehearsed(site: Site, guests: Iterable[Guest], ssh_key: str) -> Site:
             disk = disk.model_copy(update=names)
         macs = guest_macs(site, guest.node)
         nodes[guest.name] = nodes[guest.name].model_copy(update={"disk": disk, "macs": macs})
+        kernel = {"kernel_arguments": guest_arguments(guest.node), "passthrough": ()}
+        nodes[guest.name] = nodes[guest.name].model_copy(update=kernel | {"serial_console": None})
     admins = tuple(
         admin.model_copy(update={"ssh_keys": (*admin.ssh_keys, ssh_key)})
         for admin in site.site.admins
@@ -167,8 +171,14 @@ def as_rehearsed(site: Site, guests: Iterable[Guest], ssh_key: str) -> Site:
     return site.with_sections(
         nodes=nodes,
         networks=site.networks | lab_networks(site),
+        hardware={
+            name: one.model_copy(update={"serial_console": None})
+            for name, one in site.hardware.items()
+        },
         site=site.site.model_copy(update={"admins": admins}),
-        install=site.install.model_copy(update={"serial_console": console, "menu_timeout": 1}),
+        install=site.install.model_copy(
+            update={"serial_console": console, "menu_timeout": 1, "script": None}
+        ),
     )
 
 

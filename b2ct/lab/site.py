@@ -21,6 +21,7 @@ from b2ct.load.document import parse
 from b2ct.load.site import parse_site, read_bytes
 from b2ct.load.text import decode
 from b2ct.model import SBD_AGENT, ResolvedNode, Site
+from b2ct.model.kernel import Kernel
 
 #: The fence agent for the lab's power switch.
 AGENT: Final = "fence_b2ctlab"
@@ -63,6 +64,8 @@ def lab_site(loaded: LoadedSite, guests: Collection[str], *, rehearsal: bool) ->
         for name, network in networks.items():
             data["networks"][name] = network.model_dump(mode="json", exclude_defaults=True)
         data["nodes"] = {name: node | changes[name] for name, node in data["nodes"].items()}
+        for hardware in data.get("hardware", {}).values():
+            hardware.pop("serial_console", None)
         site, left_out = _leave_out(loaded, data, site.nodes.keys() - guests if rehearsal else ())
         text = _dump(data)
     refuse_real_disks(site, guests)
@@ -73,10 +76,19 @@ def _hardware(site: Site, node: ResolvedNode, *, rehearsal: bool) -> dict[str, A
     """Return the keys in which a guest differs from its node."""
     # The install key of a rehearsal has written the network's files with these addresses.
     keys: dict[str, Any] = {"macs": guest_macs(site, node)} if rehearsal else {}
+    if node.kernel != Kernel():
+        # Only the guests of a rehearsal have a boot loader.
+        arguments = list(guest_arguments(node)) if rehearsal else []
+        keys |= {"kernel_arguments": arguments, "passthrough": [], "serial_console": None}
     if any(device.agent != AGENT for device in node.fence_from_outside):
         agents = (SBD_AGENT if device.agent == SBD_AGENT else AGENT for device in node.fence)
         keys["fence"] = [{"agent": agent} for agent in dict.fromkeys(agents)]
     return keys
+
+
+def guest_arguments(node: ResolvedNode) -> tuple[str, ...]:
+    """Return a node's own kernel arguments, without huge pages: they would fill a guest."""
+    return tuple(one for one in node.kernel.own_arguments if "hugepage" not in one)
 
 
 def _leave_out(

@@ -24,6 +24,19 @@ _MAP_TYPES = frozenset({"model_type", "dict_type", "model_attributes_type", "dat
 _NUMBER_TYPES = frozenset({"int_type", "int_parsing", "int_from_float", "int_parsing_size"})
 _TRUTH_TYPES = frozenset({"bool_type", "bool_parsing"})
 _MOST_KEYS = 24
+_OF_MACHINE = "hardware.<name>.{0} or nodes.<name>.{0}".format
+#: What people try who know kickstarts, other tools or the kernel, and the key for it.
+_INSTEAD = {
+    name: key
+    for names, key in (
+        ("kernel_arguments kernel_args kernel_params kernel_parameters append cmdline",
+         _OF_MACHINE("kernel_arguments")),
+        ("passthrough pci pci_devices pci_passthrough gpu gpus vfio", _OF_MACHINE("passthrough")),
+        ("post post_install postinstall post_script late_command",
+         "install.script; for steps after the installation, as site.playbooks"),
+    )
+    for name in names.split()
+}  # fmt: skip
 
 
 def data_path(location: Sequence[str | int], data: Any) -> YamlPath:  # noqa: ANN401 - raw YAML
@@ -127,6 +140,8 @@ def _unknown(path: YamlPath, root: type[BaseModel]) -> tuple[str, str]:
     known = [key for key in shape.fields(path[:-1], root) if key != "plugin"]
     if path[-3:-2] == ("bonds",) and name in BOND_OPTIONS:
         return f"key {name!r} does not belong here", f"write it as options: {{{name}: …}}"
+    if instead := _INSTEAD.get(name) if root is Site else None:
+        return f"unknown key {name!r}", f"write it as {instead}"
     near = misspelt(name, known)
     if near is not None:
         return f"unknown key {name!r}", f"did you mean {near!r}?"

@@ -13,6 +13,7 @@ from b2ct.check import Report, check
 from b2ct.errors import B2ctError, Note, Problem, ProblemsError
 from b2ct.load.document import Document
 from b2ct.load.explain import explain
+from b2ct.load.own_steps import own_step_faults
 from b2ct.load.repair import without_faults
 from b2ct.load.text import decode
 from b2ct.load.trust import with_authorities
@@ -73,7 +74,7 @@ def check_document(document: Document, file: Path) -> LoadedSite:
     notes: tuple[Note, ...] = ()
     site: Site | None = None
     try:
-        site = Site.model_validate(document.data)
+        site = Site.model_validate(document.data, context={"folder": file.parent})
         broken: frozenset[tuple[str | int, ...]] = frozenset()
     except ValidationError as error:
         problems += explain(error.errors(include_url=False), document)
@@ -87,7 +88,7 @@ def check_document(document: Document, file: Path) -> LoadedSite:
         notes = (*document.notes, *report.notes)
     if problems or site is None:
         raise ProblemsError(problems)
-    return LoadedSite(site, file, notes)
+    return LoadedSite(site, file, (*notes, *own_step_faults(site, document)))
 
 
 def site_file(path: Path) -> Path:

@@ -33,6 +33,7 @@ from b2ct.load.typed import refuse_newer
 from b2ct.load.vault_passwords import HOW_TO_GIVE, Vault, VaultOptions
 from b2ct.load.vault_text import FORMAT_KEY, exact_text, unreadable
 from b2ct.model import Site
+from b2ct.model.own_steps import NO_SECRETS, read_script
 from b2ct.model.releases import Family
 from b2ct.suggest import did_you_mean, distance, nearest
 
@@ -41,6 +42,8 @@ VAULT_FILE: Final = "vault.yml"
 _HEADER: Final = b"$ANSIBLE_VAULT;"
 #: How the messages of the parser begin that quote a value.
 _QUOTING: Final = ("the tag ", "a space is missing")
+#: A shorter value of the vault may be in a script by chance.
+_TELLING: Final = 6
 
 
 @dataclass(frozen=True)
@@ -325,7 +328,7 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
             ]
         )
     reader = _Reader(document)
-    reader.problems += document.problems
+    reader.problems += [*document.problems, *_in_script(data, site)]
     root = reader.password(data[ROOT], ROOT) if ROOT in data else None
     bootloader = reader.password(data[BOOTLOADER], BOOTLOADER) if BOOTLOADER in data else None
     admins = _admin_passwords(data.get(ADMINS, {}), site, reader)
@@ -342,6 +345,22 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
     if notes is not None:
         notes += reader.notes
     return Secrets(site.site.name, root, admins, bootloader)
+
+
+def _in_script(data: dict[str, Any], site: Site) -> Iterator[Problem]:
+    """Yield the secrets that the site's script would bring onto a medium."""
+    try:
+        script = read_script(Path(site.install.script)) if site.install.script else b""
+    except B2ctError:
+        return  # whoever needs the script reports it
+    for name, value in data.items():
+        # Of a login, the password alone is enough.
+        for text in {part for one in _texts(value) for part in (one, one.partition(":")[2])}:
+            secret = text.strip().encode()
+            if len(secret) >= _TELLING and (place := script.find(secret)) >= 0:
+                line = script.count(b"\n", 0, place) + 1
+                message = f"this line has a value of {name}"
+                yield Problem(str(site.install.script), line, message, NO_SECRETS)
 
 
 def _admin_passwords(section: Any, site: Site, reader: _Reader) -> dict[str, SecretStr]:  # noqa: ANN401

@@ -9,6 +9,7 @@ from b2ct.errors import B2ctError
 from b2ct.media.manifest import Manifest
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, Release, ReleaseId, ResolvedNode, Site
+from b2ct.model.kernel import console_arguments
 from b2ct.render import Hashes, Rendered, choose_nodes, render_all, render_site
 from iso_builder.plan import BootEntry, MediaPlan
 
@@ -183,8 +184,15 @@ def media_plan(
         entries=menu(selection, None if archives else next(iter(files)), tuple(archives)),
         files={**archives, **files, MANIFEST_PATH: manifest.text().encode()},
         timeout_s=install.menu_timeout,
-        serial=install.serial_console,
+        serial=_menu_console(selection),
     )
+
+
+def _menu_console(selection: Selection) -> str | None:
+    """Return the serial console of a medium: that of all its nodes, else that of the site."""
+    of_site = selection.site.install.serial_console
+    consoles = {node.kernel.serial(of_site) for node in selection.nodes}
+    return consoles.pop() if len(consoles) == 1 else of_site
 
 
 def menu(
@@ -196,12 +204,18 @@ def menu(
     def entry(ident: str, text: str, arguments: str = "") -> BootEntry:
         return BootEntry(ident, text, kickstart, arguments, initrds)
 
+    def choosing(node: ResolvedNode) -> str:
+        serial = node.kernel.serial(selection.site.install.serial_console)
+        consoles = () if serial == common else console_arguments(serial) or ("console=tty0",)
+        return " ".join((f"b2ct.node={node.name}", *consoles))
+
+    common = _menu_console(selection)
     if not selection.whole_site:
         node = selection.nodes[0]
         return (entry(node.name, f"Install {node.name} ({node.kind}, {title})"),)
     entries = [entry("b2ct-auto", f"Install this server, recognised by MAC or serial ({title})")]
     entries += [
-        entry(f"b2ct-{node.name}", f"Install {node.name} ({node.kind})", f"b2ct.node={node.name}")
+        entry(f"b2ct-{node.name}", f"Install {node.name} ({node.kind})", choosing(node))
         for node in selection.nodes
     ]
     if selection.site.install.ask:

@@ -7,6 +7,7 @@ from typing import Annotated
 from pydantic import Field
 
 from b2ct.model.addresses import AnyAddress
+from b2ct.model.own_steps import Playbooks
 from b2ct.model.proxy import AnyProxy, Authorities
 from b2ct.model.public_keys import SshKey
 from b2ct.model.types import (
@@ -18,6 +19,7 @@ from b2ct.model.types import (
     Model,
     UserName,
     matching,
+    section,
 )
 
 
@@ -70,6 +72,7 @@ class General(Model):
             "a locale such as en_US.UTF-8 or it_IT.UTF-8",
         ),
     ] = Field("en_US.UTF-8", description="System locale")
+    playbooks: Playbooks = section(Playbooks, "Playbooks of the site's own")
     admins: tuple[Admin, ...] = Field(min_length=1, description="Who administers the site")
     dns: Dns = Field(description="Name servers and search domains")
     time_servers: tuple[HostOrAddress, ...] = Field(

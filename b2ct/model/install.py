@@ -8,7 +8,9 @@ from typing import Annotated, Any, Final
 from pydantic import BeforeValidator, Field
 
 from b2ct.model.cloud import CloudObjects
+from b2ct.model.kernel import SerialConsole
 from b2ct.model.lines import Line, line_of
+from b2ct.model.own_steps import OwnFile
 from b2ct.model.releases import Family, Release, ReleaseId
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
@@ -137,16 +139,12 @@ class Install(Model):
     menu_timeout: Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN] = Field(
         10, description="Seconds until the boot menu starts its first entry"
     )
-    serial_console: (
-        Annotated[
-            str,
-            matching(
-                r"^ttyS[0-9](?:,[0-9]{4,6}(?:[noe][78]r?)?)?$",
-                "a serial console such as ttyS0 or ttyS1,115200n8",
-            ),
-        ]
-        | None
-    ) = Field(None, description="Serial console besides the first one, such as ttyS0,115200n8")
+    serial_console: SerialConsole | None = Field(
+        None, description="Serial console of every node that names no other, such as ttyS0,115200n8"
+    )
+    script: OwnFile | None = Field(
+        None, description="File of a script that runs in each new system when it is installed"
+    )
 
     def address(self, release: Release) -> str:
         """Return the base address of a release: its mirror's, else its vendor's."""

@@ -43,6 +43,7 @@ class Line:
     services: tuple[WebService, ...]
     listen_settings: tuple[str, ...]
     ruby_sunstone: bool
+    host_pci_filter: bool
     ds_mads: Mapping[str, str]
     tm_mads: Mapping[str, str]
     default_tm_mad: str

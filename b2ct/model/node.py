@@ -10,6 +10,7 @@ from pydantic import BeforeValidator, Field
 from b2ct.model.addresses import Address4OrDhcp, Address6OrAuto, AnyAddress, bare_address
 from b2ct.model.bonding import BondMode
 from b2ct.model.fencing import FenceDevice
+from b2ct.model.kernel import KernelKeys
 from b2ct.model.releases import ReleaseId
 from b2ct.model.storage import Disk, DiskName, Volume, VolumeGroup, volume_groups
 from b2ct.model.types import DeviceName, Mac, Model, Role, SectionName, VolumeName, matching
@@ -94,7 +95,7 @@ def _disk_left_out(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
     return _left_out(value)
 
 
-class _Machine(Model):
+class _Machine(KernelKeys):
     """What ``hardware`` and ``nodes`` have in common."""
 
     nics: tuple[DeviceName, ...] = Field((), description="Network cards without known MAC address")

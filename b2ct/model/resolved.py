@@ -11,6 +11,7 @@ from typing import Literal
 from b2ct.model.cloud import BRIDGING, VLAN
 from b2ct.model.cluster import SBD_AGENT
 from b2ct.model.fencing import ResolvedDevice, resolved_devices
+from b2ct.model.kernel import Kernel
 from b2ct.model.network import Network, Purpose, Route
 from b2ct.model.node import Addresses, Attachment, Bond, Hardware, Node
 from b2ct.model.releases import Family, Release
@@ -105,6 +106,7 @@ class ResolvedNode:
     volumes: Mapping[str, Volume]
     fence: tuple[ResolvedDevice, ...] = ()
     trunks: Mapping[str, int] = field(default_factory=dict)
+    kernel: Kernel = field(default_factory=Kernel)
     disks: Mapping[str, Disk] = field(default_factory=dict)
 
     def cards_of(self, device: str) -> tuple[str, ...]:
@@ -276,6 +278,9 @@ def resolve(site: Site, name: str, node: Node) -> ResolvedNode:
         disks=hardware.disks,
         volumes=hardware.volumes,
         fence=resolved_devices(name, hardware.fence),
+        kernel=Kernel.of(
+            site.hardware.get(node.hardware or ""), node, hypervisor=Role.HYPERVISOR in node.roles
+        ),
         trunks=_trunks(site, hardware) if Role.HYPERVISOR in node.roles else {},
     )
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import base64
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Network
+from pathlib import Path
 
 from b2ct import __version__
 from b2ct.errors import B2ctError
@@ -23,6 +25,7 @@ from b2ct.model import (
 )
 from b2ct.model.interfaces import name_servers
 from b2ct.model.network import Route
+from b2ct.model.own_steps import read_script
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.resolved import network_routes
 from b2ct.render.parts import (
@@ -166,6 +169,8 @@ class InstallView:
     questions: tuple[str, ...]
     ask_timeout: int
     admins: tuple[Account, ...]
+    #: The lines of the site's script in base64: as text, one could end a section of a kickstart.
+    script: tuple[str, ...]
 
 
 def install_view(
@@ -205,11 +210,17 @@ def install_view(
         shared_disks=site.shared_disks,
         questions=tuple(ask.value for ask in sorted(site.install.ask, key=order.index)),
         ask_timeout=site.install.ask_timeout,
+        script=_script(site),
         admins=tuple(
             Account(admin.name, admin.full_name, hashes.hashed(admin.name), admin.ssh_keys)
             for admin in general.admins
         ),
     )
+
+
+def _script(site: Site) -> tuple[str, ...]:
+    script = read_script(Path(site.install.script)) if site.install.script else b""
+    return tuple(base64.encodebytes(script).decode().split())
 
 
 def _node_view(node: ResolvedNode, installation: Installation) -> NodeView:

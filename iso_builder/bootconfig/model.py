@@ -113,7 +113,11 @@ class BootChange:
         if entry.kickstart:
             source = f"hd:LABEL={self.plan.label}:{entry.kickstart}"
             text = commandline.append(text, f"{self.kickstart_argument}={source}")
-        text = self._with_console(text)
+        if commandline.has_argument(entry.arguments, "console"):
+            # The kernel uses only the first serial console that it is given.
+            text = commandline.remove_arguments(text, "console")
+        else:
+            text = self._with_console(text)
         text = commandline.append(text, entry.arguments.strip())
         if len(text) > _LONGEST_COMMAND_LINE:
             raise MediaError(

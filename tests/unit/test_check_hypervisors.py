@@ -73,10 +73,3 @@ def test_backups_on_debian_get_a_note_about_apparmor(tmp_path: Path) -> None:
     (note,) = about("AppArmor", tmp_path, text.replace("almalinux-9", "debian-12"))
     assert "can fail on node1" in note
     assert "opennebula_node_apparmor: false" in note
-
-
-def test_pci_devices_get_a_note(tmp_path: Path) -> None:
-    text = BASE + "opennebula: {templates: {gpu: {attributes: {CPU: 1, MEMORY: 512%s}}}}\n"
-    assert about("IOMMU", tmp_path, text % "") == []
-    (note,) = about("IOMMU", tmp_path, text % ", PCI: [{VENDOR: 10de}]")
-    assert "opennebula.templates.gpu.attributes.PCI" in note

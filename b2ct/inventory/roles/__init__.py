@@ -24,6 +24,7 @@ from b2ct.inventory.roles import (
     cache,
     cluster,
     fence,
+    hardware,
     lvs,
     mariadb,
     monitoring,
@@ -77,6 +78,7 @@ def _section(role: str) -> Part:
 PARTS: Final = (
     Part(precheck.host_variables),
     Part(base.host_variables, site_variables=base.site_variables),
+    Part(hardware.host_variables),
     Part(network.host_variables, site_variables=network.site_variables),
     Part(cluster.host_variables, cluster.ports),
     Part(storage_clients.host_variables),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from b2ct.inventory.roles.hardware import host_filter
 from b2ct.inventory.shared import shared_list
 from b2ct.inventory.virtual_networks import group_rules, network_variable
 from b2ct.model import ResolvedNode, Role, Site
@@ -144,10 +145,14 @@ def _user(name: str, user: CloudAccount) -> dict[str, Any]:
 
 def _hosts(site: Site) -> list[dict[str, Any]]:
     settings = site.opennebula.hosts
-    return [
+    hosts = [
         _plain(name, settings.get(name, CloudHost.model_validate({})))
         for name in site.with_role(Role.HYPERVISOR)
     ]
+    for host in hosts:
+        if pci := host_filter(site, host["name"]):
+            host["attributes"] = host.get("attributes", {}) | pci
+    return hosts
 
 
 def _image(name: str, image: CloudImage) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from b2ct.model import Release, Site
+from b2ct.model.kernel import console_arguments
 from b2ct.model.sources import security_mirror
 from b2ct.render.debian.facts import (
     COMPONENTS,
@@ -73,8 +74,7 @@ def _packages(site: Site, mirror: str, release: Release) -> tuple[_Answer, ...]:
 
 def consoles(site: Site) -> str:
     """Return the kernel arguments that name the consoles of an installed system."""
-    serial = site.install.serial_console
-    return f"console=tty0 console={serial}" if serial else ""
+    return " ".join(console_arguments(site.install.serial_console))
 
 
 def _end(site: Site) -> tuple[_Answer, ...]:

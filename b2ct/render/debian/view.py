@@ -8,6 +8,7 @@ from functools import partial
 from b2ct.model import Release, ResolvedNode, Site
 from b2ct.model.interfaces import interfaces
 from b2ct.model.sources import Source, media_sources
+from b2ct.render import kernel
 from b2ct.render.debian import network
 from b2ct.render.debian.answers import answers, consoles
 from b2ct.render.debian.facts import SERVICES, SSHD, keyboard, packages
@@ -116,6 +117,7 @@ def _installation(site: Site, machine: ResolvedNode | UnknownMachine) -> Install
             *files,
             network.hosts(site, machine.name, addresses),
             installed_json(site, machine),
+            *kernel.drop_in(machine),
         ),
     )
 

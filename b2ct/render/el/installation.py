@@ -5,6 +5,7 @@ from __future__ import annotations
 from b2ct.model import Release, ResolvedNode, Role, Site
 from b2ct.model.interfaces import interfaces
 from b2ct.model.sources import distribution_packages, media_sources, own_packages
+from b2ct.render import kernel
 from b2ct.render.el import network_files, network_install, unknown_network
 from b2ct.render.el.facts import GROUPS, Facts
 from b2ct.render.el.storage import BootLoader, kept_mounts, needed_mib, raw_volumes, storage_lines
@@ -36,8 +37,8 @@ def installation(
     for name, lines in (("volumes", raw), ("fstab", kept_mounts(groups))):
         if lines:
             files = (*files, TargetFile(f"/etc/b2ct/{name}", "0644", lines))
-    serial = site.install.serial_console
-    append = f"console=tty0 console={serial}" if serial else ""
+    files = (*files, *kernel.record(site, machine))
+    append = " ".join(kernel.command_line(site, machine))
     boot_loader = BootLoader(append, hashes.bootloader_hash())
     return Installation(
         need_mib=needed_mib(facts, groups[0].volumes),

@@ -108,6 +108,18 @@ def test_hosts_are_on(cloud: Cloud) -> None:
     assert not wrong, "; ".join(wrong)
 
 
+def test_hosts_offer_their_pci_devices(cloud: Cloud, job: Job) -> None:
+    """OpenNebula knows the PCI devices that hypervisors pass through"""
+    wrong = []
+    for one, there in cloud.wanted("hosts"):
+        node = job.site.resolved.get(one["name"])
+        listed = there.findall("HOST_SHARE/PCI_DEVICES/PCI")
+        models = {f"{pci.findtext('VENDOR')}:{pci.findtext('DEVICE')}" for pci in listed}
+        own = node.kernel.passthrough if node else ()
+        wrong += [f"{one['name']} does not offer {model}" for model in own if model not in models]
+    assert not wrong, f"{'; '.join(wrong)}; hosts report every ten minutes, or: onehost forceupdate"
+
+
 def test_hosts_are_in_their_clusters(cloud: Cloud) -> None:
     """The site's clusters are there, and each host is in its own"""
     cloud.wanted("clusters")

@@ -50,3 +50,11 @@ def test_nothing_went_read_only(host: Host) -> None:
         # For root, this fails only on a read-only file system.
         writable = host.run("test -w %s", folder).rc == 0
         assert writable, f"{folder} is mounted read-only: look for faults of its disk"
+
+
+def test_the_script_of_the_site_has_ended(host: Host) -> None:
+    """No script of the site has failed during the installation"""
+    assert host.run("test -e /etc/b2ct/script-unfinished").rc != 0, (
+        "install.script has failed or was cut short; see /var/log/b2ct/script.log. Install again,"
+        " or do its work and remove /etc/b2ct/script-unfinished"
+    )

@@ -204,6 +204,7 @@ disk() {
 base() {
     umask 022
     T=$R/target
+    place_kernel_arguments
     for authority in "$R"/etc/ssl/certs/*.crt; do
         [ -f "$authority" ] || continue
         mkdir -p "$T/usr/local/share/ca-certificates"
@@ -212,6 +213,28 @@ base() {
     done
     [ ! -d "$T/usr/local/share/ca-certificates" ] || chroot "$T" update-ca-certificates ||
         fail 'update-ca-certificates failed in the new system'
+}
+
+# The node's own kernel arguments must be in the new system before GRUB's menu is written.
+place_kernel_arguments() {
+    [ -d "$W/root/etc/default/grub.d" ] || return 0
+    { mkdir -p "$T/etc/default/grub.d" && cp "$W"/root/etc/default/grub.d/* "$T/etc/default/grub.d/"; } ||
+        fail 'the kernel arguments could not be written'
+}
+
+# Run the site's script in the new system. Debian's installer has not mounted all that programs expect there.
+run_own_script() {
+    announce 'the script of the site runs'
+    mounted=''
+    for folder in dev proc sys; do
+        grep -q " $T/$folder " "$R/proc/mounts" && continue
+        mount -o bind "$R/$folder" "$T/$folder" || fail "$folder could not be mounted in the new system"
+        mounted="$mounted $folder"
+    done
+    own_script
+    own_status=$?
+    for folder in $mounted; do umount "$T/$folder"; done
+    [ "$own_status" -eq 0 ] || fail 'the script of the site (install.script) has failed'
 }
 
 late() {
@@ -238,6 +261,7 @@ late() {
         fail 'the volume group could not be tagged'
     fetch_keys
     setup_target || fail 'the new system could not be set up'
+    [ "${OWN_SCRIPT-}" != yes ] || run_own_script
     announce "$host_name is installed; the logs are cleaned next"
 }
 

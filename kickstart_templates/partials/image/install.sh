@@ -316,6 +316,7 @@ image() {
     finish_at_first_start
     progress 72 'installing the boot loader'
     [ "$multipath" = no ] || install_multipath
+    place_kernel_arguments
     install_loader
     progress 92 'creating accounts'
     remember kickstart_sha256 kickstart_short known kind host_name chosen_disk

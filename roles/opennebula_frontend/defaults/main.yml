@@ -10,6 +10,7 @@ opennebula_frontend_failover_address: ""
 opennebula_frontend_failover_hosts: []
 opennebula_frontend_fenced_hosts: []
 opennebula_frontend_workers: false
+opennebula_frontend_pci_devices: []
 opennebula_frontend_names: []
 opennebula_frontend_url: ""
 opennebula_frontend_address: ""

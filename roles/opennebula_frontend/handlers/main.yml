@@ -47,6 +47,24 @@
     state: reloaded
   when: not ansible_check_mode and 'opennebula-ssh-agent' in __opennebula_frontend_running
 
+- name: Copy the probes to the hypervisors
+  ansible.builtin.command:
+    argv: [runuser, -u, oneadmin, --, onehost, sync, --force]
+    chdir: /var/lib/one
+  register: __opennebula_frontend_synced
+  changed_when: true  # --force copies them in any case
+  failed_when: false  # one silent hypervisor must not end the stage; the next handler reports it
+  when: opennebula_frontend_active and not ansible_check_mode
+
+- name: Report hypervisors that lack the new probes
+  ansible.builtin.debug:
+    msg: >-
+      {{ inventory_hostname }}: not all hypervisors have the filter for PCI devices; as oneadmin, repeat onehost sync --force
+      ({{ (__opennebula_frontend_synced.stderr or __opennebula_frontend_synced.stdout).split() | join(' ') | truncate(200) }})
+  listen: Copy the probes to the hypervisors
+  when: __opennebula_frontend_synced.rc | default(0) != 0
+  tags: [unfinished]
+
 - name: Check nginx's configuration
   ansible.builtin.command:
     argv: [nginx, -t, -q]

@@ -41,6 +41,10 @@ argument_specs:
           Hosts that the hook C(b2ct/host_failure) may fence when they fail, through C(b2ct-fence) (role C(fence)). It then reschedules their
           virtual machines with the attribute C(B2CT_RELAUNCH = "YES"). oneadmin cannot fence any other machine. When empty, the hook
           is not installed.
+      opennebula_frontend_pci_devices:
+        type: list
+        elements: str
+        description: Models of PCI devices that hypervisors report, as C(vendor:device). When empty, a filter of your own stays.
       opennebula_frontend_workers:
         type: bool
         description: >-

@@ -58,6 +58,9 @@
     - opennebula_frontend_fenced_hosts | length > 0 or opennebula_frontend_workers
     - __opennebula_frontend_installed.stat.exists
 
+- name: Set the filter for PCI devices
+  ansible.builtin.import_tasks: pci.yml
+
 - name: Withdraw former rights to fence
   ansible.builtin.import_tasks: former_fencing.yml
 

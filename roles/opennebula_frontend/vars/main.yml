@@ -51,3 +51,7 @@ __opennebula_frontend_dummy_of_line:
   "6.10":
     DATASTORE_MAD:
       ARGUMENTS: "-t 15 -d dummy,fs,lvm,ceph,dev,iscsi_libvirt,vcenter,restic,rsync -s dummy,shared,ssh,ceph,fs_lvm,fs_lvm_ssh,qcow2,vcenter"
+# The filter in pci.conf: any, also as a list of several lines, and the one that this role has written.
+__opennebula_frontend_pci:
+  any: '^:filter:.*(?:\n(?:[ \t]*(?:#.*)?\n)*[ \t]*- .*)*'
+  own: "^:filter: .* # b2ct: passthrough$"

@@ -140,6 +140,20 @@ def test_a_playbook_that_its_loss_ends_runs_again_for_the_others(
     assert (end["good"], [one["host"] for one in end["unfinished"]]) == (True, ["node2"])
 
 
+def test_the_site_s_playbooks_go_on_without_it(b2ct: Run, site: Path, scratch: Path) -> None:
+    text = (BASE + NODE2).replace("site:\n", "site:\n  playbooks: {after: [own.yml]}\n")
+    (site / "site.yml").write_text(text)
+    task = f"{{file: {{path: '{scratch}/{{{{ inventory_hostname }}}}.own', state: touch}}}}"
+    plays = (
+        f"- {{hosts: {one}, gather_facts: false, tasks: [{task}]}}\n"
+        for one in ("node2", "all", "localhost")
+    )
+    (site / "own.yml").write_text("".join(plays))
+    done = b2ct("deploy", "--stage", "after")
+    assert done.exit_code == 1 and "Not finished: node2." in done.stderr, done.output
+    assert {file.stem for file in scratch.glob("*.own")} == {"control1", "node1", "localhost"}
+
+
 def test_a_node_is_not_blamed_for_the_one_that_it_asks(b2ct: Run, stages: Path) -> None:
     task = "{ansible.builtin.ping: {}, delegate_to: node2}"
     (stages / "base.yml").write_text(f"- {{hosts: node1, gather_facts: false, tasks: [{task}]}}\n")

@@ -101,6 +101,16 @@ def test_a_known_server_is_installed(machine, installer):
     assert "ip addr" not in calls, "it needs no network"
 
 
+def test_the_node_s_kernel_arguments_are_there_when_grub_s_menu_is_written(machine, installer):
+    own = Installer(machine, made(hardware__hypervisor__kernel_arguments=["a=1"]), "bash")
+    machine.write("tmp/b2ct/script", own.script)
+    machine.disk("nvme0n1", 894)
+    copy = f'cp "$1/etc/default/grub.d/zz-b2ct.cfg" {machine.root}/seen'
+    machine.program("chroot", f"case $* in *update-grub*) {copy} ;; *) cat >/dev/null ;; esac")
+    own.act("image")
+    assert '"a=1"' in (machine.root / "seen").read_text()
+
+
 def test_an_interrupted_installation_begins_again(machine, installer):
     """Its disk is not blank, and erase: allows nothing; but nothing of value can be on it."""
     machine.disk("nvme0n1", 894, content=b"half of a system")

@@ -1,0 +1,63 @@
+"""Check the files of a site's own steps: its script and its playbooks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import astuple
+from pathlib import Path
+from typing import Final
+
+import yaml
+
+from b2ct.errors import B2ctError, Fault, Problem, ProblemsError
+from b2ct.load.document import Document
+from b2ct.load.text import decode, syntax_problems
+from b2ct.model import Site
+from b2ct.model.own_steps import read_own_file, read_script
+from b2ct.yaml_path import YamlPath, dotted
+
+_LARGEST: Final = 8 << 20
+_OF_A_PLAY: Final = frozenset({"hosts", "import_playbook", "ansible.builtin.import_playbook"})
+
+
+def own_step_faults(site: Site, document: Document) -> Iterator[Fault]:
+    """Yield what is wrong with the files. Commands that do not need them work all the same."""
+    files: dict[YamlPath, Path] = {
+        ("site", "playbooks", stage, number): file
+        for stage, playbooks in site.site.playbooks.stages.items()
+        for number, file in enumerate(playbooks)
+    }
+    if site.install.script:
+        files["install", "script"] = Path(site.install.script)
+    for path, file in files.items():
+        try:
+            (read_script if path[0] == "install" else check_playbook)(file)
+        except ProblemsError as error:
+            yield from (Fault(*astuple(problem)) for problem in error.problems)
+        except B2ctError as error:
+            message = f"{dotted(path)}: {error.message}"
+            yield Fault(document.file, document.line(path), message, error.hint)
+
+
+def check_playbook(file: Path) -> None:
+    """Raise an error unless a file is a list of plays. Ansible judges what is in them."""
+    if problems := list(_problems(decode(read_own_file(file, _LARGEST), str(file)), file)):
+        raise ProblemsError(problems)
+
+
+def _problems(text: str, file: Path) -> Iterator[Problem]:
+    if text.startswith("$ANSIBLE_VAULT;"):
+        return
+    try:
+        plays = yaml.compose(text, yaml.SafeLoader)
+    except yaml.YAMLError as error:
+        yield from syntax_problems(error, text, str(file))
+        return
+    hint = "begin with '- hosts: all', and list the tasks below its key 'tasks'"
+    if not isinstance(plays, yaml.SequenceNode) or not plays.value:
+        yield Problem(str(file), 1, "this is not a list of plays", hint)
+        return
+    for play in plays.value:
+        keys = [str(key.value) for key, _ in play.value] if play.id == "mapping" else []
+        if _OF_A_PLAY.isdisjoint(keys) and "<<" not in keys:
+            yield Problem(str(file), play.start_mark.line + 1, "this play has no hosts", hint)

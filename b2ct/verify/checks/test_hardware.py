@@ -1,0 +1,54 @@
+"""Checks of the role ``hardware``: kernel arguments, and PCI devices for virtual machines."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.model.kernel import argument_name
+
+GROUPS = ("all",)
+UNITS = ("b2ct-passthrough",)
+
+Variables = Mapping[str, Any]
+_PROGRAM = "/usr/libexec/b2ct/b2ct-passthrough"
+_FILES = "/etc/default/grub.d/zz-b2ct.cfg /etc/b2ct/kernel-arguments"
+
+
+def test_kernel_arguments(host: Host, variables: Variables) -> None:
+    """The kernel runs with the arguments of site.yml"""
+    wanted = list(variables["hardware_kernel_arguments"])
+    script = f"cat /proc/cmdline; echo $(cat /run/b2ct-withdrawn-arguments); cat {_FILES}"
+    line, gone, *stored = host.run(script).stdout.split("\n")
+    running, kept = line.split(), "\n".join([*stored, ""])
+    words = " ".join(wanted)
+    is_kept = f'="{words}"\n' in kept or f"set: {words}\n" in kept if wanted else not kept.strip()
+    assert is_kept, "the boot loader has other arguments than site.yml; run b2ct deploy"
+    same = [word for word in running if argument_name(word) in map(argument_name, wanted)]
+    consoles = [[word for word in one if word.startswith("console=")] for one in (same, wanted)]
+    assert same[-len(wanted) :] == wanted and consoles[0] == consoles[1], (
+        f"a restart is due: the kernel is to run with {words}, and has {' '.join(same) or 'none'}"
+    )
+    still = " ".join(word for word in gone.split() if word in running)
+    assert not still, f"a restart is due: the kernel still runs with {still}"
+
+
+def test_pci_devices(host: Host, variables: Variables) -> None:
+    """vfio-pci has the devices for virtual machines, and the node needs none of them"""
+    models = variables["hardware_passthrough"]
+    if not models:
+        pytest.skip("the node passes no device through")
+    enabled = host.run("systemctl is-enabled b2ct-passthrough").rc == 0
+    assert enabled, "the unit b2ct-passthrough is not enabled; run b2ct deploy"
+    cards = [f"--card={card}" for card in variables["hardware_needed_cards"]]
+    found = json.loads(host.check_output(shlex.join([_PROGRAM, *cards, *models])))
+    unbound = [f"vfio-pci does not have {address}" for address in found["unbound"]]
+    faults = [*found["refused"], *found["missing"], *unbound]
+    assert not faults, "; ".join(faults)
+    closed = host.run("find /dev/vfio -name '[0-9]*' ! '(' -group kvm -perm -060 ')'").stdout
+    assert not closed, f"the group kvm cannot open {', '.join(closed.split())}"

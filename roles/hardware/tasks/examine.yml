@@ -1,0 +1,13 @@
+---
+- name: Examine the PCI devices
+  ansible.builtin.command:
+    argv: "{{ [ansible_facts['python']['executable'], '-'] + __hardware_options }}"
+    stdin: "{{ lookup('ansible.builtin.file', 'b2ct-passthrough') }}"
+  register: __hardware_examined
+  changed_when: false
+  check_mode: false
+
+- name: Stop before a virtual machine can take what the node needs
+  ansible.builtin.fail:
+    msg: "{{ __hardware_devices.refused | join('\n') }}\nChange passthrough in site.yml; see docs/how-to/pass-a-card-through.md"
+  when: __hardware_devices.refused | length > 0

@@ -1,0 +1,18 @@
+---
+- name: Check whether PCI devices were passed through
+  ansible.builtin.stat:
+    path: "{{ __hardware_program }}"
+  register: __hardware_former
+
+# A virtual machine may have a device: they stay with vfio-pci until the next start. The program goes last, as the sign of the others.
+- name: Stop taking PCI devices at each start
+  ansible.builtin.file:
+    path: "{{ item }}"
+    state: absent
+  loop:
+    - /etc/systemd/system/multi-user.target.wants/b2ct-passthrough.service
+    - "{{ __hardware_unit }}"
+    - "{{ __hardware_rules }}"
+    - "{{ __hardware_program }}"
+  when: __hardware_former.stat.exists
+  notify: Forget the unit for PCI devices

@@ -1,0 +1,3 @@
+---
+__hardware_loader_packages: [grubby]
+__hardware_drop_in: ""
