@@ -6,8 +6,11 @@ import json
 import subprocess
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+
+from b2ct.verify.checks import test_hardware
 
 PROGRAM = Path(__file__).parents[2] / "roles/hardware/files/b2ct-passthrough"
 GPU, CARD = "10de:20b5", "15b3:101b"
@@ -133,3 +136,19 @@ def test_a_missing_iommu_and_a_missing_card_are_named(server: Server) -> None:
     server.device("41:00.0", GPU, "030200", None)
     iommu, card = server.run("--bind", GPU, CARD)[1]["missing"]
     assert "VT-d or AMD-Vi" in iommu and f"no PCI device {CARD}" in card and not server.taken
+
+
+def test_verify_names_a_card_that_its_driver_still_has(server: Server) -> None:
+    def verify() -> None:
+        host = SimpleNamespace(
+            run=lambda command: SimpleNamespace(rc=0, stdout=""),
+            check_output=lambda command: json.dumps(server.run(*command.split()[1:])[1]),
+        )
+        given = {"hardware_passthrough": [GPU], "hardware_needed_cards": ["eno1"]}
+        test_hardware.test_pci_devices(host, given)
+
+    server.device("41:00.0", GPU, "030200", 1, "vfio-pci")
+    verify()
+    server.device("81:00.0", GPU, "030200", 2, "nouveau")
+    with pytest.raises(AssertionError, match=r"vfio-pci does not have 0000:81:00\.0"):
+        verify()
