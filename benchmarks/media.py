@@ -44,6 +44,19 @@ from iso_builder.build import build_iso
 build_iso(base, out / "install.iso", plan, media_check=MEDIA_CHECK)
 """
 )
+#: The base stands for the system image; it is not read as an ISO.
+_DEBIAN_ISO = (
+    _PLAN
+    + """
+from iso_builder.hybrid import build_iso_from_files
+small = Path(sys.executable).resolve()
+build_iso_from_files(
+    {"/vmlinuz": small, "/initrd.img": small, "/system.squashfs": base},
+    {"/EFI/BOOT/BOOTX64.EFI": small}, out / "debian.iso", plan,
+    kernel="/vmlinuz", initrd="/initrd.img", grub_config="/EFI/debian/grub.cfg",
+)
+"""
+)
 #: The commands with which mkksiso adds files to an ISO and implants the MD5 sum.
 _REMASTER = r"""
 set -eu
@@ -106,6 +119,7 @@ def cases(base: Path) -> list[Case]:
             ("sh", "-c", _REMASTER + _IMPLANT, "sh", str(base)),
             ("cp", "MD5 pass"),
         ),
+        Case("ISO with Debian's system image", python(_DEBIAN_ISO, root, base), ("cp",), 1.6),
         Case("USB image", python(_USB, root, base), ("cp",), 3.0),
         Case(
             "USB image by extraction and mcopy",

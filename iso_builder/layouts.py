@@ -184,7 +184,7 @@ def _refuse(image: Image, volume: Volume, reason: str) -> MediaError:
     if what == "Debian's installer":
         return MediaError(
             f"{image.path} is {what}, which is not remastered",
-            "Debian keys are built from the packaged netboot installer",
+            "keys and ISOs for Debian need no ISO of Debian: leave out --base",
         )
     system = f"{what}: " if what else ""
     return MediaError(

@@ -1,4 +1,4 @@
-"""Make a FAT key bootable for BIOS, with the syslinux of this machine."""
+"""Make a FAT key or an ISO bootable for BIOS, with the syslinux of this machine."""
 
 from __future__ import annotations
 
@@ -21,6 +21,13 @@ CONFIG = f"{FOLDER}/syslinux.cfg"
 #: Folders of the package's files: Debian and Ubuntu, then Enterprise Linux, Fedora and SUSE.
 _PLACES = (
     (Path("/usr/lib/syslinux/mbr"), Path("/usr/lib/syslinux/modules/bios")),
+    (Path("/usr/share/syslinux"), Path("/usr/share/syslinux")),
+)
+CD_FOLDER = "/isolinux"
+CD_LOADER = f"{CD_FOLDER}/isolinux.bin"
+#: The same for the loader of CDs, which Debian has in a package of its own.
+_CD_PLACES = (
+    (Path("/usr/lib/ISOLINUX"), Path("/usr/lib/syslinux/modules/bios")),
     (Path("/usr/share/syslinux"), Path("/usr/share/syslinux")),
 )
 #: The text menu, the module that starts the local disk, and what these two are linked with.
@@ -52,7 +59,28 @@ def find_files() -> SyslinuxFiles:
     )
 
 
-def menu_text(plan: MediaPlan, entries: Sequence[MenuEntry]) -> str:
+def cd_files(plan: MediaPlan, entries: Sequence[MenuEntry]) -> tuple[Path, dict[str, bytes]]:
+    """Return the boot code for the MBR of a hybrid ISO, and isolinux with its menu by path."""
+    for loader, modules in _CD_PLACES:
+        mbr = loader / "isohdpfx.bin"
+        files = [loader / "isolinux.bin", *(modules / name for name in ("ldlinux.c32", *_MODULES))]
+        if all(file.exists() for file in (mbr, *files)):
+            found = {f"{CD_FOLDER}/{file.name}": file.read_bytes() for file in files}
+            # An ISO is a CD or the first disk: let the BIOS go on to its next device.
+            menu = menu_text(plan, entries, local=("localboot -1",))
+            return mbr, found | {f"{CD_FOLDER}/isolinux.cfg": menu.encode("ascii")}
+    raise MediaError(
+        "the files of isolinux (isolinux.bin and modules) are not installed",
+        "install the packages isolinux and syslinux-common (Debian), syslinux-nonlinux"
+        " (Enterprise Linux)",
+    )
+
+
+def menu_text(
+    plan: MediaPlan,
+    entries: Sequence[MenuEntry],
+    local: Sequence[str] = ("com32 chain.c32", "append hd1 swap"),
+) -> str:
     """Return syslinux.cfg with the entries of the key's UEFI menu, so that both menus are equal.
 
     Entries that start no kernel are left out, because they have commands of GRUB. The entry for the
@@ -78,8 +106,7 @@ def menu_text(plan: MediaPlan, entries: Sequence[MenuEntry]) -> str:
         "",
         f"label {OWN}local",
         f"  menu label {LOCAL_TITLE}",
-        "  com32 chain.c32",
-        "  append hd1 swap",
+        *(f"  {line}" for line in local),
     ]
     for number, entry in enumerate(vendor, 1):
         lines += _entry(f"vendor-{number}", entry, is_default=False)

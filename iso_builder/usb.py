@@ -133,14 +133,35 @@ def build_usb_from_files(
             f"the key has no UEFI boot loader: none of {', '.join(_EFI_LOADERS)} in {_EFI_FOLDER}",
             "give the signed shim as BOOTX64.EFI, and the signed grub beside it",
         )
-    text = _grub_text(plan, kernel, initrd, arguments, rescue_arguments)
-    change = BootChange(plan, plan.label, kickstart_argument, media_check=False)
-    text = edit(text, Dialect.GRUB2, change)
-    if not plain_entry:
-        text = text[: text.index(f"menuentry '{_PLAIN_TITLE}'")]
+    text = grub_menu(
+        plan,
+        kernel,
+        initrd,
+        arguments,
+        rescue_arguments=rescue_arguments,
+        plain_entry=plain_entry,
+        kickstart_argument=kickstart_argument,
+    )
     entries = read_entries(text, Dialect.GRUB2)
     config: dict[str, Source] = {grub_config: Data(text.encode("ascii"))}
     return _build(out, plan, sources | config, entries, size=size, progress=progress)
+
+
+def grub_menu(
+    plan: MediaPlan,
+    kernel: str,
+    initrd: str,
+    arguments: str,
+    *,
+    rescue_arguments: str | None = None,
+    plain_entry: bool = True,
+    kickstart_argument: str = "inst.ks",
+) -> str:
+    """Return grub.cfg of a medium from single files; see :func:`build_usb_from_files`."""
+    text = _grub_text(plan, kernel, initrd, arguments, rescue_arguments)
+    change = BootChange(plan, plan.label, kickstart_argument, media_check=False)
+    text = edit(text, Dialect.GRUB2, change)
+    return text if plain_entry else text[: text.index(f"menuentry '{_PLAIN_TITLE}'")]
 
 
 def _check(plan: MediaPlan, sources: Mapping[str, Source]) -> None:

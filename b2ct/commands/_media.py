@@ -65,10 +65,11 @@ def report_made(made: FinishedMedium, *, as_json: bool) -> None:
         for release, names in _by_release(made.selection.nodes).items():
             click.echo(f"  installs {names} ({release.title})")
         click.echo(f"  manifest: {made.manifest_file}")
+    command, suffix = ("iso build", "iso") if made.manifest.kind == "iso" else ("usb image", "img")
     for release, names in _by_release(made.selection.left_out).items():
         click.echo(
             f"note: another medium is needed for {names} ({release.title}):"
-            f" b2ct usb image SITE --all --release {release.id} -o {release.id}.img",
+            f" b2ct {command} SITE --all --release {release.id} -o {release.id}.{suffix}",
             err=True,
         )
 

@@ -27,7 +27,7 @@ _FILE = click.Path(path_type=Path)
 
 @click.group()
 def command() -> None:
-    """Build install ISOs from vendors' boot ISOs, and inspect them.
+    """Build install ISOs, and inspect them.
 
     \b
     Example:
@@ -45,7 +45,7 @@ def command() -> None:
 @click.option(
     "--no-media-check",
     is_flag=True,
-    help="Omit the MD5 sum and the menu's media check: building and booting are faster.",
+    help="Enterprise Linux: omit the MD5 sum and the menu's media check, which saves time.",
 )
 @vault_options
 def build_command(
@@ -60,10 +60,14 @@ def build_command(
 ) -> None:
     """Build an install ISO for NODEs, or for all nodes with --all.
 
-    The vendor's boot loaders, kernel and signatures are not changed; b2ct adds the kickstart, and
-    menu entries to every copy of the boot configuration. The ISO boots with BIOS and UEFI: as a
-    CD, as the virtual CD of a management board, or from a USB stick (b2ct usb write). The manifest
-    beside it lists its base medium, its nodes and its SHA256.
+    The ISO boots with BIOS and UEFI: as a CD, as the virtual CD of a management board (b2ct
+    install), or from a USB stick (b2ct usb write). The manifest beside it lists what it was made
+    from, its nodes and its SHA256.
+
+    For Enterprise Linux it is made from the vendor's boot ISO, whose boot loaders, kernel and
+    signatures are not changed; b2ct adds the kickstart, and menu entries to every copy of the boot
+    configuration. For Debian it carries a system image, like the key, and needs no base medium. If
+    the nodes have both, the ISO is for Enterprise Linux, unless --release names Debian.
 
     \b
     Example:
@@ -71,21 +75,39 @@ def build_command(
       b2ct iso build torino --all --base ~/AlmaLinux-9.6-x86_64-boot.iso -o torino.iso
     """
     from b2ct.media.base import choose_base
-    from b2ct.media.make import make_iso
+    from b2ct.media.image_key import choose_images, fetch_keys, installs_only_debian
+    from b2ct.media.make import make_iso, make_iso_from_image
     from b2ct.vendor.resolve import resolve_base
 
     loaded = load_site(site)
-    with ProgressPrinter(as_json=as_json) as progress:
-        made = make_iso(
-            loaded,
-            load_secrets(site, loaded, vault),
-            request,
-            resolve_base(base or choose_base(loaded, request, kind="iso"), progress),
-            output,
-            media_check=not no_media_check,
-            progress=progress,
+    debian = installs_only_debian(loaded, request)
+    if debian and base:
+        raise B2ctError(
+            "an ISO for Debian carries a system image, and has no base medium", "leave out --base"
         )
+    secrets = load_secrets(site, loaded, vault)
+    missing: tuple[str, ...] = ()
+    with ProgressPrinter(as_json=as_json) as progress:
+        if debian:
+            with ProgressPrinter(as_json=as_json, unit="%") as building:
+                images = choose_images(loaded, request, building)
+            keys, missing = fetch_keys(loaded, images)
+            made = make_iso_from_image(
+                loaded, secrets, request, images, output, keys=keys, progress=progress
+            )
+        else:
+            made = make_iso(
+                loaded,
+                secrets,
+                request,
+                resolve_base(base or choose_base(loaded, request, kind="iso"), progress),
+                output,
+                media_check=not no_media_check,
+                progress=progress,
+            )
     report_made(made, as_json=as_json)
+    for reason in missing:
+        click.echo(f"note: {reason}", err=True)
     if not as_json:
         click.echo(f"  next: b2ct iso inspect {output}")
 

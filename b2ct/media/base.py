@@ -16,7 +16,7 @@ def choose_base(site: Site, request: MediumRequest, *, kind: str) -> str:
     If they have several releases, it is the one whose medium is in the store. If there is none, a
     single ISO that the admin vouched for without an id is used.
 
-    :param kind: ``usb`` or ``iso``: an ISO installs Enterprise Linux only.
+    :param kind: ``usb`` or ``iso``: only an ISO for Enterprise Linux has a base.
     :raises B2ctError: for unknown nodes, or if several media are possible.
     """
     store = Store()

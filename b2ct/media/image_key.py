@@ -1,4 +1,4 @@
-"""Build a USB key that installs Debian from a system image on it.
+"""Build a USB key or an ISO that installs Debian from a system image on it.
 
 The key boots with the image's own kernel, initrd and signed boot loaders; with those of the newest
 one, if it has images of several releases. An archive for each image, loaded after the initrd, has
@@ -27,14 +27,17 @@ from b2ct.render.debian.storage import least_mib
 from b2ct.render.environment import raw
 from b2ct.render.quoting import shell_quote
 from b2ct.vendor.download import Client, Retries
+from iso_builder.bootconfig import MenuEntry
 from iso_builder.cpio import newc
+from iso_builder.hybrid import build_iso_from_files
 from iso_builder.plan import MediaPlan
 from iso_builder.progress import Progress, silent
-from iso_builder.sources import Source, whole_file
+from iso_builder.sources import whole_file
 from iso_builder.usb import UsbResult, build_usb_from_files
 
 #: The path where the signed GRUB of an installed Debian reads its configuration.
 _GRUB_CONFIG = "/EFI/debian/grub.cfg"
+_ARGUMENTS = ("boot=b2ct", "quiet")
 #: The space that an installed system needs, as a multiple of its files' size.
 _SPARE = 1.2
 _SYSTEM_FOLDERS = ("/", "/usr", "/var")
@@ -66,7 +69,7 @@ def image_archive(
     site = selection.site
     # A server that is not in site.yml gets the site's own release, if that is on the key.
     usual = next((r for r in selection.releases if r.id is site.install.release), selection.release)
-    common = {"LABEL": site.site.label, "USUAL_RELEASE": usual.id}
+    common = {"LABEL": selection.label, "USUAL_RELEASE": usual.id}
     facts = {
         "IMAGE": f"{_KEY}{image_path(image)}",
         "IMAGE_SHA256": image.sha256,
@@ -108,28 +111,58 @@ def build_image_key(
     progress: Progress = silent,
 ) -> UsbResult:
     """Build the key of ``plan`` with some images on it. It boots the first one."""
-    image = images[0]
-    folder = image_folder(image)
-    kernel, initrd = f"{folder}/vmlinuz", f"{folder}/initrd.img"
-    files: dict[str, Source] = {
-        kernel: whole_file(image.folder / "vmlinuz"),
-        initrd: whole_file(image.folder / "initrd.img"),
-        **{image_path(one): whole_file(one.system) for one in images},
-        "/EFI/BOOT/BOOTX64.EFI": whole_file(image.folder / "shimx64.efi"),
-        "/EFI/BOOT/grubx64.efi": whole_file(image.folder / "grubx64.efi"),
-    }
+    kernel, initrd, files, loaders = _contents(images)
     return build_usb_from_files(
-        files,
+        {path: whole_file(file) for path, file in (files | loaders).items()},
         out,
         plan,
         kernel=kernel,
         initrd=initrd,
         grub_config=_GRUB_CONFIG,
-        arguments=" ".join(["boot=b2ct", "quiet", *kernel_arguments]),
+        arguments=" ".join([*_ARGUMENTS, *kernel_arguments]),
         plain_entry=False,
         size=size,
         progress=progress,
     )
+
+
+def build_image_iso(
+    images: Sequence[Image],
+    out: Path,
+    plan: MediaPlan,
+    kernel_arguments: Sequence[str],
+    progress: Progress = silent,
+) -> tuple[MenuEntry, ...]:
+    """Build the hybrid ISO of ``plan`` with some images on it, and return its menu."""
+    kernel, initrd, files, loaders = _contents(images)
+    return build_iso_from_files(
+        files,
+        loaders,
+        out,
+        plan,
+        kernel=kernel,
+        initrd=initrd,
+        grub_config=_GRUB_CONFIG,
+        arguments=" ".join([*_ARGUMENTS, *kernel_arguments]),
+        progress=progress,
+    )
+
+
+def _contents(images: Sequence[Image]) -> tuple[str, str, dict[str, Path], dict[str, Path]]:
+    """Return the paths of kernel and initrd on a medium, its large files, and its UEFI loaders."""
+    image = images[0]
+    folder = image_folder(image)
+    kernel, initrd = f"{folder}/vmlinuz", f"{folder}/initrd.img"
+    files = {
+        kernel: image.folder / "vmlinuz",
+        initrd: image.folder / "initrd.img",
+        **{image_path(one): one.system for one in images},
+    }
+    loaders = {
+        "/EFI/BOOT/BOOTX64.EFI": image.folder / "shimx64.efi",
+        "/EFI/BOOT/grubx64.efi": image.folder / "grubx64.efi",
+    }
+    return kernel, initrd, files, loaders
 
 
 def installs_debian(site: Site, request: MediumRequest) -> bool:
@@ -140,6 +173,13 @@ def installs_debian(site: Site, request: MediumRequest) -> bool:
         for node in nodes
         if request.release in (None, node.release.id)
     )
+
+
+def installs_only_debian(site: Site, request: MediumRequest) -> bool:
+    """Return whether the chosen nodes are all installed with Debian."""
+    nodes = choose_nodes(site, request.nodes or None)
+    chosen = [node.release for node in nodes if request.release in (None, node.release.id)]
+    return {release.family for release in chosen} == {Family.DEBIAN}
 
 
 def choose_images(

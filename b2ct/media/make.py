@@ -9,7 +9,13 @@ from pathlib import Path
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image as SystemImage
 from b2ct.media.debian import archive_path, build_debian_key, preseed_archive, select_debian
-from b2ct.media.image_key import build_image_key, demand_volumes, image_archive, image_path
+from b2ct.media.image_key import (
+    build_image_iso,
+    build_image_key,
+    demand_volumes,
+    image_archive,
+    image_path,
+)
 from b2ct.media.manifest import Manifest, tool_versions, write_manifest
 from b2ct.media.plan import (
     OEMDRV_KICKSTART,
@@ -136,7 +142,7 @@ def _manifest(
         kind=kind,
         site=selection.site.site.name,
         release=" ".join(release.id for release in selection.releases),
-        label=selection.site.site.label,
+        label=selection.label,
         nodes=tuple(node.name for node in selection.nodes),
         kickstarts={text_path(rendered): rendered.sha256 for rendered in texts},
         images={image_path(image): image.sha256 for image in images},
@@ -193,8 +199,50 @@ def make_usb_from_image(
     :param images: one for each release. Nodes of other releases are left out.
     :param keys: the signing keys of the site's further package repositories, by address.
     """
+    selection, manifest, plan, chosen = _prepare_images(
+        site, hashes, request, images, keys, progress=progress, kind="usb"
+    )
+    arguments = request.kernel_arguments
+    result = build_image_key(chosen, out, plan, arguments, size=size, progress=progress)
+    lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
+    return _finish(selection, manifest, out, {"menu": lines}, progress=progress)
+
+
+def make_iso_from_image(
+    site: Site,
+    hashes: Hashes,
+    request: MediumRequest,
+    images: Iterable[SystemImage],
+    out: Path,
+    *,
+    keys: Mapping[str, bytes],
+    progress: Progress = silent,
+) -> FinishedMedium:
+    """Build a hybrid ISO with the contents of :func:`make_usb_from_image`, and its manifest."""
+    selection, manifest, plan, chosen = _prepare_images(
+        site, hashes, request, images, keys, progress=progress, kind="iso"
+    )
+    entries = build_image_iso(chosen, out, plan, request.kernel_arguments, progress)
+    lines = tuple(entry.command_line for entry in entries if entry.kernel)
+    return _finish(selection, manifest, out, {"menu": lines}, progress=progress)
+
+
+def _prepare_images(
+    site: Site,
+    hashes: Hashes,
+    request: MediumRequest,
+    images: Iterable[SystemImage],
+    keys: Mapping[str, bytes],
+    *,
+    kind: str,
+    progress: Progress,
+) -> tuple[Selection, Manifest, MediaPlan, list[SystemImage]]:
+    """Plan a medium with system images; the last value are those that it needs."""
     given = {RELEASES[ReleaseId(image.manifest.release)]: image for image in images}
     selection = select_nodes(site, replace(request, release=None), among=given, several=True)
+    if kind == "iso":
+        # With the site's own label, GRUB could start a key that was left in the server.
+        selection = replace(selection, label_end="CD")
     chosen = {release: given[release] for release in selection.releases}
     for image in chosen.values():
         demand_volumes(selection, image)
@@ -207,16 +255,13 @@ def make_usb_from_image(
         "name": f"the system image of {' and that of '.join(made)}",
         "verified_by": "apt: Debian's signature on InRelease, SHA256 of each package",
     }
-    manifest = _manifest("usb", selection, texts, facts, chosen.values())
+    manifest = _manifest(kind, selection, texts, facts, chosen.values())
     arguments = request.kernel_arguments
     archives = {
         archive_path(text): image_archive(selection, text, chosen[text.release], keys, arguments)
         for text in texts
     }
-    plan = media_plan(selection, manifest, texts, archives)
-    result = build_image_key([*chosen.values()], out, plan, arguments, size=size, progress=progress)
-    lines = tuple(entry.command_line for entry in result.entries if entry.kernel)
-    return _finish(selection, manifest, out, {"menu": lines}, progress=progress)
+    return selection, manifest, media_plan(selection, manifest, texts, archives), [*chosen.values()]
 
 
 def make_iso(

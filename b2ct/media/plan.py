@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from b2ct.errors import B2ctError
 from b2ct.media.manifest import Manifest
@@ -28,7 +28,7 @@ class Selection:
     ``releases`` are those of the nodes, the newest first. Only a key with system images can have
     several. A ``whole_site`` medium finds out by MAC address or DMI serial number which node a
     machine is, and asks questions on an unknown machine. ``left_out`` are nodes of other releases,
-    which the command reports.
+    which the command reports. ``run`` is that of the request.
     """
 
     site: Site
@@ -36,6 +36,14 @@ class Selection:
     nodes: tuple[ResolvedNode, ...]
     whole_site: bool
     left_out: tuple[ResolvedNode, ...] = ()
+    run: str = ""
+    label_end: str = ""
+
+    @property
+    def label(self) -> str:
+        """The volume label, by which the installer finds its medium among others in a server."""
+        end = self.run[:8].upper() or self.label_end
+        return self.site.site.label + (f"-{end}" if end else "")
 
     @property
     def release(self) -> Release:
@@ -97,7 +105,7 @@ def select_nodes(
             "leave them out, or build their medium from a base of their own release",
         )
     whole = everything or len(nodes) > 1
-    return Selection(site, releases, nodes, whole, left_out)
+    return Selection(site, releases, nodes, whole, left_out, request.run)
 
 
 def titles(releases: Iterable[Release]) -> str:
@@ -154,10 +162,14 @@ def refuse_kept_volumes(selection: Selection, request: MediumRequest) -> None:
 def render_selection(selection: Selection, hashes: Hashes) -> Rendered:
     """Render and validate the kickstart or preseed of the medium: a node's, or the whole site's."""
     site = selection.site
-    if not selection.whole_site:
-        return render_all(site, hashes, [selection.nodes[0].name])[0]
-    narrowed = site.narrowed({node.name for node in selection.nodes})
-    return render_site(narrowed, selection.release, hashes)
+    if selection.whole_site:
+        narrowed = site.narrowed({node.name for node in selection.nodes})
+        rendered = render_site(narrowed, selection.release, hashes)
+    else:
+        rendered = render_all(site, hashes, [selection.nodes[0].name])[0]
+    if not selection.run:
+        return rendered
+    return replace(rendered, text=f"{rendered.text}# b2ct install, run {selection.run}\n")
 
 
 def text_path(rendered: Rendered) -> str:
@@ -179,7 +191,7 @@ def media_plan(
     install = selection.site.install
     files = {text_path(rendered): rendered.text.encode() for rendered in texts}
     return MediaPlan(
-        label=selection.site.site.label,
+        label=selection.label,
         title=selection.title,
         entries=menu(selection, None if archives else next(iter(files)), tuple(archives)),
         files={**archives, **files, MANIFEST_PATH: manifest.text().encode()},

@@ -4,6 +4,8 @@
 # /b2ct has a folder for each release on the key, with the preseed and the facts of its image. The script in a
 # preseed knows the nodes of its release. It also runs in this initrd, to find out which image the machine gets.
 
+b2ct_remedy='Write a key again (b2ct usb write), or use another stick. Build an ISO again, and insert it again.'
+
 b2ct_say() {
     # shellcheck disable=SC2013 # words, not lines
     for console in $(cat /sys/class/tty/console/active); do
@@ -12,23 +14,33 @@ b2ct_say() {
 }
 
 b2ct_stop() {
-    b2ct_say '' '*** This key cannot install. No disk has been changed. ***' "$@" 'Press Enter to restart.'
+    b2ct_say '' '*** This medium cannot install. No disk has been changed. ***' "$@" 'Press Enter to restart.'
     read -r _ </dev/console
     reboot -f
 }
 
+# The device with the label of this medium, in $device. The initrd's udev does not read the labels of CDs.
+b2ct_look_for_key() {
+    for device in "/dev/disk/by-label/$LABEL" /dev/sr*; do
+        [ "$(blkid -p -s LABEL -o value "$device" 2>/dev/null)" != "$LABEL" ] || return 0
+    done
+    return 1
+}
+
+# The medium is a key with FAT, or an ISO: on a CD, on the virtual CD of a management board, or on a stick.
 b2ct_find_key() {
-    modprobe -q -a usb_storage uas vfat nls_cp437 nls_ascii nls_iso8859-1 loop squashfs overlay
+    modprobe -q -a usb_storage uas sr_mod isofs vfat nls_cp437 nls_ascii nls_iso8859-1 loop squashfs overlay
     left=60
-    until [ -e "/dev/disk/by-label/$LABEL" ]; do
-        [ "$left" -gt 0 ] || b2ct_stop "The key with the label $LABEL is not found." 'Plug it into another port.'
+    until b2ct_look_for_key; do
+        [ "$left" -gt 0 ] || b2ct_stop "The medium with the label $LABEL is not found." \
+            'Plug a key into another port. Check that a virtual CD is still connected.'
         left=$((left - 1))
         sleep 1
     done
     mkdir -p /run/b2ct/key /run/b2ct/system /run/b2ct/memory
     # The script looks for the device's own name in /proc/mounts.
-    mount -t vfat -o ro "$(readlink -f "/dev/disk/by-label/$LABEL")" /run/b2ct/key ||
-        b2ct_stop 'It cannot be read. Write it again (b2ct usb write), or use another stick.'
+    mount -t "$(blkid -p -s TYPE -o value "$device")" -o ro "$(readlink -f "$device")" /run/b2ct/key ||
+        b2ct_stop 'It cannot be read.' "$b2ct_remedy"
 }
 
 b2ct_write_script() {
@@ -56,12 +68,12 @@ b2ct_choose_release() {
 
 # No program of the image runs, and no disk is touched, before the image is known to be the right one.
 b2ct_check_image() {
-    b2ct_say 'checking the system image on this key'
+    b2ct_say 'checking the system image on this medium'
     sha256=$(sha256sum "$IMAGE")
     [ "${sha256%% *}" = "$IMAGE_SHA256" ] || b2ct_stop \
         'Its system image is damaged, or not the one that belongs to it.' \
         "SHA256 found:    ${sha256%% *}" "SHA256 expected: $IMAGE_SHA256" \
-        'Write the key again (b2ct usb write), or use another stick.'
+        "$b2ct_remedy"
 }
 
 b2ct_mount_image() {

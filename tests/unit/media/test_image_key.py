@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -18,6 +20,7 @@ from b2ct.load import load_site
 from b2ct.media import image_key as image_module
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.vendor.checksums import sha256_of
+from iso_builder.inspection import inspect_iso
 from iso_builder.keyinspect import inspect_key, read_key_folder
 from tests.media.starters import STARTERS
 
@@ -134,3 +137,41 @@ def test_a_mirror_must_be_asked_for(tmp_path: Path) -> None:
     )
     assert "leave out --base or --from image" in told
     assert not (tmp_path / "key.img").exists()
+
+
+def make_iso(out: Path, *words: str, code: int = 0, site: Path = EXAMPLE) -> str:
+    environment = {"B2CT_VAULT_PASSWORD_FILE": str(EXAMPLE / "vault-password.example")}
+    argv = ["iso", "build", str(site), *words, "-o", str(out)]
+    result = CliRunner().invoke(main, argv, env=environment)
+    assert result.exit_code == code, result.output
+    return result.output
+
+
+def test_an_iso_has_the_installer_of_the_key_and_a_label_of_its_own(tmp_path: Path) -> None:
+    """With the key's label, its boot loader could start a key that was left in the server."""
+    build(ReleaseId.DEBIAN_12)
+    build(ReleaseId.DEBIAN_13)
+    make(tmp_path / "key.img", "cache1", "node3")
+    told = make_iso(tmp_path / "cd.iso", "cache1", "node3")
+    assert "installs node3 (Debian 13)" in told and "installs cache1 (Debian 12)" in told
+    extract = ["xorriso", "-osirrox", "on", "-indev", tmp_path / "cd.iso", "-extract", "/"]
+    subprocess.run([*extract, tmp_path / "cd"], check=True, capture_output=True)
+    report = inspect_iso(tmp_path / "cd.iso")
+    label = load_site(EXAMPLE).site.label
+    assert report.label == f"{label}-CD" and not report.problems
+    assert [method.reason for method in report.boot_methods] == [""] * 4
+    for path, content in read_key_folder(tmp_path / "key.img", "/b2ct").items():
+        found = (tmp_path / "cd" / path.lstrip("/")).read_bytes()
+        if re.fullmatch(r"/b2ct/example-.*\.img", path):
+            assert f"LABEL={label}-CD\n".encode() in found
+        elif path != "/b2ct/manifest.json":
+            assert found == content, path
+    assert json.loads((tmp_path / "cd.iso.manifest.json").read_text())["kind"] == "iso"
+
+
+def test_an_iso_for_debian_needs_no_base(tmp_path: Path) -> None:
+    build(ReleaseId.DEBIAN_13)
+    told = make_iso(tmp_path / "x.iso", "--all", "--release", "debian-13")
+    assert "b2ct iso build SITE --all --release almalinux-9 -o almalinux-9.iso" in told
+    told = make_iso(tmp_path / "y.iso", "node3", "--base", "debian-13", code=2)
+    assert "leave out --base" in told and not (tmp_path / "y.iso").exists()

@@ -1,0 +1,48 @@
+"""The ISO with a system image starts in four ways, and its initrd finds and verifies the image."""
+
+from __future__ import annotations
+
+import dataclasses
+from pathlib import Path
+
+import pytest
+
+from b2ct.image.build import ensure
+from b2ct.image.recipe import recipes
+from b2ct.lab.qemu import FASTER
+from b2ct.load import load_site
+from b2ct.media.make import make_iso_from_image
+from b2ct.media.request import MediumRequest
+from iso_builder.progress import silent
+from tests.boot.qemu import Drive, Machine
+from tests.boot.test_image_install import STORE, site_text
+from tests.boot.test_install import RootHash, machine_spec
+from tests.unit.site_texts import SSH_KEY
+
+pytestmark = [pytest.mark.boot, pytest.mark.install]
+
+
+@pytest.fixture(scope="module")
+def iso(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("iso")
+    (folder / "site.yml").write_text(site_text("http://mirror.example.org/debian", SSH_KEY))
+    site = load_site(folder / "site.yml")
+    with pytest.MonkeyPatch.context() as environment:
+        environment.setenv("B2CT_BASE_DIR", str(STORE))
+        images = [ensure(recipe, silent) for recipe in recipes(site)]
+    request = MediumRequest(everything=True, kernel_arguments=FASTER["tcg"])
+    return make_iso_from_image(site, RootHash(), request, images, folder / "cd.iso", keys={}).out
+
+
+@pytest.mark.parametrize(
+    ("firmware", "bus"),
+    [("uefi-secure", "ahci-cd"), ("bios", "ahci-cd"), ("uefi", "usb"), ("bios", "usb")],
+)
+def test_it_starts_and_finds_its_image(iso: Path, tmp_path: Path, firmware, bus) -> None:
+    """The machine has no disk: the installer stops, and never takes its own medium for one."""
+    spec = machine_spec("iso", (Drive(iso, bus, boot=True),), None)
+    with Machine(dataclasses.replace(spec, firmware=firmware), tmp_path) as machine:
+        machine.wait_for(r"b2ct: this machine is server1 of site lab", limit_s=900)
+        machine.wait_for(r"install disk of server1 was not found", limit_s=300)
+        if bus == "usb":
+            machine.wait_for(r"never: this installer runs from it", limit_s=60)
