@@ -28,6 +28,7 @@ COMMANDS: dict[str, str] = {
     "iso": "iso",
     "usb": "usb",
     "oemdrv": "oemdrv",
+    "install": "install",
     "discover": "discover",
     "plan": "plan",
     "deploy": "deploy",

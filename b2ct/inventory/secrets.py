@@ -19,6 +19,8 @@ from b2ct.model.service import Secret
 ROOT: Final = "vault_root_password"
 ADMINS: Final = "vault_admin_passwords"
 BOOTLOADER: Final = "vault_bootloader_password"
+BOARDS: Final = "vault_board_passwords"
+FENCES: Final = "vault_fence_passwords"
 
 
 @dataclass(frozen=True)
@@ -59,7 +61,8 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
     ),
     "vault_opennebula_user_passwords": SecretRule("users of OpenNebula", 8),
     # The management boards and disk arrays have their own rules for the length.
-    "vault_fence_passwords": SecretRule("the boards that switch the machines off"),
+    FENCES: SecretRule("the boards that switch the machines off"),
+    BOARDS: SecretRule("the boards that install the machines"),
     "vault_san_chap_password": SecretRule("the portals of the SAN"),
     "vault_ceph_key": SecretRule(
         "the user of Ceph",

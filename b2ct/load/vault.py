@@ -19,7 +19,9 @@ from b2ct.errors import B2ctError, Note, Problem, ProblemsError
 from b2ct.inventory import NeededSecret, needed_secrets
 from b2ct.inventory.secrets import (
     ADMINS,
+    BOARDS,
     BOOTLOADER,
+    FENCES,
     ROOT,
     SECRET_RULES,
     check_needed,
@@ -54,6 +56,9 @@ class Secrets:
     root_password: SecretStr | None = None
     admin_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
     bootloader_password: SecretStr | None = None
+    #: Those of management boards and of fence devices, by node.
+    board_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
+    fence_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
 
     def hashed(self, account: str) -> str | None:
         """Return the sha512-crypt hash of an account's password; None if it has none.
@@ -121,11 +126,13 @@ def check_vault(
         ROOT,
         ADMINS,
         BOOTLOADER,
+        BOARDS,
     }:
         # A vault for the installation only is as good as none; the precheck demands the rest.
         notes = [Note(one.file, 0, f"for b2ct deploy, {one.message}", one.hint) for one in problems]
         problems = []
     problems += _unusable_hashes(site, document)
+    problems += _unusable_board_passwords(site, document)
     try:
         _secrets(document, site, notes)
     except ProblemsError as error:
@@ -151,6 +158,18 @@ def _unfit(site: Site, document: Document, file: Path) -> list[Problem]:
             need.name, data.get(need.name), str(file), need.keys, lines=need.lines
         )
     ]
+
+
+def _unusable_board_passwords(site: Site, document: Document) -> Iterator[Problem]:
+    """Iterate over the problems of the boards' passwords; only `b2ct install` demands one."""
+    given = document.data.get(BOARDS, {}) if isinstance(document.data, dict) else {}
+    if not isinstance(given, dict):
+        message = f"{BOARDS} must map nodes to passwords"
+        yield Problem(document.file, document.line((BOARDS,)), message, "write 'node: password'")
+        return
+    for node in given.keys() & site.nodes.keys():
+        for fault in check_secret((BOARDS, node), given[node], document.file):
+            yield Problem(document.file, document.line(fault.path), fault.message, fault.hint)
 
 
 def _unusable_hashes(site: Site, document: Document) -> Iterator[Problem]:
@@ -344,7 +363,19 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
         raise ProblemsError(reader.problems)
     if notes is not None:
         notes += reader.notes
-    return Secrets(site.site.name, root, admins, bootloader)
+    return Secrets(
+        site.site.name, root, admins, bootloader, _by_node(data, BOARDS), _by_node(data, FENCES)
+    )
+
+
+def _by_node(data: Mapping[str, Any], name: str) -> dict[str, SecretStr]:
+    """Return the usable passwords of a variable with one for each node."""
+    given = data.get(name)
+    return {
+        str(node): SecretStr(str(value))
+        for node, value in (given.items() if isinstance(given, dict) else ())
+        if isinstance(value, str) and value
+    }
 
 
 def _in_script(data: dict[str, Any], site: Site) -> Iterator[Problem]:

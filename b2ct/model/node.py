@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal
 from pydantic import BeforeValidator, Field
 
 from b2ct.model.addresses import Address4OrDhcp, Address6OrAuto, AnyAddress, bare_address
+from b2ct.model.board import Board
 from b2ct.model.bonding import BondMode
 from b2ct.model.fencing import FenceDevice
 from b2ct.model.kernel import KernelKeys
@@ -109,6 +110,7 @@ class _Machine(KernelKeys):
     fence: tuple[FenceDevice, ...] = Field(
         (), description="How others switch the machine off: levels, tried in order"
     )
+    board: Board | None = Field(None, description="Its management board, for b2ct install")
 
 
 class Hardware(_Machine):

@@ -8,6 +8,7 @@ from enum import StrEnum
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
 from typing import Literal
 
+from b2ct.model.board import ResolvedBoard, merged_board, resolved_board
 from b2ct.model.cloud import BRIDGING, VLAN
 from b2ct.model.cluster import SBD_AGENT
 from b2ct.model.fencing import ResolvedDevice, resolved_devices
@@ -108,6 +109,7 @@ class ResolvedNode:
     trunks: Mapping[str, int] = field(default_factory=dict)
     kernel: Kernel = field(default_factory=Kernel)
     disks: Mapping[str, Disk] = field(default_factory=dict)
+    board: ResolvedBoard | None = None
 
     def cards_of(self, device: str) -> tuple[str, ...]:
         """Return the network cards of a device: the members of a bond, or the card itself."""
@@ -225,6 +227,7 @@ def merged_hardware(site: Site, node: Node) -> Hardware:
         disks={key: disk for key, disk in disks.items() if disk is not None},
         volumes={name: volume for name, volume in volumes.items() if volume is not None},
         fence=node.fence or base.fence,
+        board=merged_board(base.board, node.board),
     )
 
 
@@ -281,6 +284,7 @@ def resolve(site: Site, name: str, node: Node) -> ResolvedNode:
         kernel=Kernel.of(
             site.hardware.get(node.hardware or ""), node, hypervisor=Role.HYPERVISOR in node.roles
         ),
+        board=resolved_board(name, hardware.board, resolved_devices(name, hardware.fence)),
         trunks=_trunks(site, hardware) if Role.HYPERVISOR in node.roles else {},
     )
 

@@ -21,6 +21,7 @@ from tests.unit.test_check_ha import SITE as PAIR
 #: The commands that take the lock, with what they need after SITE.
 LOCKING = {
     "deploy": "--limit cache1",
+    "install": "node3",
     "prune": "--yes",
     "san check": "",
     "san grow": "",

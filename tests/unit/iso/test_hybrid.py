@@ -46,9 +46,7 @@ def test_other_programs_read_all_of_it(tmp_path: Path) -> None:
     whole, efi = re.findall(r"MBR partition +: +\d +(\w+) +(\w+) +(\d+) +(\d+)", report)
     assert whole == ("0x80", "0x00", "0", str(iso.stat().st_size // 512))
     assert efi[1] == "0xef" and re.search(r"MBR partition path *: +2 +/EFI/efiboot.img", report)
-    menu = run_program(
-        ["mcopy", "-i", f"{iso}@@{int(efi[2]) * 512}", "::EFI/debian/grub.cfg", "-"]
-    )
+    menu = run_program(["mcopy", "-i", f"{iso}@@{int(efi[2]) * 512}", "::EFI/debian/grub.cfg", "-"])
     assert menu == (tree / "EFI/debian/grub.cfg").read_text() and "-l 'SITE-CD'" in menu
     assert iso.stat().st_mode & 0o077 == 0
     first = iso.read_bytes()

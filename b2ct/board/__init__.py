@@ -1,0 +1,1 @@
+"""Install servers through their management boards, with Redfish and a virtual CD."""

@@ -1,0 +1,333 @@
+"""One server as its management board shows it: identity, power, virtual CD and next boot."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import logging
+import re
+import socket
+import ssl
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+import sushy
+from requests.adapters import HTTPAdapter
+from sushy import exceptions
+from sushy.auth import SessionOrBasicAuth
+from sushy.connector import Connector
+
+from b2ct.board.serve import is_served_address
+from b2ct.errors import B2ctError
+from b2ct.model import ResolvedNode, Site
+from b2ct.model.board import ResolvedBoard
+
+CONNECT_S: Final = 10.0
+#: Some boards answer an insertion only when they have downloaded the whole ISO.
+ANSWER_S: Final = 300.0
+RETRY_PAUSE_S: Final = 2.0
+_LOOKS_AFTER_EJECTING: Final = 15
+_CD_DRIVES: Final = {sushy.VirtualMediaType.CD, sushy.VirtualMediaType.DVD}
+_CD_SOURCES: Final = {sushy.BootSource.CD, sushy.BootSource.USB_CD}
+
+# Without a handler, Python prints sushy's warnings; what matters of them is in its errors.
+logging.getLogger("sushy").addHandler(logging.NullHandler())
+
+
+class _Pinned(HTTPAdapter):
+    """Accepts one certificate only, before anything is sent."""
+
+    def __init__(self, fingerprint: str) -> None:
+        self._fingerprint = fingerprint
+        super().__init__()
+
+    def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 - as in requests
+        super().init_poolmanager(*args, assert_fingerprint=self._fingerprint, **kwargs)
+
+
+class _Connector(Connector):  # type: ignore[misc] # sushy is untyped
+    """Talks to the board itself, only over verified TLS, wherever its answers point."""
+
+    def __init__(self, board: ResolvedBoard, folder: Path) -> None:
+        verify: bool | str = ssl.get_default_verify_paths().cafile or True
+        if board.authority:
+            verify = str(folder / board.authority)
+            try:
+                ssl.create_default_context(cafile=verify)
+            except OSError:
+                raise B2ctError(
+                    f"{verify} is not a readable file with certificates in PEM form",
+                    "correct board.authority in site.yml",
+                ) from None
+        super().__init__(
+            board.url,
+            verify=False if board.fingerprint else verify,
+            server_side_retries=3,
+            server_side_retries_delay=RETRY_PAUSE_S,
+            default_request_timeout=ANSWER_S,
+            connect_timeout=CONNECT_S,
+        )
+        self._session.trust_env = False  # no proxy, no .netrc
+        del self._session.adapters["http://"]
+        if board.fingerprint:
+            self._session.mount("https://", _Pinned(board.fingerprint))
+
+
+class Server:
+    """A node on its board. All methods raise :class:`B2ctError` if the board does not do it."""
+
+    def __init__(self, board: ResolvedBoard, system: Any) -> None:  # noqa: ANN401 - of sushy
+        self._board = board
+        self._system = system
+        #: The drives that were asked to take the ISO.
+        self._used: list[Any] = []
+
+    def is_off(self) -> bool:
+        """Return whether the server has no power; not so if the board does not tell."""
+        with _explained(self._board, "tell the state of the power"):
+            self._system.refresh()
+            return bool(self._system.power_state is sushy.PowerState.OFF)
+
+    def demand_virtual_cd(self) -> None:
+        """Raise an error unless the server can start from a virtual CD that nobody else uses."""
+        with _explained(self._board, "list its virtual drives"):
+            drives = self._drives()
+            if not drives or not _CD_SOURCES & self._system.get_allowed_system_boot_source_values():
+                raise B2ctError(
+                    "its board offers no virtual CD to start from",
+                    "some boards need a licence for it; or install from a key",
+                )
+            self._refuse_other_idrac()
+        for drive in drives:
+            if drive.inserted and not is_served_address(drive.image or ""):
+                # Its address may have a password in it.
+                name = drive.image_name or drive.image or "a medium"
+                raise B2ctError(
+                    f"its virtual drive {drive.identity} holds {name.rpartition('/')[2]}",
+                    "eject it on the board, if nobody needs it",
+                )
+
+    def _refuse_other_idrac(self) -> None:
+        """With other firmware, an iDRAC takes Redfish's CD for the physical drive (see Ironic)."""
+        if "Dell" not in (self._system.manufacturer or "").split():
+            return
+        for manager in self._system.managers:
+            version = manager.firmware_version or ""
+            if manager.manager_type is sushy.ManagerType.BMC and version[:2] not in ("6.", "7."):
+                raise B2ctError(
+                    f"an iDRAC with firmware {version} cannot be told to start from its virtual CD",
+                    "update an iDRAC 9 to version 6 or 7, or insert the ISO of b2ct iso build"
+                    " yourself",
+                )
+
+    def _drives(self) -> list[Any]:
+        """Return the CD drives: newer boards have them at the system, older ones at the manager."""
+        try:
+            places = [self._system.virtual_media]
+        except exceptions.MissingAttributeError:
+            places = []
+            with contextlib.suppress(exceptions.MissingAttributeError):
+                managers = self._system.managers
+                places = [one.virtual_media for one in managers if "VirtualMedia" in one.json]
+        drives = [drive for place in places for drive in place.get_members()]
+        for drive in drives:
+            drive.refresh()
+        return [drive for drive in drives if _CD_DRIVES & set(drive.media_types)]
+
+    def insert(self, address: str) -> None:
+        """Ask the first drive that can to take an ISO, and eject what a killed run has left."""
+        with _explained(self._board, "insert the ISO"):
+            drives = self._drives()
+            for drive in drives:
+                if drive.inserted and is_served_address(drive.image or ""):
+                    self._eject(drive)
+            for drive in drives:
+                self._used.append(drive)
+                try:
+                    drive.insert_media(address)
+                    return
+                except (exceptions.MissingActionError, exceptions.BadRequestError):
+                    # Some drives are only for the board's own console.
+                    if drive is drives[-1]:
+                        raise
+
+    def has_iso(self) -> bool:
+        """Return whether the drive has the ISO; a board may do the insertion in the background."""
+        with _explained(self._board, "tell what is in its drive"):
+            self._used[-1].refresh()
+            return bool(self._used[-1].inserted)
+
+    def eject(self) -> None:
+        """Eject what :meth:`insert` may have inserted, even if that has failed."""
+        with _explained(self._board, "eject the ISO"):
+            for drive in self._used:
+                drive.refresh()
+                if drive.inserted or drive.image:
+                    self._eject(drive)
+
+    def _eject(self, drive: Any) -> None:  # noqa: ANN401 - of sushy
+        drive.eject_media()
+        # sushy hides most errors of this action, and a board may do it in the background.
+        for _ in range(_LOOKS_AFTER_EJECTING):
+            drive.refresh()
+            if not drive.inserted:
+                return
+            time.sleep(RETRY_PAUSE_S)
+        raise B2ctError(f"the board {self._board.url} did not eject the ISO")
+
+    def shut_down(self) -> bool:
+        """Ask the system to shut down; return False if the board cannot."""
+        try:
+            self._system.reset_system(sushy.ResetType.GRACEFUL_SHUTDOWN)
+        except exceptions.SushyError:
+            return False
+        return True
+
+    def switch(self, *, on: bool) -> None:
+        """Switch the power."""
+        with _explained(self._board, f"switch the server {'on' if on else 'off'}"):
+            self._system.reset_system(sushy.ResetType.ON if on else sushy.ResetType.FORCE_OFF)
+
+    def boot_once_from_cd(self) -> None:
+        """Choose the CD for the next start. The firmware keeps its mode, BIOS or UEFI."""
+        with _explained(self._board, "choose the CD for the next start"):
+            self._system.refresh()
+            self._system.set_system_boot_options(
+                sushy.BootSource.CD, enabled=sushy.BootSourceOverrideEnabled.ONCE
+            )
+
+    def forget_cd(self) -> None:
+        """Take back :meth:`boot_once_from_cd`, if no start has used it up."""
+        enabled = sushy.BootSourceOverrideEnabled
+        with _explained(self._board, "take back the start from the CD"):
+            self._system.refresh()
+            boot = self._system.boot
+            if boot.target not in _CD_SOURCES or boot.enabled is enabled.DISABLED:
+                return
+            if sushy.BootSource.NONE in self._system.get_allowed_system_boot_source_values():
+                self._system.set_system_boot_options(sushy.BootSource.NONE, enabled.DISABLED)
+            else:
+                self._system.set_system_boot_options(sushy.BootSource.HDD, enabled.ONCE)
+
+
+@contextlib.contextmanager
+def open_server(site: Site, node: ResolvedNode, password: str, folder: Path) -> Iterator[Server]:
+    """Log in to a node's board, and find the node on it by serial number or MAC addresses.
+
+    :param folder: that of the site file.
+    :raises B2ctError: the board cannot be verified, refuses the login, or is not this node's.
+    """
+    board = node.board
+    assert board is not None
+    login = SessionOrBasicAuth(board.user, password)
+    with _Connector(board, folder) as connector:
+        try:
+            with _explained(board, "describe its server"):
+                root = sushy.Sushy(board.url, auth=login, connector=connector)
+                system = _own_system(site, node, root.get_system_collection().get_members())
+            yield Server(board, system)
+        finally:
+            # Boards have only a few sessions.
+            with contextlib.suppress(exceptions.SushyError):
+                login.close()
+            with contextlib.suppress(AttributeError):  # it has never logged in
+                login.reset_session_attrs()
+
+
+def _own_system(site: Site, node: ResolvedNode, systems: list[Any]) -> Any:  # noqa: ANN401 - sushy
+    """Return the one system that is the node and no other, as the installer would judge it."""
+    marks = [_marks(system) for system in systems]
+    names = [
+        [
+            other.name
+            for other in site.resolved.values()
+            if shown & {mark.lower() for mark in (other.serial, *other.macs.values()) if mark}
+        ]
+        for shown in marks
+    ]
+    own = [number for number, found in enumerate(names) if node.name in found]
+    if len(own) == 1 and names[own[0]] == [node.name]:
+        return systems[own[0]]
+    shown = "; ".join(
+        (", ".join(sorted(one)) or "neither serial number nor MAC address")
+        + (f" ({' and '.join(found)} in site.yml)" if found else "")
+        for one, found in zip(marks, names, strict=True)
+    )
+    assert node.board is not None
+    raise B2ctError(
+        f"the board {node.board.url} is not {'clearly ' if own else ''}that of {node.name}:"
+        f" it shows {shown or 'no server'}",
+        "correct board.url, or serial and macs of the node",
+    )
+
+
+def _marks(system: Any) -> set[str]:  # noqa: ANN401 - of sushy
+    """Return serial numbers and MAC addresses. Dell has the serial number of DMI as SKU."""
+    marks = {(text or "").strip().lower() for text in (system.serial_number, system.sku)}
+    with contextlib.suppress(exceptions.MissingAttributeError, exceptions.ResourceNotFoundError):
+        for card in system.ethernet_interfaces.get_members():
+            addresses = (card.mac_address, card.permanent_mac_address)
+            marks |= {(text or "").lower().replace("-", ":") for text in addresses}
+    return marks - {""}
+
+
+@contextlib.contextmanager
+def _explained(board: ResolvedBoard, what: str) -> Iterator[None]:
+    """Turn the errors of sushy into those for the admin."""
+    try:
+        yield
+    except exceptions.AccessError:
+        raise B2ctError(
+            f"the board {board.url} does not let {board.user} in, or not {what}",
+            "check the password in the vault, and that the user may control power and media",
+        ) from None
+    except exceptions.ConnectionError as error:
+        raise _no_connection(board, error) from None
+    except exceptions.HTTPError as error:
+        raise _refusal(board, what, error) from None
+    except exceptions.SushyError as error:
+        raise B2ctError(f"the board {board.url} cannot {what}: {error}") from None
+    except (ValueError, AttributeError, TypeError, KeyError) as error:
+        if isinstance(error.__context__, exceptions.HTTPError):  # sushy expects a text in it
+            raise _refusal(board, what, error.__context__) from None
+        raise B2ctError(
+            f"{board.url} was asked to {what}, but its answer is not Redfish",
+            "check board.url, and that Redfish is enabled on the board",
+        ) from None
+
+
+def _refusal(board: ResolvedBoard, what: str, error: exceptions.HTTPError) -> B2ctError:
+    reason = f"{error.detail or 'no reason given'} (HTTP {error.status_code})"
+    return B2ctError(f"the board {board.url} did not {what}: {reason}")
+
+
+def _no_connection(board: ResolvedBoard, error: Exception) -> B2ctError:
+    """Say why; for a certificate that is not trusted, with its fingerprint."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    url = urlsplit(board.url)
+    try:
+        with (
+            socket.create_connection((url.hostname, url.port or 443), CONNECT_S) as plain,
+            context.wrap_socket(plain, server_hostname=url.hostname) as link,
+        ):
+            shown = hashlib.sha256(link.getpeercert(binary_form=True) or b"").digest()
+    except OSError as cause:
+        return B2ctError(
+            f"the board {board.url} does not answer: {cause.strerror or cause}",
+            "check board.url, and that this workstation reaches the boards' network",
+        )
+    if board.fingerprint not in (None, shown.hex()):
+        reason = "it is not the one of board.fingerprint"
+    elif found := re.search(r"certificate verify failed: ([^(]+)|hostname .*? match", str(error)):
+        reason = (found[1] or found[0]).strip()
+    else:
+        return B2ctError(f"the connection to the board has failed: {error}")
+    return B2ctError(
+        f"the certificate of {board.url} is not trusted: {reason}",
+        "if the board's own pages show the same SHA256, give the node"
+        f' board: {{fingerprint: "{shown.hex(":").upper()}"}}',
+    )

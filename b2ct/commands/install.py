@@ -1,0 +1,100 @@
+"""`b2ct install`: install servers through their management boards."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from b2ct.commands import _complete
+from b2ct.commands._site import show, site_options
+from b2ct.errors import Interrupted
+from b2ct.load import VaultOptions, load_secrets, read_site
+from b2ct.remote.fleet import Login, connections
+
+
+@click.command()
+@click.option(
+    "--reinstall",
+    is_flag=True,
+    help="Required for nodes that have a running system, or whose disks site.yml allows erasing.",
+)
+@click.option(
+    "--consent-to-power-cut",
+    is_flag=True,
+    help="Required for nodes that are on and do not answer: virtual machines on them are killed.",
+)
+@click.option("--dry-run", is_flag=True, help="Ask the boards and nodes, but change nothing.")
+@click.option(
+    "--port",
+    type=click.IntRange(0, 65535),
+    default=0,
+    metavar="PORT",
+    help="TCP port from which the boards load the ISO. Default: any free one.",
+)
+@click.option(
+    "--timeout",
+    type=click.FloatRange(0, min_open=True),
+    default=60,
+    show_default=True,
+    metavar="MINUTES",
+    help="How long to wait for a new system.",
+)
+@site_options
+@click.argument("nodes", nargs=-1, required=True, metavar="NODE...", shell_complete=_complete.nodes)
+def command(
+    site: Path,
+    *,
+    nodes: tuple[str, ...],
+    reinstall: bool,
+    consent_to_power_cut: bool,
+    dry_run: bool,
+    port: int,
+    timeout: float,
+    as_json: bool,
+    login: Login,
+    vault: VaultOptions,
+) -> None:
+    """Install servers through their management boards, all at the same time.
+
+    b2ct builds an ISO, gives it to each board as a virtual CD (Redfish), starts the server from it
+    once, and waits until the new system answers over ssh. Then it ejects the ISO, also after an
+    error or Ctrl-C. The installer erases only what erase: in site.yml allows.
+
+    No server is touched unless every board has a trusted certificate and shows its node's serial
+    number or a MAC address of it, and no node runs virtual machines.
+
+    The exit code is 0 if all nodes are installed, 1 if one is not, 2 if nothing was begun.
+
+    \b
+    Example:
+      b2ct install torino node1 node2 --dry-run
+      b2ct install torino node1 node2
+      b2ct install torino node2 --reinstall --json
+    """
+    from b2ct.board.admit import Consents, admitted
+    from b2ct.board.isos import check_isos, made_isos
+    from b2ct.board.report import Outcome, Plan, ProgressView
+    from b2ct.board.run import install
+    from b2ct.deploy.session import locked
+    from b2ct.process import contained
+    from b2ct.render import choose_nodes
+
+    loaded = read_site(site)
+    chosen = choose_nodes(loaded.site, tuple(dict.fromkeys(nodes)))
+    secrets = load_secrets(site, loaded.site, vault)
+    connection_to = connections(loaded.path, vault, login)
+    consents = Consents(reinstall, consent_to_power_cut)
+    with locked(loaded, vault, login, connection_to, check=dry_run), contained():
+        check_isos(loaded.site, chosen)
+        with admitted(loaded, chosen, secrets, connection_to, consents) as targets:
+            if dry_run:
+                show(Plan(targets), as_json=as_json)
+                return
+            with made_isos(loaded.site, secrets, chosen, as_json=as_json) as isos:
+                view = ProgressView(as_json=as_json)
+                runs = install(targets, isos, consents, port=port, limit_s=timeout * 60, show=view)
+            outcome = Outcome(runs)
+            show(outcome, as_json=as_json, good=outcome.good or outcome.interrupted)
+    if outcome.interrupted:
+        raise Interrupted

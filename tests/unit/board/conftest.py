@@ -1,0 +1,166 @@
+"""A site whose boards are emulated, and whose nodes are folders behind a stand-in for ssh."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import shutil
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+from ansible.parsing.vault import VaultLib, VaultSecret
+from click.testing import CliRunner, Result
+
+from b2ct.board import redfish, run
+from b2ct.cli import main
+from b2ct.image.store import SYSTEM, Image, Manifest
+from b2ct.vendor.checksums import sha256_of
+from iso_builder.image import Image as IsoFile
+from iso_builder.volume import read_volume
+from tests.boards import PASSWORD, USER, Boards, emulated_boards
+from tests.media.starters import STARTERS
+from tests.unit.site_texts import HEAD
+
+MACS = {"node1": "52:54:00:20:01:1a", "node2": "52:54:00:20:02:1a"}
+SITE = f"""\
+{HEAD}networks:
+  service: {{purpose: service, ipv4: {{subnet: 10.20.0.0/24, gateway: 10.20.0.1}}}}
+install: {{release: debian-13}}
+hardware:
+  box:
+    attach: {{service: {{device: eno1}}}}
+    disk: {{rule: {{min_size: 400GB}}, erase: blank}}
+    volumes: {{root: {{size: 40GiB, mount: /}}}}
+    board: {{url: "URL", user: {USER}, fingerprint: "FINGERPRINT"}}
+nodes:
+  node1:
+    roles: [control, hypervisor]
+    hardware: box
+    macs: {{eno1: "{MACS["node1"]}"}}
+    addresses: {{service: 10.20.0.21}}
+  node2:
+    roles: [hypervisor]
+    hardware: box
+    macs: {{eno1: "{MACS["node2"]}"}}
+    addresses: {{service: 10.20.0.22}}
+"""
+#: Like ssh, it takes the first value of an option, and ends with 255 if it cannot log in.
+SSH = r"""#!/bin/sh
+strict=
+for word; do
+    case $word in *StrictHostKeyChecking=*) strict=${strict:-${word##*=}} ;; esac
+    host=$command command=$word
+done
+node=$NODES/$host
+[ -e "$node/up" ] || { echo "ssh: connect to host $host port 22: No route to host" >&2; exit 255; }
+if [ -e "$node/new-key" ]; then
+    [ "$strict" = no ] || { echo 'Host key verification failed.' >&2; exit 255; }
+    case $command in sudo*) : >"$NODES/sudo-with-unknown-key" ;; esac
+fi
+paths="s| /etc/| $node/etc/|; s| /proc/\[| $node/proc/[|"
+exec sh -c "$(printf '%s' "${command#sudo -n }" | sed "$paths")"
+"""
+
+
+@dataclass
+class Room:
+    """The site, its boards and its nodes. ``started`` has the text on the CD of each start."""
+
+    folder: Path
+    boards: Boards
+    started: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def site(self) -> Path:
+        return self.folder / "site"
+
+    def edit(self, old: str, new: str) -> None:
+        text = (self.site / "site.yml").read_text()
+        assert old in text
+        (self.site / "site.yml").write_text(text.replace(old, new))
+
+    def vault(self, **variables: object) -> None:
+        secret = VaultSecret(b"test")
+        (self.site / "vault.yml").write_bytes(VaultLib().encrypt(json.dumps(variables), secret))
+
+    def system(self, at: str, node: str = "", kickstart: str = "old", *programs: str) -> Path:
+        """Let a system answer at a node's address; ``node`` is as what b2ct has installed it."""
+        root = self.folder / "nodes" / at
+        shutil.rmtree(root, ignore_errors=True)
+        for number, program in enumerate(("systemd", "qemu-ga", *programs), 1):
+            (root / f"proc/{number}").mkdir(parents=True)
+            (root / f"proc/{number}/comm").write_text(f"{program}\n")
+        (root / "etc/b2ct").mkdir(parents=True)
+        if node:
+            facts = {"node": node, "kickstart_sha256": kickstart}
+            (root / "etc/b2ct/installed.json").write_text(json.dumps(facts) + "\n")
+        if kickstart != "old":
+            (root / "new-key").touch()
+        (root / "up").touch()
+        return root
+
+    def running(self, name: str, *programs: str) -> Path:
+        """Let a node be on, with an earlier installation that site.yml allows erasing."""
+        self.edit("erase: blank", "erase: b2ct")
+        self.boards.set_power(name, "On")
+        return self.system(name, name, "old", *programs)
+
+    def on_power(self, name: str, on: bool, cd: Path | None) -> None:
+        """Be the server: install what is on the CD."""
+        (self.folder / "nodes" / name / "up").unlink(missing_ok=True)
+        if cd is not None:
+            with IsoFile(cd) as image:
+                files = read_volume(image).files
+                (file,) = (one for path, one in files.items() if path.endswith((".preseed", ".ks")))
+                text = image.read(file.offset, file.size)
+            self.started[name] = text.decode()
+            self.system(name, name, hashlib.sha256(text).hexdigest())
+
+    def install(self, *words: str, code: int = 0) -> Result:
+        argv = ["install", str(self.site), *words]
+        result = CliRunner().invoke(main, argv, catch_exceptions=False)
+        assert result.exit_code == code, result.output
+        assert PASSWORD not in result.output
+        return result
+
+    def refusal(self, *words: str) -> str:
+        """Return why an installation is refused, which has not changed anything."""
+        told = self.install(*words, code=2).stderr
+        assert self.boards.changes == []
+        return told
+
+
+@pytest.fixture
+def room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Room]:
+    for name in ("bin", "site/group_vars", "nodes", "image"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "bin/ssh").write_text(SSH)
+    (tmp_path / "bin/ssh").chmod(0o755)
+    (tmp_path / "password").write_text("test")
+    (tmp_path / "site/group_vars/all.yml").write_text("ansible_host: '{{ inventory_hostname }}'")
+    monkeypatch.setenv("PATH", f"{tmp_path}/bin:{os.environ['PATH']}")
+    for variable, name in {
+        "NODES": "nodes",
+        "B2CT_LOCK_FILE": "lock",
+        "XDG_STATE_HOME": "state",
+        "B2CT_BASE_DIR": "store",
+        "B2CT_VAULT_PASSWORD_FILE": "password",
+    }.items():
+        monkeypatch.setenv(variable, str(tmp_path / name))
+    monkeypatch.setattr(run, "PAUSE_S", 0.05)
+    monkeypatch.setattr(redfish, "RETRY_PAUSE_S", 0.01)
+    for name in (SYSTEM, *STARTERS):
+        (tmp_path / "image" / name).write_text(name)
+    hashes = {name: sha256_of(tmp_path / "image" / name) for name in (SYSTEM, *STARTERS)}
+    image = Image(tmp_path / "image", Manifest("debian-13", "", "", "2026-01-02", 1, 1000, hashes))
+    monkeypatch.setattr("b2ct.board.isos.choose_images", lambda *_: (image,))
+    with emulated_boards(tmp_path / "boards", MACS) as boards:
+        made = Room(tmp_path, boards)
+        boards.on_power = made.on_power
+        text = SITE.replace("URL", boards.url).replace("FINGERPRINT", boards.fingerprint)
+        (made.site / "site.yml").write_text(text)
+        made.vault(vault_board_passwords=dict.fromkeys(MACS, PASSWORD))
+        yield made

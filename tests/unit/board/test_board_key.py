@@ -1,0 +1,67 @@
+"""The key ``board`` of site.yml, and what it takes from the fence devices."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from b2ct.load import check_text
+from b2ct.model.board import ResolvedBoard
+from tests.unit.site_texts import BASE, altered, told
+
+PRINT = "ab" * 32
+IPMI = '{agent: fence_ipmilan, options: {ip: "bmc-{node}.example.org", username: fence}}'
+URL = "https://bmc-node1.example.org"
+
+
+def site(hardware: str, node: str = "") -> tuple[str, int]:
+    text = BASE.replace("    serial: SN0002\n", f"    serial: SN0002\n    {node}\n")
+    return altered("  box:\n", f"  box:\n    {hardware}\n", text)
+
+
+@pytest.mark.parametrize(
+    ("hardware", "node", "expected"),
+    [
+        ("", "", None),
+        (f"fence: [{IPMI}]", "", ResolvedBoard(URL, "fence", None, None, fences=True)),
+        (f"fence: [{IPMI}]", "board: {user: b}", ResolvedBoard(URL, "b", None, None, fences=False)),
+        (
+            f"fence: [{IPMI}]",
+            'board: {url: "https://other", user: fence}',
+            ResolvedBoard("https://other", "fence", None, None, fences=False),
+        ),
+        (
+            f"fence: [{IPMI}, {IPMI.replace('bmc', 'ilo')}]",
+            "",
+            ResolvedBoard("", "", None, None, fences=False),
+        ),
+        (
+            'board: {url: "https://bmc-{node}.example.org/", user: b, authority: ca.pem}',
+            f'board: {{fingerprint: "{":".join(["AB"] * 32)}"}}',
+            ResolvedBoard(URL, "b", PRINT, None, fences=False),
+        ),
+    ],
+)
+def test_what_is_filled_in(hardware: str, node: str, expected: ResolvedBoard | None) -> None:
+    assert check_text(site(hardware, node)[0], Path("site.yml")).resolved["node1"].board == expected
+
+
+@pytest.mark.parametrize(
+    ("board", "message"),
+    [
+        ('url: "http://bmc", user: b', "is not encrypted"),
+        ('url: "https://b:secret@bmc", user: b', "has a login"),
+        ('url: "https://bmc/redfish/v1", user: b', "without a path"),
+        ('url: "https://bmc:99999", user: b', "is not the address of a board"),
+        ('url: "https://bmc", user: b, fingerprint: "AB:CD"', "is not a SHA256 fingerprint"),
+        (f'url: "https://bmc", user: b, fingerprint: {PRINT}, authority: a', "has both"),
+        ("user: b", "has no url"),
+        ('url: "https://bmc"', "has no user"),
+    ],
+)
+def test_faults_have_their_line(tmp_path: Path, board: str, message: str) -> None:
+    text, line = site("", f"board: {{{board}}}  #!")
+    (problem,) = told(tmp_path, text)
+    assert problem.startswith(f"{line}: nodes.node1.board") and message in problem
+    assert "secret" not in problem

@@ -1,0 +1,343 @@
+"""`b2ct install` with the emulator of sushy-tools: what it refuses, and what it leaves behind."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import socket
+import threading
+from urllib.parse import urlsplit
+
+import pytest
+import trustme
+from click.testing import CliRunner
+from werkzeug.wrappers import Response
+
+from b2ct.board import run
+from b2ct.cli import main
+from b2ct.vendor.checksums import sha256_of
+from tests.boards import PASSWORD, USER
+from tests.media.bases import make_base
+from tests.unit.board.conftest import MACS, Room
+from tests.waiting import FAR_S
+
+ALL_CONSENTS = ("--reinstall", "--consent-to-power-cut")
+
+
+def resets(room: Room) -> list[str]:
+    return [one.split()[-1] for one in room.boards.changes if ".Reset" in one]
+
+
+def watch_insertions(room: Room, then=lambda _, answer: answer()) -> list[str]:
+    """Return the list that receives the addresses of the ISO."""
+    addresses: list[str] = []
+
+    def change(request, answer):
+        if request.path.endswith("InsertMedia"):
+            addresses.append(request.json["Image"])
+        return then(request, answer)
+
+    room.boards.change = change
+    return addresses
+
+
+def assert_clean(room: Room, addresses: list[str]) -> None:
+    """No drive has the ISO, no server would start from it, and nobody serves or keeps it."""
+    for name in MACS:
+        assert room.boards.cd(name) == ""
+        assert room.boards.system(name).get("boot_device") != "Cd"
+    assert addresses
+    for url in map(urlsplit, addresses):
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection((url.hostname, url.port))
+    assert not list(room.folder.glob("boards/b2ct-install-*"))
+
+
+def edit_answers(room: Room, part: str, **values: object) -> None:
+    """Let the board be of another make: change the resources of a collection."""
+
+    def change(request, answer):
+        response = answer()
+        if request.method == "GET" and request.path.split("/")[-2] == part:
+            response.set_data(json.dumps(response.json | values))
+        return previous(request, lambda: response)
+
+    previous, room.boards.change = room.boards.change, change
+
+
+# Refusals
+
+
+@pytest.mark.parametrize("program", ["qemu-system-x86", "qemu-kvm", "qemu-kvm-one"])
+def test_one_node_with_a_machine_stops_all_whatever_the_consent(room: Room, program: str) -> None:
+    room.running("node2", program)
+    assert "node2: it runs 1 virtual machine" in room.refusal("node1", "node2", *ALL_CONSENTS)
+
+
+def test_a_machine_that_starts_while_the_iso_is_inserted_is_not_killed(room: Room) -> None:
+    room.running("node1")
+
+    def start_machine(request, answer):
+        if request.path.endswith("InsertMedia"):
+            room.system("node1", "node1", "old", "qemu-kvm")
+        return answer()
+
+    addresses = watch_insertions(room, start_machine)
+    told = room.install("node1", *ALL_CONSENTS, code=1).stdout
+    assert "it runs 1 virtual machine" in told and "not touched" in told and not resets(room)
+    assert_clean(room, addresses)
+
+
+def test_a_node_that_is_on_and_silent_needs_a_consent_of_its_own(room: Room) -> None:
+    room.boards.set_power("node1", "On")
+    told = room.refusal("node1", "--reinstall")
+    assert "No route to host" in told and "add --consent-to-power-cut" in told
+    room.install("node1", "--consent-to-power-cut")
+    assert resets(room) == ["ForceOff", "On"]
+
+
+def test_an_unknown_host_key_proves_no_idle_node_but_a_busy_one(room: Room) -> None:
+    (room.running("node1") / "new-key").touch()
+    assert "Host key verification failed" in room.refusal("node1", "--reinstall")
+    room.system("node1", "node1", "other", "qemu-kvm")
+    assert "it runs 1 virtual machine" in room.refusal("node1", *ALL_CONSENTS)
+
+
+def test_erasing_needs_site_yml_and_the_option(room: Room) -> None:
+    room.running("node1")
+    told = room.refusal("node1", "node2", "--consent-to-power-cut")
+    assert "node1: it has a running system; if that is right, add --reinstall" in told
+    assert "node2: its disks would be erased; if that is right, add --reinstall" in told
+    room.edit("erase: b2ct", "erase: blank")
+    assert "site.yml does not allow erasing its disk" in room.refusal("node1", *ALL_CONSENTS)
+
+
+def test_another_machine_at_the_address_is_refused(room: Room) -> None:
+    room.system("node1", "node1")
+    assert "its server is off, but another machine answers" in room.refusal("node1", *ALL_CONSENTS)
+    room.running("node1")
+    room.system("node1", "node2")
+    assert "node1: node2 answers at its address" in room.refusal("node1", *ALL_CONSENTS)
+
+
+def test_the_board_of_another_server_is_refused(room: Room) -> None:
+    room.edit(MACS["node1"], "52:54:00:20:09:99")
+    told = room.refusal("node1", *ALL_CONSENTS)
+    assert "is not that of node1" in told and f"{MACS['node2']} (node2 in site.yml)" in told
+
+
+def test_a_board_with_the_marks_of_two_nodes_is_refused(room: Room) -> None:
+    room.edit("  node2:\n", "  node2:\n    serial: 7XK2Q93\n")
+    edit_answers(room, "Systems", SKU="7XK2Q93")
+    assert "is not clearly that of node1" in room.refusal("node1", *ALL_CONSENTS)
+
+
+@pytest.mark.parametrize("trust", ["fingerprint", "authority", "nothing"])
+def test_no_password_goes_to_a_certificate_that_is_not_trusted(room: Room, trust: str) -> None:
+    trustme.CA().cert_pem.write_to_path(room.site / "ca.pem")
+    wrong = {"fingerprint": f', fingerprint: "{"ab" * 32}"', "authority": ", authority: ca.pem"}
+    room.edit(f', fingerprint: "{room.boards.fingerprint}"', wrong.get(trust, ""))
+    told = room.refusal("node1")
+    assert "is not trusted" in told and room.boards.requests == []
+    assert bytes.fromhex(room.boards.fingerprint).hex(":").upper() in told
+
+
+def test_an_authority_is_trusted(room: Room) -> None:
+    room.edit(f'fingerprint: "{room.boards.fingerprint}"', "authority: ca.pem")
+    assert "ca.pem is not a readable file" in room.refusal("node1")
+    room.boards.authority.cert_pem.write_to_path(room.site / "ca.pem")
+    room.install("node1", "--dry-run")
+
+
+def test_a_link_to_plain_http_is_not_followed(room: Room) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as plain:
+        link = f"http://127.0.0.1:{plain.getsockname()[1]}/cards"
+        edit_answers(room, "Systems", EthernetInterfaces={"@odata.id": link})
+        assert "connection to the board has failed" in room.refusal("node1")
+        plain.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            plain.accept()
+
+
+def test_passwords(room: Room) -> None:
+    room.vault(vault_board_passwords={"node1": "wrong"})
+    told = room.refusal("node1", "node2")
+    assert f"does not let {USER} in" in told and "node2: the vault has no password" in told
+    room.vault(vault_fence_passwords={"node1": PASSWORD})
+    assert "the vault has no password" in room.refusal("node1"), "it may be that of a power strip"
+    options = f"{{ip: 127.0.0.1, ipport: {urlsplit(room.boards.url).port}, username: {USER}}}"
+    room.edit(
+        "  node1:\n", f"  node1:\n    fence: [{{agent: fence_redfish, options: {options}}}]\n"
+    )
+    room.install("node1", "--dry-run")
+
+
+def test_boards_that_cannot_do_it(room: Room) -> None:
+    edit_answers(room, "Systems", Manufacturer="Dell Inc.")
+    assert "an iDRAC with firmware 1.00" in room.refusal("node1")
+    edit_answers(room, "VirtualMedia", MediaTypes=["Floppy"])
+    assert "offers no virtual CD" in room.refusal("node1")
+    room.boards.change = lambda *_: Response("<html>Welcome</html>")
+    assert "its answer is not Redfish" in room.refusal("node1")
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        room.edit(room.boards.url, f"https://127.0.0.1:{closed.getsockname()[1]}")
+        assert "does not answer: Connection refused" in room.refusal("node1")
+
+
+def test_the_cd_of_somebody_else_stays_but_not_that_of_a_killed_run(room: Room) -> None:
+    room.boards.put_cd("node1", "http://ada:secret@127.0.0.1/firmware.iso")
+    told = room.refusal("node1")
+    assert "holds firmware.iso" in told and "secret" not in told
+    room.boards.put_cd("node1", f"http://127.0.0.1/b2ct-{'0' * 32}.iso")
+    room.install("node1")
+    assert room.boards.changes[0].endswith("EjectMedia")
+
+
+def test_a_dry_run_changes_nothing(room: Room) -> None:
+    room.running("node1")
+    plan = json.loads(room.install("node1", "node2", "--reinstall", "--dry-run", "--json").stdout)
+    assert [(one["node"], one["found"]) for one in plan["nodes"]] == [
+        ("node1", "idle"),
+        ("node2", "off"),
+    ]
+    assert "runs no machines" in room.install("node1", "--reinstall", "--dry-run").stdout
+    assert room.boards.changes == []
+
+
+# Failures
+
+
+def test_a_board_that_cannot_load_the_iso_leaves_the_node_running(room: Room) -> None:
+    room.running("node1")
+    addresses = watch_insertions(
+        room,
+        lambda request, answer: Response(status=500) if "Insert" in request.path else answer(),
+    )
+    told = room.install("node1", "--reinstall", code=1).stdout
+    assert "firewall" in told and "not touched" in told and not resets(room)
+    assert_clean(room, addresses)
+
+
+def test_the_old_system_is_not_taken_for_the_new_one(room: Room) -> None:
+    """Not even one that the same command has installed from the same site.yml."""
+    room.edit("erase: blank", "erase: b2ct")
+    room.install("node1", "--reinstall")
+    up = room.folder / "nodes/node1/up"
+    room.boards.on_power = lambda _, on, __: up.touch() if on else up.unlink()
+    addresses = watch_insertions(room)
+    told = room.install("node1", *ALL_CONSENTS, code=1).stdout
+    assert "a system answers that this run has not installed" in told
+    assert_clean(room, addresses)
+
+
+def test_an_installer_that_has_stopped_is_given_up(room: Room) -> None:
+    room.boards.on_power = lambda *_: None
+    addresses = watch_insertions(room)
+    told = room.install("node1", "--timeout", "0.001", code=1).stdout
+    assert "no login over ssh" in told and "look at its console" in told
+    assert_clean(room, addresses)
+
+
+def test_one_failure_does_not_stop_the_others(room: Room) -> None:
+    broken = f"{room.boards.system('node1')['uuid']}/Actions/ComputerSystem.Reset"
+    addresses = watch_insertions(
+        room,
+        lambda request, answer: Response(status=409) if broken in request.path else answer(),
+    )
+    nodes = json.loads(room.install("node1", "node2", "--json", code=1).stdout)["nodes"]
+    assert [one["result"] for one in nodes] == ["failed", "installed"]
+    assert "did not switch the server on" in nodes[0]["reason"]
+    assert_clean(room, addresses)
+
+
+def test_an_iso_that_stays_in_the_drive_is_reported(room: Room) -> None:
+    watch_insertions(
+        room, lambda request, answer: Response(status=500) if "Eject" in request.path else answer()
+    )
+    told = room.install("node1", code=1).stdout
+    assert "node1: installed" in told and "did not eject the ISO" in told
+    assert room.boards.system("node1")["boot_device"] != "Cd"
+
+
+@pytest.mark.parametrize(
+    ("number", "at"),
+    [(signal.SIGINT, "InsertMedia"), (signal.SIGINT, ".Reset"), (signal.SIGTERM, ".Reset")],
+)
+def test_it_cleans_up_after_a_signal_and_a_second_one(
+    room: Room, monkeypatch: pytest.MonkeyPatch, number: int, at: str
+) -> None:
+    room.boards.on_power = lambda *_: None
+    stopping = threading.Event()
+    close = run.IsoServer.close
+    monkeypatch.setattr(run.IsoServer, "close", lambda self: (stopping.set(), close(self)))
+
+    def interrupt(request, answer):
+        response = answer()
+        if request.path.endswith((at, "EjectMedia")):
+            stopping.clear()
+            os.kill(os.getpid(), number)
+            assert stopping.wait(FAR_S)
+        return response
+
+    addresses = watch_insertions(room, interrupt)
+    assert "node1: interrupted" in room.install("node1", code=130).stdout
+    assert resets(room) == (["On"] if at == ".Reset" else [])
+    assert_clean(room, addresses)
+
+
+# Installations
+
+
+def test_all_nodes_are_installed_at_the_same_time(room: Room) -> None:
+    room.running("node1")
+    together = threading.Barrier(2, timeout=FAR_S)
+    boot = []
+
+    def change(request, answer):
+        if request.path.endswith("InsertMedia"):
+            together.wait()
+        if request.method == "PATCH":
+            boot.append(request.json["Boot"])
+        return answer()
+
+    addresses = watch_insertions(room, change)
+    result = room.install("node1", "node2", "--reinstall", "--json")
+    assert [one["result"] for one in json.loads(result.stdout)["nodes"]] == ["installed"] * 2
+    events = [json.loads(line) for line in result.stderr.splitlines() if line.startswith("{")]
+    assert {one["node"] for one in events if one.get("step") == "installed"} == set(MACS)
+    assert sorted(resets(room)) == ["GracefulShutdown", "On", "On"]
+    assert {one["BootSourceOverrideEnabled"] for one in boot} == {"Once"}
+    assert len(set(addresses)) == 2
+    assert "ASK='' " in room.started["node1"] and PASSWORD not in room.started["node1"]
+    assert not (room.folder / "nodes/sudo-with-unknown-key").exists()
+    assert_clean(room, addresses)
+
+
+def test_an_older_board_that_knows_only_the_serial_number(room: Room) -> None:
+    """It has its drives at the manager."""
+    room.edit("  node1:\n", "  node1:\n    serial: cz2001\n")
+    own = room.boards.system("node1")["uuid"]
+
+    def older(request, answer):
+        response = answer()
+        if request.method == "GET" and request.path.endswith(f"Systems/{own}"):
+            system = response.json | {"SerialNumber": "CZ2001 "}
+            del system["VirtualMedia"], system["EthernetInterfaces"]
+            response.set_data(json.dumps(system))
+        return response
+
+    addresses = watch_insertions(room, older)
+    room.install("node1")
+    assert_clean(room, addresses)
+
+
+def test_each_release_gets_its_iso(room: Room) -> None:
+    room.edit("  node2:\n", "  node2:\n    release: almalinux-9\n")
+    assert "b2ct base fetch almalinux-9" in room.refusal("node1", "node2", "--dry-run")
+    base = make_base("el9", room.folder / "base.iso")
+    added = CliRunner().invoke(main, ["base", "add", str(base), "--sha256", sha256_of(base)])
+    assert added.exit_code == 0, added.output
+    room.install("node1", "node2")
+    assert "%pre" in room.started["node2"] and "d-i " in room.started["node1"]
