@@ -316,6 +316,9 @@ class _Planner:
                 description[section] = {**description.get(section, {}), **value}
             else:
                 description[section] = value
+        if "attach" in own:  # its own service network replaces that of its hardware
+            attach = description["attach"]
+            description["attach"] = {name: attach[name] for name in attach if like.link_on(name)}
         volumes = description.get("volumes", {})
         description["volumes"] = {name: v for name, v in volumes.items() if v != "none"}
         if not has_disk:

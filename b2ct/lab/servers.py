@@ -126,7 +126,7 @@ def _addresses(site: Site, nodes: Sequence[ResolvedNode]) -> dict[str, Address]:
             f"a rehearsal has one service network, and these nodes are on {' and '.join(networks)}",
             f"rehearse those of one, by their names: {' '.join(next(iter(networks.values())))}",
         )
-    fixed = {
+    fixed: dict[str, dict[int, Address]] = {
         node.name: {one.version: one for one in map(ip_address, link.fixed)}
         if (link := node.service_link) and link.vlan is None
         else {}

@@ -18,6 +18,7 @@ from b2ct.discover import plan_nodes
 from b2ct.load import load_site
 from iso_builder.oemdrv import build_oemdrv
 from tests.unit.site_texts import BASE
+from tests.unit.test_check_real_networks import TWO_HALLS, text_of
 from tests.waiting import FAR_S
 
 EXAMPLE = Path(__file__).parents[2] / "inventories/example"
@@ -165,6 +166,13 @@ def test_a_new_description_has_the_cards_of_node_and_hardware(tmp_path: Path, no
     assert done.exit_code == 0, done.output
     described = load_site(tmp_path).hardware["hpe_dl360"]
     assert described.nics == ("eno1", "ens1f0", "ens1f1", "ens9")
+
+
+def test_a_copy_of_a_node_in_a_second_subnet_stays_there(tmp_path: Path, noted) -> None:
+    (tmp_path / "site.yml").write_text(text_of(TWO_HALLS))
+    done = discover(noted(record(1)), tmp_path, "--yes", "--like", "node2")
+    assert done.exit_code == 0, done.output
+    assert load_site(tmp_path).resolved["node3"].service_address == "10.21.0.22"
 
 
 def test_equal_servers_share_a_new_description(site: Path, noted) -> None:
