@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
@@ -17,7 +18,7 @@ from b2ct.lab.lab import INSTALLED, Lab
 from b2ct.lab.plan import plan
 from b2ct.lab.qemu import Cable
 from b2ct.lab.rehearse import install
-from b2ct.lab.servers import DEBIAN, _gateway, as_rehearsed, create_servers
+from b2ct.lab.servers import DEBIAN, _gateway, _gateway_addresses, as_rehearsed, create_servers
 from b2ct.lab.settings import Settings
 from b2ct.load import Secrets, check_text, read_site
 from b2ct.model import Site
@@ -84,7 +85,8 @@ def test_the_key_knows_the_virtual_hardware(site: Site) -> None:
 def test_the_gateway_has_the_addresses_of_the_site(site: Site) -> None:
     """Here the router is the name server, too, but QEMU needs an address for each."""
     cables = (Cable(Path("/s/a"), Path("/s/b")),)
-    words = _gateway(site, {"192.0.2.14": 4022}, cables, Path("/s"))
+    own = _gateway_addresses(site, {next(iter(site.nodes)): ip_address("192.0.2.14")})
+    words = _gateway(own, {"192.0.2.14": 4022}, cables, Path("/s"))
     network = next(word for word in words if word.startswith("user,"))
     assert "net=192.0.2.0/28,host=192.0.2.13,dns=192.0.2.1," in network
     assert ",hostfwd=tcp:127.0.0.1:4022-192.0.2.14:22," in network
