@@ -37,6 +37,7 @@ _SECOND_PARTITION: Final = 446 + 16
 _VOLUME_BLOCKS: Final = 16 * BLOCK + 80
 #: More than descriptors, folders and the boot catalogue need.
 _STRUCTURES: Final = 1 << 20
+_PIECE: Final = 8 << 20
 #: Preseeds hold password hashes: the image is for its owner only.
 _MODE: Final = 0o600
 
@@ -138,17 +139,17 @@ def _fill(target: int, places: Mapping[VolumeFile, Path], progress: Progress) ->
     """Copy files into their extents; one of 4 GiB or more has several."""
     done, total = 0, sum(place.size for place in places)
 
-    def moved(count: int) -> None:
-        nonlocal done
-        done += count
-        progress("writing the ISO", done, total)
-
     for place, file in places.items():
         with file.open("rb") as source:
             at = 0
             for extent in place.extents:
-                at += copy_range(
-                    source.fileno(), at, target, extent.offset, extent.size, moved=moved
-                )
+                end = extent.offset + extent.size
+                for start in range(extent.offset, end, _PIECE):
+                    size = min(_PIECE, end - start)
+                    at += copy_range(source.fileno(), at, target, start, size)
+                    # This starts the writing to the disk, so that little is left for the sync.
+                    os.posix_fadvise(target, start, size, os.POSIX_FADV_DONTNEED)
+                    progress("writing the ISO", done + at, total)
+        done += at
         if at != place.size:
             raise MediaError(f"{file} has changed while it was copied", "build the ISO again")
