@@ -16,6 +16,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.model import Site
 from b2ct.render import Rendered, choose_nodes, render_all, render_site
+from b2ct.render.debian.storage import beyond_preseed
 from iso_builder.atomic import write_atomically
 
 EXIT_DIFFERS = 1
@@ -89,6 +90,12 @@ def command(
         click.echo(
             f"note: {', '.join(kept)}: these texts also erase the volumes with keep: true;"
             " a key from b2ct usb image --from image keeps them",
+            err=True,
+        )
+    if beyond := beyond_preseed(chosen):
+        click.echo(
+            f"note: with these preseeds Debian's installer stops, because of {beyond};"
+            " a key from b2ct usb image --from image installs these nodes",
             err=True,
         )
     if whole_site:

@@ -11,7 +11,7 @@ from b2ct.errors import B2ctError
 from b2ct.image.bootstrap import mmdebstrap
 from b2ct.image.service_packages import service_packages
 from b2ct.image.store import SYSTEM, Kind
-from b2ct.model import Family, Release, ReleaseId, Role, Site
+from b2ct.model import Family, Release, ReleaseId, ResolvedNode, Role, Site
 from b2ct.render.debian.facts import keyboard, language, packages
 from b2ct.render.quoting import shell_quote
 
@@ -44,6 +44,20 @@ FIRMWARE = (
 )
 #: The package with the firmware of Intel's server cards (ice), by major release.
 _INTEL = {12: "firmware-misc-nonfree", 13: "firmware-intel-misc"}
+#: Only the images of sites with a software RAID have this package.
+RAID_PACKAGE: Final = "mdadm"
+#: One initrd starts every server, so it cannot list their arrays. It assembles those that were made
+#: with this mdadm.conf, and none of a SAN disk or of a virtual machine. Without any line ARRAY,
+#: Debian's hook would add the arrays of the machine that builds the image.
+_MDADM_CONF = (
+    "HOMEHOST b2ct",
+    "AUTO homehost -all",
+    "ARRAY <ignore> UUID=00000000:00000000:00000000:00000000",
+)
+_MDADM_HOOK = (
+    '--essential-hook=mkdir -p "$1/etc/mdadm" && printf "%s\\n"'
+    f' {" ".join(map(shell_quote, _MDADM_CONF))} >"$1/etc/mdadm/mdadm.conf"'
+)
 
 
 @dataclass(frozen=True)
@@ -75,6 +89,7 @@ class Recipe:
             "important",
             self.packages,
             f'--essential-hook=sh "{hooks}/early.sh" "$1"',
+            *([_MDADM_HOOK] if RAID_PACKAGE in self.packages else []),
             f'--customize-hook=sh "{hooks}/archives.sh" "$1" {services}',
             f'--customize-hook=sh "{hooks}/finish.sh" "$1" {options}',
             f'--customize-hook=copy-out /b2ct "{facts}"',
@@ -129,6 +144,11 @@ def recipes(site: Site, release: ReleaseId | None = None) -> tuple[Recipe, ...]:
     return tuple(recipe(site, found) for found in sorted(made, key=lambda found: found.major))
 
 
+def has_raid(node: ResolvedNode) -> bool:
+    """Return whether a node has a software RAID."""
+    return any(group.raid is not None for group in node.groups)
+
+
 def recipe(site: Site, release: Release, *, services: bool = True) -> Recipe:
     """Return the recipe for the site's nodes of a release of Debian.
 
@@ -139,11 +159,16 @@ def recipe(site: Site, release: Release, *, services: bool = True) -> Recipe:
     hypervisors = any(Role.HYPERVISOR in node.roles for node in nodes)
     # The dialog for unknown servers also offers to make one a hypervisor.
     wanted = packages(site, release, (Role.HYPERVISOR,) if hypervisors or site.install.ask else ())
+    # In the images of all releases, because the initrd of the newest one starts a key.
+    debian = (node for node in site.resolved.values() if node.release.family is Family.DEBIAN)
+    raid = (RAID_PACKAGE,) if any(map(has_raid, debian)) else ()
     return Recipe(
         release=release,
         locale=language(site),
         keyboard=keyboard(site),
-        packages=tuple(sorted({*common, *_SYSTEM, *_DEPLOY, *FIRMWARE, _INTEL[release.major]})),
+        packages=tuple(
+            sorted({*common, *_SYSTEM, *_DEPLOY, *FIRMWARE, _INTEL[release.major], *raid})
+        ),
         hypervisor=tuple(name for name in wanted if name not in common),
         services=tuple(service_packages(site, release).items()) if services else (),
     )

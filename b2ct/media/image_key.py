@@ -13,7 +13,7 @@ from pathlib import Path
 
 from b2ct.errors import B2ctError
 from b2ct.image.build import ensure
-from b2ct.image.recipe import recipe
+from b2ct.image.recipe import RAID_PACKAGE, has_raid, recipe
 from b2ct.image.sharing.revocations import refuse_revoked
 from b2ct.image.store import Image
 from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
@@ -83,6 +83,7 @@ def image_archive(
         "image": _assignments(facts),
         "install.sh": raw("partials/image/install.sh").encode(),
         "keep.sh": raw("partials/image/keep.sh").encode(),
+        "raid.sh": raw("partials/image/raid.sh").encode(),
         "keys/.keep": b"",
     }
     for name, address in key_addresses(media_sources(site, rendered.release)).items():
@@ -92,6 +93,8 @@ def image_archive(
         {
             "scripts/b2ct": raw("partials/image/initrd.sh").encode(),
             "b2ct/key": _assignments(common),
+            # No array is assembled, and so none is changed, before the disks are chosen.
+            "etc/mdadm/mdadm.conf": b"AUTO -all\n",
             **{f"b2ct/{rendered.release.id}/{path}": data for path, data in own.items()},
         }
     )
@@ -214,6 +217,20 @@ def demand_volumes(selection: Selection, image: Image) -> None:
             f"the system image needs {needed} MiB on / (with /usr and /var), which is more than"
             f" these nodes have: {', '.join(small)}",
             "give the volume on / a larger size in site.yml",
+        )
+
+
+def demand_raid(selection: Selection, image: Image) -> None:
+    """Raise an error if a medium with this image could not install the RAID of a node.
+
+    Each image of a medium needs mdadm: the initrd of one brings the drivers for all.
+    """
+    nodes = [node.name for node in selection.nodes if has_raid(node)]
+    if nodes and RAID_PACKAGE not in image.manifest.packages:
+        raise B2ctError(
+            f"the system image {image.manifest.name} has no {RAID_PACKAGE}, but site.yml has raid:"
+            f" for {', '.join(nodes)}",
+            "build an image for this site.yml: b2ct image build SITE",
         )
 
 

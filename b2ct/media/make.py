@@ -12,6 +12,7 @@ from b2ct.media.debian import archive_path, build_debian_key, preseed_archive, s
 from b2ct.media.image_key import (
     build_image_iso,
     build_image_key,
+    demand_raid,
     demand_volumes,
     image_archive,
     image_path,
@@ -24,6 +25,7 @@ from b2ct.media.plan import (
     menu,
     oemdrv_files,
     oemdrv_releases,
+    refuse_for_preseed,
     refuse_kept_volumes,
     render_selection,
     require_release,
@@ -122,6 +124,7 @@ def _prepare_debian(
     site: Site, hashes: Hashes, request: MediumRequest, base: VerifiedBase
 ) -> PreparedMedium:
     selection = select_debian(site, request, base)
+    refuse_for_preseed(selection)
     refuse_kept_volumes(selection, request)
     rendered = render_selection(selection, hashes)
     manifest = _manifest("usb", selection, [rendered], _base_facts(base))
@@ -246,6 +249,7 @@ def _prepare_images(
     chosen = {release: given[release] for release in selection.releases}
     for image in chosen.values():
         demand_volumes(selection, image)
+        demand_raid(selection, image)
     for image in chosen.values():
         image.check(progress)
     texts = [render_selection(replace(selection, releases=(one,)), hashes) for one in chosen]

@@ -11,6 +11,7 @@ from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, Release, ReleaseId, ResolvedNode, Site
 from b2ct.model.kernel import console_arguments
 from b2ct.render import Hashes, Rendered, choose_nodes, render_all, render_site
+from b2ct.render.debian.storage import beyond_preseed
 from iso_builder.plan import BootEntry, MediaPlan
 
 #: Folder of the kickstarts on a medium. ISO 9660 level 2: short names; lower case by Rock Ridge.
@@ -157,6 +158,15 @@ def refuse_kept_volumes(selection: Selection, request: MediumRequest) -> None:
         f" ({listed}{more})",
         hint,
     )
+
+
+def refuse_for_preseed(selection: Selection) -> None:
+    """Raise an error for nodes with disks that only a system image can install on Debian."""
+    if beyond := beyond_preseed(selection.nodes):
+        raise B2ctError(
+            f"Debian's installer cannot set up these keys of site.yml: {beyond}",
+            f"use a system image: b2ct usb image {selection.site.site.name} --all --from image",
+        )
 
 
 def render_selection(selection: Selection, hashes: Hashes) -> Rendered:

@@ -13,12 +13,13 @@ such machines only.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from b2ct.errors import B2ctError
-from b2ct.model import Volume, VolumePurpose
+from b2ct.model import Family, ResolvedNode, Volume, VolumePurpose
 from b2ct.model.paths import VOLUME_GROUP
+from b2ct.model.storage import group_name
 from b2ct.render.debian.facts import BOOT_MIB, EFI_MIB, FILE_SYSTEM
 from b2ct.render.parts import LEAST_REST, MIB, OVERHEAD, size_mib, whole_extents
 
@@ -69,8 +70,32 @@ def least_mib(volume: Volume) -> int:
 
 
 def raw_volumes(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
-    """Return the names of the volumes without a file system."""
-    return tuple(name for name, volume in volumes.items() if volume.purpose is VolumePurpose.DRBD)
+    """Return a line for each volume without a file system: its name, and a further disk's group."""
+    return tuple(
+        f"{name} {group_name(volume.disk)}" if volume.disk else name
+        for name, volume in volumes.items()
+        if volume.purpose is VolumePurpose.DRBD
+    )
+
+
+def option_lines(volumes: Mapping[str, Volume]) -> tuple[str, ...]:
+    """Return a line ``NAME OPTION,OPTION`` for each volume with mount options."""
+    return tuple(f"{name} {','.join(one.options)}" for name, one in volumes.items() if one.options)
+
+
+def beyond_preseed(nodes: Iterable[ResolvedNode]) -> str:
+    """Name the keys of site.yml that Debian's installer cannot set up, with their nodes."""
+    used: dict[str, list[str]] = {}
+    for node in nodes:
+        keys = {
+            "disk.raid": node.groups[0].raid is not None,
+            "disks": bool(node.disks),
+            "options of volumes": bool(option_lines(node.volumes)),
+        }
+        for key, given in keys.items():
+            if given and node.release.family is Family.DEBIAN:
+                used.setdefault(key, []).append(node.name)
+    return "; ".join(f"{key} ({', '.join(names)})" for key, names in used.items())
 
 
 def storage_lines(volumes: Mapping[str, Volume]) -> tuple[str, ...]:

@@ -17,7 +17,13 @@ from b2ct.render.debian.sources import (
     key_addresses,
     repository_file,
 )
-from b2ct.render.debian.storage import needed_mib, raw_volumes, storage_lines, volume_lines
+from b2ct.render.debian.storage import (
+    needed_mib,
+    option_lines,
+    raw_volumes,
+    storage_lines,
+    volume_lines,
+)
 from b2ct.render.package_access import access_lines
 from b2ct.render.parts import Fragment, TargetFile
 from b2ct.render.rendered import Hashes
@@ -34,8 +40,9 @@ from b2ct.render.views import (
 ANSWERS = "answers.cfg"
 #: The fragments with the steps that bring up the network, and with the volumes without file system.
 NETWORK, RAW = "network", "raw"
-#: The fragment with the volumes for an installation from a system image.
-VOLUMES = "volumes"
+#: The fragments for an installation from a system image: the volumes of the system's group (those
+#: of another are in ``volumes.GROUP``), and their mount options.
+VOLUMES, OPTIONS = "volumes", "options"
 
 _NFTABLES = (
     "#!/usr/sbin/nft -f",
@@ -111,7 +118,7 @@ def _installation(site: Site, machine: ResolvedNode | UnknownMachine) -> Install
         files = network.profile_network_files(machine)
         addresses = ("@static @{address}", "@dhcp 127.0.1.1") if machine.subnet else ()
     return Installation(
-        need_mib=needed_mib(machine.volumes),
+        need_mib=needed_mib(machine.groups[0].volumes),
         fragments=(Fragment(NETWORK, directives), *_disk(site, machine)),
         files=(
             *files,
@@ -123,14 +130,16 @@ def _installation(site: Site, machine: ResolvedNode | UnknownMachine) -> Install
 
 
 def _disk(site: Site, machine: ResolvedNode | UnknownMachine) -> tuple[Fragment, ...]:
-    volumes = machine.volumes
     chosen = f"d-i pkgsel/include string {' '.join(packages(site, machine.release, machine.roles))}"
-    found = (
-        Fragment(ANSWERS, (*storage_lines(volumes), chosen)),
-        Fragment(VOLUMES, volume_lines(volumes)),
+    system, *further = machine.groups
+    fragments = (
+        Fragment(ANSWERS, (*storage_lines(system.volumes), chosen)),
+        Fragment(VOLUMES, volume_lines(system.volumes)),
+        *(Fragment(f"{VOLUMES}.{group.name}", volume_lines(group.volumes)) for group in further),
+        Fragment(RAW, raw_volumes(machine.volumes)),
+        Fragment(OPTIONS, option_lines(machine.volumes)),
     )
-    raw = raw_volumes(volumes)
-    return (*found, Fragment(RAW, raw)) if raw else found
+    return tuple(fragment for fragment in fragments if fragment.lines)
 
 
 def _common_files(

@@ -174,6 +174,9 @@ disk() {
         cards=$NODE_CARDS
         node_facts "$NODE"
         NODE_CARDS=$cards
+        [ -z "$DISK_ROWS" ] && [ ! -e "$W/options" ] ||
+            stop "Debian's installer cannot install $NODE: site.yml has raid:, disks: or mount options: for it." \
+                "Use a medium with a system image: b2ct usb image $SITE --all --from image"
         select_disk
         guard_disk
     else
@@ -252,12 +255,13 @@ late() {
     mkdir -p "$T/var/log/b2ct" && chmod 700 "$T/var/log/b2ct" && cp "$W/log" "$T/var/log/b2ct/install.log"
     # partman has written a label on the volumes that must be empty.
     if [ -f "$W/raw" ]; then
-        while read -r volume; do
-            dd if=/dev/zero of="/dev/$GROUP/$volume" bs=1048576 count=4 2>/dev/null ||
+        while read -r volume group; do
+            dd if=/dev/zero of="/dev/${group:-$GROUP}/$volume" bs=1048576 count=4 2>/dev/null ||
                 fail "volume $volume could not be emptied"
         done <"$W/raw"
     fi
-    vgchange --addtag "b2ct-site-$SITE" --addtag "b2ct-kickstart-$kickstart_short" "$GROUP" ||
+    # shellcheck disable=SC2086 # one word a group
+    vgchange --addtag "b2ct-site-$SITE" --addtag "b2ct-kickstart-$kickstart_short" ${VOLUME_GROUPS:-$GROUP} ||
         fail 'the volume group could not be tagged'
     fetch_keys
     setup_target || fail 'the new system could not be set up'

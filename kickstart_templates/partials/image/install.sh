@@ -7,6 +7,9 @@ ARCHIVES=/usr/lib/b2ct/archives
 complete=no
 # shellcheck source=/dev/null
 . "$R/b2ct/keep.sh"
+# shellcheck source=/dev/null
+. "$R/b2ct/raid.sh"
+BIOS_BOOT=21686148-6449-6E6F-744E-656564454649
 
 # progress PERCENT TEXT: show which server this is, what happens, and how long it will take. On a screen,
 # nothing else is shown, in large letters.
@@ -22,14 +25,24 @@ progress() {
     announce "$1 % done, about $minutes_left min left"
 }
 
-# Find the partition NUMBER of the chosen disk: $partition.
+# find_partition NUMBER DISK: its device, in $partition.
 find_partition() {
     partition=''
-    for part_path in "$R/sys/block/$chosen_disk/$chosen_disk"*; do
+    for part_path in "$R/sys/block/$2/$2"*; do
         read_value "$part_path/partition"
         [ "$value" != "$1" ] || partition=$R/dev/${part_path##*/}
     done
-    [ -e "$partition" ] || fail "partition $1 of $chosen_disk is missing"
+    [ -e "$partition" ] || fail "partition $1 of $2 is missing"
+}
+
+# The number of the partition for the current group, in $group_number. It is the last one. Before it the system has
+# one for the firmware and one for /boot; a mirror has those for both firmwares, BIOS first.
+find_group_number() {
+    case $GROUP,$RAID in
+    "$SYSTEM_GROUP",none) group_number=3 ;;
+    "$SYSTEM_GROUP",*) group_number=4 ;;
+    *) group_number=1 ;;
+    esac
 }
 
 # release_disk NAME: the initrd activates all LVM volumes that it finds. On this disk they are in the way.
@@ -41,22 +54,24 @@ release_disk() {
 }
 
 # LVM refuses to change a volume group that it sees twice, so the installation uses one path of a SCSI disk.
-# The kernel forgets the others until the restart. $multipath says whether there were any.
+# The kernel forgets the others until the restart. $multipath_disks are the disks that had any.
 drop_other_paths() {
-    multipath=no
-    find_same_disk "$chosen_disk"
-    for other_path in $same_disk; do
-        if [ "$other_path" != "$chosen_disk" ] && [ -e "$R/sys/block/$other_path/device/delete" ]; then
-            multipath=yes
-            release_disk "$other_path"
-            echo 1 >"$R/sys/block/$other_path/device/delete"
-        fi
+    multipath_disks=''
+    for member in $chosen_disks; do
+        find_same_disk "$member"
+        for other_path in $same_disk; do
+            if [ "$other_path" != "$member" ] && [ -e "$R/sys/block/$other_path/device/delete" ]; then
+                has_word "$multipath_disks" "$member" || multipath_disks="$multipath_disks $member"
+                release_disk "$other_path"
+                echo 1 >"$R/sys/block/$other_path/device/delete"
+            fi
+        done
     done
 }
 
 # The initrd of the new system must join the paths, before LVM takes one of them. The package builds it again.
 install_multipath() {
-    chroot "$T" /bin/sh -eu -c "multipath -a /dev/$chosen_disk
+    chroot "$T" /bin/sh -eu -c "for disk in $multipath_disks; do multipath -a /dev/\$disk; done
         dpkg -i /usr/lib/b2ct/multipath-tools-boot_*.deb" || fail 'multipath could not be set up'
 }
 
@@ -67,46 +82,102 @@ configure_lvm() {
     export LVM_SUPPRESS_FD_WARNINGS=1
 }
 
-# Partition the disk, and create an empty volume group. The group has the mark of an unfinished installation from
-# its first moment on. Then the partition needs it no more: so the partition table never changes while there is
-# something on the disk that a power cut at this moment could take away.
+# Write new partition tables to the disks of the current group.
 make_partitions() {
-    release_disk "$chosen_disk"
-    # GRUB needs an EFI system partition, or on a GPT a BIOS boot partition.
-    first="size=1MiB, type=21686148-6449-6E6F-744E-656564454649"
-    [ ! -d "$R/sys/firmware/efi" ] || first="size=${EFI_MIB}MiB, type=uefi"
-    sfdisk --quiet --wipe always --wipe-partitions always "$R/dev/$chosen_disk" <<EOF_TABLE ||
-label: gpt
-$first
-size=${BOOT_MIB}MiB, type=linux
-type=lvm, name=$UNFINISHED
-EOF_TABLE
-        fail "disk $chosen_disk could not be partitioned"
-    find_partition 3
-    configure_lvm
-    { pvcreate -q -ff -y "$partition" && vgcreate -q --addtag "$UNFINISHED" "$GROUP" "$partition"; } ||
-        fail "the volume group on $partition could not be created"
-    sfdisk --quiet --no-reread --no-tell-kernel --part-label "$R/dev/$chosen_disk" 3 "$GROUP" ||
-        fail 'the partition could not be renamed'
+    table=''
+    if [ "$GROUP" = "$SYSTEM_GROUP" ]; then
+        # GRUB needs an EFI system partition, or on a GPT a BIOS boot partition.
+        [ "$RAID" = none ] && [ -d "$R/sys/firmware/efi" ] || table="size=1MiB, type=$BIOS_BOOT\n"
+        [ "$RAID" = none ] && [ ! -d "$R/sys/firmware/efi" ] || table="${table}size=${EFI_MIB}MiB, type=uefi\n"
+    fi
+    if [ "$RAID" = none ]; then set -- linux lvm; else set -- raid raid; fi
+    [ "$GROUP" != "$SYSTEM_GROUP" ] || table="${table}size=${BOOT_MIB}MiB, type=$1\n"
+    for member in $members; do
+        release_disk "$member"
+        printf 'label: gpt\n%btype=%s, name=%s\n' "$table" "$2" "$UNFINISHED" |
+            sfdisk --quiet --wipe always --wipe-partitions always "$R/dev/$member" ||
+            fail "disk $member could not be partitioned"
+    done
+}
+
+# Create an empty volume group. It has the mark of an unfinished installation from its first moment on. Then the
+# partitions need it no more: so no partition table changes while there is something on its disk that a power cut
+# at this moment could take away.
+make_group() {
+    # With a bitmap, a power cut does not cause a comparison of whole disks.
+    bitmap=internal
+    [ "$RAID" != 0 ] || bitmap=none
+    make_device "$GROUP" "$group_number" --metadata=1.2 --bitmap="$bitmap"
+    { pvcreate -q -ff -y "$device" && vgcreate -q --addtag "$UNFINISHED" "$GROUP" "$device"; } ||
+        fail "the volume group on $device could not be created"
+    for member in $members; do
+        sfdisk --quiet --no-reread --no-tell-kernel --part-label "$R/dev/$member" "$group_number" "$GROUP" ||
+            fail "the partition of $member could not be renamed"
+    done
+}
+
+# make_device NAME NUMBER OPTION...: $device is the partition NUMBER of the current group's disk, or a new array
+# of those of its members.
+make_device() {
+    if [ "$RAID" = none ]; then
+        find_partition "$2" "$members"
+        device=$partition
+    else
+        device_name=$1
+        shift
+        create_array "$device_name" "$RAID" "$@"
+        device=$md_device
+    fi
 }
 
 make_volumes() {
     # After each change of a disk that is not locked, udev reads its partition table again. Until there are volumes,
     # this takes the partitions away for a moment.
-    exec 9<"$R/dev/$chosen_disk"
-    flock 9
-    if [ -n "$kept" ]; then empty_group; else make_partitions; fi
-    while read -r volume size format _; do
+    locks=''
+    lock=20
+    for member in $chosen_disks; do
+        eval "exec $lock<\"\$R/dev/$member\""
+        flock "$lock"
+        locks="$locks $lock<&-"
+        lock=$((lock + 1))
+    done
+    configure_lvm
+    # All old groups go first: one of them can have the name that a new one gets on another disk.
+    for group in $VOLUME_GROUPS; do
+        open_group "$group"
+        if [ -n "$kept" ]; then empty_group; else make_partitions; fi
+    done
+    : >"$W/mounts"
+    for group in $VOLUME_GROUPS; do
+        open_group "$group"
+        [ -n "$kept" ] || make_group
+        fill_group
+    done
+    open_group "$SYSTEM_GROUP"
+    make_device boot $((group_number - 1)) --metadata=1.2 --bitmap=none
+    boot_device=$device
+    make_file_system ext4 "$boot_device"
+    if [ -d "$R/sys/firmware/efi" ]; then
+        # This metadata lies at the end, so that the firmware sees a plain file system on each member.
+        make_device efi $((group_number - 2)) --metadata=1.0 --bitmap=none
+        efi_device=$device
+        make_file_system vfat "$efi_device"
+    fi
+    eval "exec $locks"
+}
+
+# Create or extend the volumes of the current group, and add "FOLDER GROUP VOLUME FORMAT new|kept" to $W/mounts.
+fill_group() {
+    while read -r volume size format folder _; do
         if has_word "$kept" "$volume"; then
             extend_volume "$volume" "$size" "$format"
+            echo "$folder $GROUP $volume $format kept" >>"$W/mounts"
             continue
         fi
         lvcreate -q -y --addtag "$NEW" "$size" -n "$volume" "$GROUP" || fail "volume $volume could not be created"
         make_file_system "$format" "$R/dev/$GROUP/$volume"
-    done <"$W/volumes"
-    find_partition 2
-    make_file_system ext4 "$partition"
-    exec 9<&-
+        echo "$folder $GROUP $volume $format new" >>"$W/mounts"
+    done <"$volumes"
 }
 
 make_file_system() {
@@ -119,42 +190,53 @@ make_file_system() {
     esac || fail "$2 could not be formatted"
 }
 
-# mount_new DEVICE FOLDER TYPE OPTIONS: mount a file system in the new system, and add it to its fstab.
+# mount_new DEVICE FOLDER TYPE OPTIONS [MORE]: mount a file system in the new system, and add it to its fstab. MORE
+# are options for the fstab only: noexec or ro would stop the installation.
 mount_new() {
     mkdir -p "$T$2"
     mount -t "$3" -o "$4" "$1" "$T$2" || fail "$1 could not be mounted"
     pass=2
     [ "$2" != / ] || pass=1
-    printf '%s %s %s %s 0 %s\n' "$1" "$2" "$3" "$4" "$pass" >>"$W/fstab"
+    printf '%s %s %s %s 0 %s\n' "$1" "$2" "$3" "$4${5:+,$5}" "$pass" >>"$W/fstab"
 }
 
-# Mount the partition NUMBER. Its number on the disk may change, its UUID does not.
-mount_partition() {
-    find_partition "$1"
+# Mount a partition or an array. Its name may change, its UUID does not.
+mount_by_uuid() {
+    uuid=$(blkid -s UUID -o value "$1")
     shift
-    mount_new "UUID=$(blkid -s UUID -o value "$partition")" "$@"
+    mount_new "UUID=$uuid" "$@"
+}
+
+# The mount options that site.yml has for $volume, in $options. A wrong one would stop the first start.
+try_options() {
+    options=$(sed -n "s/^$volume //p" "$W/options" 2>/dev/null)
+    [ -n "$options" ] && [ "$format" != swap ] || return 0
+    mkdir -p "$W/mounted"
+    mount -t "$format" -o "$options" "$device" "$W/mounted" ||
+        fail "volume $volume cannot be mounted with $options: correct its options: in site.yml"
+    umount "$W/mounted"
 }
 
 mount_volumes() {
     : >"$W/fstab"
     # A folder comes before those below it.
-    sort -k 4 "$W/volumes" >"$W/volumes.sorted"
-    while read -r volume _ format folder _; do
-        device=/dev/mapper/$GROUP-$(printf '%s' "$volume" | sed 's/-/--/g')
-        if has_word "$kept" "$volume"; then
+    sort -s -k 1,1 "$W/mounts" >"$W/mounts.sorted"
+    while read -r folder group volume format state; do
+        device=/dev/mapper/$group-$(printf '%s' "$volume" | sed 's/-/--/g')
+        try_options
+        case $state,$format,$folder in
+        kept,*)
             # The new system mounts it. Now it stays away, so that no file of the image replaces one on it.
             mkdir -p "$T$folder"
-            echo "$device $folder $format defaults 0 2" >>"$W/fstab"
-            continue
-        fi
-        case $format,$folder in
-        none,*) ;;
-        swap,*) echo "$device none swap sw 0 0" >>"$W/fstab" ;;
-        ext4,/) mount_new "$device" / ext4 errors=remount-ro ;;
-        *) mount_new "$device" "$folder" "$format" defaults ;;
+            echo "$device $folder $format defaults${options:+,$options} 0 2" >>"$W/fstab"
+            ;;
+        new,none,*) ;;
+        new,swap,*) echo "$device none swap sw${options:+,$options} 0 0" >>"$W/fstab" ;;
+        new,ext4,/) mount_new "$device" / ext4 errors=remount-ro "$options" ;;
+        *) mount_new "$device" "$folder" "$format" defaults "$options" ;;
         esac
-        [ "$folder" != / ] || mount_partition 2 /boot ext4 defaults
-    done <"$W/volumes.sorted"
+        [ "$folder" != / ] || mount_by_uuid "$boot_device" /boot ext4 defaults
+    done <"$W/mounts.sorted"
 }
 
 copy_system() {
@@ -225,34 +307,48 @@ touch -r /usr /etc/.updated /var/.updated
 B2CT_OWN_END
 }
 
+# A name of the disk NAME that stays when disks are added, in $stable_name; its kernel name if it has none.
+find_stable_name() {
+    for stable_name in "$R"/dev/disk/by-id/* "$R"/dev/disk/by-path/* "$R/dev/$1"; do
+        [ "$(readlink -f "$stable_name")" != "$R/dev/$1" ] || break
+    done
+}
+
 # Install the package of GRUB for this firmware. From now on it updates the boot loader by itself.
 install_loader() {
     if [ -d "$R/sys/firmware/efi" ]; then
         loader=grub-efi-amd64
-        find_partition 1
-        make_file_system vfat "$partition"
-        mount_partition 1 /boot/efi vfat umask=0077
+        mount_by_uuid "$efi_device" /boot/efi vfat umask=0077
         cp "$W/fstab" "$T/etc/fstab"
         mountpoint -q "$T/sys/firmware/efi/efivars" ||
             mount -t efivarfs efivarfs "$T/sys/firmware/efi/efivars" ||
             log 'the boot entry cannot be stored in the firmware'
         # A new mainboard has no boot entries, and looks for a loader in the removable path.
         answer='grub2/force_efi_extra_removable boolean true'
-        target=--force-extra-removable
+        install='grub-install --force-extra-removable'
+        if [ "$RAID" != none ]; then
+            answer="$answer
+$loader grub2/update_nvram boolean false"
+            install="$install --no-nvram"
+            add_boot_entries
+        fi
     else
         loader=grub-pc
-        target=$R/dev/$chosen_disk
-        for stable_name in "$R"/dev/disk/by-id/*; do
-            [ "$(readlink -f "$stable_name")" != "$target" ] || break
+        answer=''
+        install=:
+        for member in $members; do
+            find_stable_name "$member"
+            answer="$answer${answer:+, }$stable_name"
+            install="$install; grub-install $R/dev/$member"
         done
-        answer="grub-pc/install_devices multiselect $stable_name"
+        answer="grub-pc/install_devices multiselect $answer"
     fi
     printf '%s\n' "$loader $answer" "$loader grub2/linux_cmdline string $CONSOLES${KERNEL_ARGUMENTS:+ $KERNEL_ARGUMENTS}" |
         chroot "$T" debconf-set-selections || fail "$loader could not be configured"
     chroot "$T" /bin/sh -eu -c "export DEBIAN_FRONTEND=noninteractive
         dpkg -i /usr/lib/b2ct/grub/${loader}_*.deb
         rm -r /usr/lib/b2ct
-        grub-install $target
+        $install
         update-grub" || fail 'the boot loader could not be installed'
 }
 
@@ -271,8 +367,11 @@ explain_failure() {
     say "*** The installation of $host_name has failed. The last messages were: ***"
     tail -n 6 "$W/output" >"$W/last-lines"
     while read -r last_line; do say "    $last_line"; done <"$W/last-lines"
-    say "    Disk $chosen_disk was being installed and is not usable; no other disk has been changed."
-    [ -z "$kept" ] || say "    The data are still on: $kept"
+    case $chosen_disks in
+    *' '*) say "    Disks $chosen_disks were being installed and are not usable; no other disk has been changed." ;;
+    *) say "    Disk $chosen_disks was being installed and is not usable; no other disk has been changed." ;;
+    esac
+    [ -z "$all_kept" ] || say "    The data are still on: $all_kept"
     say '    Press Enter to restart, and install again from this key. If it fails again, try another'
     say "    key or disk. The log is $log_place."
     wait_enter 0
@@ -288,23 +387,25 @@ image() {
     find_medium
     identify_machine
     to_keep=''
-    if [ "$known" = no ]; then run_dialog; else select_disk; fi
+    if [ "$known" = no ]; then
+        run_dialog
+        use_one_disk
+    else
+        select_disks
+    fi
     write_down
     drop_other_paths
-    read_to_keep
-    find_group
-    refuse_other_content
-    if [ "$known" = yes ]; then
-        if is_unfinished; then refuse_second_group; else guard_disk; fi
-    fi
-    check_volumes
+    check_disks
     finished=yes
     trap explain_failure EXIT
     umask 022
     T=$R/target
     read -r started _ <"$R/proc/uptime"
     started=${started%.*}
-    announce "installing on $chosen_disk ($d_model, serial $d_serial, $d_size)"
+    for member in $chosen_disks; do
+        read_disk "$member"
+        announce "installing on $member ($d_model, serial $d_serial, $d_size)"
+    done
     make_volumes
     mount_volumes
     progress 8 'copying the system'
@@ -313,13 +414,14 @@ image() {
     copy_archives
     progress 68 'configuring the system'
     personalise
+    configure_arrays
     finish_at_first_start
     progress 72 'installing the boot loader'
-    [ "$multipath" = no ] || install_multipath
+    [ -z "$multipath_disks" ] || install_multipath
     place_kernel_arguments
     install_loader
     progress 92 'creating accounts'
-    remember kickstart_sha256 kickstart_short known kind host_name chosen_disk
+    remember kickstart_sha256 kickstart_short known kind host_name chosen_disk VOLUME_GROUPS
     for next in late last; do
         image_follows=yes sh "$W/script" "$next" || fail "step $next of the configuration failed"
     done
@@ -327,7 +429,8 @@ image() {
     touch -c "$T"/etc/console-setup/cached_*
     sync
     umount -R "$T" || fail 'the new system could not be unmounted'
-    vgchange -q --deltag "$UNFINISHED" "$GROUP" || fail "the volume group $GROUP could not be changed"
+    # shellcheck disable=SC2086 # one word a group
+    vgchange -q --deltag "$UNFINISHED" $VOLUME_GROUPS || fail "the volume groups could not be changed"
     sync
     announce_ready
     complete=yes

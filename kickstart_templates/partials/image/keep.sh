@@ -1,5 +1,5 @@
 # --- Volumes that keep their data (keep: true in site.yml) -------------------------------------------
-# If the disk has such a volume, its partition table and its volume group stay. LVM writes every change of a
+# If a disk or RAID has such a volume, its partitions and its volume group stay. LVM writes every change of a
 # group in one step, so a power cut leaves the old state or the new one. The tags say what may be removed:
 #   group:  b2ct-unfinished   an installation has begun, and has not ended
 #           b2ct-keep-VOLUME  no medium may erase this volume (see refuse_kept)
@@ -14,16 +14,18 @@ refuse_kept() {
     :
 }
 
-# The names of the volumes that site.yml keeps on this machine, in $to_keep.
+# The file with the volumes of the current group, in $volumes, and those that site.yml keeps, in $to_keep.
 read_to_keep() {
+    volumes=$W/volumes
+    [ "$GROUP" = "$SYSTEM_GROUP" ] || volumes=$W/volumes.$GROUP
     to_keep=''
     while read -r volume _ _ _ keep; do
         [ -z "$keep" ] || to_keep="$to_keep${to_keep:+ }$volume"
-    done <"$W/volumes"
+    done <"$volumes"
 }
 
-# The volume group of b2ct on the chosen disk: its partition, in $group_part, and its tags, in $group_tags. A
-# partition in which it could be, but which cannot be read, is in $unreadable.
+# The current group on the chosen disk: its partition, in $group_part, its tags, in $group_tags, and how it is laid
+# out, in $group_layout. A partition in which it could be, but which cannot be read, is in $unreadable.
 find_group() {
     group_part=''
     group_tags=''
@@ -35,6 +37,8 @@ find_group() {
         if [ "$lvm_group" = "$GROUP" ]; then
             group_part=$part_path
             group_tags=$lvm_tags
+            group_layout='one disk'
+            [ -z "$array_uuid" ] || group_layout="RAID $array_level of $array_disks disks"
             [ -z "$to_keep" ] || refuse_several_disks
         elif [ "${fs_text%% *}" = crypto_LUKS ]; then
             unreadable="${part_path##*/} is encrypted"
@@ -48,6 +52,8 @@ find_group() {
 # again, whatever erase: in site.yml says: it has been allowed before. While the partition has this name, there
 # is no volume on the disk yet.
 is_unfinished() {
+    read_to_keep
+    find_group
     has_word "$group_tags" "$UNFINISHED" ||
         grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$chosen_disk/$chosen_disk"*/uevent
 }
@@ -69,12 +75,16 @@ Type=oneshot
 ExecStart=/usr/sbin/vgchange --deltag $UNFINISHED $GROUP
 ExecStartPost=/usr/bin/rm /etc/systemd/system/sysinit.target.wants/b2ct-finish.service
 UNIT
+    # A further disk may be missing.
+    for group in ${VOLUME_GROUPS#"$SYSTEM_GROUP"}; do
+        echo "ExecStart=-/usr/sbin/vgchange --deltag $UNFINISHED $group" >>"$units/b2ct-finish.service"
+    done
     ln -sf ../b2ct-finish.service "$units/sysinit.target.wants/" || fail 'the first start could not be prepared'
 }
 
 # Volumes are kept only in the group of b2ct. Stop if the disk has anything else in which they could be.
 refuse_other_content() {
-    [ -n "$to_keep" ] && [ -z "$unreadable" ] && ! is_unfinished || return 0
+    [ -n "$to_keep" ] && ! is_unfinished && [ -z "$unreadable" ] || return 0
     examine_disk "$chosen_disk"
     [ "$content" = other ] || return 0
     if [ -n "$group_part" ]; then
@@ -98,14 +108,78 @@ refuse_volume() {
     stop "$@" "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size."
 }
 
-# Find out which volumes stay, in $kept. The installation stops before the first change if it cannot keep one,
-# and if it would remove one that somebody may need.
+# Judge all disks before the first is changed, and note for open_group what stays on them.
+check_disks() {
+    : >"$W/arrays"
+    for group in $VOLUME_GROUPS; do
+        use_group "$group"
+        read_to_keep
+        for member in $group_disks; do
+            use_disk "$member"
+            refuse_other_content
+        done
+    done
+    [ "$known" = no ] || guard_disks
+    all_kept=''
+    replaced_disks=''
+    for group in $VOLUME_GROUPS; do
+        use_group "$group"
+        check_volumes
+        all_kept="$all_kept${all_kept:+${kept:+ }}$kept"
+        [ -n "$kept" ] || replaced_disks="$replaced_disks $members"
+        printf '%s\n' "$members" "$all_blank" "$kept" "$larger" "$group_tags" >"$W/plan.$GROUP"
+    done
+    chosen_disks=$replaced_disks stop_arrays
+}
+
+# Make NAME the current group, with what check_volumes has found out about it.
+open_group() {
+    use_group "$1"
+    read_to_keep
+    find_group_number
+    { read -r members && read -r all_blank && read -r kept && read -r larger && read -r group_tags; } <"$W/plan.$1"
+}
+
+# Look for the current group on all its disks. $holding are the partitions that have it; $all_blank says whether
+# a RAID has only blank disks; $doubtful is a disk that cannot be read. The rest is as after find_group.
+find_holding() {
+    holding=''
+    doubtful=''
+    all_blank=yes
+    for member in $group_disks; do
+        use_disk "$member"
+        is_unfinished || [ -z "$unreadable" ] || doubtful=$member
+        [ -z "$group_part" ] || holding="$holding $group_part"
+        [ "$RAID" = none ] || [ "$all_blank" = no ] || examine_disk "$member"
+        [ "${content-}" = blank ] || all_blank=no
+    done
+    # shellcheck disable=SC2086 # one word a partition
+    set -- $holding
+    member=${1:-${doubtful:-$chosen_disk}}
+    [ "${member%/*}" = "$chosen_disk" ] || { use_disk "${member%/*}" && find_group; }
+}
+
+# Start the group that find_holding has found, and list its volumes.
+activate_group() {
+    if [ "$group_layout" != 'one disk' ]; then
+        set --
+        for part_path in $holding; do set -- "$@" "$R/dev/${part_path##*/}"; done
+        assemble_array "$@" || return 1
+    fi
+    vgck "$GROUP" && vgchange -q -ay "$GROUP" &&
+        lvs --noheadings --units m --nosuffix -o lv_name,lv_size,lv_tags "$GROUP" >"$W/found.$GROUP"
+}
+
+# Find out which volumes of the current group stay, in $kept, and on which disks it is installed, in $members. The
+# installation stops before the first change if it cannot keep one, and if it would remove one that somebody may need.
 check_volumes() {
     kept=''
     larger=''
+    members=$group_disks
     : >"$W/error"
-    if [ -z "$group_part" ]; then
-        [ -z "$to_keep" ] || [ -z "$unreadable" ] || is_unfinished ||
+    find_holding
+    if [ -z "$holding" ]; then
+        [ -z "$to_keep" ] || [ -z "$doubtful" ] ||
             refuse_volume "Partition $unreadable. It may have volumes that site.yml keeps: $to_keep." \
                 'Repair it, or erase it (wipefs --all) in a rescue system if nobody needs its data.'
         return 0
@@ -116,8 +190,7 @@ check_volumes() {
     [ "$known" = yes ] || kept_names="$kept_names${kept_names:+ }$KEPT_BY_SITE"
     [ -n "$to_keep$kept_names" ] || return 0
     configure_lvm
-    { vgck "$GROUP" && vgchange -q -ay "$GROUP" &&
-        lvs --noheadings --units m --nosuffix -o lv_name,lv_size,lv_tags "$GROUP" >"$W/found"; } 2>"$W/error" ||
+    activate_group 2>"$W/error" ||
         refuse_volume "The volume group $GROUP is damaged." 'Repair it in a rescue system, and install again.'
     : >"$W/error"
     needed_mib=0
@@ -128,6 +201,9 @@ check_volumes() {
         if has_word "$to_keep" "$volume"; then
             check_kept
             kept="$kept${kept:+ }$volume"
+        elif has_word "$kept_names" "$volume" && [ -z "$wanted_size" ] && grep -q "^$volume " "$W"/volumes*; then
+            refuse_volume "Volume $volume has data to keep in $GROUP, but site.yml puts it on another disk." \
+                'b2ct does not move data. Correct its disk: in site.yml, and build the medium again.'
         elif has_word "$kept_names" "$volume"; then
             refuse_volume "Volume $volume has data to keep, but site.yml has no keep: true for it on $host_name." \
                 'Add it to site.yml, and build the medium again. If nobody needs the data, run this on the server' \
@@ -138,8 +214,11 @@ check_volumes() {
                     'Add it to site.yml, with keep: true if its data are needed, and build the medium again.' \
                     "Or remove it, on the server or in a rescue system: lvremove $GROUP/$volume"
         fi
-    done <"$W/found"
-    [ -z "$kept" ] || check_room
+    done <"$W/found.$GROUP"
+    [ -n "$kept" ] || return 0
+    check_members
+    [ "$GROUP" != "$SYSTEM_GROUP" ] || check_partitions
+    check_room
 }
 
 # What site.yml says of the volume NAME: $wanted_size and $wanted_format; both are empty if it has none.
@@ -148,7 +227,7 @@ find_wanted() {
     wanted_format=''
     while read -r wanted_name size format _; do
         [ "$wanted_name" != "$1" ] || { wanted_size=$size && wanted_format=$format; }
-    done <"$W/volumes"
+    done <"$volumes"
 }
 
 # Whether $volume, with $mib MiB, can stay. It is mounted without its journal, because that would change it.
@@ -177,21 +256,59 @@ check_kept() {
     needed_mib=$((needed_mib + mib))
 }
 
-# Whether partitions and volume group are large enough, and right for this firmware.
-check_room() {
+# Whether the group lies on its disks as site.yml says. A RAID may lack disks, if blank ones are in their places.
+check_members() {
     : >"$W/error"
+    # shellcheck disable=SC2086 # one word a disk
+    set -- $group_disks
+    layout='one disk'
+    [ "$RAID" = none ] || layout="RAID $RAID of $# disks"
+    [ "$group_layout" = "$layout" ] ||
+        refuse_volume "The volumes $kept lie on $group_layout, but this medium would install $layout." \
+            'Their data are kept. Describe the disks in site.yml as they are, and build the medium again.' \
+            'Or save the data elsewhere, and erase the disks (wipefs --all) in a rescue system.'
+    [ "$RAID" != none ] || return 0
+    find_array "$GROUP"
+    members=''
+    for member; do
+        for part_path in $holding; do
+            [ "${part_path%/*}" != "$member" ] || [ ! -e "$R/sys/block/${md_device##*/}/md/dev-${part_path##*/}" ] ||
+                members="$members${members:+ }$member"
+        done
+        ! has_word "$members" "$member" || continue
+        use_disk "$member"
+        examine_disk "$member"
+        [ "$content" = blank ] ||
+            refuse_volume "The RAID with $kept runs without $member, but that disk is not blank." "On it: $content_text" \
+                'Replace it with a blank disk, or erase it (wipefs --all) in a rescue system.'
+        announce "the RAID of $GROUP stays degraded; take $member in later: b2ct disk replace $SITE $host_name"
+    done
+}
+
+# Whether the system's partitions are large enough, and right for this firmware.
+check_partitions() {
     firmware=BIOS
-    first_type=21686148-6449-6E6F-744E-656564454649
-    [ ! -d "$R/sys/firmware/efi" ] || { firmware=UEFI && first_type=C12A7328-F81F-11D2-BA4B-00A0C93EC93B; }
-    read_value "$R/sys/block/$group_part/partition"
-    group_number=$value
-    find_partition 2
-    read_value "$R/sys/block/$chosen_disk/${partition##*/}/size"
-    { [ "$group_number" = 3 ] && [ $((value / 2048)) -ge $((BOOT_MIB / 2)) ] &&
-        [ "$(sfdisk --part-type "$R/dev/$chosen_disk" 1)" = "$first_type" ]; } ||
-        refuse_volume "The partitions of the disk do not fit, so that $kept cannot be kept. This server starts with $firmware." \
+    first_type=$BIOS_BOOT
+    [ ! -d "$R/sys/firmware/efi" ] || firmware=UEFI
+    [ "$firmware/$RAID" != UEFI/none ] || first_type=C12A7328-F81F-11D2-BA4B-00A0C93EC93B
+    find_group_number
+    for part_path in $holding; do
+        member=${part_path%/*}
+        read_value "$R/sys/block/$part_path/partition"
+        {
+            [ "$value" = "$group_number" ] && find_partition $((group_number - 1)) "$member" &&
+                read_value "$R/sys/block/$member/${partition##*/}/size" && [ $((value / 2048)) -ge $((BOOT_MIB / 2)) ] &&
+                [ "$(sfdisk --part-type "$R/dev/$member" 1)" = "$first_type" ] &&
+                # The initrd would not assemble an array that another installer has made.
+                { [ "$RAID" = none ] || mdadm --detail --export "$md_device" | grep -qx "MD_NAME=b2ct:$GROUP"; }
+        } || refuse_volume "The partitions of the disk do not fit, so that $kept cannot be kept. This server starts with $firmware." \
             'If it was installed with the other firmware mode (UEFI or BIOS), choose that one in its setup.' \
             'Otherwise save the data, and erase the disk (wipefs --all) in a rescue system.'
+    done
+}
+
+# Whether the volume group is large enough.
+check_room() {
     while read -r volume size _ folder _; do
         ! has_word "$kept" "$volume" || continue
         # What `b2ct check` demands for a volume that takes the rest.
@@ -201,7 +318,7 @@ check_room() {
         *) size=1024 ;;
         esac
         needed_mib=$((needed_mib + size))
-    done <"$W/volumes"
+    done <"$volumes"
     group_mib=$(vgs --noheadings --units m --nosuffix -o vg_size "$GROUP" | sed 's/ //g; s/\..*//')
     [ "$group_mib" -ge "$needed_mib" ] ||
         refuse_volume "The volumes need $needed_mib MiB, but the volume group $GROUP has $group_mib MiB." \
@@ -223,7 +340,7 @@ empty_group() {
     vgchange -q "$@" "$GROUP" || fail "the volume group $GROUP could not be changed"
     while read -r volume _; do
         has_word "$kept" "$volume" || lvremove -q -y "$GROUP/$volume" || fail "volume $volume could not be removed"
-    done <"$W/found"
+    done <"$W/found.$GROUP"
 }
 
 # extend_volume NAME SIZE FORMAT: give a kept volume the size of site.yml. The file system is extended each time,
@@ -243,8 +360,12 @@ extend_volume() {
 
 # The system is copied: from now on the server could start and store data on its volumes.
 protect_volumes() {
-    set --
-    for volume in $to_keep; do set -- "$@" --addtag "b2ct-keep-$volume"; done
-    { { [ $# -eq 0 ] || vgchange -q "$@" "$GROUP"; } && lvchange -q --deltag "$NEW" "$GROUP"; } ||
-        fail "the volume group $GROUP could not be changed"
+    for group in $VOLUME_GROUPS; do
+        open_group "$group"
+        set --
+        for volume in $to_keep; do set -- "$@" --addtag "b2ct-keep-$volume"; done
+        { { [ $# -eq 0 ] || vgchange -q "$@" "$GROUP"; } && lvchange -q --deltag "$NEW" "$GROUP"; } ||
+            fail "the volume group $GROUP could not be changed"
+    done
+    open_group "$SYSTEM_GROUP"
 }

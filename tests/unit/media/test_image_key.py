@@ -12,13 +12,18 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
+from b2ct.errors import B2ctError
 from b2ct.image import build as build_module
 from b2ct.image.build import digest
 from b2ct.image.recipe import Recipe, recipe
-from b2ct.image.store import SYSTEM, Image, Manifest, images_folder, write_manifest
+from b2ct.image.store import SYSTEM, Image, Manifest, images, images_folder, write_manifest
 from b2ct.load import load_site
 from b2ct.media import image_key as image_module
-from b2ct.model import RELEASES, ReleaseId
+from b2ct.media.make import make_usb_from_image
+from b2ct.media.plan import refuse_for_preseed, select_nodes
+from b2ct.media.request import MediumRequest
+from b2ct.model import RELEASES, Disk, Drive, ReleaseId, Volume
+from b2ct.render import NoHashes
 from b2ct.vendor.checksums import sha256_of
 from iso_builder.inspection import inspect_iso
 from iso_builder.keyinspect import inspect_key, read_key_folder
@@ -175,3 +180,28 @@ def test_an_iso_for_debian_needs_no_base(tmp_path: Path) -> None:
     assert "b2ct iso build SITE --all --release almalinux-9 -o almalinux-9.iso" in told
     told = make_iso(tmp_path / "y.iso", "node3", "--base", "debian-13", code=2)
     assert "leave out --base" in told and not (tmp_path / "y.iso").exists()
+
+
+def test_a_raid_needs_mdadm_and_no_other_site_gets_it(tmp_path: Path) -> None:
+    """So the images that a site without RAID has in its store stay in use."""
+    plain = load_site(EXAMPLE)
+    single = {"disk": Disk(serial="A", raid="none"), "disks": {}, "hardware": None}
+    single["volumes"] = {"root": Volume(size="rest", mount="/")}
+    nodes = {name: node.model_copy(update=single) for name, node in plain.nodes.items()}
+    plain = plain.with_sections(nodes=nodes)
+    mirror = Disk(raid=1, members=(Drive(serial="A"), Drive(serial="B")))
+    site = plain.with_sections(
+        nodes=nodes | {"cache1": nodes["cache1"].model_copy(update={"disk": mirror})}
+    )
+    newest = RELEASES[ReleaseId.DEBIAN_13]
+    assert "mdadm" not in recipe(plain, newest, services=False).packages
+    assert "mdadm" in recipe(site, newest, services=False).packages, "its initrd starts cache1"
+    build(ReleaseId.DEBIAN_12)
+    request, out = MediumRequest(("cache1",)), tmp_path / "key.img"
+    with pytest.raises(B2ctError, match=r"has no mdadm, but site\.yml has raid: for cache1"):
+        make_usb_from_image(site, NoHashes(), request, images(), out, keys={})
+    assert not out.exists()
+    make_usb_from_image(plain, NoHashes(), request, images(), out, keys={})
+    refuse_for_preseed(select_nodes(plain, request))
+    with pytest.raises(B2ctError, match=r"installer cannot set up .*: disk.raid \(cache1\)"):
+        refuse_for_preseed(select_nodes(site, request))

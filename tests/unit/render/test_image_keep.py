@@ -104,7 +104,7 @@ class Server:
         machine, root = self.machine, self.root
         installer = Installer(machine, rendered, "bash")
         machine.write("b2ct/image", "IMAGE_SHA256=a IMAGE_BYTES=1000 EFI_MIB=512 BOOT_MIB=1024\n")
-        for name in ("install.sh", "keep.sh"):
+        for name in ("install.sh", "keep.sh", "raid.sh"):
             machine.write(f"b2ct/{name}", raw(f"partials/image/{name}"))
         machine.write("proc/uptime", "100.50 90.00\n")
         for folder in ("etc/ssh", "etc/network", "etc/modules-load.d", "usr/lib/b2ct", "var/log"):

@@ -32,7 +32,7 @@ def installer(machine, preseed):
     machine.write(
         "b2ct/image", "IMAGE_SHA256=abc\nIMAGE_BYTES=1000000\nEFI_MIB=512\nBOOT_MIB=1024\n"
     )
-    for name in ("install.sh", "keep.sh"):
+    for name in ("install.sh", "keep.sh", "raid.sh"):
         machine.write(f"b2ct/{name}", raw(f"partials/image/{name}"))
     machine.write("b2ct/keys/own", "-----BEGIN PGP PUBLIC KEY BLOCK-----")
     machine.write("proc/uptime", "100.50 90.00\n")
@@ -220,3 +220,93 @@ def test_a_server_is_not_called_ready_while_it_counts_as_unfinished(machine, ins
     assert "could not be unmounted" in machine.log() and "is ready" not in machine.log()
     unit = machine.root / "target/etc/systemd/system/sysinit.target.wants/b2ct-finish.service"
     assert "ExecStart=/usr/sbin/vgchange --deltag b2ct-unfinished b2ct\n" in unit.read_text()
+
+
+#: A mirror, a RAID 5, and a single disk.
+SEVERAL = {
+    "hardware__hypervisor__disk": {"raid": 1, "rule": {"type": "nvme"}, "count": 2},
+    "hardware__hypervisor__disks": {
+        "data": {"raid": 5, "rule": {"type": "hdd"}, "count": 3},
+        "work": {"serial": "W"},
+    },
+    "hardware__hypervisor__volumes": {
+        "root": {"size": "20GiB", "mount": "/"},
+        "images": {"disk": "data", "size": "rest", "mount": "/srv/a/b", "keep": True},
+        "work": {"disk": "work", "size": "rest", "mount": "/srv/a", "options": ["noexec"]},
+    },
+}
+
+
+@pytest.fixture
+def several(machine, installer):
+    """The installer of a node with several disks, and one that site.yml does not choose."""
+    for name in ("nvme0n1", "nvme1n1"):
+        machine.disk(name, 894, by_id=f"id-{name}")
+    for name in ("sda", "sdb", "sdc"):
+        machine.disk(name, 2000, rotational=True)
+    machine.disk("sdd", 400, serial="W")
+    machine.disk("sde", 400, content=b"data of others")
+    machine.program("lsblk", "exit 0")
+    machine.program("efibootmgr", "echo 'Boot000A* debian\tHD(2,GPT)'; echo 'Boot000B* debian2'")
+    machine.program(
+        "sfdisk",
+        f"""case "$*" in *--part-label*) exit 0 ;; esac
+for disk; do :; done; disk=${{disk##*/}}; number=0
+while read -r line; do
+    echo "$line" >>{machine.root}/table.$disk
+    case $line in label*) continue ;; esac
+    number=$((number + 1))
+    mkdir -p {machine.root}/sys/block/$disk/$disk-$number
+    echo $number >{machine.root}/sys/block/$disk/$disk-$number/partition
+    : >{machine.root}/dev/$disk-$number
+done""",
+    )
+    machine.program(
+        "mdadm",
+        f"case $1 in --create) mkdir -p {machine.root}/sys/block/${{2##*/}}/md ;;"
+        ' *) echo "MD_UUID=of-${3##*/}" ;; esac',
+    )
+    machine.write("proc/sys/dev/raid/speed_limit_max", "")
+    machine.write("run/b2ct/system/etc/mdadm/mdadm.conf", "HOMEHOST b2ct\nARRAY <ignore>\n")
+    several = Installer(machine, made(**SEVERAL), "bash")
+    machine.write("tmp/b2ct/script", several.script)
+    return several
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("firmware", ["bios", "uefi"])
+def test_a_mirror_and_further_disks(machine, several, firmware):
+    if firmware == "uefi":
+        (machine.root / "sys/firmware/efi").mkdir(parents=True)
+    several.act("image")
+    calls = machine.calls().replace(str(machine.root), "")
+    assert not re.search("(sfdisk|mdadm|pvcreate).*sde", calls)
+    assert calls.rindex("sfdisk --quiet --wipe") < calls.index("mdadm --create")
+    assert re.search("--name=b2ct .*--assume-clean .* /dev/nvme0n1-4 /dev/nvme1n1-4\n", calls)
+    assert re.search("--name=b2ct_data --level=5 --raid-devices=3 --force --meta", calls)
+    assert "vgcreate -q --addtag b2ct-unfinished b2ct_work /dev/sdd-1" in calls
+    assert "--addtag b2ct-keep-images b2ct_data" in calls
+    assert re.search("--addtag b2ct-site-example .* b2ct b2ct_data b2ct_work", calls)
+    assert "--deltag b2ct-unfinished b2ct b2ct_data b2ct_work" in calls
+    fstab = (machine.root / "target/etc/fstab").read_text()
+    assert fstab.index("work /srv/a ext4 defaults,noexec 0 2") < fstab.index("images /srv/a/b")
+    arrays = (machine.root / "target/etc/mdadm/mdadm.conf").read_text()
+    assert "ARRAY /dev/md/b2ct_data UUID=of-md1\n" in arrays and "b2ct_work" not in arrays
+    if firmware == "uefi":
+        assert re.search("--name=efi .*--metadata=1.0 .* /dev/nvme0n1-2 /dev/nvme1n1-2", calls)
+        assert re.findall(r"--bootnum (\w+)", calls) == ["000A"]
+        assert calls.count("--part 2 --label debian") == 2 and "--no-nvram" in calls
+    else:
+        assert "grub-install /dev/nvme0n1; grub-install /dev/nvme1n1" in calls
+
+
+@pytest.mark.slow
+def test_data_on_the_last_disk_stop_all_before_the_first_is_changed(machine, several):
+    machine.partition("sdd", 1, 300000, content=b"precious")
+    console = machine.console("tty1")
+    machine.cmdline("console=tty0")
+    several.start("image")
+    console.expect.expect_exact("Disk sdd of node1 is not blank")
+    console.expect.send("\n")
+    assert machine.finish() == 1
+    assert "sfdisk" not in machine.calls() and "mdadm" not in machine.calls()
