@@ -59,7 +59,7 @@ def identity(
             }
             for admin in site.site.admins
         ],
-        "volume_group": VOLUME_GROUP,
+        "volume_group": next(map(node.group_of, guest.volumes), VOLUME_GROUP),
         "volume_disk": OWN_DISK,
         "volumes": dict(guest.volumes),
     }

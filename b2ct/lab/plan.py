@@ -178,6 +178,11 @@ def _volumes(node: ResolvedNode) -> dict[str, int]:
                     "give it a size, such as 256MiB",
                 )
             sizes[name] = int(volume.size)
+    if len(set(map(node.group_of, sizes))) > 1:
+        raise B2ctError(
+            f"{node.name}: its volumes for DRBD lie on several disks; a lab has one for them",
+            "use b2ct rehearse, which gives each server all its disks",
+        )
     return sizes
 
 

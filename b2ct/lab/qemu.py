@@ -86,18 +86,29 @@ def argv(guest: Guest, resources: GuestResources) -> list[str]:
 
 
 @dataclass(frozen=True)
+class ServerDisk:
+    """An empty disk of a server: QEMU's type of device, and its size in bytes.
+
+    The firmware can start from those that are ``bootable``.
+    """
+
+    device: str
+    serial: str
+    size: int
+    bootable: bool
+
+
+@dataclass(frozen=True)
 class ServerResources:
     """Files and sockets of a server that installs itself.
 
-    ``device`` is the type of its disk, ``networks`` has QEMU's network for each of its cards.
+    ``disks`` are its own, by their files. ``networks`` has QEMU's network for each of its cards.
     ``efi_variables`` are those of its own UEFI; without them it has a BIOS.
     """
 
     lab: str
     accel: str
-    device: str
-    serial: str
-    disk: Path
+    disks: Mapping[Path, ServerDisk]
     luns: Path
     console_log: Path
     sockets: Path
@@ -121,8 +132,12 @@ def server_argv(guest: Guest, resources: ServerResources) -> list[str]:
         flash = "if=pflash,format=raw,unit="
         words += ["-drive", f"{flash}0,readonly=on,file={OVMF_CODE}"]
         words += ["-drive", f"{flash}1,file={resources.efi_variables}"]
-    words += _file("disk", resources.disk, "raw")
-    words += ["-device", f"{resources.device},drive=disk,serial={resources.serial},bootindex=1"]
+    if len(resources.disks) > 1:
+        words += ["-device", "virtio-scsi-pci,id=slots"]
+    for number, (path, disk) in enumerate(resources.disks.items(), 1):
+        device = f"{disk.device},drive={path.stem},serial={disk.serial}"
+        words += _file(path.stem, path, "raw")
+        words += ["-device", device + (f",bootindex={number}" if disk.bootable else "")]
     words += _shared(guest, resources.luns)
     # A bond with LACP does not use a card of unknown speed.
     words += ["-global", "virtio-net-device.speed=1000", "-global", "virtio-net-device.duplex=full"]

@@ -26,6 +26,7 @@ from b2ct.lab.qemu import (
     FASTER,
     OVMF_VARIABLES,
     Cable,
+    ServerDisk,
     ServerResources,
     gateway_argv,
     install_arguments,
@@ -39,8 +40,10 @@ from b2ct.load import LoadedSite, Secrets
 from b2ct.media.image_key import fetch_keys
 from b2ct.media.make import make_usb_from_image
 from b2ct.media.request import MediumRequest
-from b2ct.model import DEBIAN_RELEASES, DiskType, ResolvedNode, Site
+from b2ct.model import DEBIAN_RELEASES, Disk, DiskType, Drive, ResolvedNode, Site, VolumeGroup
+from b2ct.model.storage import SELECTORS
 from b2ct.render.debian.storage import needed_mib
+from b2ct.render.parts import OVERHEAD, member_mib, volumes_mib
 from b2ct.ssh_keys import new_key, write_private
 from iso_builder.progress import Progress
 
@@ -61,6 +64,9 @@ _DEVICES: Final = {
 }
 #: QEMU cuts longer serial numbers.
 _LONGEST_SERIAL: Final = 20
+#: A kernel argument for servers with RAID 5 or 6, which would spend hours of the host's processors
+#: on the parity of their empty disks.
+_SLOW_RESYNC: Final = "systemd.set_credential=sysctl.extra:dev.raid.speed_limit_max=1000"
 
 
 def create_servers(
@@ -86,7 +92,7 @@ def create_servers(
         make.require_uefi()
     make.require_memory(planned)
     folder.parent.mkdir(parents=True, exist_ok=True)
-    room = len(nodes) * _ROOM_A_SERVER
+    room = sum(len(node.disk.drives) for node in nodes if node.disk) * _ROOM_A_SERVER
     demand_room(folder.parent, room, "XDG_STATE_HOME", "a rehearsal of this size")
     releases = {node.release for node in nodes}
     images = [ensure(recipe(loaded.site, release), progress) for release in releases]
@@ -98,7 +104,9 @@ def create_servers(
     for reason in missing:
         say(reason)
     accel = accelerator(images[0].folder / "vmlinuz", say)
-    request = MediumRequest(everything=True, kernel_arguments=FASTER[accel])
+    parity = any(group.raid in {5, 6} for node in nodes for group in node.groups)
+    arguments = (*FASTER[accel], *([_SLOW_RESYNC] if parity else []))
+    request = MediumRequest(everything=True, kernel_arguments=arguments)
     make_usb_from_image(site, vault, request, images, folder / _KEY, keys=keys, progress=progress)
     made = _lay_out(site, loaded.path, planned, addresses, folder=folder, accel=accel, uefi=uefi)
     running.write(folder, made)
@@ -154,13 +162,10 @@ def as_rehearsed(site: Site, guests: Iterable[Guest], ssh_key: str) -> Site:
     """
     nodes = dict(site.nodes)
     for guest in guests:
-        assert guest.node.disk is not None
-        disk = guest.node.disk
-        if not disk.rule:
-            names = {"by_id": None, "by_path": None, "device": None, "serial": _serial(guest.node)}
-            disk = disk.model_copy(update=names)
-        macs = guest_macs(site, guest.node)
-        nodes[guest.name] = nodes[guest.name].model_copy(update={"disk": disk, "macs": macs})
+        disk, *further = (_as_virtual(guest.node, group) for group in guest.node.groups)
+        disks = {**nodes[guest.name].disks, **dict(zip(guest.node.disks, further, strict=True))}
+        update = {"disk": disk, "disks": disks, "macs": guest_macs(site, guest.node)}
+        nodes[guest.name] = nodes[guest.name].model_copy(update=update)
         kernel = {"kernel_arguments": guest_arguments(guest.node), "passthrough": ()}
         nodes[guest.name] = nodes[guest.name].model_copy(update=kernel | {"serial_console": None})
     admins = tuple(
@@ -182,19 +187,42 @@ def as_rehearsed(site: Site, guests: Iterable[Guest], ssh_key: str) -> Site:
     )
 
 
-def _serial(node: ResolvedNode) -> str:
-    own = node.disk.serial if node.disk else None
-    return own if own and len(own) <= _LONGEST_SERIAL else f"b2ct-{node.name}"[:_LONGEST_SERIAL]
+def _as_virtual(node: ResolvedNode, group: VolumeGroup) -> Disk:
+    """Return the description of a group's virtual disks. Only a single disk keeps its rule."""
+    disk = group.disk
+    assert disk is not None
+    if disk.rule and not node.several_disks:
+        return disk
+    serials = _serials(node, group)
+    chosen: dict[str, object] = {"serial": serials[0]}
+    if disk.raid is not None:
+        chosen = {"members": tuple(Drive(serial=serial) for serial in serials)}
+    return disk.model_copy(update={**dict.fromkeys((*SELECTORS, "count")), **chosen})
 
 
-def _disk(node: ResolvedNode) -> tuple[str, int]:
-    """Return the device and the size in bytes of the disk to install on."""
-    disk = node.disk
-    rule = disk.rule if disk else None
-    size = (disk.size if disk else None) or max(
-        needed_mib(node.volumes) << 20, (rule.min_size if rule else None) or 0
-    )
-    return _DEVICES[rule.type if rule else DiskType.ANY], size
+def _serials(node: ResolvedNode, group: VolumeGroup) -> list[str]:
+    assert group.disk is not None
+    if node.several_disks:
+        place = [one.key for one in node.groups].index(group.key)
+        return [f"b2ct-{place}-{number}" for number in range(len(group.disk.drives))]
+    own = group.disk.serial
+    return [own if own and len(own) <= _LONGEST_SERIAL else f"b2ct-{node.name}"[:_LONGEST_SERIAL]]
+
+
+def server_disks(node: ResolvedNode) -> Iterator[ServerDisk]:
+    """Yield the disks of a node's virtual server, the system's first."""
+    for group in node.groups:
+        disk = group.disk
+        assert disk is not None
+        rule = disk.rule
+        mib = volumes_mib(group.volumes) + OVERHEAD if group.key else needed_mib(group.volumes)
+        size = disk.size or max(member_mib(disk, mib) << 20, (rule and rule.min_size) or 0)
+        device = _DEVICES[rule.type if rule else DiskType.ANY]
+        if node.several_disks:
+            # The machine has too few SATA ports and PCI slots for a large RAID.
+            device = "scsi-hd,bus=slots.0"
+        for serial in _serials(node, group):
+            yield ServerDisk(device, serial, size, bootable=group.key is None)
 
 
 def _lay_out(
@@ -226,8 +254,12 @@ def _lay_out(
                 cable = Cable(sockets / guest.name / card.name, sockets / f"gateway{len(cables)}")
                 networks[card.name] = cable.end(at_server=True)
                 cables.append(cable)
-        device, size = _disk(guest.node)
-        make.sparse_file(own / "disk.raw", size)
+        disks = {
+            own / f"disk{number or ''}.raw": disk
+            for number, disk in enumerate(server_disks(guest.node))
+        }
+        for path, disk in disks.items():
+            make.sparse_file(path, disk.size)
         make.overlay(own / "key.qcow2", folder / _KEY, "raw")
         variables = own / "efi-variables.fd" if uefi else None
         if variables:
@@ -235,9 +267,7 @@ def _lay_out(
         resources = ServerResources(
             lab=folder.parent.name,
             accel=accel,
-            device=device,
-            serial=_serial(guest.node),
-            disk=own / "disk.raw",
+            disks=disks,
             luns=folder / make.LUNS,
             console_log=own / "console.log",
             sockets=sockets / guest.name,

@@ -18,10 +18,19 @@ from b2ct.lab.lab import INSTALLED, Lab
 from b2ct.lab.plan import plan
 from b2ct.lab.qemu import Cable
 from b2ct.lab.rehearse import install
-from b2ct.lab.servers import DEBIAN, _gateway, _gateway_addresses, as_rehearsed, create_servers
+from b2ct.lab.servers import (
+    DEBIAN,
+    _gateway,
+    _gateway_addresses,
+    as_rehearsed,
+    create_servers,
+    server_disks,
+)
 from b2ct.lab.settings import Settings
 from b2ct.load import Secrets, check_text, read_site
 from b2ct.model import Site
+from b2ct.render.debian.storage import needed_mib
+from b2ct.render.parts import disk_rows
 from iso_builder.progress import silent
 from tests.unit.lab.test_keeper import lay_out
 from tests.unit.site_texts import SSH_KEY
@@ -186,3 +195,24 @@ def test_a_site_without_debian_is_refused(tmp_path: Path, monkeypatch: pytest.Mo
     done = CliRunner().invoke(main, ["rehearse", str(tmp_path)])
     assert done.exit_code == 2
     assert "no node of site lab has Debian" in done.output
+
+
+def test_a_server_gets_every_disk_that_its_key_looks_for(tmp_path: Path) -> None:
+    several = """\
+    disk: {raid: 1, rule: {type: ssd}, count: 2}
+    disks: {data: {raid: 5, rule: {type: hdd}, count: 3}, work: {by_path: a, size: 9GiB}}
+    volumes:
+      data: {disk: data, purpose: data, size: 20GiB, mount: /srv/data}
+      work: {disk: work, purpose: data, size: rest, mount: /srv/work}
+"""
+    text = SITE.replace("    disk: {rule: {type: nvme, min_size: 100GB}}\n", several)
+    site = check_text(text, tmp_path / "site.yml")
+    guests = plan(site, Settings.model_validate({}), DEBIAN).guests
+    node = as_rehearsed(site, guests, SSH_KEY).resolved["cache2"]
+    rows = [row.split(",") for row in disk_rows(node, needed_mib(node.groups[0].volumes))]
+    disks = list(server_disks(guests[1].node))
+    assert [disk.serial for disk in disks] == [row[-1] for row in rows]
+    assert len({disk.serial for disk in disks}) == 6
+    assert [row[1] for row in rows] == ["1", "1", "5", "5", "5", "none"]
+    assert all(disk.size >= int(row[3]) << 20 for disk, row in zip(disks, rows, strict=True))
+    assert [disk.bootable for disk in disks] == [True] * 2 + [False] * 4
