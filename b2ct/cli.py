@@ -36,6 +36,7 @@ COMMANDS: dict[str, str] = {
     "prune": "prune",
     "vm": "vm",
     "ha": "ha",
+    "disk": "disk",
     "san": "san",
     "fence": "fence",
     "database": "database",

@@ -1,9 +1,13 @@
-"""Checks of every node, whatever its roles: units, free space, file systems."""
+"""Checks of every node, whatever its roles: units, free space, file systems, RAIDs."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import pytest
 from testinfra.host import Host
+
+from b2ct.operate.raid.arrays import ASK_ARRAYS, read_arrays
 
 GROUPS = ("all",)
 #: Percent of a file system, and of its inodes, that must be free.
@@ -58,3 +62,15 @@ def test_the_script_of_the_site_has_ended(host: Host) -> None:
         "install.script has failed or was cut short; see /var/log/b2ct/script.log. Install again,"
         " or do its work and remove /etc/b2ct/script-unfinished"
     )
+
+
+def test_no_raid_is_degraded(host: Host, warn: Callable[[str], None]) -> None:
+    """No software RAID lacks a disk"""
+    arrays = read_arrays(host.check_output(ASK_ARRAYS)).values()
+    degraded = [array.describe() for array in arrays if array.missing > 0]
+    assert not degraded, "\n".join(
+        [*degraded, "put a new disk in; then: b2ct disk replace SITE NODE"]
+    )
+    for array in arrays:
+        if array.action == "resync" and array.level in {"RAID 5", "RAID 6"}:
+            warn(f"{array.name} may not survive the loss of a disk until its parity is computed")

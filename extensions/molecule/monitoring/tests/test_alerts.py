@@ -125,6 +125,37 @@ def test_what_is_stopped_is_told_and_ends(
     wait("the page tells it no more", lambda: f"<small>{alert}," not in page(control1))
 
 
+def raid_case(rules: str) -> str:
+    """Return a test for promtool: node_exporter's metrics of a degraded and a complete mirror."""
+    series = {}
+    for device, active in (("md126", 2), ("md127", 1)):
+        labels = f'device="{device}",host="node1"'
+        series[f"node_md_disks_required{{{labels}}}"] = 2
+        for state, number in (("active", active), ("failed", 0), ("spare", 0)):
+            series[f'node_md_disks{{{labels},state="{state}"}}'] = number
+    alert = {
+        "exp_labels": {"device": "md127", "host": "node1", "severity": "critical"},
+        "exp_annotations": {
+            "summary": "The RAID md127 of node1 lacks 1 of its disks",
+            "action": "Put a new disk in, then: b2ct disk replace SITE node1",
+        },
+    }
+    case = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": f"{n}+0x30"} for name, n in series.items()],
+        "alert_rule_test": [
+            {"eval_time": "20m", "alertname": "RaidDegraded", "exp_alerts": [alert]}
+        ],
+    }
+    return json.dumps({"rule_files": [rules], "tests": [case]})
+
+
+def test_a_degraded_raid_is_told(control1: Host) -> None:
+    """A container has no RAID, so Prometheus' own tester gives the metrics to the rules."""
+    case = raid_case("/etc/b2ct/prometheus/rules.yml")
+    control1.check_output("echo %s >/tmp/raid.json && promtool test rules /tmp/raid.json", case)
+
+
 # --- Nagios ------------------------------------------------------------------------------------
 
 

@@ -1,0 +1,75 @@
+"""`b2ct disk`: take a new disk into the software RAID of a running node."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from b2ct.commands import _complete
+from b2ct.commands._site import show, site_options
+from b2ct.console import ProgressPrinter
+from b2ct.errors import B2ctError
+from b2ct.load import VaultOptions, read_site
+from b2ct.remote.fleet import Login
+from b2ct.suggest import did_you_mean
+
+#: The time limit of one step on the node: a dying disk makes each look at the disks slow.
+_STEP_S = 600.0
+
+
+@click.group()
+def command() -> None:
+    """Replace the disks of a node's software RAIDs.
+
+    \b
+    Example:
+      b2ct disk replace torino node1
+    """
+
+
+@command.command()
+@click.option("--dry-run", is_flag=True, help="Only say which disk would be erased and taken in.")
+@site_options
+@click.argument("node", shell_complete=_complete.nodes)
+def replace(
+    site: Path, *, node: str, dry_run: bool, as_json: bool, login: Login, vault: VaultOptions
+) -> None:
+    """Take new disks into the degraded RAIDs of a running node.
+
+    The selectors of site.yml choose the disk, and erase: says what may be on it, as in an
+    installation. A disk of the system's mirror also gets the boot loader. The command waits for the
+    rebuild; you can interrupt it and run it again.
+
+    The exit code is 0 if every RAID is complete (with --dry-run: would be), 1 if one stays
+    degraded, 2 if no disk can be taken in, a step fails, or for bad input.
+
+    \b
+    Example:
+      b2ct disk replace torino node1 --dry-run
+      b2ct disk replace torino node1
+    """
+    from b2ct.deploy.session import locked
+    from b2ct.operate.raid.node import RunningNode
+    from b2ct.operate.raid.replace import replace as take_in
+    from b2ct.remote.hosts import RemoteHosts, open_hosts
+
+    loaded = read_site(site)
+    nodes = loaded.site.resolved
+    if node not in nodes:
+        raise B2ctError(f"unknown node {node!r}", did_you_mean(node, list(nodes)))
+    if not any(group.raid for group in nodes[node].groups):
+        raise B2ctError(
+            f"{node} has no RAID that can be rebuilt: site.yml has no raid: 1, 5, 6 or 10 for it",
+            "after the loss of a single disk or of a RAID 0, install the node again",
+        )
+    with (
+        open_hosts(RemoteHosts, loaded, [node], vault, login) as hosts,
+        ProgressPrinter(as_json=as_json) as progress,
+        locked(loaded, vault, login, check=dry_run),
+    ):
+        running = RunningNode(
+            loaded.site, nodes[node], lambda script: hosts.run(node, script, timeout_s=_STEP_S)
+        )
+        report = take_in(running, progress, dry_run=dry_run)
+    show(report, as_json=as_json, good=not report.problems)

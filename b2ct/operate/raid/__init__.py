@@ -1,0 +1,1 @@
+"""The software RAIDs of a running node: their state, and the replacement of a disk."""

@@ -1,0 +1,73 @@
+# Print what `b2ct disk replace` must know about the disks of a running node; change nothing.
+# This follows the installers' own functions, which choose and judge the disks.
+# shellcheck shell=sh disable=SC2034,SC2154 # they share their variables
+trap 'rm -rf "$W"' EXIT
+medium_disks=''
+kickstart_short=none
+
+row() {
+    printf '%s\t' "$@"
+    echo
+}
+
+# select_disk has found its disks before it refuses them.
+stop() {
+    exit 1
+}
+
+# Why the disk NAME is in use, other than by an array, in $busy; the arrays that hold it, in $held_by.
+find_use() {
+    busy=''
+    held_by=''
+    for folder in "$R/sys/block/$1" "$R/sys/block/$1/$1"*; do
+        name=${folder##*/}
+        [ -e "$folder" ] || continue
+        for holder in "$folder"/holders/*; do
+            case ${holder##*/} in
+            '*') ;;
+            md*) held_by="$held_by ${holder##*/}" ;;
+            *) read_value "$holder/dm/name" && busy="${value:-${holder##*/}} lies on $name" ;;
+            esac
+        done
+        ! grep -qs "^/dev/$name " "$R/proc/mounts" "$R/proc/swaps" || busy="$name is mounted, or swap"
+        ! grep -qx "/dev/$name" "$W/open" || busy="a program has opened $name"
+    done
+}
+
+look() {
+    # A virtual machine can use a disk without the kernel's claim on it. These daemons only watch disks.
+    for process in "$R"/proc/[0-9]*; do
+        read_value "$process/comm"
+        case $value in '' | multipathd | smartd | *udev*) ;; *) echo "$process/fd" ;; esac
+    done | xargs -r sh -c 'find "$@" -maxdepth 1 -lname "/dev/*" -printf "%l\n"' find >"$W/open" 2>/dev/null
+
+    for site_row in $DISK_ROWS; do
+        use_row "$site_row"
+        hits=$(
+            trap 'echo "$hits"' EXIT
+            select_disk
+        )
+        row selector "$GROUP" "$DISK_KIND" "$hits"
+    done
+
+    list_disks
+    for name_of_disk in $disks; do
+        read_disk "$name_of_disk"
+        find_use "$name_of_disk"
+        read_value "$R/sys/block/$name_of_disk/queue/logical_block_size"
+        row disk "$name_of_disk" "$d_bytes" "${value:-512}" "$d_model" "$d_serial" "$d_refusal" "$d_shared" "$busy" "$held_by"
+    done
+    pvs --noheadings --options vg_name,pv_name 2>/dev/null | while read -r group device; do
+        device=$(readlink -f "$device")
+        row group "$group" "${device##*/}"
+    done
+}
+
+# examine GROUP DISK: what is on a disk that could join the group.
+examine() {
+    GROUP=$1
+    list_disks
+    examine_disk "$2"
+    ! sfdisk --dump "$R/dev/$2" 2>/dev/null | grep -q "name=\"$REPLACING\"" || content=begun
+    row "$content" "$disk_keeps${other_keeps:+ $other_keeps}" "$content_text"
+}
