@@ -1,10 +1,12 @@
 """Measure the way of a virtual server from its install key to a login over ssh.
 
-    .venv/bin/python benchmarks/install.py [--firmware bios uefi]
+    .venv/bin/python benchmarks/install.py [--firmware bios uefi] [--mirror]
 
 The key has the system image of Debian 13, which is built first if necessary. The result is a table
 with the seconds of each step. Then the installed server reads as many bytes from the key as the
 image has, and writes as many as the system has: no way to copy the image can be faster than that.
+
+With --mirror it compares a server with one disk and one with a mirror and a data disk instead.
 """
 
 from __future__ import annotations
@@ -14,6 +16,7 @@ import dataclasses
 import sys
 import tempfile
 import time
+from contextlib import ExitStack
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -21,8 +24,9 @@ sys.path.insert(0, str(ROOT))
 
 from b2ct.image.store import Manifest  # noqa: E402
 from b2ct.ssh_keys import new_key, write_private  # noqa: E402
+from tests.boot import test_mirror_install as several  # noqa: E402
 from tests.boot.installer import archive  # noqa: E402
-from tests.boot.qemu import Drive, Machine, free_port  # noqa: E402
+from tests.boot.qemu import Drive, Firmware, Machine, free_port  # noqa: E402
 from tests.boot.ssh import Ssh  # noqa: E402
 from tests.boot.test_image_install import Server, prepare  # noqa: E402
 from tests.boot.test_install import TARGET, machine_spec  # noqa: E402
@@ -81,17 +85,61 @@ def _read_and_write(ssh: Ssh, image: Manifest) -> float:
     return ended - begun
 
 
+_VOLUMES = """volumes:
+  root: {size: 4GiB, mount: /}
+  images: {%s purpose: datastore, size: 200MiB, mount: /var/lib/one}
+"""
+#: The hardware of each column, and its disks.
+_LAYOUTS = {
+    "one disk": ("disk: {serial: SYS0}\n" + _VOLUMES % "", ("SYS0",)),
+    "mirror and data disk": (
+        "disk: {raid: 1, members: [{serial: SYS0}, {serial: SYS1}]}\n"
+        "disks: {data: {serial: DATA0}}\n" + _VOLUMES % "disk: data,",
+        ("SYS0", "SYS1", "DATA0"),
+    ),
+}
+
+
+def compare(folder: Path, public_key: str, firmware: Firmware) -> None:
+    """Print the time from the key to ssh for each layout, and the ratio."""
+    rows = {}
+    for name, (hardware, disks) in _LAYOUTS.items():
+        print(f"installing on {name} with {firmware.upper()}", file=sys.stderr)
+        key = several.prepare(folder, public_key, hardware)
+        server = several.Server(Path(tempfile.mkdtemp(dir=folder)), firmware)
+        for serial in disks:
+            server.blank(serial, 16 << 10)
+        with Machine(server.spec("install", disks, key), server.folder) as installing:
+            installing.wait_for("b2ct: server1 is ready", limit_s=_LIMIT_S)
+            installing.wait_exit(limit_s=_LIMIT_S)
+        with server.running("installed", disks, folder) as (starting, _):
+            pass
+        rows[name] = (installing.wall_s + starting.wall_s, installing.cpu_s + starting.cpu_s)
+        print(f"{name}: {rows[name][0]:.0f} s, {rows[name][1]:.0f} CPU s", file=sys.stderr)
+    one, mirror = rows.values()
+    print(f"| {firmware.upper()}, from the key to ssh | s | CPU s of QEMU |\n|---|---|---|")
+    for name, (wall_s, cpu_s) in rows.items():
+        print(f"| {name} | {wall_s:.0f} | {cpu_s:.0f} |")
+    print(f"| ratio (target: 1.25) | {mirror[0] / one[0]:.2f} | {mirror[1] / one[1]:.2f} |")
+
+
 def main() -> None:
     """Print the table."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--firmware", nargs="+", choices=("bios", "uefi"), default=("bios", "uefi"))
-    firmwares = parser.parse_args().firmware
-    with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as temporary, archive() as mirror:
+    parser.add_argument("--mirror", action="store_true", help="compare one disk with a mirror")
+    options = parser.parse_args()
+    firmwares = options.firmware
+    with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as temporary, ExitStack() as end:
         folder = Path(temporary)
         pair, ssh_key = new_key("benchmark"), folder / "id"
         write_private(ssh_key, pair.private)
         ssh_key.with_suffix(".pub").write_text(pair.public)
-        made = prepare(folder, ssh_key, mirror, other="control")
+        if options.mirror:
+            for firmware in firmwares:
+                compare(folder, pair.public.strip(), firmware)
+            return
+        made = prepare(folder, ssh_key, end.enter_context(archive()), other="control")
         columns = []
         for firmware in firmwares:
             print(f"installing with {firmware.upper()}", file=sys.stderr)
