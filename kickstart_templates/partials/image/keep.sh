@@ -9,9 +9,11 @@ NEW=b2ct-new
 # LVM would complain about the open consoles, among its real errors.
 export LVM_SUPPRESS_FD_WARNINGS=1
 
-# Media that erase the whole disk stop here. This one looks at each volume: see check_volumes.
+# Media that erase the whole disk stop here. This one looks at each volume: see check_volumes, which need not read
+# a blank disk again.
+blank_disks=''
 refuse_kept() {
-    :
+    [ "$content" != blank ] || blank_disks="$blank_disks $chosen_disk"
 }
 
 # The file with the volumes of the current group, in $volumes, and those that site.yml keeps, in $to_keep.
@@ -111,9 +113,10 @@ refuse_volume() {
 # Judge all disks before the first is changed, and note for open_group what stays on them.
 check_disks() {
     : >"$W/arrays"
-    for group in $VOLUME_GROUPS; do
-        use_group "$group"
+    for GROUP in $VOLUME_GROUPS; do
         read_to_keep
+        [ -n "$to_keep" ] || continue
+        use_group "$GROUP"
         for member in $group_disks; do
             use_disk "$member"
             refuse_other_content
@@ -124,39 +127,42 @@ check_disks() {
     replaced_disks=''
     for group in $VOLUME_GROUPS; do
         use_group "$group"
+        read_to_keep
         check_volumes
         all_kept="$all_kept${all_kept:+${kept:+ }}$kept"
         [ -n "$kept" ] || replaced_disks="$replaced_disks $members"
-        printf '%s\n' "$members" "$all_blank" "$kept" "$larger" "$group_tags" >"$W/plan.$GROUP"
+        printf '%s\n' "$RAID $group_disks" "$all_blank $members" "$kept" "$larger" "${group_tags-}" >"$W/plan.$GROUP"
     done
     chosen_disks=$replaced_disks stop_arrays
 }
 
 # Make NAME the current group, with what check_volumes has found out about it.
 open_group() {
-    use_group "$1"
+    GROUP=$1
+    {
+        read -r RAID group_disks && read -r all_blank members && read -r kept && read -r larger && read -r group_tags
+    } <"$W/plan.$GROUP"
+    chosen_disk=${members%% *}
     read_to_keep
     find_group_number
-    { read -r members && read -r all_blank && read -r kept && read -r larger && read -r group_tags; } <"$W/plan.$1"
 }
 
 # Look for the current group on all its disks. $holding are the partitions that have it; $all_blank says whether
-# a RAID has only blank disks; $doubtful is a disk that cannot be read. The rest is as after find_group.
+# all are blank; $doubtful is a disk that cannot be read. The rest is as after find_group.
 find_holding() {
     holding=''
     doubtful=''
     all_blank=yes
     for member in $group_disks; do
-        use_disk "$member"
+        ! has_word "$blank_disks" "$member" || continue
+        all_blank=no
+        chosen_disk=$member
         is_unfinished || [ -z "$unreadable" ] || doubtful=$member
         [ -z "$group_part" ] || holding="$holding $group_part"
-        [ "$RAID" = none ] || [ "$all_blank" = no ] || examine_disk "$member"
-        [ "${content-}" = blank ] || all_blank=no
     done
-    # shellcheck disable=SC2086 # one word a partition
-    set -- $holding
-    member=${1:-${doubtful:-$chosen_disk}}
-    [ "${member%/*}" = "$chosen_disk" ] || { use_disk "${member%/*}" && find_group; }
+    # shellcheck disable=SC2086 # one word a disk or partition
+    set -- $holding $doubtful
+    [ $# -eq 0 ] || { use_disk "${1%/*}" && find_group; }
 }
 
 # Start the group that find_holding has found, and list its volumes.
@@ -277,10 +283,9 @@ check_members() {
         done
         ! has_word "$members" "$member" || continue
         use_disk "$member"
-        examine_disk "$member"
-        [ "$content" = blank ] ||
-            refuse_volume "The RAID with $kept runs without $member, but that disk is not blank." "On it: $content_text" \
-                'Replace it with a blank disk, or erase it (wipefs --all) in a rescue system.'
+        has_word "$blank_disks" "$member" ||
+            refuse_volume "The RAID with $kept runs without $member, but that disk is not blank." \
+                'Replace it with a blank disk.'
         announce "the RAID of $GROUP stays degraded; take $member in later: b2ct disk replace $SITE $host_name"
     done
 }
