@@ -280,3 +280,11 @@ def test_a_server_with_the_serial_number_of_a_node_is_recorded_whatever_is_on_it
     server.key = site_ks
     assert "This machine has no network card eno1 with MAC address" in server.refuses()
     assert list(machine.records()) == ["525400aabbcc.json"]
+
+
+@pytest.mark.parametrize("server", ["kickstart"], indirect=True)
+def test_no_warning_if_both_halves_of_an_old_mirror_are_erased(server):
+    for disk in two_disks(server.machine):
+        server.machine.partition(disk.name, 1, 1024, content=half_of(1))
+    server.insert(raid=1, count=2, rule=(("type", "nvme"),), erase="anything")
+    assert "WARNING" not in server.installs()
