@@ -11,6 +11,7 @@ from b2ct.check.report import Report, short_list
 from b2ct.model import Lun, San, SanDriver, SanTransport, format_size
 from b2ct.model.datastores import datastores as all_datastores
 from b2ct.model.paths import VOLUME_GROUP
+from b2ct.model.storage import group_name
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
 
@@ -138,10 +139,15 @@ def driver(report: Report) -> None:
                 depends_on=[("nodes", name), ("install", "release"), ("cluster",)],
             )
             break
-    if san.volume_group == VOLUME_GROUP:
+    further = (
+        key
+        for one in (*report.site.hardware.values(), *report.site.nodes.values())
+        for key in one.disks
+    )
+    if san.volume_group in {VOLUME_GROUP, *map(group_name, further)}:
         report.problem(
             ("san", "volume_group"),
-            f"{VOLUME_GROUP!r} is the volume group of the installed systems",
+            f"{san.volume_group!r} is the volume group of the installed systems",
             "write another name, such as vg-san",
         )
 

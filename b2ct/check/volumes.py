@@ -3,11 +3,24 @@
 from __future__ import annotations
 
 import re
+from pathlib import PurePosixPath
 from typing import Final
 
-from b2ct.check.report import Report
+from b2ct.check.disks import section
+from b2ct.check.report import Report, short_list
 from b2ct.check.setups import Setup, setups
-from b2ct.model import Erase, Family, FileSystem, Release, Volume, VolumePurpose, format_size
+from b2ct.model import (
+    Disk,
+    Erase,
+    Family,
+    FileSystem,
+    Release,
+    Volume,
+    VolumeGroup,
+    VolumePurpose,
+    format_size,
+)
+from b2ct.model.storage import LEAST_MEMBERS
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
 
@@ -15,6 +28,8 @@ MIB: Final = 1 << 20
 GIB: Final = 1 << 30
 #: What the partition table and LVM's own data take, generously.
 _TABLES: Final = 64 * MIB
+#: What an array takes of each member, generously.
+_ARRAY: Final = 256 * MIB
 #: What a volume that takes the rest must at least get.
 LEAST_REST: Final = 1 * GIB
 #: A minimal system with libvirt takes 3 GiB; updates need room for one more kernel and its cache.
@@ -33,6 +48,11 @@ _LVM_OWN: Final = re.compile(
     r"(?:snapshot|pvmove).*|.*_(?:cdata|cmeta|corig|imeta|iorig|mimage|mlog|pmspare|rimage|rmeta"
     r"|tdata|tmeta|vdata|vorigin)\d*.*"
 )
+#: Mount options with which the system or OpenNebula fails, and the folders that cannot have them.
+_HARMFUL: Final = {
+    "noexec": ("/usr", "/var/lib/one", "/var/tmp"),  # noqa: S108 - OpenNebula runs its drivers there
+    "nosuid": ("/usr",),
+}
 _MOUNTED: Final = frozenset({VolumePurpose.SYSTEM, VolumePurpose.DATASTORE, VolumePurpose.DATA})
 
 
@@ -45,25 +65,92 @@ def reserved(release: Release) -> int:
     return boot + 600 * MIB + _TABLES
 
 
+def capacity(group: VolumeGroup, each: int, release: Release) -> int:
+    """Return the bytes that are left for the volumes of a group if each disk has ``each``."""
+    each -= _ARRAY if group.raid is not None else 0
+    room = group.disk.usable(each) if group.disk else each
+    return room - (_TABLES if group.key else reserved(release))
+
+
 def left_out(report: Report) -> None:
-    """A volume that a node leaves out is one of its hardware."""
+    """A volume or a disk that a node leaves out is one of its hardware."""
     site = report.site
     for node_name, node in site.nodes.items():
         shared = site.hardware.get(node.hardware) if node.hardware else None
-        known = shared.volumes if shared else {}
-        for name, volume in node.volumes.items():
-            if volume is None and name not in known:
-                where = f"hardware {node.hardware!r}" if shared else "the node's hardware"
+        for key in ("volumes", "disks"):
+            known = getattr(shared, key, {})
+            for name, value in getattr(node, key).items():
+                if value is None and name not in known:
+                    where = f"hardware {node.hardware!r}" if shared else "the node's hardware"
+                    report.problem(
+                        ("nodes", node_name, key, name),
+                        f"{where} has no {key[:-1]} {name!r} to leave out",
+                        did_you_mean(name, known) if known else "remove this line",
+                        depends_on=[("hardware",), ("nodes", node_name, "hardware")],
+                    )
+
+
+def places(report: Report) -> None:
+    """A volume lies on a disk of its node, the system on its own, and no further disk is empty."""
+    for setup in setups(report.site):
+        if not setup.nodes:
+            continue
+        disks, volumes = setup.hardware.disks, setup.hardware.volumes
+        depends = [*setup.depends_on("disks"), *setup.depends_on("volumes")]
+        for name, volume in volumes.items():
+            path = (*setup.path("volumes", name), "disk")
+            if volume.disk is not None and volume.disk not in disks:
                 report.problem(
-                    ("nodes", node_name, "volumes", name),
-                    f"{where} has no volume {name!r} to leave out",
-                    did_you_mean(name, known) if known else "remove this line",
-                    depends_on=[("hardware",), ("nodes", node_name, "hardware")],
+                    path,
+                    f"{short_list(setup.nodes)}: disks: has no entry {volume.disk!r}",
+                    did_you_mean(volume.disk, disks)
+                    if disks
+                    else f"add disks: {{{volume.disk}: {{by_path: …}}}} beside volumes:, or remove"
+                    " this key for the system's disk",
+                    depends_on=depends,
+                )
+            elif volume.disk is not None and volume.mount in {"/", "/usr"}:
+                report.problem(
+                    path, f"{volume.mount} must be on the system's disk", "remove this key"
+                )
+        if any(volume.disk not in {None, *disks} for volume in volumes.values()):
+            continue
+        for group in setup.hardware.groups[1:]:
+            if not group.volumes:
+                report.problem(
+                    setup.path(*section(group)),
+                    "no volume lies on this disk, so it would be erased for nothing",
+                    f"write disk: {group.key} at a volume, or remove the entry",
+                    depends_on=depends,
                 )
 
 
+def options(report: Report) -> None:
+    """Mount options belong to volumes that are mounted, and let the system run."""
+    for setup in setups(report.site):
+        volumes = setup.hardware.volumes
+        mounts = [volume.mount for volume in volumes.values() if volume.mount]
+        for name, volume in volumes.items():
+            path = (*setup.path("volumes", name), "options")
+            if volume.options and volume.purpose not in _MOUNTED:
+                report.problem(
+                    path, f"a {volume.purpose.value} volume is not mounted", "remove this key"
+                )
+                continue
+            for option in volume.options:
+                if option in {"ro", "noauto"}:
+                    message = f"with {option} the installer and the services cannot write here"
+                    report.problem(path, message, "remove this option")
+                for folder in _HARMFUL.get(option, ()):
+                    above = (one for one in mounts if PurePosixPath(folder).is_relative_to(one))
+                    if max(above, key=len, default="") == volume.mount:
+                        message = f"with {option} the programs in {folder} do not work"
+                        report.problem(path, message, "remove this option")
+                        break
+
+
 def layout(report: Report) -> None:
-    """There is a root, one volume takes the rest, and none is mounted where another is."""
+    """There is a root, one volume a disk takes the rest, and none is mounted where another is."""
     for setup in setups(report.site):
         if not setup.nodes:
             continue
@@ -77,17 +164,16 @@ def layout(report: Report) -> None:
                 depends_on=setup.depends_on("volumes"),
             )
         mounted: dict[str, str] = {}
-        rest = ""
+        rests: dict[str | None, str] = {}
         for name, volume in volumes.items():
             path = setup.path("volumes", name)
-            if volume.size == "rest":
-                if rest:
-                    report.problem(
-                        (*path, "size"),
-                        f"{rest!r} already takes the rest",
-                        _about_rest(setup, rest),
-                    )
-                rest = rest or name
+            if volume.size == "rest" and (rest := rests.setdefault(volume.disk, name)) != name:
+                report.problem(
+                    (*path, "size"),
+                    f"{rest!r} already takes the rest",
+                    _about_rest(setup, rest),
+                    depends_on=[(*setup.path("volumes", one), "disk") for one in (name, rest)],
+                )
             if volume.mount is not None and volume.mount in mounted:
                 report.problem(
                     (*path, "mount"),
@@ -153,29 +239,34 @@ def sizes(report: Report) -> None:
         for name, volume in setup.hardware.volumes.items():
             if volume.size != "rest":
                 _one_size(report, setup, name, volume, volume.size)
-        disk = setup.hardware.disk
-        if disk is None or not setup.releases:
-            continue
-        room = disk.size or (disk.rule.min_size if disk.rule else None)
-        if room is None:
-            report.note(
-                setup.path("disk"),
-                "b2ct cannot check whether the volumes fit without the disk's size",
-                "add size:, such as 480GB",
-                depends_on=setup.depends_on("disk"),
-            )
-            continue
-        _sum(report, setup, room, "disk" if disk.size else "smallest disk that the rule takes")
+        for group in setup.hardware.groups:
+            if group.disk is not None and setup.releases:
+                _sum(report, setup, group, group.disk)
 
 
-def _sum(report: Report, setup: Setup, room: int, what: str) -> None:
-    volumes = setup.hardware.volumes
-    overhead = max(reserved(release) for release in setup.releases)
+def _sum(report: Report, setup: Setup, group: VolumeGroup, disk: Disk) -> None:
+    keys = section(group)
+    each = disk.size or min((one.rule and one.rule.min_size) or 0 for one in disk.drives)
+    if not each:
+        report.note(
+            setup.path(*keys),
+            "b2ct cannot check whether the volumes fit without the disk's size",
+            "add size:, such as 480GB",
+            depends_on=setup.depends_on(keys[0]),
+        )
+        return
+    if disk.raid is not None and len(disk.drives) < LEAST_MEMBERS[disk.raid]:
+        return  # the rule about arrays says so
+    what = "disk" if disk.size else "smallest disk that the rule takes"
+    if disk.raid is not None:
+        what = f"RAID {disk.raid} of {len(disk.drives)} disks of {format_size(each)}"
+    volumes, room = group.volumes, disk.usable(each)
+    overhead = room - min(capacity(group, each, release) for release in setup.releases)
     needed = sum(volume.size for volume in volumes.values() if volume.size != "rest")
     rest = next((name for name, volume in volumes.items() if volume.size == "rest"), None)
     free = room - overhead - needed
-    depends = [*setup.depends_on("volumes"), *setup.depends_on("disk")]
-    own = f"/boot, EFI and LVM take {format_size(overhead)}"
+    depends = [*setup.depends_on("volumes"), *setup.depends_on(keys[0])]
+    own = f"{'its own data' if group.key else '/boot, EFI and LVM'} take {format_size(overhead)}"
     if free < 0:
         report.problem(
             setup.path("volumes", next(iter(volumes))) if volumes else setup.path("volumes"),
@@ -222,13 +313,15 @@ def _one_size(report: Report, setup: Setup, name: str, volume: Volume, size: int
 def kept(report: Report) -> None:
     """Volumes that keep their data have some of their own, and can be kept."""
     for setup in setups(report.site):
-        for name, volume in setup.hardware.volumes.items():
-            if volume.keep and setup.nodes:
-                _keep(report, setup, (*setup.path("volumes", name), "keep"), volume)
+        for group in setup.hardware.groups if setup.nodes else ():
+            for name in group.kept:
+                _keep(report, setup, group, name)
 
 
-def _keep(report: Report, setup: Setup, path: YamlPath, volume: Volume) -> None:
+def _keep(report: Report, setup: Setup, group: VolumeGroup, name: str) -> None:
+    volume, path = group.volumes[name], (*setup.path("volumes", name), "keep")
     mount = volume.mount or ""
+    on_el = any(release.family is Family.EL for release in setup.releases)
     if volume.purpose not in _MOUNTED:
         drbd = volume.purpose is VolumePurpose.DRBD
         report.problem(
@@ -242,7 +335,16 @@ def _keep(report: Report, setup: Setup, path: YamlPath, volume: Volume) -> None:
             f"{mount} gets the files of the new system, so it cannot keep the old ones",
             "remove this key, and give the data a volume of their own, such as /srv",
         )
-    elif any(release.family is Family.EL for release in setup.releases):
+    elif on_el and group.key:
+        if others := [other for other in group.volumes if other not in group.kept]:
+            report.problem(
+                path,
+                "the installer of Enterprise Linux keeps all volumes of a further disk or none,"
+                f" and disk {group.key} also has {short_list(others)}",
+                "write keep: true there too, or move that to another disk",
+                depends_on=[("install", "release"), *setup.depends_on("volumes")],
+            )
+    elif on_el:
         report.note(
             path,
             "the installer of Enterprise Linux erases this volume, because only keys with a system"
@@ -257,6 +359,13 @@ def _keep(report: Report, setup: Setup, path: YamlPath, volume: Volume) -> None:
             " system on the disk",
             "write erase: b2ct below disk:, which erases the old system and keeps this volume",
             depends_on=setup.depends_on("disk"),
+        )
+    elif group.disk is not None and group.disk.erase is Erase.BLANK:
+        report.note(
+            path,
+            "the server cannot be installed again, because erase: blank protects all of the disk",
+            f"write erase: b2ct below disks: {group.key}:, which keeps this volume",
+            depends_on=setup.depends_on("disks"),
         )
 
 
@@ -276,7 +385,8 @@ def file_systems(report: Report) -> None:
 
 
 def replicas(report: Report) -> None:
-    """DRBD backing volumes of the same name are of the same size."""
+    """DRBD backing volumes of the same name are of the same size, in the same volume group."""
+    disks: dict[str, str | None] = {}
     seen: dict[str, tuple[int | str, str, YamlPath]] = {}
     for setup in setups(report.site):
         for name, volume in setup.hardware.volumes.items():
@@ -284,6 +394,12 @@ def replicas(report: Report) -> None:
                 continue
             path = (*setup.path("volumes", name), "size")
             size, other, place = seen.setdefault(name, (volume.size, setup.nodes[0], path))
+            if disks.setdefault(name, volume.disk) != volume.disk:
+                report.problem(
+                    (*path[:-1], "disk"),
+                    f"{name!r} is on another disk on {other}, line {report.line(place)}",
+                    "write the same disk: at both; the entry may select different drives",
+                )
             if size != volume.size:
                 report.note(
                     path,

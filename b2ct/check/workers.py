@@ -158,8 +158,6 @@ def _disk_room(site: Site) -> int | None:
     for node in site.resolved.values():
         if Role.HYPERVISOR not in node.roles:
             continue
-        if node.disk is None or node.disk.size is None:
-            return None
         mounts = {volume.mount: volume.size for volume in node.volumes.values() if volume.mount}
         holder = max(
             (mount for mount in mounts if f"{DATASTORES}/".startswith(mount.rstrip("/") + "/")),
@@ -167,8 +165,14 @@ def _disk_room(site: Site) -> int | None:
             default="",
         )
         size = mounts.get(holder, "rest")
-        others = sum(one.size for one in node.volumes.values() if isinstance(one.size, int))
-        total += size if isinstance(size, int) else node.disk.size - others
+        group = next(
+            (one for one in node.groups if any(v.mount == holder for v in one.volumes.values())),
+            node.groups[0],
+        )
+        if group.disk is None or group.disk.size is None:
+            return None
+        others = sum(one.size for one in group.volumes.values() if isinstance(one.size, int))
+        total += size if isinstance(size, int) else group.disk.usable(group.disk.size) - others
     return total
 
 

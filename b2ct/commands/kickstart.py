@@ -86,7 +86,7 @@ def command(
     loaded = load_site(site)
     secrets = load_secrets(site, loaded, vault)
     chosen = choose_nodes(loaded, nodes or None)
-    if kept := [node.name for node in chosen if node.kept]:
+    if kept := [node.name for node in chosen if node.kept_by_image]:
         click.echo(
             f"note: {', '.join(kept)}: these texts also erase the volumes with keep: true;"
             " a key from b2ct usb image --from image keeps them",

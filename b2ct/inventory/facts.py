@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.model import RELEASES, Link, ResolvedNode, Site
+from b2ct.model import RELEASES, Disk, Link, ResolvedNode, Site
 
 
 def site_facts(site: Site) -> dict[str, Any]:
@@ -55,9 +55,11 @@ def host_facts(node: ResolvedNode) -> dict[str, Any]:
         "b2ct_bonds": {name: bond.model_dump(mode="json") for name, bond in node.bonds.items()},
         "b2ct_links": {link.network_name: _link(link) for link in node.links},
         "b2ct_default_network": default.network_name if default else None,
-        "b2ct_disk": node.disk.model_dump(mode="json", exclude_none=True) if node.disk else None,
+        "b2ct_disk": _disk(node.disk) if node.disk else None,
+        "b2ct_disks": {name: _disk(disk) for name, disk in node.disks.items()},
         "b2ct_volumes": {
-            name: volume.model_dump(mode="json", exclude={"keep"})
+            name: volume.model_dump(mode="json", exclude={"keep", "disk", "options"})
+            | volume.model_dump(mode="json", include={"disk", "options"}, exclude_defaults=True)
             for name, volume in node.volumes.items()
         },
         "b2ct_fence": fence_levels(node),
@@ -76,6 +78,11 @@ def fence_levels(node: ResolvedNode) -> list[dict[str, Any]]:
         }
         for device in node.fence
     ]
+
+
+def _disk(disk: Disk) -> dict[str, Any]:
+    unused = set() if disk.members else {"members"}
+    return disk.model_dump(mode="json", exclude_none=True, exclude=unused)
 
 
 def _link(link: Link) -> dict[str, Any]:

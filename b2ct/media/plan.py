@@ -136,10 +136,10 @@ def require_release(selection: Selection, base_id: str | None, layout_major: int
 
 def refuse_kept_volumes(selection: Selection, request: MediumRequest) -> None:
     """Raise an error for nodes whose data a medium would erase that installs from a mirror."""
-    holding = [node for node in selection.nodes if node.kept]
+    holding = [node for node in selection.nodes if node.kept_by_image]
     if not holding:
         return
-    listed = "; ".join(f"{node.name}: {', '.join(node.kept)}" for node in holding[:8])
+    listed = "; ".join(f"{node.name}: {', '.join(node.kept_by_image)}" for node in holding[:8])
     more = f"; and {len(holding) - 8} more nodes" if len(holding) > 8 else ""
     if selection.release.family is Family.DEBIAN:
         nodes = "--all" if request.everything else " ".join(request.nodes)
@@ -151,7 +151,7 @@ def refuse_kept_volumes(selection: Selection, request: MediumRequest) -> None:
     else:
         hint = (
             f"no medium of {selection.release.title} keeps them: save the data elsewhere, and"
-            " remove keep: true from site.yml"
+            " remove keep: true from site.yml; it keeps only whole entries of disks:"
         )
     raise B2ctError(
         "this medium erases the whole disk, but site.yml has volumes with keep: true"

@@ -135,6 +135,11 @@ class ResolvedNode:
         return tuple(name for name, volume in self.volumes.items() if volume.keep)
 
     @property
+    def kept_by_image(self) -> tuple[str, ...]:
+        """Those of them that only a key with a system image keeps; Anaconda keeps further disks."""
+        return self.groups[0].kept if self.release.family is Family.EL else self.kept
+
+    @property
     def used_cards(self) -> tuple[str, ...]:
         """The Ethernet cards that its networks use; installers do not see those of InfiniBand."""
         ethernet = (link.device for link in self.links if link.network.infiniband is None)

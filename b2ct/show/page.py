@@ -47,5 +47,6 @@ def html(picture: Picture) -> str:
 def _layouts(rows: tuple[Row, ...]) -> list[Layout]:
     alike: dict[tuple[str, tuple[Slice, ...]], list[str]] = {}
     for row in rows:
-        alike.setdefault((row.disk, row.slices), []).append(row.name)
+        for layout in row.layouts:
+            alike.setdefault(layout, []).append(row.name)
     return [Layout(tuple(names), disk, slices) for (disk, slices), names in alike.items()]

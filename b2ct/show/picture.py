@@ -5,16 +5,19 @@ from __future__ import annotations
 from dataclasses import dataclass
 from ipaddress import IPv4Interface, IPv6Interface
 
-from b2ct.check.volumes import reserved
+from b2ct.check.volumes import capacity, reserved
 from b2ct.model import (
     Disk,
+    DiskRule,
     DiskType,
+    Drive,
     Link,
     Network,
     Purpose,
     ResolvedNode,
     Role,
     Site,
+    VolumeGroup,
     format_size,
 )
 from b2ct.model.resolved import vlan_name
@@ -64,6 +67,14 @@ class Slice:
 
 
 @dataclass(frozen=True)
+class FurtherDisk:
+    """An entry of ``disks`` with its volumes."""
+
+    disk: str
+    slices: tuple[Slice, ...]
+
+
+@dataclass(frozen=True)
 class Row:
     """A node."""
 
@@ -75,6 +86,12 @@ class Row:
     disk: str
     slices: tuple[Slice, ...]
     stops: tuple[Stop, ...]
+    further_disks: tuple[FurtherDisk, ...] = ()
+
+    @property
+    def layouts(self) -> tuple[tuple[str, tuple[Slice, ...]], ...]:
+        """Each disk with its parts, the system's first."""
+        return ((self.disk, self.slices), *((one.disk, one.slices) for one in self.further_disks))
 
     def stop(self, bus: str) -> Stop | None:
         """Return the node's connection to a network, or None."""
@@ -169,7 +186,12 @@ def _row(site: Site, node: ResolvedNode) -> Row:
         hardware=site.nodes[node.name].hardware or "",
         known_by=", ".join(known) or "its installer asks",
         disk=_disk(node.disk) if node.disk else "none",
-        slices=_slices(node),
+        slices=_slices(node, node.groups[0]),
+        further_disks=tuple(
+            FurtherDisk(f"{group.key}: {_disk(group.disk)}", _slices(node, group))
+            for group in node.groups[1:]
+            if group.disk
+        ),
         stops=tuple(_stop(node, link) for link in node.links),
     )
 
@@ -207,26 +229,30 @@ def _drive(size: int) -> str:
 
 def _disk(disk: Disk) -> str:
     size = f", {_drive(disk.size)}" if disk.size else ""
-    if disk.by_id:
-        return f"{disk.by_id}{size}"
-    if disk.by_path:
-        return f"{disk.by_path}{size}"
-    if disk.serial:
-        return f"drive {disk.serial}{size}"
+    if disk.raid is None:
+        return _selector(disk) + size
+    drives = " + ".join(map(_selector, disk.members))
     if disk.rule:
-        return _rule(disk) + size
-    return f"/dev/{disk.device}{size}"
+        drives = f"{disk.count} times {_rule(disk.rule).replace('the only ', 'the ')}"
+    return f"RAID {disk.raid} of {drives}{size and f'{size} each'}"
 
 
-def _rule(disk: Disk) -> str:
-    assert disk.rule is not None
-    low, high = disk.rule.min_size, disk.rule.max_size
+def _selector(drive: Drive) -> str:
+    if drive.serial:
+        return f"drive {drive.serial}"
+    if drive.rule:
+        return _rule(drive.rule)
+    return drive.by_id or drive.by_path or f"/dev/{drive.device}"
+
+
+def _rule(rule: DiskRule) -> str:
+    low, high = rule.min_size, rule.max_size
     kind = {
         DiskType.ANY: "the disk",
         DiskType.NVME: "the NVMe disk",
         DiskType.SSD: "the SSD",
         DiskType.HDD: "the hard disk",
-    }[disk.rule.type]
+    }[rule.type]
     if low and high:
         return f"{kind} of {_drive(low)} to {_drive(high)}"
     if low or high:
@@ -234,16 +260,18 @@ def _rule(disk: Disk) -> str:
     return f"the only {kind.removeprefix('the ')}"
 
 
-def _slices(node: ResolvedNode) -> tuple[Slice, ...]:
-    room = node.disk.size if node.disk else None
+def _slices(node: ResolvedNode, group: VolumeGroup) -> tuple[Slice, ...]:
+    each = (group.disk.size if group.disk else None) or 0
+    room = capacity(group, each, node.release) if each else 0
+    fixed = sum(volume.size for volume in group.volumes.values() if volume.size != "rest")
     own = reserved(node.release)
-    fixed = sum(volume.size for volume in node.volumes.values() if volume.size != "rest")
-    slices = [Slice("boot", "boot", own, format_size(own), "/boot, EFI")]
-    for name, volume in node.volumes.items():
-        size = max((room or 0) - own - fixed, 0) if volume.size == "rest" else volume.size
+    slices = [] if group.key else [Slice("boot", "boot", own, format_size(own), "/boot, EFI")]
+    free = room
+    for name, volume in group.volumes.items():
+        size = max(room - fixed, 0) if volume.size == "rest" else volume.size
         text = format_size(size) if size else "the rest"
         slices.append(Slice(name, volume.purpose.value, size, text, volume.mount or ""))
-    free = (room or 0) - sum(part.size for part in slices)
-    if room and free > 0:
+        free -= size
+    if free > 0:
         slices.append(Slice("free", "free", free, format_size(free), ""))
     return tuple(slices)

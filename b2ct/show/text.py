@@ -128,17 +128,18 @@ def _disks(picture: Picture) -> str:
     """Return the disk layouts, each with the nodes that have it."""
     alike: dict[tuple[object, ...], list[str]] = {}
     for row in picture.rows:
-        alike.setdefault((row.disk, row.slices), []).append(row.name)
+        alike.setdefault(row.layouts, []).append(row.name)
     blocks = []
     for names in alike.values():
         row = next(row for row in picture.rows if row.name == names[0])
         lines = textwrap.wrap(", ".join(names), 96, initial_indent="  ", subsequent_indent="  ")
-        lines.append(f"    {row.disk}")
-        wide = max(len(part.name) for part in row.slices)
-        room = max(len(part.text) for part in row.slices)
-        for part in row.slices:
-            purpose = "" if part.purpose in (part.name, "system") else part.purpose
-            line = f"      {part.name:<{wide}}  {part.text:>{room}}  {part.mount:<20} {purpose}"
-            lines.append(line.rstrip())
+        for disk, slices in row.layouts:
+            lines.append(f"    {disk}")
+            wide = max(len(part.name) for part in slices)
+            room = max(len(part.text) for part in slices)
+            for part in slices:
+                purpose = "" if part.purpose in (part.name, "system") else part.purpose
+                line = f"      {part.name:<{wide}}  {part.text:>{room}}  {part.mount:<20} {purpose}"
+                lines.append(line.rstrip())
         blocks.append("\n".join(lines))
     return "\n\n".join(blocks)

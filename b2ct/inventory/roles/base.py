@@ -38,6 +38,9 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     variables: dict[str, Any] = {
         "base_hostname": node.name if short else node.fqdn,
         "base_fqdn": node.fqdn,
+        "base_mount_options": {
+            volume.mount: list(volume.options) for volume in node.volumes.values() if volume.options
+        },
         "base_keep_volumes": {name: volume.keep for name, volume in node.volumes.items()},
         **_repositories(site, node),
         **_packages(site, node),

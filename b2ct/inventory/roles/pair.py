@@ -6,7 +6,6 @@ from typing import Any
 
 from b2ct.model import HaEngine, ResolvedNode, Site
 from b2ct.model.pair import FENCE_DELAY_S, drbd_minor, kernel_name, pair_of, units
-from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.ports import DRBD_PORT, HEARTBEAT_PORT
 from b2ct.model.service import Ports
 
@@ -73,7 +72,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
                 "name": name,
                 "minor": drbd_minor(section, name),
                 "port": DRBD_PORT + drbd_minor(section, name),
-                "disk": f"/dev/{VOLUME_GROUP}/{name}",
+                "disk": f"/dev/{node.group_of(name)}/{name}",
                 "mount": volume.mount,
                 "filesystem": volume.filesystem.value,
             }

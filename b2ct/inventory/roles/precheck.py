@@ -9,7 +9,6 @@ from urllib.parse import urlsplit
 
 from b2ct.model import ResolvedNode, Role, Site, VolumePurpose
 from b2ct.model import ports as numbers
-from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.service import Secret
 from b2ct.model.sources import indexes, package_access, proxy_for
 
@@ -61,7 +60,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             str(volume.mount) for volume in node.volumes.values() if volume.mount is not None
         ],
         "precheck_devices": [
-            f"/dev/{VOLUME_GROUP}/{name}"
+            f"/dev/{node.group_of(name)}/{name}"
             for name, volume in node.volumes.items()
             if volume.purpose is VolumePurpose.DRBD
         ],

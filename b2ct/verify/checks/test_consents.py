@@ -9,6 +9,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.paths import VOLUME_GROUP
+from b2ct.model.storage import group_name
 
 GROUPS = ("all",)
 ROLES = ("base",)
@@ -32,25 +33,30 @@ _CONSENTS = {
 _FALSE = ("no", "false", "off", "0")
 
 
-def _tags(host: Host) -> list[str]:
-    group = host.run("vgs --noheadings --options vg_tags %s", VOLUME_GROUP)
-    if group.rc != 0:
-        pytest.skip(f"this node has no volume group {VOLUME_GROUP}")
-    return list(group.stdout.strip().split(","))
+def _listed(host: Host, command: str, fields: str) -> list[list[str]]:
+    """Return the rows of vgs or lvs about the volume groups of the installation."""
+    ours = f"vg_name=~'^{VOLUME_GROUP}(_|$)'"
+    done = host.run(f"{command} --noheadings --separator , --options %s --select %s", fields, ours)
+    return [row.split(",") for row in done.stdout.split()]
 
 
 def test_the_installation_has_ended(host: Host) -> None:
-    """No install key takes the disk for an unfinished installation"""
-    assert UNFINISHED not in _tags(host), (
+    """No install key takes a disk for an unfinished installation"""
+    groups = _listed(host, "vgs", "vg_name,vg_tags")
+    if not groups:
+        pytest.skip(f"this node has no volume group {VOLUME_GROUP}")
+    unfinished = [name for name, *tags in groups if UNFINISHED in tags]
+    assert not unfinished, (
         "a key would erase it unasked; run the stage base, or:"
-        f" vgchange --deltag {UNFINISHED} {VOLUME_GROUP}"
+        f" vgchange --deltag {UNFINISHED} {' '.join(unfinished)}"
     )
 
 
 def test_kept_volumes_are_protected(host: Host, variables: Variables, warn: Warn) -> None:
     """Install media know which volumes keep their data"""
     keeps: Mapping[str, bool] = variables.get("base_keep_volumes") or {}
-    present = host.run("lvs --noheadings --options lv_name %s", VOLUME_GROUP).stdout.split()
+    volumes = _listed(host, "lvs", "lv_name,vg_tags")
+    present = [name for name, *_ in volumes]
     if absent := [name for name, keep in keeps.items() if keep and name not in present]:
         warn(
             f"keep: true does not protect {', '.join(absent)}: there is no such volume in the"
@@ -60,7 +66,7 @@ def test_kept_volumes_are_protected(host: Host, variables: Variables, warn: Warn
         if not absent:
             pytest.skip(f"this node has no volume group {VOLUME_GROUP}")
         return
-    tags = _tags(host)
+    tags = {tag for _, *its in volumes for tag in its}
     exposed = [name for name in present if keeps.get(name) and KEEP + name not in tags]
     assert not exposed, f"an older install key would erase {', '.join(exposed)}; run the stage base"
     held = [name for name, keep in keeps.items() if not keep and KEEP + name in tags]
@@ -70,14 +76,32 @@ def test_kept_volumes_are_protected(host: Host, variables: Variables, warn: Warn
     )
 
 
+def test_volumes_are_as_described(host: Host, variables: Variables) -> None:
+    """Volumes lie on their further disks, and have their mount options"""
+    volumes = variables.get("b2ct_volumes") or {}
+    further = {name: one["disk"] for name, one in volumes.items() if one.get("disk")}
+    present = _listed(host, "lvs", "vg_name,lv_name") if further else []
+    for name, key in further.items():
+        assert [group_name(key), name] in present, (
+            f"there is no volume {name} in the volume group {group_name(key)}; only an installation"
+            " creates it, see docs/how-to/use-further-disks.md"
+        )
+    for mount, options in (variables.get("base_mount_options") or {}).items():
+        line = host.run("findmnt --fstab --noheadings --output OPTIONS --mountpoint %s", mount)
+        missing = [option for option in options if option not in line.stdout.strip().split(",")]
+        assert not missing, f"/etc/fstab lacks {','.join(missing)} for {mount}; run the stage base"
+
+
 def test_no_consent_stands(variables: Variables, warn: Warn) -> None:
     """No consent to lose data is left"""
-    erase = (variables.get("b2ct_disk") or {}).get("erase")
-    if erase in _ERASED:
-        warn(
-            f"with erase: {erase}, an install key erases {_ERASED[erase]} without a question."
-            " Write erase: blank in site.yml, and overwrite the keys that were made before"
-        )
+    further = variables.get("b2ct_disks") or {}
+    for key, disk in (("", variables.get("b2ct_disk") or {}), *further.items()):
+        if (erase := disk.get("erase")) in _ERASED:
+            warn(
+                f"with erase: {erase}{key and f' for the disk {key}'}, an install key erases"
+                f" {_ERASED[erase]} without a question."
+                " Write erase: blank in site.yml, and overwrite the keys that were made before"
+            )
     for name, place in _CONSENTS.items():
         if variables.get(name) and str(variables[name]).lower() not in _FALSE:
             warn(f"once it has been used, remove {place}")

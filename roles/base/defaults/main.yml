@@ -12,6 +12,7 @@ base_repositories: []
 base_repository_logins: {}
 base_remove_opennebula_repository: false
 base_keep_volumes: {}
+base_mount_options: {}
 base_time_servers: []
 base_admins: []
 base_former_admins: []

@@ -90,8 +90,11 @@ argument_specs:
       base_keep_volumes:
         type: dict
         description: >-
-          For logical volumes of the volume group C(b2ct), by name, whether no install medium may erase them. A volume that is not
-          named stays as protected as it is.
+          For logical volumes of the volume groups C(b2ct) and C(b2ct_NAME), by name, whether no install medium may erase them. A
+          volume that is not named stays as protected as it is.
+      base_mount_options:
+        type: dict
+        description: By mount point, a list of options that its line in /etc/fstab must have. Other options stay.
       base_time_servers:
         type: list
         elements: str

@@ -17,6 +17,13 @@
 - name: Protect the volumes that keep their data
   ansible.builtin.import_tasks: volumes.yml
 
+- name: Set mount options
+  ansible.builtin.include_tasks: mount_options.yml
+  loop: "{{ base_mount_options | dict2items }}"
+  loop_control:
+    loop_var: __base_mount
+    label: "{{ __base_mount.key }}"
+
 - name: Install packages
   ansible.builtin.import_tasks: packages.yml
 

@@ -1,35 +1,15 @@
 ---
-# Install media obey the tags of the volume group, whichever site.yml they were made from.
+# Install media obey the tags of the volume groups, whichever site.yml they were made from.
 - name: Read the volumes and tags of the installation
   ansible.builtin.command:
-    argv: [lvs, --noheadings, --separator, ",", --options, "lv_name,vg_tags", b2ct]
+    argv: [lvs, --noheadings, --separator, ",", --options, "vg_name,lv_name,vg_tags", --select, "vg_name=~'^b2ct(_|$)'"]
   register: __base_volumes
   changed_when: false  # it only looks
   check_mode: false
   failed_when: false  # a server that b2ct has not installed has no such group, or no LVM; b2ct verify reports kept volumes there
 
-- name: Tag the volumes that keep their data, and end the mark of an unfinished installation
-  vars:
-    __base_rows: "{{ __base_volumes.stdout_lines | default([]) | map('trim') | map('split', ',') | list }}"
-    __base_tags: "{{ (__base_rows | first | default([]))[1:] }}"
-    __base_keeps: "{{ base_keep_volumes | dict2items }}"
-    __base_new_tags: >-
-      {{ __base_keeps | selectattr('value') | map(attribute='key') | select('in', __base_rows | map('first') | list)
-         | map('regex_replace', '^', 'b2ct-keep-') | reject('in', __base_tags) | list }}
-    __base_old_tags: >-
-      {{ (__base_keeps | rejectattr('value') | map(attribute='key') | map('regex_replace', '^', 'b2ct-keep-') | list + ['b2ct-unfinished'])
-         | select('in', __base_tags) | list }}
-    __base_options: >-
-      {{ __base_new_tags | map('regex_replace', '^', '--addtag=') | list + __base_old_tags | map('regex_replace', '^', '--deltag=') | list }}
-  when: __base_options | length > 0
-  block:
-    - name: Change the tags of the volume group
-      ansible.builtin.command:
-        argv: "{{ ['vgchange'] + __base_options + ['b2ct'] }}"
-      changed_when: true  # they differed
-
-    - name: Show which tags would change
-      ansible.builtin.debug:
-        msg: vgchange {{ __base_options | join(' ') }} b2ct
-      changed_when: true  # check mode skips the command
-      when: ansible_check_mode
+- name: Set the tags of each volume group
+  ansible.builtin.include_tasks: volume_tags.yml
+  loop: "{{ __base_volumes.stdout_lines | default([]) | map('trim') | map('split', ',') | map('first') | unique | list }}"
+  loop_control:
+    loop_var: __base_group

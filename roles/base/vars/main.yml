@@ -17,3 +17,4 @@ __base_updates_begin: >-
   {%- set start = base_updates_start.split(':') | map('int') | list -%}
   {%- set minutes = start[0] * 60 + start[1] + base_updates_turn * 2 * base_updates_window_minutes -%}
   {{ '%02d:%02d' | format(minutes // 60 % 24, minutes % 60) }}
+__base_fstab: /etc/fstab

@@ -85,3 +85,21 @@ def test_the_inventory_names_every_volume(tmp_path):
     loaded = load_site(tmp_path)
     volumes = inventory(loaded).host_variables["node1"]["base_keep_volumes"]
     assert volumes and volumes == dict.fromkeys(loaded.resolved["node1"].volumes, False)
+
+
+def test_a_further_volume_group_is_protected_too(server, deploy):
+    server.insert(site())
+    server.group(root=600)
+    for words in (
+        ["vgcreate", "--addtag", "b2ct-unfinished", "b2ct_data", server.other],
+        ["lvcreate", "--zero=n", "--size=8m", "--name=images", "b2ct_data"],
+    ):
+        subprocess.run(["lvm", *words], check=True, capture_output=True)
+    volumes = {"root": False, "images": True}
+    with pytest.raises(AssertionError, match="images"):
+        verify(volumes)
+    assert deploy(volumes)
+    assert HOST.check_output("vgs --noheadings -o vg_tags b2ct_data").strip() == "b2ct-keep-images"
+    assert server.listed()[0] == {"b2ct-site-example"}
+    verify(volumes)
+    test_consents.test_the_installation_has_ended(HOST)

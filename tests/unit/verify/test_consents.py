@@ -28,6 +28,7 @@ def test_a_site_without_consents_gets_no_warning() -> None:
     [
         ({"b2ct_disk": {"erase": "anything"}}, "erase: anything"),
         ({"b2ct_disk": {"erase": "b2ct"}}, "erase: b2ct"),
+        ({"b2ct_disks": {"data": {"erase": "b2ct"}}}, "erase: b2ct for the disk data"),
         ({"san_erase": {"disk1": "ext4 1"}}, "erase: under san"),
         ({"cluster_sbd_erase": {"disk1": "ext4 1"}}, "erase: under cluster, sbd"),
         ({"drbd_erase": ["database ext4 1"]}, "drbd_erase"),
@@ -41,10 +42,10 @@ def test_each_consent_is_named(variables: dict[str, Any], named: str) -> None:
 
 
 def test_the_mark_of_an_unfinished_installation_is_reported(program: Program) -> None:
-    program("vgs", "echo '  b2ct-site-a,b2ct-keep-images'")
+    program("vgs", "echo '  b2ct,b2ct-site-a,b2ct-keep-images'")
     test_consents.test_the_installation_has_ended(HOST)
-    program("vgs", "echo '  b2ct-unfinished,b2ct-site-a'")
-    with pytest.raises(AssertionError, match="vgchange --deltag b2ct-unfinished b2ct"):
+    program("vgs", "echo '  b2ct,b2ct-site-a' '  b2ct_data,b2ct-unfinished,b2ct-site-a'")
+    with pytest.raises(AssertionError, match="vgchange --deltag b2ct-unfinished b2ct_data"):
         test_consents.test_the_installation_has_ended(HOST)
 
 
@@ -65,3 +66,19 @@ def test_a_volume_whose_formatting_was_interrupted_is_reported(program: Program)
     program("grep", "exit 0")  # and no check-scrub says that the disk is clean
     test_consents.test_no_step_was_left_out(HOST, given.append)
     assert "database" in given[0] and "check-scrub" in given[1]
+
+
+def test_a_volume_on_the_wrong_disk_or_without_its_options_is_reported(program: Program) -> None:
+    variables = {
+        "b2ct_volumes": {"images": {"disk": "data"}},
+        "base_mount_options": {"/srv": ["noatime", "nodev"]},
+    }
+    program("lvs", "echo '  b2ct,images'")
+    with pytest.raises(AssertionError, match="no volume images in the volume group b2ct_data"):
+        test_consents.test_volumes_are_as_described(HOST, variables)
+    program("lvs", "echo '  b2ct_data,images'")
+    program("findmnt", "echo defaults,nodev")
+    with pytest.raises(AssertionError, match="lacks noatime for /srv"):
+        test_consents.test_volumes_are_as_described(HOST, variables)
+    program("findmnt", "echo nodev,noatime")
+    test_consents.test_volumes_are_as_described(HOST, variables)
