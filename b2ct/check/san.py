@@ -139,11 +139,7 @@ def driver(report: Report) -> None:
                 depends_on=[("nodes", name), ("install", "release"), ("cluster",)],
             )
             break
-    further = (
-        key
-        for one in (*report.site.hardware.values(), *report.site.nodes.values())
-        for key in one.disks
-    )
+    further = (key for node in report.site.resolved.values() for key in node.disks)
     if san.volume_group in {VOLUME_GROUP, *map(group_name, further)}:
         report.problem(
             ("san", "volume_group"),

@@ -238,7 +238,7 @@ class VolumeGroup:
 
     @property
     def name(self) -> str:
-        """The name of the volume group in LVM, and of its array."""
+        """The name of the volume group in LVM."""
         return group_name(self.key)
 
     @property

@@ -105,7 +105,11 @@ def _run(*command: str | Path) -> None:
         raise RuntimeError(f"{command[0]} failed:\n{done.stderr[-3000:]}")
 
 
-_EL9 = Environment("el9", "bookworm", (*_PACKAGES, "libblockdev-lvm2", "python3-six"))
-_EL10 = Environment("el10", "trixie", (*_PACKAGES, "libblockdev-lvm3", "python3-dasbus"))
+_EL9 = Environment(
+    "el9", "bookworm", (*_PACKAGES, "libblockdev-lvm2", "libblockdev-mdraid2", "python3-six")
+)
+_EL10 = Environment(
+    "el10", "trixie", (*_PACKAGES, "libblockdev-lvm3", "libblockdev-mdraid3", "python3-dasbus")
+)
 #: By major release of Enterprise Linux.
 ENVIRONMENTS = {8: _EL9, 9: _EL9, 10: _EL10}

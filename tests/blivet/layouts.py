@@ -43,18 +43,23 @@ def layout(storage_ks: str, major: int, *, efi: bool, disks: Iterable[Disk]) -> 
         "efi": efi,
         "disks": [asdict(disk) | {"path": str(disk.path)} for disk in disks],
         "only_use": chosen,
+        "label": cleared.disklabel,
         "reqpart": handler.reqpart.reqpart and not handler.reqpart.addBoot,
         "least_efi_mib": _LEAST_EFI_MIB[major],
         "part": [
             _options(part, {"mountpoint", "fstype", "size", "grow", "disk"})
             for part in handler.partition.partitions
         ],
+        "raid": [
+            _options(array, {"mountpoint", "fstype", "level", "device", "members"})
+            for array in handler.raid.raidList
+        ],
         "volgroup": [
             _options(group, {"vgname", "physvols", "reserved_space"}, {"name"})
             for group in handler.volgroup.vgList
         ],
         "logvol": [
-            _options(volume, {"mountpoint", "fstype", "size", "grow", "vgname", "name"})
+            _options(volume, {"mountpoint", "fstype", "size", "grow", "vgname", "name", "fsopts"})
             for volume in handler.logvol.lvList
         ],
     }

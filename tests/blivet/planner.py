@@ -17,6 +17,7 @@ from blivet.devicelibs.lvm import LVM_PE_SIZE
 from blivet.devices import DiskFile, LVMVolumeGroupDevice, MultipathDevice
 from blivet.errors import StorageError
 from blivet.formats import fslib, get_format
+from blivet.formats.disklabel import DiskLabel
 from blivet.partitioning import do_partitioning, grow_lvm
 from blivet.size import Size
 from blivet.static_data import lvs_info, pvs_info
@@ -54,21 +55,21 @@ def plan(layout):
     """
     blivet.arch.is_efi = lambda: layout["efi"]
     storage = blivet.Blivet()
-    (name,) = layout["only_use"]
-    storage.devicetree.exclusive_disks = [name]
+    storage.devicetree.exclusive_disks = list(layout["only_use"])
     for disk in layout["disks"]:
         add_disk(storage, disk)
     storage.devicetree._hide_ignored_disks()
-    disk = storage.devicetree.get_device_by_name(name)
+    disks = [storage.devicetree.get_device_by_name(name) for name in layout["only_use"]]
     # libparted takes the sector size of a file from here, once for each file.
     os.environ["PARTED_SECTOR_SIZE"] = str(
-        next(found["sector"] for found in layout["disks"] if found["path"] == disk.path)
+        next(found["sector"] for found in layout["disks"] if found["path"] == disks[0].path)
     )
-    clear(storage, disk)
-    planned = partition(storage, disk, layout)
+    DiskLabel._default_label_type = layout["label"] or None
+    clear(storage, disks)
+    planned = partition(storage, disks[0], layout)
     pretend_installed(storage)
-    clear(storage, disk)
-    return planned | {"again": partition(storage, disk, layout)}
+    clear(storage, disks)
+    return planned | {"again": partition(storage, disks[0], layout)}
 
 
 def pretend_installed(storage):
@@ -78,12 +79,13 @@ def pretend_installed(storage):
     storage.devicetree.actions._actions.clear()
 
 
-def clear(storage, disk):
+def clear(storage, disks):
     """``clearpart --all --initlabel``."""
     for part in storage.partitions:
         storage.recursive_remove(part)
-    storage.recursive_remove(disk)
-    storage.initialize_disk(disk)
+    for disk in disks:
+        storage.recursive_remove(disk)
+        storage.initialize_disk(disk)
 
 
 def partition(storage, disk, layout):
@@ -93,8 +95,11 @@ def partition(storage, disk, layout):
     for command in layout["part"]:
         add_partition(storage, command)
     do_partitioning(storage, boot_disk=disk)
+    physical = {getattr(part, "req_name", None): part for part in storage.partitions}
+    for command in layout["raid"]:
+        physical[command["mountpoint"]] = add_array(storage, command, physical)
     for command in layout["volgroup"]:
-        add_group(storage, command)
+        add_group(storage, command, physical)
     for command in layout["logvol"]:
         add_volume(storage, command)
     grow_lvm(storage)
@@ -147,19 +152,29 @@ def add_partition(storage, command):
     if disk is None or not disk.partitioned:
         raise StorageError(f"disk {command['disk']} does not exist or is not partitioned")
     request = {"size": mib(command["size"]), "grow": command["grow"], "parents": [disk]}
-    if command["mountpoint"].startswith("pv."):
-        request |= {"name": command["mountpoint"], "fmt": get_format("lvmpv")}
-    else:
-        request["fmt"] = file_system(command)
-    storage.create_device(storage.new_partition(**request))
+    if command["mountpoint"].startswith(("pv.", "raid.")):
+        request["name"] = command["mountpoint"]
+    storage.create_device(storage.new_partition(fmt=file_system(command), **request))
 
 
-def add_group(storage, command):
-    parents = [
-        device
-        for device in storage.partitions
-        if getattr(device, "req_name", None) in command["physvols"]
-    ]
+def add_array(storage, command, physical):
+    members = [physical[name] for name in command["members"]]
+    array = storage.new_mdarray(
+        name=command["device"],
+        level=command["level"],
+        parents=members,
+        member_devices=len(members),
+        total_devices=len(members),
+        fmt=file_system(command),
+    )
+    storage.create_device(array)
+    # This is where blivet chooses the version of the metadata.
+    array.pre_commit_fixup()
+    return array
+
+
+def add_group(storage, command, physical):
+    parents = [physical[name] for name in command["physvols"]]
     group = storage.new_vg(name=command["vgname"], parents=parents, pe_size=LVM_PE_SIZE)
     storage.create_device(group)
     group.reserved_space = mib(command["reserved_space"] or 0)
@@ -178,9 +193,12 @@ def add_volume(storage, command):
 
 
 def file_system(command):
-    if command["mountpoint"] == "swap":
-        return get_format("swap")
-    made = get_format(command["fstype"], mountpoint=command["mountpoint"])
+    special = {"swap": "swap", "biosboot": "biosboot", "pv": "lvmpv", "raid": "mdmember"}
+    if kind := special.get(command["mountpoint"].partition(".")[0]):
+        return get_format(kind)
+    made = get_format(
+        command["fstype"], mountpoint=command["mountpoint"], mountopts=command.get("fsopts", "")
+    )
     if not made.type:
         raise StorageError(f"the file system {command['fstype']} is not supported")
     return made
@@ -202,6 +220,12 @@ def described(storage, disk):
         "sector": int(disk.format.sector_size),
         "partitions": [a_device(device, device.name) for device in storage.partitions],
         "volumes": [a_device(device, device.lvname) for device in storage.lvs],
+        "arrays": [
+            a_device(array, array.name)
+            | {"level": array.level.name, "metadata": array.metadata_version}
+            for array in storage.mdarrays
+        ],
+        "groups": {group.name: int(group.size) for group in storage.vgs},
         "group_bytes": sum(int(group.size) for group in storage.vgs),
         "extent_bytes": int(LVM_PE_SIZE),
     }
@@ -213,6 +237,8 @@ def a_device(device, name):
         "bytes": int(device.size),
         "file_system": device.format.type,
         "mount": getattr(device.format, "mountpoint", None),
+        "options": getattr(device.format, "mountopts", None),
+        "disks": sorted(disk.name for disk in device.disks),
     }
 
 

@@ -116,11 +116,13 @@ def _disks(group: VolumeGroup) -> list[str]:
     return [f"@{{disk:{group.name}-{number + 1}}}" for number in range(len(group.disk.drives))]
 
 
-def _device(group: VolumeGroup, use: str, size: str, array: str) -> list[str]:
+def _device(group: VolumeGroup, use: str, size: str, kind: str) -> list[str]:
     """Return the commands for a partition on the group's disk, or an array on its disks."""
     disks = _disks(group)
     if group.raid is None:
         return [f"part {use} {size} --ondisk={disks[0]}"]
+    # blivet refuses the name of a volume group, and of an array on a disk that it leaves out.
+    array = f"{kind}_{group.name}"
     members = {f"raid.{array}-{number}": disk for number, disk in enumerate(disks, 1)}
     return [
         *(f"part {member} {size} --ondisk={disk}" for member, disk in members.items()),
@@ -135,7 +137,7 @@ def _group(facts: Facts, group: VolumeGroup, physical: str) -> list[str]:
     # A striped array can be made of members that are smaller than any volume.
     least = 256 if group.key else 1024
     return [
-        *_device(group, physical, f"--size={least} --grow", group.name),
+        *_device(group, physical, f"--size={least} --grow", "pv"),
         f"volgroup {group.name} {physical}" + (f" --reserved-space={reserved}" if reserved else ""),
         *(
             _logvol(facts, group.name, name, volume)
