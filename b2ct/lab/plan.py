@@ -172,11 +172,6 @@ def _volumes(node: ResolvedNode) -> dict[str, int]:
     sizes = {}
     for name, volume in node.volumes.items():
         if volume.purpose is VolumePurpose.DRBD:
-            if volume.disk is not None:
-                raise B2ctError(
-                    f"{node.name}: the volume {name} is on a further disk, which a lab lacks",
-                    "remove its disk: in a copy of the site",
-                )
             if volume.size == "rest":
                 raise B2ctError(
                     f"{node.name}: the volume {name} takes the rest of a disk; a lab needs a size",

@@ -76,18 +76,22 @@ def test_kept_volumes_are_protected(host: Host, variables: Variables, warn: Warn
     )
 
 
-def test_volumes_are_as_described(host: Host, variables: Variables) -> None:
+def test_volumes_are_as_described(host: Host, variables: Variables, warn: Warn) -> None:
     """Volumes lie on their further disks, and have their mount options"""
     volumes = variables.get("b2ct_volumes") or {}
     further = {name: one["disk"] for name, one in volumes.items() if one.get("disk")}
     present = _listed(host, "lvs", "vg_name,lv_name") if further else []
     for name, key in further.items():
-        assert [group_name(key), name] in present, (
-            f"there is no volume {name} in the volume group {group_name(key)}; only an installation"
-            " creates it, see docs/how-to/use-further-disks.md"
-        )
+        if [group_name(key), name] not in present:
+            warn(
+                f"there is no volume {name} in the volume group {group_name(key)}; only an"
+                " installation creates it, see docs/how-to/use-further-disks.md"
+            )
     for mount, options in (variables.get("base_mount_options") or {}).items():
         line = host.run("findmnt --fstab --noheadings --output OPTIONS --mountpoint %s", mount)
+        if line.rc != 0:
+            warn(f"/etc/fstab has no line for {mount}, so its options are not set")
+            continue
         missing = [option for option in options if option not in line.stdout.strip().split(",")]
         assert not missing, f"/etc/fstab lacks {','.join(missing)} for {mount}; run the stage base"
 

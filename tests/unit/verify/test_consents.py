@@ -73,12 +73,14 @@ def test_a_volume_on_the_wrong_disk_or_without_its_options_is_reported(program: 
         "b2ct_volumes": {"images": {"disk": "data"}},
         "base_mount_options": {"/srv": ["noatime", "nodev"]},
     }
+    given: list[str] = []
     program("lvs", "echo '  b2ct,images'")
-    with pytest.raises(AssertionError, match="no volume images in the volume group b2ct_data"):
-        test_consents.test_volumes_are_as_described(HOST, variables)
+    program("findmnt", "exit 1")
+    test_consents.test_volumes_are_as_described(HOST, variables, given.append)
+    assert "images in the volume group b2ct_data" in given[0] and "no line for /srv" in given[1]
     program("lvs", "echo '  b2ct_data,images'")
     program("findmnt", "echo defaults,nodev")
     with pytest.raises(AssertionError, match="lacks noatime for /srv"):
-        test_consents.test_volumes_are_as_described(HOST, variables)
+        test_consents.test_volumes_are_as_described(HOST, variables, pytest.fail)
     program("findmnt", "echo nodev,noatime")
-    test_consents.test_volumes_are_as_described(HOST, variables)
+    test_consents.test_volumes_are_as_described(HOST, variables, pytest.fail)
