@@ -205,8 +205,10 @@ def test_a_replacement_lacks_the_drive_that_its_node_names(admin: Admin) -> None
     [
         ([disk("A"), disk("B")], [500 * 10**9] * 2),
         ([disk("A", 960), disk("B", 960)], [1009 * 10**9] * 2),
+        ([disk(name) for name in "ABC"], ["pci-0000:18:00.0-A", "pci-0000:18:00.0-B"]),
+        ([disk(name, shared=EXPANDER) for name in "AB"], ["A", "B"]),
     ],
-    ids=["same", "larger"],
+    ids=["same", "larger", "three", "expander"],
 )
 def test_a_mirror_stays_a_mirror(admin: Admin, disks, expected) -> None:
     admin.edit(RULE, MIRROR)
