@@ -102,8 +102,9 @@ def test_defaults_are_literals(role: str) -> None:
     assert templates == []
 
 
-def test_what_the_inventory_gives_is_declared() -> None:
-    described = inventory(load_site(ROOT / "inventories" / "example"))
+@pytest.mark.parametrize("site", ["example", "example-institute"])
+def test_what_the_inventory_gives_is_declared(site: str) -> None:
+    described = inventory(load_site(ROOT / "inventories" / site))
     parts = (described.site_variables, *described.host_variables.values())
     given = {
         name: value
