@@ -123,6 +123,7 @@ class Server:
         login = {
             "ansible_host": "127.0.0.1",
             "ansible_port": port,
+            "ansible_user": "ada",
             "ansible_ssh_private_key_file": str(site / "id"),
             "ansible_ssh_common_args": "-o UserKnownHostsFile=/dev/null -o LogLevel=ERROR",
             "ansible_host_key_checking": False,

@@ -9,6 +9,7 @@ import pytest
 from b2ct.model import RELEASES, ReleaseId
 from b2ct.render import NoHashes, render_site
 from b2ct.render.environment import raw
+from tests.unit.render.arrays import members, volume
 from tests.unit.render.test_preseed import debian_site
 from tests.unit.render.test_preseed_acts import REPOSITORIES, Installer, digest, made, node1
 
@@ -310,3 +311,53 @@ def test_data_on_the_last_disk_stop_all_before_the_first_is_changed(machine, sev
     console.expect.send("\n")
     assert machine.finish() == 1
     assert "sfdisk" not in machine.calls() and "mdadm" not in machine.calls()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("level", "last", "refusal"),
+    [
+        (5, "member", ""),
+        (5, "blank", ""),
+        (5, "stale", "runs without sdf, but that disk is not blank"),
+        (6, "member", "lie on RAID 5 of 4 disks, but this medium would install RAID 6 of 4 disks"),
+    ],
+)
+def test_a_raid_with_a_kept_volume_is_not_made_again(machine, several, level, last, refusal):
+    """Whatever erase: says. LVM and mdadm only answer here; they are real in tests/boot."""
+    machine.disk("sdf", 2000, rotational=True)
+    old = members("b2ct_data", 5, volume("b2ct_data", "b2ct-keep-images"))
+    for name, content in zip(("sda", "sdb", "sdc", "sdf"), old, strict=True):
+        if (name, last) != ("sdf", "blank"):
+            machine.partition(name, 1, 300000, content=content)
+    md = f"{machine.root}/sys/block/${{4##*/}}/md"
+    machine.program(
+        "mdadm",
+        f"""case $1 in
+--assemble) mkdir -p {md}/dev-sda1 {md}/dev-sdb1 {md}/dev-sdc1
+    [ {last} != member ] || mkdir {md}/dev-sdf1 ;;
+--create) mkdir -p {machine.root}/sys/block/${{2##*/}}/md ;;
+*) echo MD_UUID=1 ;;
+esac""",
+    )
+    for name, answer in (("lvs", "images 900.00"), ("vgs", "9000.00")):
+        machine.program(name, f"echo {answer}")
+    for name in ("vgck", "lvextend", "resize2fs"):
+        machine.program(name, "exit 0")
+    machine.program("blkid", 'case "$*" in *TYPE*) echo ext4 ;; esac')
+    data = {"raid": level, "rule": {"type": "hdd"}, "count": 4, "erase": "anything"}
+    disks = {"hardware__hypervisor__disks": {"data": data, "work": {"serial": "W"}}}
+    key = Installer(machine, made(**SEVERAL | disks), "bash")
+    machine.write("tmp/b2ct/script", key.script)
+    console = machine.console("tty1")
+    machine.cmdline("console=tty0")
+    key.start("image")
+    if refusal:
+        console.expect.expect_exact(refusal)
+        console.expect.send("\n")
+    assert machine.finish() == bool(refusal), machine.log()
+    assert ("the data stay on: images" in machine.log()) != bool(refusal)
+    calls = machine.calls()
+    assert not re.search("sfdisk.*/sd[abcf]|--name=b2ct_data|lvcreate.* images", calls)
+    assert ("sfdisk" in calls) != bool(refusal)
+    assert ("stays degraded" in machine.log()) == (last == "blank")
