@@ -2,8 +2,9 @@
 # Before anything is written: a wrong key must not replace one that works.
 - name: Log in to the cluster, and list the pools
   ansible.builtin.command:
-    argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'try-login'), 'try-login', ceph_client_monitors | join(','), ceph_client_user, ceph_client_fsid]
-      + ceph_client_pools }}"
+    argv: >-
+      {{ ['sh', '-c', lookup('ansible.builtin.file', 'try-login'), 'try-login']
+         + [ceph_client_monitors | join(','), ceph_client_user, ceph_client_fsid] + ceph_client_pools }}
     stdin: "{{ ceph_client_key }}"
   register: __ceph_client_login
   changed_when: false  # it only reads
