@@ -10,7 +10,7 @@ from testinfra.host import Host
 GROUPS = ("nfs_client",)
 
 
-def test_mounted(host: Host, variables: Mapping[str, Any]) -> None:
+def test_folders_answer(host: Host, variables: Mapping[str, Any]) -> None:
     """Each NFS folder is mounted, and its server answers"""
     limit = str(2 * variables["nfs_client_timeout"])
     for one in variables["nfs_client_mounts"]:

@@ -174,9 +174,10 @@ disk() {
         cards=$NODE_CARDS
         node_facts "$NODE"
         NODE_CARDS=$cards
-        [ -z "$DISK_ROWS" ] && [ ! -e "$W/options" ] ||
+        if [ -n "$DISK_ROWS" ] || [ -e "$W/options" ]; then
             stop "Debian's installer cannot install $NODE: site.yml has raid:, disks: or mount options: for it." \
                 "Use a medium with a system image: b2ct usb image $SITE --all --from image"
+        fi
         select_disk
         guard_disk
     else

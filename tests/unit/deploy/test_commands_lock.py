@@ -22,6 +22,7 @@ from tests.unit.test_check_ha import SITE as PAIR
 LOCKING = {
     "deploy": "--limit cache1",
     "install": "node3",
+    "disk replace": "node1",
     "prune": "--yes",
     "san check": "",
     "san grow": "",
@@ -80,7 +81,9 @@ def test_it_is_refused_while_a_run_from_another_folder_holds_the_lock(
     (site / "group_vars").mkdir(parents=True)
     (site / "group_vars/all.yml").write_text("{ansible_connection: local, ansible_become: false}")
     shutil.copy(EXAMPLE / "vault.yml", site)
-    (site / "site.yml").write_text(PAIR if "ha " in name else (EXAMPLE / "site.yml").read_text())
+    mirror = "raid: 1\n      count: 2\n      rule: {type: nvme"
+    example = (EXAMPLE / "site.yml").read_text().replace("rule: {type: nvme", mirror)
+    (site / "site.yml").write_text(PAIR if "ha " in name else example)
     here = Connection("localhost", local=True, become=False)
     words = [*name.split(), str(site), *LOCKING[name].split(), "--vault-password-file", PASSWORD]
     with site_lock.hold(load_site(site), lambda _: here, tmp_path):

@@ -120,6 +120,10 @@ def again(machines: Machines, example: Fleet) -> Again:
 LINES = {
     "base": (("ntp2.example.org", "ntp3.example.org"), {"base/base": ALL}),
     "tls": (("days: 90", "days: 91"), {"base/tls": ALL}),
+    "hardware": (
+        ("nics: [eno1, ens1f0", "kernel_arguments: [nosmt]\n    nics: [eno1, ens1f0"),
+        {"base/hardware": "node1 node2 node3"},
+    ),
     "network": (("mtu: 9000", "mtu: 1500"), {"network/network": ALL}),
     "cluster": (
         ("name: example\n  nodes", "name: sample\n  nodes"),
@@ -181,9 +185,10 @@ def test_a_changed_line_runs_the_roles_that_it_concerns(
 
 def test_each_role_has_a_line(example: Fleet) -> None:
     played = {role.name for stage in STAGES for role in stage_roles(stage)}
-    # The pair of the example site is on Pacemaker. It has neither rOCCI-server nor Slurm, and has
-    # addresses for its virtual machines.
-    assert played - set(LINES) == {PRECHECK, "batch", "pair_heartbeat", "rocci", "vm_network"}
+    # The pair of the example site is on Pacemaker. It has no rOCCI-server, Slurm, NFS or Ceph, and
+    # has addresses for its virtual machines.
+    absent = {"batch", "ceph_client", "nfs_client", "pair_heartbeat", "rocci", "vm_network"}
+    assert played - set(LINES) == {PRECHECK, *absent}
 
 
 def test_nothing_runs_where_nothing_changed(again: Again) -> None:
@@ -264,6 +269,7 @@ def test_an_updated_system_runs_all_of_its_roles(machines: Machines, again: Agai
     assert shown(again()) == {
         "base/base": "cache1",
         "base/tls": "cache1",
+        "base/hardware": "cache1",
         "network/network": "cache1",
         "cache/squid": "cache1",
         "monitoring/monitoring": "cache1",
@@ -516,4 +522,6 @@ def test_one_call_ends_a_stage_and_begins_the_next(
     assert machines.calls == [*ALL.split(), "node3"]
     assert (set(unfinished), silent) == (set(ALL.split()), {})
     # If it is killed now, the first stage stays done.
-    assert shown(again()) == {"base/base": "node3", "base/tls": "node3", "network/network": ALL}
+    assert shown(again()) == {"network/network": ALL} | {
+        f"base/{role}": "node3" for role in ("base", "tls", "hardware")
+    }
