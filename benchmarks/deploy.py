@@ -51,7 +51,7 @@ images.ALL["installed"] = replace(
 )
 _INSTALLED = {
     "test_image": "installed",
-    "test_commands": [": >/etc/apt/sources.list", "rm -rf /var/lib/apt/lists/*_*"],
+    "test_commands": ["rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*"],
 }
 
 

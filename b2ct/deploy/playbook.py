@@ -30,7 +30,7 @@ from b2ct.redact import Redactor
 #: How long a playbook may take to end after Ctrl-C, in seconds.
 _PATIENCE_S: Final = 15.0
 _CHUNK: Final = 1 << 16
-#: Three rounds for 51 hosts. Each fork takes about 25 MB.
+#: Three rounds for 51 hosts. Each fork takes memory.
 FORKS: Final = 17
 #: How many playbooks one Ansible takes: more than there are stages.
 _PLAYBOOKS: Final = 32
