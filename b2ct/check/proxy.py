@@ -31,7 +31,7 @@ def legacy(report: Report) -> None:
 
 
 def proxy(report: Report) -> None:
-    """The proxy is no node, and dnf can reach each repository's key in the way of its packages."""
+    """The proxy must not be a node; dnf needs the same route to a key as to its packages."""
     site = report.site
     if site.site.proxy is None:
         return

@@ -43,7 +43,7 @@ def _readdressed(protocol: int, payload: bytes, old: bytes, new: bytes) -> bytes
     """Return a TCP or UDP packet with the checksum for another source and destination."""
     at = _CHECKSUM_AT[protocol]
     value = (_sum(payload[at : at + 2]) + _sum(old) - _sum(new)) % 0xFFFF
-    # To UDP, 0 means that there is no checksum.
+    # In UDP, a checksum of 0 means that none was computed.
     return payload[:at] + (value or 0xFFFF).to_bytes(2) + payload[at + 2 :]
 
 

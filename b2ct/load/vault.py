@@ -383,7 +383,7 @@ def _in_script(data: dict[str, Any], site: Site) -> Iterator[Problem]:
     try:
         script = read_script(Path(site.install.script)) if site.install.script else b""
     except B2ctError:
-        return  # whoever needs the script reports it
+        return  # the command that needs the script reports it
     for name, value in data.items():
         # Of a login, the password alone is enough.
         for text in {part for one in _texts(value) for part in (one, one.partition(":")[2])}:
