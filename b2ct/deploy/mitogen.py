@@ -41,4 +41,6 @@ def settings() -> dict[str, str]:
         "ANSIBLE_STRATEGY_PLUGINS": str(package / "plugins" / "strategy"),
         # At lower levels it logs the arguments of modules, those of no_log tasks included.
         "MITOGEN_LOG_LEVEL": "warning",
+        # It has 32 threads, of which one runs at a time; glibc would keep a heap for each.
+        "MALLOC_ARENA_MAX": "1",
     }

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import multiprocessing
 import time
 from collections.abc import Iterable
@@ -176,8 +175,6 @@ class _Run:
 
 def _child(job: Job, pipe: Connection) -> None:
     lead_group()
-    # pytest collects garbage five times at its end, which would copy all memory of the parent.
-    gc.freeze()
     worker.run(job, pipe.send)
     pipe.close()
 
