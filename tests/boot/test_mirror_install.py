@@ -237,7 +237,8 @@ def test_both_disks_of_the_mirror_are_lost_one_after_the_other(
         assert missing(ssh) == system_arrays + 1
         files = ssh.run("sudo cat /root/precious /srv/work/precious")
         assert files.splitlines() == ["the data of a year"] * 2
-        assert ssh.run("systemctl --failed --plain --no-legend 'md*' 'b2ct*' '*.mount'") == ""
+        failed = "systemctl list-units --failed --plain --no-legend 'md*' 'b2ct*' '*.mount'"
+        assert ssh.run(failed) == ""
     assert digest(server.folder / "OTHER") == other
 
 
