@@ -240,7 +240,11 @@ class _Plugin:
         # When a command of testinfra's own fails, the error can be of several types.
         command = command_failure(str(error))
         if command:
-            text = command
+            # pytest adds the command to a check's own message, which has the remedy.
+            own = re.split(r"(?:^|\n)\s*assert ", str(error), maxsplit=1)[0]
+            own = "" if "CommandResult(" in own else plain(own)
+            is_said = own and command.rpartition(": ")[2] in own
+            text = own if is_said else f"{own}\n{command}"
         elif isinstance(error, NotReachableError | TooSlowError | pytest.fail.Exception):
             text = str(error)
         elif isinstance(error, AssertionError):

@@ -52,6 +52,12 @@ def test_command(host):
     host.check_output("ls /b2ct-no-such")
 
 
+def test_remedy(host):
+    """A command that fails, and a message"""
+    done = host.run("ls /b2ct-no-such")
+    assert done.rc == 0, "it is missing: make it"
+
+
 def test_content(host):
     """A file that is not there"""
     assert "x" in host.file("/b2ct-no-such").content_string
@@ -110,7 +116,7 @@ def report(site: Path) -> Report:
 def test_every_outcome_is_told(report: Report) -> None:
     (host,) = report.hosts
     told = {check.name: (check.outcome.value, check.detail) for check in host.checks}
-    assert told.pop("test_broken") == ("failed", "KeyError: 'nothing'\n(test_own.py:53)")
+    assert told.pop("test_broken") == ("failed", "KeyError: 'nothing'\n(test_own.py:59)")
     assert told.pop("test_leaks")[0] == "failed"
     assert told == {
         "reachable": ("passed", ""),
@@ -120,6 +126,11 @@ def test_every_outcome_is_told(report: Report) -> None:
             "failed",
             "'ls /b2ct-no-such' ended with code 2: ls: cannot access '/b2ct-no-such':"
             " No such file or directory",
+        ),
+        "test_remedy": (
+            "failed",
+            "it is missing: make it\n'ls /b2ct-no-such' ended with code 2: ls: cannot access"
+            " '/b2ct-no-such': No such file or directory",
         ),
         "test_content": ("failed", "/b2ct-no-such does not exist"),
         "test_mode": ("failed", "/b2ct-no-such does not exist"),
@@ -149,18 +160,18 @@ def test_the_text_names_host_check_and_verdict(report: Report) -> None:
     assert shown.startswith("node1 (localhost; el, el9, hardware_box, hypervisor)\n")
     assert "  FAILED  own: A unit that does not exist runs\n" in shown
     assert "  skipped  own: A check that does not apply: nothing here\n" in shown
-    assert shown.splitlines()[-1].startswith("unit: NOT accepted: 12 checks on 1 host in ")
-    assert "4 passed, 7 failed, 1 skipped" in shown
+    assert shown.splitlines()[-1].startswith("unit: NOT accepted: 13 checks on 1 host in ")
+    assert "4 passed, 8 failed, 1 skipped" in shown
 
 
 def test_json_and_junit_count_alike(report: Report) -> None:
     data = json.loads(json_text(report))
-    assert data["counts"] == {"passed": 4, "failed": 7, "skipped": 1}
+    assert data["counts"] == {"passed": 4, "failed": 8, "skipped": 1}
     assert data["accepted"] is False
     suite = ElementTree.fromstring(junit(report)).find("testsuite")
     assert suite is not None
-    assert (suite.get("tests"), suite.get("failures"), suite.get("skipped")) == ("12", "7", "1")
-    assert len(suite.findall("testcase/failure")) == 7
+    assert (suite.get("tests"), suite.get("failures"), suite.get("skipped")) == ("13", "8", "1")
+    assert len(suite.findall("testcase/failure")) == 8
 
 
 def test_a_host_without_checks_is_not_accepted(site: Path) -> None:
