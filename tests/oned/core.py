@@ -217,8 +217,9 @@ class World:
         kept = [one for one in self.pool("vm").values() if one["state"] != 6]
         if host is None:
             return kept
-        # 3 is ACTIVE, 8 POWEROFF: a machine that is off keeps its place on the host.
-        return [one for one in kept if one["state"] in (3, 8) and one["history"][-1]["HID"] == host]
+        # 3 is ACTIVE, 5 SUSPENDED, 8 POWEROFF: a machine that is off keeps its place on the host.
+        placed = (one for one in kept if one["state"] in (3, 5, 8))
+        return [one for one in placed if host in (one.get("held") or [one["history"][-1]["HID"]])]
 
     def load(self, host: int) -> tuple[float, int]:
         """Give what the machines of a host take, in percent of a CPU and in kB of memory."""

@@ -28,7 +28,10 @@ STATES = {
 LCM = {
     0: "LCM_INIT", 1: "PROLOG", 2: "BOOT", 3: "RUNNING", 11: "EPILOG", 12: "SHUTDOWN",
     16: "UNKNOWN", 18: "SHUTDOWN_POWEROFF", 20: "BOOT_POWEROFF", 23: "CLEANUP_DELETE",
-    36: "BOOT_FAILURE", 39: "PROLOG_FAILURE",
+    36: "BOOT_FAILURE", 39: "PROLOG_FAILURE", 4: "MIGRATE", 7: "SAVE_MIGRATE", 35: "BOOT_MIGRATE",
+    37: "BOOT_MIGRATE_FAILURE", 43: "PROLOG_MIGRATE_POWEROFF", 45: "PROLOG_MIGRATE_SUSPEND",
+    44: "PROLOG_MIGRATE_POWEROFF_FAILURE", 46: "PROLOG_MIGRATE_SUSPEND_FAILURE", 69: "BACKUP",
+    60: "PROLOG_MIGRATE_UNKNOWN",
 }  # fmt: skip
 _STATE = {name: number for number, name in STATES.items()}
 #: The life-cycle manager needs a moment after the machine has become active.
@@ -55,6 +58,9 @@ class Fate:
     #: ``copy`` or ``boot``: the step that fails, with these words of the driver.
     fails: str = ""
     words: str = "no space left on device"
+    #: Seconds that each step of a migration takes, and how many migrations fail.
+    moved: float | None = 0.0
+    failing_moves: int = 0
     #: What the scheduler says of a machine that it does not place.
     message: str = "Cannot dispatch VM: No hosts enabled to run VMs"
 
@@ -104,7 +110,11 @@ def _next(world: World, one: Any, events: list[Any], time: float) -> None:
     fate, state = one["fate"], state_name(one)
     record = one["history"][-1] if one["history"] else {}
     one["due"] = None
-    if state == "CLONING":
+    if one.get("move"):
+        from .migration import go_on
+
+        go_on(one, events, time)
+    elif state == "CLONING":
         hold = at.get(one["machine"], "SUBMIT_ON_HOLD") == "YES"
         _enter(events, one, "HOLD" if hold else "PENDING")
         if not hold:
@@ -302,7 +312,11 @@ def _delete(one: Any, events: list[Any], time: float) -> None:
 
 
 def vm_recover(oned: Any, user: Any, oid: int, operation: int) -> int:
-    """Do ``one.vm.recover``, of which only 3, delete, is known here."""
+    """Do ``one.vm.recover``, of which 3, delete, is known here, and 2, retry, for migrations."""
+    if operation == 2 and oned.world.get("vm", oid).get("move"):
+        oned.world.may(user, "ADMIN", "vm", oid)
+        oned.world.get("vm", oid)["due"] = now()
+        return oid
     if operation != 3:
         raise RefusalError(ACTION, "Wrong recovery operation code")
     oned.world.may(user, "ADMIN", "vm", oid)

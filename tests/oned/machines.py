@@ -13,6 +13,7 @@ from . import attributes as at
 from .core import ALLOCATE, AUTHORIZATION, RefusalError, World, check_name, now
 from .images import image_state
 from .lifecycle import begin, schedule
+from .migration import is_pinned
 from .networks import lease
 from .people import quota_problem
 from .security_groups import rules_xml
@@ -76,6 +77,9 @@ def _new(oned: Any, user: Any, template: at.Template, name: str, prefix: str, ho
     if world.release >= (7, 2):  # the default of vmm_exec_kvm.conf (VirtualMachineParser.cc)
         at.put(template, "OS", {"MACHINE": "q35", **at.get(template, "OS", {})})
     machine += [pair for pair in template if pair[0] in _MACHINE]
+    clusters = " | ".join(f"CLUSTER_ID = {one}" for one in fields["clusters"] or ())
+    pinned = "(PIN_POLICY = PINNED)" if is_pinned(machine) else "!(PIN_POLICY = PINNED)"
+    machine.append(["AUTOMATIC_REQUIREMENTS", f"({clusters}) & {pinned}" if clusters else pinned])
     kept = [pair for pair in template if pair[0] not in _MACHINE | {"SCHED_ACTION"}]
     images = [
         world.get("image", int(d["IMAGE_ID"])) for d in fields.pop("disks") if "IMAGE_ID" in d

@@ -137,7 +137,7 @@ class Oned:
         return [
             m
             for m, _, done in self.calls
-            if done and not m.endswith((".info", ".version", ".config"))
+            if done and not m.endswith((".info", ".infoextended", ".version", ".config"))
         ]
 
     def save(self) -> None:

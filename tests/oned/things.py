@@ -99,7 +99,19 @@ def host_state(one: Any) -> int:
         return {1: 4, 2: 8}[one["status"]]
     if now() < one["ready"]:
         return 0
-    return 3 if one["name"].startswith("broken") else 2
+    return 3 if one["name"].startswith("broken") or one.get("lost") else 2
+
+
+def pci_devices(world: World, one: Any) -> list[dict[str, str]]:
+    """Give the devices that a test has put into a host, each with the machine that has it."""
+    devices = [{**device, "VMID": "-1"} for device in one.get("pci", ())]
+    for machine in world.machines(one["id"]) if devices else ():
+        for wanted in at.every(machine["machine"], "PCI"):
+            for device in devices:
+                if device["VMID"] == "-1" and wanted.items() <= device.items():
+                    device["VMID"] = str(machine["id"])
+                    break
+    return devices
 
 
 def host_xml(world: World, one: Any, extended: bool = True) -> str:
@@ -110,9 +122,10 @@ def host_xml(world: World, one: Any, extended: bool = True) -> str:
         at.put(template, "ERROR", words)
     mads = (at.get(template, "IM_MAD"), at.get(template, "VM_MAD"))
     cluster = world.get("cluster", one["clusters"][0])
-    cpu, memory = (HOST_CPU, HOST_MEMORY) if state == 2 else (0, 0)
+    cpu, memory = (HOST_CPU, HOST_MEMORY) if state in (2, 4) else (0, 0)
     used_cpu, used_memory = world.load(one["id"])
     machines = world.machines(one["id"])
+    devices = "".join(at.vector_xml("PCI", device) for device in pci_devices(world, one))
     return (
         f"<HOST><ID>{one['id']}</ID><NAME>{one['name']}</NAME><STATE>{state}</STATE>"
         f"<PREV_STATE>{state}</PREV_STATE>{at.cdata('IM_MAD', mads[0])}"
@@ -123,7 +136,7 @@ def host_xml(world: World, one: Any, extended: bool = True) -> str:
         f"<RUNNING_VMS>{len(machines)}</RUNNING_VMS><VMS_THREAD>1</VMS_THREAD>"
         "<DATASTORES><DISK_USAGE>0</DISK_USAGE><FREE_DISK>0</FREE_DISK><MAX_DISK>0</MAX_DISK>"
         "<USED_DISK>0</USED_DISK></DATASTORES>"
-        "<PCI_DEVICES></PCI_DEVICES><NUMA_NODES></NUMA_NODES>"
+        f"<PCI_DEVICES>{devices}</PCI_DEVICES><NUMA_NODES></NUMA_NODES>"
         f"</HOST_SHARE>{world.ids('VMS', (vm['id'] for vm in machines))}{at.to_xml(template)}"
         "<MONITORING/></HOST>"
     )
