@@ -26,6 +26,7 @@ FILE = (
 HOST = "<HOST><ID>7</ID><NAME>node1</NAME><STATE>3</STATE><VMS><ID>11</ID><ID>12</ID></VMS></HOST>"
 TAGGED = (
     "<VM><ID>11</ID><STATE>3</STATE><LCM_STATE>{}</LCM_STATE>"
+    "<HISTORY_RECORDS><HISTORY><DS_ID>100</DS_ID></HISTORY></HISTORY_RECORDS>"
     "<USER_TEMPLATE><B2CT_RELAUNCH>yes</B2CT_RELAUNCH></USER_TEMPLATE></VM>"
 )
 PLAIN = "<VM><ID>12</ID><STATE>3</STATE><LCM_STATE>16</LCM_STATE><USER_TEMPLATE/></VM>"
@@ -42,6 +43,7 @@ class Fake:
         self.host_states = ["3"]
         self.lcm_states = ["16"]
         self.fence_code = 0
+        self.shared = "YES"
         self.hosts = {"node1": "3", "node2": "2"}
         self.up = {"node2"}
         self.gateways = ["10.0.0.1"]
@@ -62,6 +64,8 @@ class Fake:
             return HOST.replace("<STATE>3", f"<STATE>{turn(self.host_states)}")
         if method == "one.vm.info":
             return TAGGED.format(turn(self.lcm_states)) if arguments[0] == 11 else PLAIN
+        if (method, *arguments[:1]) == ("one.datastore.info", 100):
+            return f"<DATASTORE><TEMPLATE><SHARED>{self.shared}</SHARED></TEMPLATE></DATASTORE>"
         if method == "one.hostpool.info":
             listed = (
                 f"<HOST><NAME>{name}</NAME><STATE>{state}</STATE></HOST>"
@@ -274,3 +278,12 @@ def test_the_router_of_a_host_without_ipv4_is_found(
         hook, "run", lambda *words: types.SimpleNamespace(stdout=json.dumps(shown[" ".join(words)]))
     )
     assert hook.routers("2001:db8::21") == ["fe80::1%eth1"]
+
+
+def test_a_machine_whose_disks_are_on_the_host_stays(
+    fake: Fake, strike: Callable[..., int], capsys: pytest.CaptureFixture[str]
+) -> None:
+    fake.shared = "NO"
+    assert strike() == 0
+    assert fake.did == ["node1 off"]
+    assert "virtual machine 11 stays: its disks are on its host" in capsys.readouterr().out
