@@ -14,7 +14,7 @@ from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Role
 from b2ct.model.pair import address_query
 from b2ct.remote.connection import socket_folder
-from b2ct.remote.fleet import Login, fleet
+from b2ct.remote.fleet import Login, Target, fleet
 from b2ct.remote.hosts import RemoteHosts
 
 #: The text of the client of oned. b2ct sends it with its programs, so they need nothing on a node.
@@ -71,27 +71,33 @@ def open_cloud(
     :raises B2ctError: there is none.
     """
     site = loaded.site
-    control = site.with_role(Role.CONTROL)
-    if not control:
-        raise B2ctError("no node has the role control, so there is no OpenNebula")
-    names = dict.fromkeys((*control, *site.with_role(Role.HYPERVISOR)))
+    names = site.with_role(Role.CONTROL, Role.HYPERVISOR)
     targets = {one.name: one for one in fleet(loaded.path, names, vault, login).targets}
     with socket_folder() as sockets:
         hosts = RemoteHosts(site, {name: targets[name].connection for name in names}, sockets)
+        yield hosts, active_frontend(hosts, targets)
 
-        silent = []
 
-        def output(name: str, command: str) -> str:
-            answer = hosts.run(name, command)
-            if answer.code != 0:
-                silent.append(f"{name}: {answer.reason}")
-            return answer.text if answer.code == 0 else ""
+def active_frontend(hosts: RemoteHosts, targets: Mapping[str, Target]) -> Frontend:
+    """Return the control node on which OpenNebula should run.
 
-        for name in control:
-            variables = targets[name].variables
-            if is_active(partial(output, name), variables):
-                yield hosts, Frontend.of(name, variables)
-                return
+    :raises B2ctError: there is none.
+    """
+    site, silent = hosts.site, []
+    control = site.with_role(Role.CONTROL)
+    if not control:
+        raise B2ctError("no node has the role control, so there is no OpenNebula")
+
+    def output(name: str, command: str) -> str:
+        answer = hosts.run(name, command)
+        if answer.code != 0:
+            silent.append(f"{name}: {answer.reason}")
+        return answer.text if answer.code == 0 else ""
+
+    for name in control:
+        variables = targets[name].variables
+        if is_active(partial(output, name), variables):
+            return Frontend.of(name, variables)
     reasons = "; ".join(silent) or "none has the address of the failover pair"
     raise B2ctError(
         f"OpenNebula is active on no control node ({', '.join(control)}): {reasons}",

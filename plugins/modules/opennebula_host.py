@@ -51,7 +51,7 @@ options:
   status:
     description:
       - C(enabled), C(disabled) (gets no new virtual machines) or C(offline) (is not monitored
-        either). Not changed when omitted.
+        either). Not changed when omitted. A host that C(b2ct node drain) has disabled stays so.
     type: str
     choices: [enabled, disabled, offline]
   fail_on_error:
@@ -135,6 +135,10 @@ class Host(Kind):
     def settings(self, element: Element) -> dict[str, Any]:
         state = number_of(element, "STATE")
         status = {_DISABLED: "disabled", _OFFLINE: "offline"}.get(state, "enabled")
+        # b2ct node drain notes the former status, and b2ct node resume restores it.
+        before = text_of(element, "TEMPLATE/B2CT_DRAINED").partition(" ")[0]
+        if state == _DISABLED and before == self.params["status"]:
+            status = before
         return {"cluster": text_of(element, "CLUSTER"), "status": status}
 
     def requested(self) -> dict[str, Any]:

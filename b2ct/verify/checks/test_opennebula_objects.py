@@ -22,6 +22,7 @@ from testinfra.host import Host
 from b2ct.check.leases import held_addresses
 from b2ct.cloud.frontend import is_active
 from b2ct.cloud.objects import probe, read_answer
+from b2ct.cloud.state import DRAINED
 from b2ct.model.cloud import DIRECTORY_DRIVERS
 from b2ct.verify.job import Job
 from b2ct.verify.objects import AGAIN, Cloud
@@ -92,14 +93,16 @@ def _state(one: Mapping[str, Any], there: Element, *good: str) -> list[str]:
     return [] if state in good else [f"{one['name']} is in state {state}: {error}"]
 
 
-def test_hosts_are_on(cloud: Cloud) -> None:
+def test_hosts_are_on(cloud: Cloud, warn: Callable[[str], None]) -> None:
     """Every hypervisor is a host of OpenNebula and monitored"""
     allowed = {None: ON, "enabled": ON, "disabled": DISABLED, "offline": OFFLINE}
     wrong = []
     for one, there in cloud.wanted("hosts"):
         state, error = there.findtext("STATE", ""), there.findtext("TEMPLATE/ERROR")
         sizes = [int(there.findtext(f"HOST_SHARE/{key}") or 0) for key in ("MAX_CPU", "MAX_MEM")]
-        if state != allowed[one.get("status")]:
+        if state == DISABLED and there.findtext(f"TEMPLATE/{DRAINED}"):
+            warn(f"{one['name']} is drained; b2ct node resume puts it back into service")
+        elif state != allowed[one.get("status")]:
             words = HOST_STATES.get(state, f"is in state {state}")
             wrong.append(f"{one['name']} {words}" + (f": {error}" if error else ""))
         elif state == ON and min(sizes) <= 0:

@@ -53,7 +53,8 @@ def read_pools(ask: "Callable[..., Element]", login: str, record_type: int) -> "
     from xml.etree.ElementTree import Element, SubElement
 
     kept = re.compile(
-        "(ERROR|DISK|NIC|TM_MAD_SYSTEM|SECURITY_GROUPS|CLONE_TARGET_.*|SHARED|COMMAND|RULE|B2CT_SHA256)$"
+        "(ERROR|DISK|NIC|TM_MAD_SYSTEM|SECURITY_GROUPS|CLONE_TARGET_.*|SHARED|COMMAND|RULE"
+        "|B2CT_SHA256|B2CT_DRAINED)$"
     )
     every, salt = (-2, -1, -1), os.urandom(16).hex()
     root = Element("POOLS", login=login, salt=salt)

@@ -1,0 +1,51 @@
+"""The rules of OpenNebula's VM groups, as its scheduler reads them (VMGroupXML.cc)."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from itertools import permutations
+from xml.etree.ElementTree import Element
+
+
+class Affinities:
+    """By machine: those that must share its host, those that must not, and rules about hosts."""
+
+    def __init__(self, groups: Iterable[Element]) -> None:
+        self.together: dict[int, frozenset[int]] = {}
+        self.apart: dict[int, set[int]] = defaultdict(set)
+        self._only: dict[int, frozenset[int]] = {}
+        self._never: dict[int, frozenset[int]] = {}
+        for group in groups:
+            self._add(group)
+
+    def allows(self, machine: int, host: int) -> bool:
+        """Whether the role of a machine may be on a host."""
+        only = self._only.get(machine) or {host}
+        return host in only and host not in self._never.get(machine, ())
+
+    def _add(self, group: Element) -> None:
+        roles = {}
+        for role in group.findall("ROLES/ROLE"):
+            members = roles[role.findtext("NAME")] = _numbers(role, "VMS")
+            self._only |= dict.fromkeys(members, _numbers(role, "HOST_AFFINED"))
+            self._never |= dict.fromkeys(members, _numbers(role, "HOST_ANTI_AFFINED"))
+            self._apply(role.findtext("POLICY", "").upper(), [frozenset({one}) for one in members])
+        for rule in group.findall("TEMPLATE/*"):
+            names = {name.strip() for name in (rule.text or "").split(",")}
+            self._apply(rule.tag, [members for name, members in roles.items() if name in names])
+
+    def _apply(self, policy: str, parts: Sequence[frozenset[int]]) -> None:
+        if policy == "AFFINED":
+            members = frozenset().union(*parts)
+            members = members.union(*(self.together.get(one, ()) for one in members))
+            self.together |= dict.fromkeys(members, members)
+        elif policy == "ANTI_AFFINED":
+            for part, other in permutations(parts, 2):
+                for one in part:
+                    self.apart[one] |= other
+
+
+def _numbers(element: Element, path: str) -> frozenset[int]:
+    return frozenset(map(int, re.findall(r"[0-9]+", element.findtext(path, ""))))

@@ -1,0 +1,113 @@
+"""The scheduler's expressions, such as ``SCHED_REQUIREMENTS``: a migration does not check them.
+
+The grammar is that of OpenNebula's src/parsers/expr_bool.y. ``!``, ``&`` and ``|`` have the same
+precedence there, from left to right, and a comparison with a missing attribute is false.
+"""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Callable, Collection, Iterator
+from fnmatch import fnmatchcase
+from functools import cache
+from typing import Final
+from xml.etree.ElementTree import Element
+
+#: Whether a host, with the IDs of its machines, meets an expression.
+Requirement = Callable[[Element, Collection[int]], bool]
+
+_NAME: Final = r'[A-Za-z]\w*|"[^"]*"'
+_TOKEN: Final = re.compile(
+    rf"\s*(?:({_NAME})\s*(=|!\s*=|>|<|@\s*>)\s*({_NAME}|-?[0-9]+(?:\.[0-9]+)?)|([!&|()]))", re.ASCII
+)
+#: Where an attribute is looked for (HostXML.cc), in the order of a host's description.
+_PLACES: Final = (
+    *("", "HOST_SHARE/", "HOST_SHARE/DATASTORES/", "TEMPLATE/"),
+    *("MONITORING/CAPACITY/", "MONITORING/SYSTEM/", "CLUSTER_TEMPLATE/"),
+)
+_COMPARE: Final = {
+    "=": operator.eq,
+    "@>": operator.eq,
+    "!=": operator.ne,
+    ">": operator.gt,
+    "<": operator.lt,
+}
+
+
+@cache
+def requirement(text: str) -> Requirement:
+    """Return the function for an expression; an empty one is always met.
+
+    :raises ValueError: it is not an expression, or one that b2ct cannot evaluate.
+    """
+    tokens = list(_tokens(text.strip()))[::-1]
+    if not tokens:
+        return lambda _host, _machines: True
+    try:
+        whole = _expression(tokens)
+    except (IndexError, RecursionError):
+        raise ValueError(text) from None
+    if tokens:
+        raise ValueError(text)
+    return whole
+
+
+def _tokens(text: str) -> Iterator[str | Requirement]:
+    place = 0
+    while place < len(text):
+        if not (found := _TOKEN.match(text, place)):
+            raise ValueError(text)
+        place = found.end()
+        yield found[4] or _comparison(found[1].strip('"'), "".join(found[2].split()), found[3])
+
+
+def _expression(tokens: list[str | Requirement]) -> Requirement:
+    first, rest = _operand(tokens), []
+    while tokens and tokens[-1] in ("&", "|"):
+        rest.append((tokens.pop(), _operand(tokens)))
+
+    def met(host: Element, machines: Collection[int]) -> bool:
+        result = first(host, machines)
+        for sign, other in rest:
+            result = other(host, machines) if result == (sign == "&") else result
+        return result
+
+    return met
+
+
+def _operand(tokens: list[str | Requirement]) -> Requirement:
+    token = tokens.pop()
+    if not isinstance(token, str):
+        return token
+    if token == "!":  # noqa: S105 - a sign, not a password
+        negated = _operand(tokens)
+        return lambda host, machines: not negated(host, machines)
+    inner = _expression(tokens)
+    if (token, tokens.pop()) != ("(", ")"):
+        raise ValueError(token)
+    return inner
+
+
+def _comparison(name: str, sign: str, value: str) -> Requirement:
+    is_number, compare = value[0] in "-0123456789", _COMPARE[sign]
+    # A name can be any XPath.
+    if not re.fullmatch(r"(/HOST/)?\w+(/\w+)*", name) or (sign in "<>" and not is_number):
+        raise ValueError(name)
+    if name == "CURRENT_VMS" and value.isdigit() and sign in ("=", "!="):
+        return lambda _host, machines: (int(value) in machines) == (sign == "=")
+    paths = [name[6:]] if name[0] == "/" else [place + name for place in _PLACES]
+    # C++ reads a number from the beginning of a text.
+    number = re.compile(r"\s*[-+]?[0-9]+(?:\.[0-9]*)?" if "." in value else r"\s*[-+]?[0-9]+")
+    pattern = value.strip('"')
+
+    def met(host: Element, _machines: Collection[int]) -> bool:
+        texts = [found.text or "" for path in paths for found in host.findall(path)]
+        if is_number:
+            numbers = (found[0] for text in texts if (found := number.match(text)))
+            results = [compare(float(one), float(value)) for one in numbers]
+        else:
+            results = [compare(fnmatchcase(text, pattern), True) for text in texts if pattern]
+        return any(results if sign == "@>" else results[:1])
+
+    return met

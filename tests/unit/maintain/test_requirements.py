@@ -1,0 +1,41 @@
+"""Expressions of the scheduler, with the results that its grammar gives (expr_bool.y)."""
+
+from xml.etree.ElementTree import fromstring
+
+import pytest
+
+from b2ct.cloud.requirements import requirement
+
+HOST = fromstring(
+    "<HOST><ID>3</ID><NAME>node3</NAME><CLUSTER_ID>100</CLUSTER_ID>"
+    "<HOST_SHARE><MAX_CPU>800</MAX_CPU></HOST_SHARE>"
+    "<TEMPLATE><HALL>a</HALL><LOAD>2.5</LOAD><TAG>x</TAG><TAG>y</TAG></TEMPLATE>"
+    "<MONITORING><CAPACITY><FREE_CPU>70</FREE_CPU></CAPACITY></MONITORING>"
+    "<CLUSTER_TEMPLATE><HALL>b</HALL><QOS>gold</QOS></CLUSTER_TEMPLATE></HOST>"
+)
+MET = [
+    *("", 'ID="3"', "ID = 3", 'NAME = "node*"', "NAME = node3", "FREE_CPU > 60", "QOS = gold"),
+    *("HALL = a", "LOAD = 2", "LOAD > 2.4", "TAG @> y", "CURRENT_VMS = 7", "CURRENT_VMS != 8"),
+    *("!(PIN_POLICY = PINNED)", '(CLUSTER_ID = 0 | CLUSTER_ID = 100) & !(GPU = "YES")'),
+    *("ID = 4 & ID = 5 | ID = 3", '"/HOST/TEMPLATE/HALL" = a', "MAX_CPU ! = 1", "ID > -1"),
+]
+NOT_MET = [
+    *("HALL = b", "TAG = y", "GPU != YES", "GPU < 1", "HALL != 1", 'HALL != ""', "LOAD > 2"),
+    *("ID = 3 | ID = 4 & ID = 5", "!ID = 3 & ID = 4", "CURRENT_VMS != 7", 'NAME = "NODE3"'),
+]
+
+
+@pytest.mark.parametrize("text", MET + NOT_MET)
+def test_an_expression(text):
+    assert requirement(text)(HOST, {7}) == (text in MET)
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["ID", "ID = 3 &", "(ID = 3", "ID = 3)", "ID >= 3", "HALL > a", "ID = 3 ID = 4", "ID = 'a'",
+     '"//ID[1]" = 3', ")ID = 3(", "(" * 5000],
+    ids=lambda text: text[:20],
+)  # fmt: skip
+def test_what_is_not_understood_is_not_guessed(text):
+    with pytest.raises(ValueError):
+        requirement(text)
