@@ -81,3 +81,14 @@ def without_use(report: Report) -> None:
             "monitoring is not enabled, so this section is not used",
             "write enabled: true, or remove the section",
         )
+
+
+def mail(report: Report) -> None:
+    """The password of the mail server is not sent in the clear."""
+    section = report.site.monitoring.mail
+    if section is not None and section.user and not section.tls:
+        report.problem(
+            ("monitoring", "mail", "tls"),
+            "without TLS, Alertmanager refuses to log in",
+            "remove tls: false, or user",
+        )

@@ -20,6 +20,7 @@ ROOT: Final = "vault_root_password"
 ADMINS: Final = "vault_admin_passwords"
 BOOTLOADER: Final = "vault_bootloader_password"
 BOARDS: Final = "vault_board_passwords"
+BACKUP: Final = "vault_backup_password"
 FENCES: Final = "vault_fence_passwords"
 
 
@@ -63,6 +64,8 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
     # The management boards and disk arrays have their own rules for the length.
     FENCES: SecretRule("the boards that switch the machines off"),
     BOARDS: SecretRule("the boards that install the machines"),
+    BACKUP: SecretRule("the backups", 16, r"[\x00-\x1f]|\A\s|\s\Z", "begins or ends with a blank"),
+    "vault_mail_password": SecretRule("the mail server that gets the alerts"),
     "vault_san_chap_password": SecretRule("the portals of the SAN"),
     "vault_ceph_key": SecretRule(
         "the user of Ceph",

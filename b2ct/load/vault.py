@@ -19,6 +19,7 @@ from b2ct.errors import B2ctError, Note, Problem, ProblemsError
 from b2ct.inventory import NeededSecret, needed_secrets
 from b2ct.inventory.secrets import (
     ADMINS,
+    BACKUP,
     BOARDS,
     BOOTLOADER,
     FENCES,
@@ -59,6 +60,7 @@ class Secrets:
     #: Those of management boards and of fence devices, by node.
     board_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
     fence_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
+    backup_password: SecretStr | None = None
 
     def hashed(self, account: str) -> str | None:
         """Return the sha512-crypt hash of an account's password; None if it has none.
@@ -350,6 +352,7 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
     reader.problems += [*document.problems, *_in_script(data, site)]
     root = reader.password(data[ROOT], ROOT) if ROOT in data else None
     bootloader = reader.password(data[BOOTLOADER], BOOTLOADER) if BOOTLOADER in data else None
+    backup = reader.password(data[BACKUP], BACKUP) if BACKUP in data else None
     admins = _admin_passwords(data.get(ADMINS, {}), site, reader)
     for name in data:
         near = None if name in SECRET_RULES else nearest(name, SECRET_RULES)
@@ -363,9 +366,8 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
         raise ProblemsError(reader.problems)
     if notes is not None:
         notes += reader.notes
-    return Secrets(
-        site.site.name, root, admins, bootloader, _by_node(data, BOARDS), _by_node(data, FENCES)
-    )
+    boards, fences = _by_node(data, BOARDS), _by_node(data, FENCES)
+    return Secrets(site.site.name, root, admins, bootloader, boards, fences, backup)
 
 
 def _by_node(data: Mapping[str, Any], name: str) -> dict[str, SecretStr]:

@@ -27,6 +27,9 @@ def _option_text(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
 _OptionValue = Annotated[
     str, BeforeValidator(_option_text, json_schema_input_type=int | str | list[str])
 ]
+_Building = Annotated[
+    str, matching(r"^[A-Za-z0-9][\w.-]{0,31}$", "a name without blanks, such as hall-a")
+]
 
 
 class Bond(Model):
@@ -156,6 +159,9 @@ class Node(_Machine):
     )
     roles: tuple[Role, ...] = Field(min_length=1, description="What the node does in the site")
     hardware: SectionName | None = Field(None, description="Name of a hardware description")
+    building: _Building | None = Field(
+        None, description="Its building or room: what one fire or power cut can take down"
+    )
     release: ReleaseId | None = Field(None, description="Release, if not the site's")
     serial: (
         Annotated[

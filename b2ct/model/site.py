@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, Literal, get_args
 
 from pydantic import Field
 
+from b2ct.model.backup import Backup
 from b2ct.model.batch import Batch
 from b2ct.model.cache import Belle2, Cvmfs, Squid
 from b2ct.model.ceph import Ceph
@@ -59,6 +60,9 @@ class Site(Model):
     tls: Tls = section(Tls, "Who signs the certificates of the site's services")
     monitoring: Monitoring = section(
         Monitoring, "Metrics, alerts, the status page, and checks for Nagios"
+    )
+    backup: Backup | None = Field(
+        None, description="Where b2ct backup saves what cannot be rebuilt; none if absent"
     )
     rocci: Rocci = section(Rocci, "OCCI, for clients that speak nothing else")
     cluster: Cluster | None = Field(
@@ -128,6 +132,15 @@ class Site(Model):
     def with_role(self, *roles: Role) -> tuple[str, ...]:
         """Return the names of the nodes that have one of these roles."""
         return tuple(name for name, node in self.nodes.items() if {*roles} & {*node.roles})
+
+    @cached_property
+    def buildings(self) -> dict[str, tuple[str, ...]]:
+        """The names of the nodes of each building."""
+        found: dict[str, tuple[str, ...]] = {}
+        for name, node in self.nodes.items():
+            if node.building:
+                found[node.building] = (*found.get(node.building, ()), name)
+        return found
 
     @cached_property
     def services(self) -> dict[str, Service]:

@@ -1,0 +1,28 @@
+"""Rules for the section ``backup``."""
+
+from __future__ import annotations
+
+import re
+
+from b2ct.check.report import Report
+
+
+def repository(report: Report) -> None:
+    """The repository outlives the nodes, and its address holds no password."""
+    site, path = report.site, ("backup", "repository")
+    if site.backup is None:
+        return
+    address = re.match(
+        r"(?:sftp|rest|s3):(?:\w+:)?(?://)?(?:([^@/]*)@)?(\[[^]]*\]|[^:/]*)",
+        re.sub(r"^(sftp:)(?!//)", r"\1//", site.backup.repository),
+    )
+    if address is None:
+        return
+    if ":" in (address[1] or ""):
+        hint = "give the login in restic's environment, such as RESTIC_REST_PASSWORD"
+        report.problem(path, "the address holds a password", hint)
+    host = address[2].strip("[]").lower()
+    for name, node in site.resolved.items():
+        if host in {name, node.fqdn, *(one for link in node.links for one in link.fixed)}:
+            hint = "choose a server that is not a node of the site, best in another building"
+            report.problem(path, f"is on {name}, and would be lost with it", hint)
