@@ -8,9 +8,10 @@ from b2ct.inventory.roles.mariadb import database_members
 from b2ct.inventory.roles.opennebula import CERTIFICATE, control_nodes
 from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, Role, Site
+from b2ct.model.backup import BACKUP_NOTE
 from b2ct.model.paths import DATABASE_DUMPS, TLS_FOLDER
 from b2ct.model.ports import NODE_EXPORTER_PORT, NRPE_PORT, SQUID_PORT, STATUS_PAGE_PORT
-from b2ct.model.service import Ports
+from b2ct.model.service import Ports, Secret
 
 #: The name of the certificate of a node's NRPE.
 NRPE_CERTIFICATE: Final = "nrpe"
@@ -85,4 +86,22 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         variables["monitoring_backups"] = [
             {"name": "database", "files": f"{DATABASE_DUMPS}/*.sql.gz", "hours": 26}
         ]
+    if Role.CONTROL in node.roles:
+        variables |= _receivers(site)
+        if site.backup is not None:
+            whole = {"name": "site", "files": BACKUP_NOTE, "hours": site.backup.hours}
+            variables["monitoring_backups"] = [*variables.get("monitoring_backups", ()), whole]
+    return variables
+
+
+def _receivers(site: Site) -> dict[str, Any]:
+    mail, webhook = site.monitoring.mail, site.monitoring.webhook
+    variables: dict[str, Any] = {}
+    if mail is not None:
+        variables["monitoring_mail"] = mail.model_dump(mode="json", exclude_none=True)
+        variables["monitoring_mail"].setdefault("sender", f"b2ct@{site.site.domain}")
+        if mail.user:
+            variables["monitoring_mail_password"] = Secret("vault_mail_password")
+    if webhook is not None:
+        variables["monitoring_webhook"] = webhook if "://" in webhook else Secret(webhook)
     return variables

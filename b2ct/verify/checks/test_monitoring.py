@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Mapping
 from typing import Any
+from urllib.parse import quote
 
 import pytest
 from testinfra.host import Host
@@ -14,10 +15,17 @@ from b2ct.model.paths import CONFIGURATION
 from b2ct.verify.files import age_s
 
 GROUPS = ("all",)
-UNITS = ("prometheus-node-exporter", "b2ct-metrics", "prometheus", "b2ct-status")
+UNITS = (
+    "prometheus-node-exporter",
+    "b2ct-metrics",
+    "prometheus",
+    "prometheus-alertmanager",
+    "b2ct-status",
+)
 METRICS = "/var/lib/b2ct/metrics/b2ct.prom"
 NRPE = "/etc/nagios/b2ct-nrpe.cfg"
 PROMETHEUS = "http://127.0.0.1:9090"
+UNDELIVERED = "increase(alertmanager_notifications_failed_total[1h]) > 0"
 #: Prints an address' answer; the certificate is checked against the system's trust.
 GET = (
     "import sys,urllib.request as u;"
@@ -120,6 +128,18 @@ def test_no_alert_is_raised(host: Host) -> None:
     alerts = [one for one in _asked(host, "alerts")["alerts"] if one["state"] == "firing"]
     summaries = [one["annotations"]["summary"] for one in alerts]
     assert not summaries, "; ".join(summaries)
+
+
+@pytest.mark.usefixtures("server")
+def test_alerts_reach_somebody(host: Host, variables: Mapping[str, Any]) -> None:
+    """Prometheus reaches Alertmanager, which has delivered what it had to"""
+    if not variables.get("monitoring_mail") and not variables.get("monitoring_webhook"):
+        pytest.skip("monitoring has neither mail nor webhook")
+    assert _listeners(host, 9093) == {"127.0.0.1"}, "Alertmanager must listen on loopback only"
+    assert _asked(host, "alertmanagers")["activeAlertmanagers"], "Prometheus does not know it"
+    failed = _asked(host, f"query?query={quote(UNDELIVERED)}")["result"]
+    ways = ", ".join(one["metric"]["integration"] for one in failed)
+    assert not failed, f"alerts could not be sent within the last hour: {ways}"
 
 
 @pytest.mark.usefixtures("server")

@@ -108,9 +108,10 @@ SERVICES = {
         files=("/etc/b2ct/metrics.json", f"{_UNITS}/prometheus-node-exporter.service")),
     "prometheus": Service(
         "all", "/etc/b2ct/prometheus", switches=("monitoring_enabled", "monitoring_server"),
-        units=("b2ct-status.timer", "prometheus.service"),
+        units=("b2ct-status.timer", "prometheus.service", "prometheus-alertmanager.service"),
         doors=("/etc/nginx/conf.d/b2ct-status.conf",), reload=_NGINX,
-        files=("/usr/local/sbin/b2ct-status", f"{_UNITS}/prometheus.service"),
+        files=("/usr/local/sbin/b2ct-status", f"{_UNITS}/prometheus.service",
+               f"{_UNITS}/prometheus-alertmanager.service"),
         data="/var/lib/b2ct-prometheus"),
     "nrpe": Service(
         "all", "/etc/nagios/b2ct-nrpe.cfg",

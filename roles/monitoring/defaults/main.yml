@@ -27,6 +27,12 @@ monitoring_squid_hit_percent: 20
 monitoring_certificate_days: 21
 monitoring_clock_seconds: 2
 
+# Who gets the alerts.
+monitoring_mail: {}
+monitoring_mail_password: ""
+monitoring_webhook: ""
+monitoring_secure_logging: true
+
 # The status page.
 monitoring_page_title: ""
 monitoring_page_port: 8443

@@ -24,6 +24,12 @@
     - __monitoring_promtool.stat.exists
     - not (__monitoring_restarted.changed | default(false))
 
+- name: Restart Alertmanager
+  ansible.builtin.systemd_service:
+    name: prometheus-alertmanager.service
+    state: restarted
+  when: __monitoring_amtool.stat.exists
+
 # nginx can only check its whole configuration, not one file of it. An error stops the run before the reload.
 - name: Check nginx's configuration
   ansible.builtin.command:

@@ -114,6 +114,22 @@ argument_specs:
       monitoring_page_folder:
         type: path
         description: Folder of the status page.
+      monitoring_mail:
+        type: dict
+        description: >-
+          Sends the alerts by mail, with the keys C(to) (a list), C(sender), C(server) (with its port), and optionally C(user) and
+          C(tls) (whether STARTTLS is required; true by default). When empty, no mail is sent.
+      monitoring_mail_password:
+        type: str
+        description: Password of the user of O(monitoring_mail).
+        no_log: true
+      monitoring_webhook:
+        type: str
+        description: Address to which Alertmanager posts the alerts. When empty, it posts none.
+        no_log: true
+      monitoring_secure_logging:
+        type: bool
+        description: Whether to hide the output of tasks that handle secrets.
       monitoring_nrpe_hosts:
         type: list
         elements: str

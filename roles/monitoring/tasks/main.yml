@@ -17,6 +17,10 @@
   ansible.builtin.include_tasks: server.yml
   when: __monitoring_serves
 
+- name: Set up Alertmanager
+  ansible.builtin.include_tasks: alerts.yml
+  when: __monitoring_sends
+
 - name: Set up the status page
   ansible.builtin.include_tasks: page.yml
   when: __monitoring_serves

@@ -14,6 +14,13 @@
     state: stopped
   loop: "{{ __monitoring_disabled_units | select('in', __monitoring_units.stdout | default('') | split) }}"
 
+- name: Remove the secrets of former receivers of alerts
+  ansible.builtin.file:
+    path: "{{ __monitoring_configuration }}/alertmanager.yml"
+    state: absent
+  when: monitoring_server and not __monitoring_sends
+  diff: false
+
 - name: Remove the status page from nginx
   ansible.builtin.file:
     path: "{{ __monitoring_snippet }}"

@@ -3,8 +3,10 @@
 __monitoring_packages:
   node: [/usr/bin/node_exporter]
   server: [/usr/bin/prometheus, /usr/bin/promtool, nginx]
+  alerts: [/usr/bin/alertmanager, /usr/bin/amtool]
   nrpe: [nrpe, nagios-plugins-load, nagios-plugins-disk]
 __monitoring_node_program: /usr/bin/node_exporter
+__monitoring_alerts_program: /usr/bin/alertmanager
 __monitoring_nrpe_unit: nrpe
 __monitoring_nrpe_user: nrpe
 __monitoring_nrpe_pid: /run/nrpe/nrpe.pid

@@ -27,6 +27,8 @@ squid:
 monitoring:
   enabled: true
   nagios: [10.89.0.11]
+  mail: {to: [ada@example.org], server: "127.0.0.1:2525", tls: false}
+  webhook: http://127.0.0.1:2580/alerts
 
 hardware:
   machine:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 from urllib.parse import quote
 
@@ -16,11 +16,34 @@ from b2ct.verify.checks.test_tls import PROBE
 
 PAGE = "https://10.89.0.11:8443/"
 GET = "import sys,urllib.request as u;print(u.urlopen(sys.argv[1],timeout=20).read().decode())"
+#: Python's own servers for mail and HTTP, which append what they get to files.
+RECEIVERS = """
+import asyncore, http.server, smtpd, threading
+class Mail(smtpd.SMTPServer):
+    def process_message(self, peer, sender, to, data, **_):
+        if to == ["ada@example.org"]:
+            open("/tmp/mail", "ab", 0).write(data)
+class Hook(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        open("/tmp/webhook", "ab", 0).write(self.rfile.read(int(self.headers["Content-Length"])))
+        self.send_response(200)
+        self.end_headers()
+threading.Thread(target=http.server.HTTPServer(("127.0.0.1", 2580), Hook).serve_forever).start()
+Mail(("127.0.0.1", 2525), None)
+asyncore.loop()
+"""
 
 
 @pytest.fixture(scope="module")
 def control1() -> Host:
     return testinfra.get_host("podman://control1")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _receivers(control1: Host) -> Iterator[None]:
+    control1.check_output("systemd-run --unit receivers python3 -W ignore -c %s", RECEIVERS)
+    yield
+    control1.check_output("systemctl stop receivers")
 
 
 @pytest.fixture(scope="module")
@@ -56,6 +79,7 @@ def test_every_target_is_up(control1: Host) -> None:
         targets = asked(control1, "targets?state=active")["activeTargets"]
         found = {(one["labels"]["job"], one["labels"]["host"], one["health"]) for one in targets}
         jobs = (("prometheus", "control1"), ("node", "control1"), ("node", "node1"))
+        jobs += (("alertmanager", "control1"),)
         return found == {(job, host, "up") for job, host in jobs}
 
     wait("every target is up", up)
@@ -119,6 +143,9 @@ def test_what_is_stopped_is_told_and_ends(
         # Nagios' exit codes, and check_nrpe hands them on.
         assert told.rc in (1, 2), told.stdout
         assert where in told.stdout
+        for file in ("mail", "webhook"):
+            received = f"grep -q {alert} /tmp/{file}"
+            wait(f"{alert} arrives by {file}", lambda it=received: control1.run(it).succeeded)
     finally:
         host.check_output(f"systemctl start {unit}")
     wait(f"{alert} ends", lambda: (alert, where) not in firing(control1))
