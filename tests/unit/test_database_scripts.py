@@ -28,9 +28,6 @@ PROGRAMS = {
         *COUNT*) grep -c '^CREATE TABLE' "$HERE/data" ;;
         *) grep -v '^--' >"$HERE/data" ;;
     esac""",
-    "ssh": """case $* in
-        *tar*) echo key >"$HERE/ca"; tar -C "$HERE" -cz ca; exit "$SSH_CODE" ;;
-    esac""",
 }
 
 
@@ -141,26 +138,3 @@ def test_a_database_that_cannot_be_dumped_is_replaced_only_with_consent(here: Pa
     assert "today" in (here / "data").read_text()
     assert restore("--discard-current").returncode == 0
     assert "yesterday" in (here / "data").read_text()
-
-
-@pytest.mark.parametrize("kind", ["file", "program", "failing ssh", "failing program"])
-def test_the_script_of_the_how_to(kind: str, here: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    page = (ROOT / "docs/how-to/back-up-and-restore.md").read_text()
-    program(here / "backup", re.search(r"(?s)```sh\n(#!/bin/bash.*?)```", page)[1])
-    if "program" in kind:
-        program(here / "password", f"#!/bin/sh\n{'echo made-up' if kind == 'program' else 'false'}")
-    else:
-        (here / "password").write_text("made-up\n")
-    monkeypatch.setenv("B2CT_VAULT_PASSWORD_FILE", "password")
-    monkeypatch.setenv("SSH_CODE", "255" if kind == "failing ssh" else "0")
-    monkeypatch.setenv("GNUPGHOME", str(here))
-    try:
-        done, archives = run("backup"), list(here.glob("*.gpg"))
-        if kind.startswith("failing"):
-            assert (done.returncode != 0, archives) == (True, [])
-        else:
-            assert done.returncode == 0, done.stderr
-            gpg = ("gpg", "--batch", "--passphrase=made-up", "-o", os.devnull, "-d")
-            assert run(*gpg, str(archives[0])).returncode == 0
-    finally:
-        run("gpgconf", "--kill", "gpg-agent")

@@ -23,6 +23,11 @@ LOCKING = {
     "deploy": "--limit cache1",
     "install": "node3",
     "disk replace": "node1",
+    "node drain": "node1",
+    "node resume": "node1",
+    "update": "",
+    "evacuate": "hall",
+    "backup": "",
     "prune": "--yes",
     "san check": "",
     "san grow": "",
@@ -34,7 +39,8 @@ LOCKING = {
 #: Why the others do not.
 NOT_LOCKING = {
     "it only reads from the nodes": """
-        plan, ha status, san status, fence status, workers handover, workers probe, image capture
+        plan, status, ha status, san status, fence status,
+        workers handover, workers probe, image capture
     """,
     "it changes only a virtual machine of its own, as any user of the cloud may": "verify, vm try",
     "it works on the lab's machines; what it deploys there takes their lock": """

@@ -1,0 +1,108 @@
+"""Options and the course of the commands that plan their work on a running site, and then do it."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, cast
+
+import click
+
+from b2ct.commands._options import Command
+from b2ct.commands._site import show, site_options
+from b2ct.errors import B2ctError
+from b2ct.load import VaultOptions, read_site
+from b2ct.remote.fleet import Login
+
+if TYPE_CHECKING:
+    from b2ct.maintain.work import Work
+
+_EXIT_CODES = (
+    "The exit code is 0 on success, 1 if a step has failed (with --dry-run: if something is in the"
+    " way), 2 if nothing was begun, and 130 after Ctrl-C. Then you can run the command again."
+)
+
+
+def planned(plan: Callable[..., Work]) -> Callable[..., None]:
+    """Make a command of a function that gets the running site and its options, and returns work."""
+
+    @click.option("--dry-run", is_flag=True, help="Only show the plan.")
+    @site_options
+    @functools.wraps(plan)
+    def command(
+        site: Path,
+        *,
+        dry_run: bool,
+        as_json: bool,
+        login: Login,
+        vault: VaultOptions,
+        **own: object,
+    ) -> None:
+        from b2ct.deploy.session import locked
+        from b2ct.maintain.site import open_site
+
+        loaded = read_site(site)
+        with (
+            open_site(loaded, vault, login) as running,
+            locked(loaded, vault, login, running.fleet.connection_to, check=dry_run),
+        ):
+            work = plan(running, **own)
+            if work.steps and work.good and not dry_run:
+                work.perform()
+        refused = bool(work.obstacles) and not dry_run
+        show(work, as_json=as_json, good=work.good or refused)
+        if refused:
+            raise B2ctError("the work was not begun, because something is in the way", work.remedy)
+
+    command.__doc__ = inspect.cleandoc(plan.__doc__ or "").replace("\b", f"{_EXIT_CODES}\n\n\b")
+    return command
+
+
+def moving_options(command: Command) -> Command:
+    """Add the options of migrations to a command; its function gets ``moving: Moving``."""
+
+    @click.option(
+        "--interrupt",
+        is_flag=True,
+        help="Restart or pause machines that cannot move live, such as those with PCI devices.",
+    )
+    @click.option(
+        "-j",
+        "--jobs",
+        type=click.IntRange(1, 64),
+        default=2,
+        show_default=True,
+        help="Number of machines that move at the same time.",
+    )
+    @click.option(
+        "--timeout",
+        type=click.FloatRange(0, min_open=True),
+        default=60,
+        show_default=True,
+        metavar="MINUTES",
+        help="How long to wait for one machine or node.",
+    )
+    @functools.wraps(command)
+    def with_moving(
+        *args: object,
+        interrupt: bool,
+        jobs: int,
+        timeout: float,
+        **own: Any,  # noqa: ANN401 - click's
+    ) -> object:
+        from b2ct.cloud.placement import Consents
+        from b2ct.maintain.drain import Moving
+
+        consents = Consents(interrupt, own.pop("remove_workers", False))
+        return command(*args, moving=Moving(consents, jobs, timeout * 60), **own)
+
+    return cast("Command", with_moving)
+
+
+remove_workers_option = click.option(
+    "--remove-workers",
+    is_flag=True,
+    help="Terminate workers, with their jobs, if otherwise machines have no room.",
+)

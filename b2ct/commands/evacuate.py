@@ -1,0 +1,71 @@
+"""`b2ct evacuate`: move services and machines out of a building, and back."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from b2ct.commands._work import moving_options, planned
+from b2ct.errors import B2ctError
+
+if TYPE_CHECKING:
+    from b2ct.maintain.drain import Moving
+    from b2ct.maintain.site import RunningSite
+    from b2ct.maintain.work import Work
+
+
+@click.command()
+@planned
+@moving_options
+@click.option(
+    "--remove-workers/--keep-workers",
+    default=True,
+    show_default=True,
+    help="Terminate workers, with their jobs, if otherwise machines have no room.",
+)
+@click.option("--back", is_flag=True, help="Check its hypervisors, and bring their machines back.")
+@click.option(
+    "--lost",
+    is_flag=True,
+    help="It has failed: fence its hypervisors, and start their important machines elsewhere.",
+)
+@click.option(
+    "--hosts-are-off",
+    is_flag=True,
+    help="With --lost: go on if fencing fails. You have seen that they are off, and stay off.",
+)
+@click.argument("building")
+def command(
+    running: RunningSite,
+    *,
+    building: str,
+    back: bool,
+    lost: bool,
+    hosts_are_off: bool,
+    moving: Moving,
+) -> Work:
+    """Move services and virtual machines out of a building.
+
+    Nodes name their building in site.yml. The failover pair switches first; then the machines
+    move, those with the highest USER_PRIORITY first. Unlike b2ct node drain, it moves all that it
+    can, and then names the machines that stay.
+
+    \b
+    Example:
+      b2ct evacuate torino hall-a --dry-run
+      b2ct evacuate torino hall-a
+      b2ct evacuate torino hall-a --back
+    """
+    from b2ct.maintain import drain, evacuate
+
+    if (back and lost) or (hosts_are_off and not lost):
+        raise B2ctError(
+            "these options do not fit", "give --back, --lost, or --lost --hosts-are-off"
+        )
+    if lost:
+        return evacuate.after_loss(running, building, moving, is_off=hosts_are_off)
+    if back:
+        names = evacuate.hypervisors_of(running.site, building)
+        return drain.resume(running, names, moving, bring_back=True, checked=True)
+    return evacuate.evacuate(running, building, moving)

@@ -1,0 +1,75 @@
+"""`b2ct node`: take hypervisors out of service, and back."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from b2ct.commands import _complete
+from b2ct.commands._work import moving_options, planned, remove_workers_option
+
+if TYPE_CHECKING:
+    from b2ct.maintain.drain import Moving
+    from b2ct.maintain.site import RunningSite
+    from b2ct.maintain.work import Work
+
+_nodes = click.argument(
+    "nodes", nargs=-1, required=True, metavar="NODE...", shell_complete=_complete.nodes
+)
+
+
+@click.group()
+def command() -> None:
+    """Take hypervisors out of service, and back.
+
+    \b
+    Example:
+      b2ct node drain torino node1
+      b2ct node resume torino node1 --bring-back
+    """
+
+
+@command.command()
+@planned
+@moving_options
+@remove_workers_option
+@click.option("--partly", is_flag=True, help="Begin even if some machines cannot move.")
+@_nodes
+def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving: Moving) -> Work:
+    """Move all virtual machines away from hypervisors, and keep new ones away.
+
+    b2ct plans where each machine goes, by room, clusters, requirements, VM groups and PCI devices.
+    If one cannot move, it says why, and changes nothing. Running machines move live. The command
+    ends when the hosts are empty.
+
+    \b
+    Example:
+      b2ct node drain torino node1 --dry-run
+      b2ct node drain torino node1 node2 --remove-workers
+    """
+    from b2ct.maintain import drain
+
+    return drain.drain(running, drain.hypervisors(running, nodes), moving, partly=partly)
+
+
+@command.command()
+@planned
+@moving_options
+@click.option("--bring-back", is_flag=True, help="Also move their former machines back.")
+@click.option("--force", is_flag=True, help="Do not check the nodes first.")
+@_nodes
+def resume(
+    running: RunningSite, *, nodes: tuple[str, ...], bring_back: bool, force: bool, moving: Moving
+) -> Work:
+    """Put drained hypervisors back into service, if they pass the checks of b2ct verify.
+
+    \b
+    Example:
+      b2ct node resume torino node1
+      b2ct node resume torino node1 --bring-back
+    """
+    from b2ct.maintain import drain
+
+    names = drain.hypervisors(running, nodes)
+    return drain.resume(running, names, moving, bring_back=bring_back, checked=not force)

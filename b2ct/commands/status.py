@@ -1,0 +1,35 @@
+"""`b2ct status`: whether a site is well, on one screen."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from b2ct.commands._site import show, site_options
+from b2ct.load import VaultOptions, read_site
+from b2ct.remote.fleet import Login
+
+
+@click.command()
+@site_options
+def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
+    """Show whether a site is well.
+
+    It shows the nodes with their versions and pending updates, the machines and the free room, the
+    failover pair, the storage, the certificates and the last backup. It takes seconds, and looks at
+    less than b2ct verify.
+
+    The exit code is 0 if the site is well, 1 if it has a problem, and 2 for bad input.
+
+    \b
+    Example:
+      b2ct status torino
+      b2ct status torino --json
+    """
+    from b2ct.maintain.site import open_site
+    from b2ct.maintain.status import status
+
+    with open_site(read_site(site), vault, login) as running:
+        report = status(running)
+    show(report, as_json=as_json, good=not report.problems)

@@ -1,0 +1,115 @@
+"""A running site: its nodes, its oned and its checks."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import TypeVar
+
+from b2ct.cloud.frontend import Frontend, active_frontend
+from b2ct.cloud.oned import Oned, open_oned
+from b2ct.data import collection_folder
+from b2ct.errors import B2ctError
+from b2ct.load import LoadedSite, VaultOptions
+from b2ct.model import Site
+from b2ct.process import contained
+from b2ct.remote.connection import socket_folder
+from b2ct.remote.fleet import Fleet, Login, Target, fleet
+from b2ct.remote.hosts import ANSWER_S, RemoteHosts
+from b2ct.suggest import did_you_mean
+
+Hosts = TypeVar("Hosts", bound=RemoteHosts)
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
+#: One starts a virtual machine, the other is about site.yml.
+_NOT_CHECKED = frozenset({"vm", "leftovers"})
+
+
+@dataclass(frozen=True)
+class RunningSite:
+    """A site with a connection to each node."""
+
+    loaded: LoadedSite
+    fleet: Fleet
+    hosts: RemoteHosts
+    vault: VaultOptions
+
+    @property
+    def site(self) -> Site:
+        """The site as site.yml describes it."""
+        return self.loaded.site
+
+    @cached_property
+    def targets(self) -> dict[str, Target]:
+        """The nodes with their variables, by name."""
+        return {target.name: target for target in self.fleet.targets}
+
+    def command(self, words: str, *more: str) -> str:
+        """Return a command line for this site, for hints."""
+        return shlex.join(["b2ct", *words.split(), str(self.loaded.path.parent), *more])
+
+    def known(self, names: Collection[str]) -> tuple[str, ...]:
+        """Return some nodes in the order of site.yml; refuse an unknown name."""
+        for name in names:
+            if name not in self.site.nodes:
+                raise B2ctError(f"unknown node {name!r}", did_you_mean(name, self.site.nodes))
+        return tuple(name for name in self.site.nodes if name in names)
+
+    def seen_as(self, kind: type[Hosts]) -> Hosts:
+        """Return the connections as those of the pair, or of the cluster."""
+        return kind(self.site, self.hosts.connections, self.hosts.sockets)
+
+    def run(self, node: str, what: str, script: str, timeout_s: float = ANSWER_S) -> str:
+        """Return the output of a script.
+
+        :raises B2ctError: it has failed; ``what`` completes "cannot …".
+        """
+        done = self.hosts.run(node, script, timeout_s=timeout_s)
+        if done.code != 0:
+            raise B2ctError(f"{node}: cannot {what}: {' '.join(done.reason.splitlines()[-3:])}")
+        return done.text
+
+    def frontend(self) -> Frontend:
+        """Return the control node that is active now."""
+        return active_frontend(self.hosts, self.targets)
+
+    def oned(self) -> contextlib.AbstractContextManager[Oned]:
+        """Connect to the oned that is active now."""
+        return open_oned(self.hosts, self.frontend())
+
+    def check(self, nodes: Collection[str], *areas: str) -> list[str]:
+        """Run the checks of `b2ct verify` on some nodes, and return the failures."""
+        from b2ct import verify
+
+        found = verify.find_areas(self.loaded.path.parent, areas)
+        report = verify.verify(
+            self.site,
+            replace(self.fleet, targets=tuple(self.targets[name] for name in nodes)),
+            tuple(area for area in found if area.name not in _NOT_CHECKED),
+            verify.Limits(narrow=True, old_checks=False),
+            shared=self.hosts.sockets,
+        )
+        return [f"{one.host}: {one.title}: {' '.join(one.detail.split())}" for one in report.failed]
+
+
+@contextlib.contextmanager
+def open_site(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Iterator[RunningSite]:
+    """Connect to the nodes of a site as they are needed. The caller takes the lock."""
+    every = fleet(loaded.path, (), vault, login)
+    connections = {target.name: target.connection for target in every.targets}
+    with socket_folder() as sockets, contained():
+        yield RunningSite(loaded, every, RemoteHosts(loaded.site, connections, sockets), vault)
+
+
+def is_this_machine(boot_id: str) -> bool:
+    """Whether the node that has this text in :data:`BOOT_ID` is the workstation."""
+    return boot_id == Path(BOOT_ID).read_text("ascii").strip()
+
+
+def step_of(role: str, program: str, *words: str) -> str:
+    """Return the command for a shell program of a role. It is sent along, not installed."""
+    text = (collection_folder("roles") / role / "files" / program).read_text("utf-8")
+    return shlex.join(["sh", "-c", text, program, *words])

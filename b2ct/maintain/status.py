@@ -1,0 +1,241 @@
+"""Whether a site is well, on one screen. All nodes and oned are asked at the same time."""
+
+from __future__ import annotations
+
+import ssl
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass, field
+from typing import Any, Final
+
+from b2ct.cloud.state import Host, State, count_machines, read_hosts
+from b2ct.console import human_count, human_size, table
+from b2ct.errors import B2ctError
+from b2ct.maintain.site import RunningSite, step_of
+from b2ct.model import Role, Site
+from b2ct.model.backup import BACKUP_NOTE, overdue
+from b2ct.model.paths import TLS_FOLDER
+from b2ct.operate import pair, san
+from b2ct.operate.cluster import ClusterMembers
+from b2ct.operate.pair_nodes import PairNodes
+from b2ct.remote.hosts import CommandResult, in_sections, sections
+
+_DAY_S: Final = 86400
+_ASIDE: Final = ("drained", "disabled", "offline")
+_QUESTIONS: Final = {
+    "system": '. /etc/os-release; echo "$ID $VERSION_ID"',
+    "opennebula": "if [ -e /etc/debian_version ]; then"
+    " dpkg-query --show --showformat='${Version}\\n' opennebula-common; else"
+    " rpm --quiet -q opennebula-common && rpm -q --qf '%{VERSION}\\n' opennebula-common; fi",
+    "failed": "systemctl list-units --failed --plain --no-legend | cut -d' ' -f1",
+    "disks": "df --local --output=pcent,target --type=ext4 --type=xfs --type=vfat | sed 1d",
+    "raid": "grep -lsvx 0 /sys/block/md*/md/degraded | cut -d/ -f4",
+    "certificates": f"cd {TLS_FOLDER} && for file in ca.pem */cert.pem; do test -e $file &&"
+    " echo ${file%/*} $(openssl x509 -noout -enddate -in $file); done",
+    "backup": f"stat --format=%Y {BACKUP_NOTE}",
+}
+
+
+@dataclass(frozen=True)
+class NodeState:
+    """A node. ``certificates`` are their ends, ``backup`` is the time of the last one it knows."""
+
+    error: str = ""
+    system: str = ""
+    opennebula: str = ""
+    updates: int | None = None
+    restart: bool = False
+    failed_units: tuple[str, ...] = ()
+    disks: dict[str, int] = field(default_factory=dict)
+    degraded: tuple[str, ...] = ()
+    certificates: dict[str, int] = field(default_factory=dict)
+    backup: int | None = None
+
+
+@dataclass(frozen=True)
+class HostState:
+    """A host of OpenNebula; the free room is in processors and bytes."""
+
+    state: str
+    machines: int
+    free_cpu: float
+    free_memory: int
+
+
+@dataclass
+class Status:
+    """A site. ``problems`` need an admin now, ``notes`` soon; ``storage`` is used percent."""
+
+    site: str
+    nodes: dict[str, NodeState]
+    hosts: dict[str, HostState] = field(default_factory=dict)
+    machines: dict[str, int] = field(default_factory=dict)
+    storage: dict[str, int] = field(default_factory=dict)
+    active: str | None = None
+    certificate_days: int | None = None
+    backup_hours: int | None = None
+    problems: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+    def as_json(self) -> dict[str, Any]:
+        """Return it for programs."""
+        return {"good": not self.problems, **asdict(self)}
+
+    def as_text(self) -> str:
+        """Return it for people."""
+        head = ["node", "system", "opennebula", "updates", "host", "machines", "free"]
+        facts = {
+            "machines": ", ".join(f"{count} {state}" for state, count in self.machines.items()),
+            "storage": ", ".join(f"{name} {used} %" for name, used in self.storage.items()),
+            "failover pair": self.active and f"active on {self.active}",
+            "certificates": self.certificate_days is not None
+            and f"the first ends in {human_count(self.certificate_days, 'day')}",
+            "last backup": self.backup_hours is not None
+            and f"{human_count(self.backup_hours, 'hour')} ago",
+        }
+        lines = [table(head, [self._row(name, one) for name, one in self.nodes.items()]), ""]
+        lines += [f"  {what + ':':<15}{text}" for what, text in facts.items() if text]
+        lines += ["", *(f"note: {note}" for note in self.notes)]
+        lines += [f"problem: {problem}" for problem in self.problems]
+        verdict = (
+            f"has {human_count(len(self.problems), 'problem')}" if self.problems else "is well"
+        )
+        return "\n".join([*lines, f"{self.site} {verdict}.\n"])
+
+    def _row(self, name: str, node: NodeState) -> list[str]:
+        updates = "?" if node.updates is None else f"{node.updates}{', restart' * node.restart}"
+        row = [name, "NO ANSWER" if node.error else node.system, node.opennebula, updates]
+        if not (host := self.hosts.get(name)):
+            return [*row, "", "", ""]
+        free = f"{host.free_cpu:g} CPU, {human_size(max(host.free_memory, 0))}"
+        return [*row, host.state, str(host.machines), free]
+
+
+def status(running: RunningSite) -> Status:
+    """Ask the site; nothing is changed."""
+    site = running.site
+    questions = _QUESTIONS | {
+        "updates": f"{step_of('base', 'updates.sh', 'list')} || echo '?'",
+        "restart": step_of("base", "updates.sh", "restart-needed"),
+    }
+    report = Status(site.site.name, {})
+    with ThreadPoolExecutor() as pool:
+        parts = [pool.submit(ask, running, report) for ask in (_cloud, _pair, _san)]
+        answers = running.hosts.run_each(dict.fromkeys(site.nodes, in_sections(questions)))
+    report.nodes = {name: _node(answer) for name, answer in answers.items()}
+    report.problems = [line for name in site.nodes for line in _judge(site, name, report)]
+    report.problems += [line for part in parts for line in part.result()]
+    _add_dates(site, report)
+    if behind := [name for name, one in report.nodes.items() if one.updates or one.restart]:
+        count = human_count(len(behind), "node")
+        report.notes.append(f"updates or a restart are due on {count}: {running.command('update')}")
+    return report
+
+
+def _node(answer: CommandResult) -> NodeState:
+    if answer.code != 0:
+        return NodeState(error=answer.reason)
+    said = sections(answer.text)
+    disks = (line.split(None, 1) for line in said["disks"].splitlines())
+    ends = (line.split(" notAfter=") for line in said["certificates"].splitlines())
+    return NodeState(
+        system=said["system"],
+        opennebula=said["opennebula"].partition("-")[0],
+        updates=None if "?" in said["updates"] else len(said["updates"].split()),
+        restart=bool(said["restart"]),
+        failed_units=tuple(said["failed"].split()),
+        disks={folder: int(used.strip("%-") or 0) for used, folder in disks},
+        degraded=tuple(said["raid"].split()),
+        # One that cannot be read counts as ended.
+        certificates={name: ssl.cert_time_to_seconds(*end) if end else 0 for name, *end in ends},
+        backup=int(said["backup"]) if said["backup"] else None,
+    )
+
+
+def _judge(site: Site, name: str, report: Status) -> Iterator[str]:
+    node, release = report.nodes[name], site.resolved[name].release
+    if node.error:
+        yield f"{name} does not answer: {node.error}"
+        return
+    if node.system.rpartition(" ")[2].partition(".")[0] != str(release.major):
+        yield f"{name} runs {node.system}, and site.yml has {release.title}"
+    if node.opennebula and node.opennebula.split(".")[:2] != site.opennebula.version.split("."):
+        yield f"{name} has OpenNebula {node.opennebula}, and site.yml has {site.opennebula.version}"
+    yield from (f"{name}: {unit} has failed" for unit in node.failed_units)
+    yield from (f"{name}: the RAID {array} lacks a disk" for array in node.degraded)
+    for folder, used in node.disks.items():
+        if used > site.monitoring.disk_percent:
+            yield f"{name}: {folder} is {used} % full"
+    for certificate, end in node.certificates.items():
+        if (days := int(end - time.time()) // _DAY_S) < site.monitoring.certificate_days:
+            when = f"ends in {human_count(days, 'day')}" if days >= 0 else "is not valid any more"
+            yield f"{name}: the certificate {certificate} {when}"
+
+
+def _add_dates(site: Site, report: Status) -> None:
+    nodes, now = report.nodes.values(), time.time()
+    if ends := [end for node in nodes for end in node.certificates.values()]:
+        report.certificate_days = max(int(min(ends) - now) // _DAY_S, 0)
+    last = max((node.backup for node in nodes if node.backup), default=None)
+    report.backup_hours = None if last is None else max(int(now - last) // 3600, 0)
+    if site.with_role(Role.CONTROL) and (why := overdue(site.backup, report.backup_hours)):
+        (report.problems if site.backup else report.notes).append(why)
+
+
+def _cloud(running: RunningSite, report: Status) -> list[str]:
+    site = running.site
+    if not site.with_role(Role.CONTROL):
+        return []
+    try:
+        with running.oned() as oned:
+            hosts, datastores = read_hosts(oned).values(), oned.info("one.datastorepool.info")
+            counts = count_machines(oned)
+    except B2ctError as error:
+        return [f"OpenNebula does not answer: {error.message}"]
+    report.hosts = {host.name: _host(host) for host in hosts}
+    report.machines = dict(counts.most_common())
+    for one in datastores:
+        if total := int(one.findtext("TOTAL_MB") or 0):
+            free = int(one.findtext("FREE_MB") or 0)
+            report.storage[one.findtext("NAME", "")] = round(100 - 100 * free / total)
+    states = dict.fromkeys(site.with_role(Role.HYPERVISOR), "missing")
+    states |= {name: host.state for name, host in report.hosts.items()}
+    bad = {name: state for name, state in states.items() if state in {"missing", "error"}}
+    report.notes += [f"{name} is {state}" for name, state in states.items() if state in _ASIDE]
+    return [
+        *(f"OpenNebula cannot use the host {name} ({state})" for name, state in bad.items()),
+        *(
+            f"{human_count(counts[state], 'machine')} in the state {state}; see: onevm list"
+            for state in (State.FAILED, State.UNKNOWN)
+            if counts[state]
+        ),
+        *(
+            f"the datastore {name} is {used} % full"
+            for name, used in report.storage.items()
+            if used > site.monitoring.disk_percent
+        ),
+    ]
+
+
+def _host(host: Host) -> HostState:
+    return HostState(
+        "drained" if host.drained else host.state,
+        len(host.machines),
+        (host.share("MAX_CPU") - host.share("CPU_USAGE")) / 100,
+        (host.share("MAX_MEM") - host.share("MEM_USAGE")) << 10,
+    )
+
+
+def _pair(running: RunningSite, report: Status) -> list[str]:
+    if running.site.ha is None:
+        return []
+    state = pair.status(running.seen_as(PairNodes))
+    report.active = state.active.name if state.active else None
+    return [f"failover pair: {problem}" for problem in state.problems]
+
+
+def _san(running: RunningSite, _report: Status) -> list[str]:
+    if running.site.san is None:
+        return []
+    return [f"SAN: {problem}" for problem in san.status(running.seen_as(ClusterMembers)).problems]

@@ -1,0 +1,172 @@
+"""Measure the plan of a drain, a backup and `b2ct status`, each beside its lower limit.
+
+    .venv/bin/python benchmarks/maintain.py [drain] [backup] [status] [--gb 5]
+
+`drain` asks the simulated oned, in a process of its own. `backup` saves a file of random bytes from
+this machine. `status` first deploys the scenario `site`, with four hosts, in containers.
+"""
+
+from __future__ import annotations
+
+import argparse
+import multiprocessing
+import os
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from concurrent.futures import ProcessPoolExecutor
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
+
+from b2ct.cloud.drain import away_from  # noqa: E402 - needs the path
+from b2ct.cloud.frontend import Frontend  # noqa: E402 - needs the path
+from b2ct.cloud.oned import open_oned  # noqa: E402 - needs the path
+from b2ct.cloud.placement import Consents, plan  # noqa: E402 - needs the path
+from b2ct.cloud.state import read_cloud  # noqa: E402 - needs the path
+from b2ct.load import VaultOptions, read_site  # noqa: E402 - needs the path
+from b2ct.maintain.backup import Part, Saving  # noqa: E402 - needs the path
+from b2ct.maintain.restic import Restic  # noqa: E402 - needs the path
+from b2ct.maintain.site import RunningSite  # noqa: E402 - needs the path
+from b2ct.remote.connection import Connection  # noqa: E402 - needs the path
+from b2ct.remote.fleet import Fleet  # noqa: E402 - needs the path
+from b2ct.remote.hosts import RemoteHosts  # noqa: E402 - needs the path
+from iso_builder.progress import silent  # noqa: E402 - needs the path
+from tests.oned import Oned  # noqa: E402 - needs the path
+from tests.oned.stage import Stage  # noqa: E402 - needs the path
+
+HERE = Connection("localhost", local=True, become=False)
+POOLS = (("one.hostpool.info",), ("one.vmpool.infoextended", -2, -1, -1, -1))
+#: What b2ct does before it asks a node, and then one command on all nodes.
+_LIMIT = """import sys, time, pathlib, b2ct.commands.status, b2ct.maintain.status
+from b2ct.load import VaultOptions, read_site
+from b2ct.maintain.site import Login, open_site
+with open_site(read_site(pathlib.Path(sys.argv[1])), VaultOptions(), Login()) as running:
+    begun = time.monotonic()
+    assert not any(one.code for one in running.hosts.run_each(
+        dict.fromkeys(running.site.nodes, "true")).values())
+    print(time.monotonic() - begun)"""
+
+
+def seconds(work: Callable[[], object], rounds: int = 3) -> float:
+    """Return the median time of some work."""
+    taken = []
+    for _ in range(rounds):
+        begun = time.monotonic()
+        work()
+        taken.append(time.monotonic() - begun)
+    return statistics.median(taken)
+
+
+def peak_mb() -> float:
+    """Return the largest memory of this process so far."""
+    return int(Path("/proc/self/status").read_text().split("VmHWM:")[1].split()[0]) / 1000
+
+
+def alone(work: Callable[..., str], *arguments: Any) -> str:
+    """Run something in a new process, whose memory is its own."""
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        return pool.submit(work, *arguments).result()
+
+
+def _local_site(folder: Path) -> RunningSite:
+    loaded = read_site(ROOT / "inventories/example")
+    hosts = RemoteHosts(loaded.site, {"here": HERE}, folder)
+    return RunningSite(loaded, Fleet((), {}, lambda _: HERE), hosts, VaultOptions())
+
+
+def _plan(endpoint: str, login: Path) -> str:
+    with open_oned(_local_site(login).hosts, Frontend("here", endpoint, str(login), "")) as oned:
+
+        def drain() -> None:
+            cloud = read_cloud(oned)
+            assert len(plan(cloud, away_from(["node0"], cloud), Consents()).moves) == 20
+
+        planning, memory = seconds(drain), peak_mb()
+        reading = seconds(lambda: [oned.info(*call) for call in POOLS])
+    return f"{planning:.2f} | {reading:.2f} | {planning / reading:.2f} | {memory:.0f}"
+
+
+def drain(folder: Path, _options: argparse.Namespace) -> None:
+    """Print the time to plan the drain of a host, for two sizes of a site."""
+    (login := folder / "login").write_text("oneadmin:password\n")
+    print("| hosts, machines | plan s | reading the pools s | ratio | MB |\n|---|---|---|---|---|")
+    for hosts in (5, 50):
+        with Oned(login) as oned:
+            stage = Stage(oned, *(f"node{number}" for number in range(hosts)))
+            for number in range(hosts * 20):
+                stage.machine(f"node{number % hosts}", 0.5, 'SCHED_REQUIREMENTS="ID > -1"')
+            print(f"| {hosts}, {hosts * 20:,} | {alone(_plan, oned.endpoint, login)} |")
+
+
+def _save(folder: Path, file: Path) -> str:
+    restic = Restic(str(folder / "repository"), "password")
+    environment = os.environ | {
+        "RESTIC_REPOSITORY": restic.repository,
+        "RESTIC_PASSWORD": "password",
+    }
+    tool = f"tar -cS {file} 2>/dev/null | restic backup -q --stdin && restic dump latest /stdin"
+    times = []
+    for work in (
+        partial(subprocess.check_call, f"{tool} | wc -c >&2", shell=True, env=environment),
+        partial(
+            Saving(_local_site(folder), restic, silent).save, Part("a", "here", "", f"echo {file}")
+        ),
+    ):
+        restic.run("init")
+        times.append(seconds(work, 1))
+        shutil.rmtree(restic.repository)
+    return f"{times[1]:.0f} | {times[0]:.0f} | {times[1] / times[0]:.2f} | {peak_mb():.0f}"
+
+
+def backup(folder: Path, options: argparse.Namespace) -> None:
+    """Print the time to save a file and read it back, for two sizes."""
+    os.environ["XDG_CACHE_HOME"] = str(folder / "cache")
+    print("| GB | b2ct s | tar and restic s | ratio | MB of b2ct |\n|---|---|---|---|---|")
+    for size in (options.gb / 10, options.gb):
+        with (folder / "image").open("wb") as file:
+            file.writelines(os.urandom(10**6) for _ in range(int(size * 1000)))
+        print(f"| {size:g} | {alone(_save, folder, folder / 'image')} |")
+
+
+def status(_folder: Path, _options: argparse.Namespace) -> None:
+    """Print the time of `b2ct status` on four hosts."""
+    from benchmarks.deploy import site
+
+    with site() as hosts:
+        first = hosts.measure("deploy", changes=True)
+        print(f"The first deployment took {first.cpu_s:.0f} CPU s.", file=sys.stderr)
+        # Exit code 1 is a result, too: the disk of this machine may be full.
+        ask = partial(hosts.run, "sh", "-c", 'b2ct status "$0"; test $? -le 1', hosts.file)
+        print(ask(), file=sys.stderr)
+        ssh: list[float] = []
+        limit = seconds(lambda: ssh.append(float(hosts.run("python", "-c", _LIMIT, hosts.file))), 5)
+        whole, one = seconds(ask, 5), statistics.median(ssh)
+    print("| status s | b2ct's start s | one command on all s | ratio |\n|---|---|---|---|")
+    print(f"| {whole:.2f} | {limit - one:.2f} | {one:.2f} | {(whole - limit + one) / one:.1f} |")
+
+
+def main() -> None:
+    """Print the tables."""
+    parts = {one.__name__: one for one in (drain, backup, status)}
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("parts", nargs="*", choices=[[], *parts], metavar="PART")
+    parser.add_argument("--gb", type=float, default=5)
+    options = parser.parse_args()
+    for name in options.parts or parts:
+        with tempfile.TemporaryDirectory(prefix="b2ct-bench-") as folder:
+            parts[name](Path(folder), options)
+        print(f"\nload: {os.getloadavg()[0]:.1f}\n", flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,152 @@
+"""`b2ct backup` with the real restic, tar and SQLite."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import os
+import sqlite3
+import subprocess
+import tarfile
+
+import pytest
+
+from b2ct.maintain import backup
+from b2ct.maintain.restic import Restic
+from iso_builder.progress import silent
+from tests.lab.runs import with_vault
+from tests.oned import images
+from tests.unit.maintain.conftest import Killed, finish
+from tests.unit.site_texts import BASE, told
+
+PASSWORD = "a password with blanks, ünd so"
+FILES = {
+    "etc/b2ct/ca/key.pem": "the key of the authority",
+    "etc/one/oned.conf": "PORT = 2633",
+    "var/lib/one/.ssh/id_rsa": "the key of oneadmin",
+    "var/lib/one/remotes/hooks/own": "a hook",
+}
+DUMP = """#!/bin/sh
+mkdir -p /var/backups && cd /var/backups && touch a.sql.gz a.sql.gz.sha256 && echo $PWD/a.sql.gz
+"""
+
+
+@pytest.fixture
+def restic(bench, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    bench.data["backup"] = {"repository": str(tmp_path / "repository")}
+    bench.save()
+    for file, text in FILES.items():
+        bench.put("control1", file, text)
+    bench.program(bench.nodes / "bin/b2ct-database-backup", DUMP)
+    return Restic(str(tmp_path / "repository"), PASSWORD)
+
+
+def opened(restic, part):
+    """Read the last whole backup of a part as the manual says, without b2ct."""
+    argv = ["restic", "-r", restic.repository, "dump", "--tag", "whole", "--path", f"/{part}.tar"]
+    environment = os.environ | {"RESTIC_PASSWORD": PASSWORD}
+    data = subprocess.check_output([*argv, "latest", f"/{part}.tar"], env=environment)
+    with tarfile.open(fileobj=io.BytesIO(data)) as tar:
+        return {one.name: tar.extractfile(one).read().decode() for one in tar if one.isfile()}
+
+
+@pytest.mark.slow
+def test_from_the_first_backup_to_its_files(bench, restic, tmp_path, monkeypatch):
+    images.image_allocate(bench.oned, bench.stage.admin, "NAME=os\nTYPE=DATABLOCK\nSIZE=1", 1)
+    number = bench.stage.machine("node1", state="undeployed")
+    disks = {f"var/lib/one/datastores/{one}": one for one in ("1/x", f"0/{number}/disk.0")}
+    for file, text in disks.items():
+        bench.put("control1", file, text)
+    monkeypatch.setenv("RESTIC_PASSWORD", "that of another repository")
+    with with_vault(bench.folder, tmp_path, f"vault_backup_password: {PASSWORD}\n"):
+        assert "add --init" in bench.b2ct("backup", code=2).stderr
+        assert not (tmp_path / "repository").exists()
+        assert "no backup was made" in bench.b2ct("verify", "control1", "--only", "backup").stdout
+        assert PASSWORD not in bench.b2ct("backup", "--init").output
+        assert "warning" not in bench.b2ct("verify", "control1", "--only", "backup").stdout
+    monkeypatch.delenv("RESTIC_PASSWORD")
+    saved = opened(restic, "authority") | opened(restic, "opennebula")
+    assert FILES.items() <= saved.items() and "var/lib/one/.one/one_auth" in saved
+    assert sorted(opened(restic, "images").values()) == sorted(disks.values())
+    assert "var/backups/a.sql.gz.sha256" in opened(restic, "database")
+
+
+@pytest.mark.slow
+def test_a_backup_that_was_cut_off_never_replaces_a_whole_one(bench, restic, monkeypatch):
+    real = Restic.run
+    with bench.running() as running:
+        monkeypatch.setattr(backup, "parts", lambda *_: [part("a"), part("b")])
+
+        def part(name):
+            return backup.Part(name, "control1", name, f"echo /srv/{name}")
+
+        def run(text, kill_after=0):
+            done = []
+
+            def counted(self, *words, **options):
+                answer = real(self, *words, **options)
+                done.append(words[0])
+                if len(done) == kill_after:
+                    raise Killed
+                return answer
+
+            bench.put("control1", "srv/a", text)
+            work = backup.backup(running, restic, silent, create=True)
+            with pytest.MonkeyPatch.context() as patch, contextlib.suppress(Killed):
+                patch.setattr(Restic, "run", counted)
+                work.perform()
+            return work
+
+        other = bench.put("control1", "srv/b")
+        assert run("first").good
+        note = bench.nodes / "control1/var/lib/b2ct/backup"
+        note.unlink()
+        run("killed", kill_after=2)
+        other.unlink()
+        assert "cannot read b: tar: srv/b: Cannot stat" in run("failed").problems[0]
+        assert opened(restic, "a") == {"srv/a": "first"} and not note.exists()
+        bench.put("control1", "srv/b")
+        assert run("second").good
+    assert opened(restic, "a") == {"srv/a": "second"}
+    assert [sorted(one["tags"])[::2] for one in restic.snapshots()] == [["b2ct", "whole"]] * 2
+
+
+@pytest.mark.slow
+def test_a_damaged_repository_fails_the_backup(bench, restic, tmp_path, monkeypatch):
+    """restic does not save again what the repository has: only reading shows the damage."""
+    only = backup.Part("a", "control1", "a", "echo /etc/one")
+    monkeypatch.setattr(backup, "parts", lambda *_: [only])
+    with bench.running() as running:
+        finish(backup.backup(running, restic, silent, create=True))
+        for pack in (tmp_path / "repository/data").glob("*/*"):
+            pack.write_bytes(b"x" * 40 + pack.read_bytes()[40:])
+        work = backup.backup(running, restic, silent, create=False)
+        work.perform()
+    assert work.problems[0].startswith("restic ") and work.done == 0
+
+
+def test_sqlite_is_dumped_while_oned_writes(tmp_path):
+    with contextlib.closing(sqlite3.connect(tmp_path / "one.db")) as database:
+        database.executescript("CREATE TABLE vm_pool (body); INSERT INTO vm_pool VALUES ('ü');")
+        database.execute("INSERT INTO vm_pool VALUES ('not committed')")
+        program = backup._SQLITE.replace("/var/lib/one", str(tmp_path))
+        dump = subprocess.check_output(["python3", "-c", program]).decode()
+    with contextlib.closing(sqlite3.connect(":memory:")) as restored:
+        restored.executescript(dump)
+        assert restored.execute("SELECT * FROM vm_pool").fetchall() == [("ü",)]
+
+
+@pytest.mark.parametrize(
+    ("address", "words"),
+    [
+        ("sftp:ada@node1:/srv", "is on node1, and would be lost with it"),
+        ("sftp://10.20.0.11:22//srv", "is on control1"),
+        ("rest:https://node1.example.org:8000/", "is on node1"),
+        ("rest:https://ada:secret@backup.example.org/", "the address holds a password"),
+        ("backups", "a folder of the workstation from /"),
+    ],
+)
+def test_a_repository_on_a_node_or_with_a_password_is_refused(tmp_path, address, words):
+    (problem,) = told(tmp_path, f'{BASE}backup: {{repository: "{address}"}}\n')
+    assert words in problem and "secret" not in problem

@@ -1,0 +1,222 @@
+"""`b2ct node drain` and `resume`, against the double of oned."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from b2ct.cloud.placement import Consents
+from b2ct.maintain import drain
+from tests.oned import Fault
+from tests.oned import attributes as at
+from tests.unit.maintain.conftest import MOVING, finish, with_kills
+from tests.unit.opennebula.conftest import Cloud
+
+GPU = {"VENDOR": "10de", "DEVICE": "20b5"}
+WITH_GPU = 'PCI=[VENDOR="10de", DEVICE="20b5"]'
+WORKER = "B2CT_EPHEMERAL=YES"
+
+
+@pytest.fixture
+def planned(bench, failing_checks):
+    """Return a function that plans a drain of node1."""
+    with bench.running() as running:
+
+        def plan(*names, partly=False, limit_s=60, **consents):
+            moving = replace(MOVING, consents=Consents(**consents), limit_s=limit_s)
+            return drain.drain(running, names or ["node1"], moving, partly=partly)
+
+        plan.resume = lambda bring_back=True: drain.resume(
+            running, ["node1"], MOVING, bring_back=bring_back, checked=True
+        )
+        yield plan
+
+
+def moves(work):
+    found = [one for step in work.as_json()["steps"] for one in step["moves"]]
+    return {one["machine"]: (one["to"], one["how"]) for one in found}
+
+
+def test_a_kill_after_each_change_loses_no_machine(bench, planned):
+    stage = bench.stage
+    for state in ("running", "off", "suspended"):
+        stage.machine("node1", 5, state=state, moved=0.03)
+    before = stage.places()
+
+    def back():
+        finish(planned.resume())
+        assert (stage.places(), stage.statuses()) == (before, {})
+
+    for _ in with_kills(planned, back):
+        after = stage.places()
+        assert all(host != "node1" for host, _ in after.values())
+        assert [state for _, state in after.values()] == ["RUNNING", "POWEROFF", "SUSPENDED"]
+        assert stage.statuses() == {"node1": 1}
+    for _ in with_kills(planned.resume, lambda: finish(planned())):
+        assert (stage.places(), stage.statuses()) == (before, {})
+        assert at.get(stage.host("node1")["template"], "B2CT_DRAINED") == ""
+
+
+def test_the_command_from_its_plan_to_the_real_checks(bench):
+    number = bench.stage.machine("node1")
+    shown = bench.b2ct("node drain", "node1", "--dry-run").stdout
+    assert f"machine {number} (one-0, of oneadmin): node1 -> node2, live" in shown
+    assert not bench.oned.changes()
+    report = json.loads(bench.b2ct("node drain", "node1", "--json").stdout)
+    assert [step["done"] for step in report["steps"]] == [True] * 3
+    assert bench.stage.places() == {number: ("node2", "RUNNING")}
+    bench.put("node1", "guests", "one-99\n")
+    assert "node1 still runs one-99" in bench.b2ct("node drain", "node1", code=1).stdout
+    verified = bench.b2ct("verify", "control1", "--only", "opennebula_objects", code=1).stdout
+    assert "node1 is drained; b2ct node resume puts it back" in verified
+    refused = bench.b2ct("node resume", "node1", code=1).stdout
+    assert "Stopped at step 1: Check node1" in refused and bench.stage.statuses() == {"node1": 1}
+    bench.b2ct("node resume", "node1", "--force")
+    assert bench.stage.places() == {number: ("node2", "RUNNING")} and not bench.stage.statuses()
+
+
+def test_bad_input_and_obstacles_change_nothing(bench):
+    assert "did you mean 'node1'" in bench.b2ct("node drain", "nod1", code=2).stderr
+    assert "not a hypervisor" in bench.b2ct("node drain", "control1", code=2).stderr
+    bench.stage.machine("node1")
+    bench.stage.machine("node1", state="unknown")
+    assert "could start it twice" in bench.b2ct("node drain", "node1", "--dry-run", code=1).stdout
+    assert "add --partly" in bench.b2ct("node drain", "node1", code=2).stderr
+    assert not bench.oned.changes()
+
+
+@pytest.mark.parametrize(
+    ("gib", "more", "state", "why"),
+    [
+        (9, "", "running", "too little memory on node2 and node3"),
+        (1, 'SCHED_REQUIREMENTS="ID=\\"0\\""', "running", "SCHED_REQUIREMENTS exclude node2 and"),
+        (1, 'SCHED_REQUIREMENTS="ID >= 1"', "off", "cannot read its requirements"),
+        (1, WITH_GPU, "running", "would be restarted; allow that with --interrupt"),
+        (1, WITH_GPU, "off", "no free PCI device of its kind on node2 and node3"),
+        (1, "TOPOLOGY=[PIN_POLICY=CORE]", "running", "would be paused"),
+        (1, "TOPOLOGY=[PIN_POLICY=CORE]", "off", "processor do not fit node2 and node3"),
+        (1, "", "failed", "it has failed"),
+    ],
+)
+def test_what_cannot_move_is_named(bench, planned, gib, more, state, why):
+    for host in ("node2", "node3"):
+        bench.stage.machine(host, 8)
+    bench.stage.machine("node1", gib, more, state)
+    (obstacle,) = planned().obstacles
+    assert obstacle.startswith("machine 2 (one-2, of oneadmin): ") and why in obstacle
+
+
+def test_hosts_that_oned_would_accept_are_no_targets(bench, planned):
+    stage = bench.stage
+    number = stage.machine("node1")
+    stage.host("node2")["status"] = 1
+    assert moves(planned()) == {number: ("node3", "live")}
+    assert "no other host is enabled" in planned("node1", "node3").obstacles[0]
+    stage.host("node3")["clusters"] = [stage.world.insert("cluster", None, "other")]
+    assert "system datastore is not in the cluster of node3" in planned().obstacles[0]
+    stage.world.get("vm", number)["lock"] = 1
+    assert "onevm unlock 0" in planned().obstacles[0]
+
+
+def test_requirements_groups_and_devices_choose_the_host(bench, planned):
+    stage = bench.stage
+    stage.machine("node3", 4)  # without a rule, node2 would be the choice
+    stage.host("node3")["pci"] = [GPU]
+    at.put(stage.host("node3")["template"], "HALL", "b")
+    wishes = stage.machine("node1", 1, 'SCHED_REQUIREMENTS="HALL = b"')
+    card = stage.machine("node1", 1, WITH_GPU)
+    apart, other, never, friend = (stage.machine(f"node{n}", 1) for n in (1, 2, 1, 1))
+    stage.group({"NAME": "a", "VMS": [apart]}, {"NAME": "b", "VMS": [other]}, ANTI_AFFINED="a, b")
+    stage.group(
+        {"NAME": "a", "VMS": [never], "HOST_ANTI_AFFINED": [stage.host("node2")["id"]]},
+        {"NAME": "b", "VMS": [friend]},
+        AFFINED="a,b",
+    )
+    work = finish(planned(interrupt=True))
+    expected = dict.fromkeys((wishes, apart, never, friend), ("node3", "live"))
+    assert moves(work) == expected | {card: ("node3", "restarted")}
+    assert all(stage.places()[number] == ("node3", "RUNNING") for number in moves(work))
+
+
+def test_machines_are_packed_if_spreading_them_leaves_one_behind(bench, planned):
+    bench.stage.machine("node2", 10)
+    bench.stage.machine("node3", 9)
+    for gib in (5, 4, 3, 1):
+        bench.stage.machine("node1", gib)
+    finish(planned())
+    assert "node1" not in dict(bench.stage.places().values())
+
+
+def test_workers_make_room_only_with_consent_and_the_youngest_first(bench, planned):
+    stage = bench.stage
+    stage.machine("node3", 16)
+    old, young = (stage.machine("node2", 8, WORKER) for _ in range(2))
+    server, worker = stage.machine("node1", 8), stage.machine("node1", 8, WORKER)
+    assert len(planned().obstacles) == 2
+    work = finish(planned(remove_workers=True))
+    assert moves(work) == {server: ("node2", "live"), worker: (None, "removed")}
+    assert stage.places().keys() == {0, old, server}, f"only {young} and {worker} are removed"
+
+
+def test_a_failed_live_migration_is_no_success(bench, planned):
+    once = bench.stage.machine("node1", failing_moves=1)
+    always = bench.stage.machine("node1", failing_moves=9)
+    work = planned()
+    work.perform()
+    (problem,) = work.problems
+    assert f"machine {always} " in problem and problem.count("has failed") == 2
+    places = bench.stage.places()
+    assert places[always] == ("node1", "RUNNING") and places[once][0] != "node1"
+
+
+def test_a_host_is_not_empty_while_disks_are_copied_from_it(bench, planned):
+    bench.stage.machine("node1", state="off", failing_moves=2)
+    work = planned()
+    work.perform()
+    assert "it has failed" in work.problems[0] and "it has failed" in planned().obstacles[0]
+    assert bench.oned.changes().count("one.vm.recover") == 1
+
+
+def test_a_busy_machine_is_awaited_but_not_for_ever(bench, planned):
+    number = bench.stage.machine("node1", state="backup")
+    work = planned(limit_s=0.05)
+    work.perform()
+    assert f"look at: onevm show {number}" in work.problems[0]
+
+
+def test_a_lost_answer_does_not_move_a_machine_twice(bench, planned):
+    bench.stage.machine("node1", moved=0.1)
+    bench.oned.faults.append(Fault("one.vm.migrate", "drop-after"))
+    work = planned()
+    work.perform()
+    assert "broke during one.vm.migrate" in work.problems[0]
+    finish(planned())
+    assert bench.oned.changes().count("one.vm.migrate") == 1
+    assert bench.stage.places() == {0: ("node2", "RUNNING")}
+
+
+def test_a_host_that_was_disabled_before_stays_so(bench, planned):
+    bench.stage.host("node1")["status"] = 1
+    assert "b2ct has not drained it" in planned.resume().notes[0]
+    finish(planned())
+    assert "stays disabled" in finish(planned.resume()).notes[0]
+    assert bench.stage.statuses() == {"node1": 1}
+
+
+def test_a_machine_that_cannot_come_back_does_not_keep_its_host_away(bench, planned):
+    number = bench.stage.machine("node1")
+    finish(planned())
+    bench.stage.world.get("vm", number)["lock"] = 1
+    (note,) = finish(planned.resume()).notes
+    assert "it stays away: machine 0" in note and not bench.stage.statuses()
+
+
+def test_a_deployment_does_not_enable_a_drained_host(bench, planned, tmp_path):
+    finish(planned())
+    cloud = Cloud(bench.oned, tmp_path / "one_auth")
+    assert cloud.done("host", name="node1", status="enabled", template={"A": "b"})["changed"]
+    assert bench.stage.statuses() == {"node1": 1}
+    finish(planned.resume())
+    assert not bench.stage.statuses()

@@ -1,0 +1,152 @@
+"""`b2ct evacuate`, and the notes of `b2ct check` about buildings."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from b2ct.check.buildings import lost_with
+from b2ct.cloud.placement import Consents
+from b2ct.maintain import drain, evacuate
+from b2ct.model import DatabaseMode
+from b2ct.remote.hosts import CommandResult, RemoteHosts
+from tests.unit.maintain.conftest import MOVING, finish, with_kills
+from tests.unit.site_texts import notes
+from tests.unit.test_check_ha import SITE as PAIR
+
+IMPORTANT = "B2CT_RELAUNCH=YES"
+
+
+@pytest.fixture
+def halls(bench, failing_checks):
+    for name, node in bench.data["nodes"].items():
+        node["building"] = "hall-a" if name in ("node1", "node2") else "hall-b"
+    bench.save()
+    return bench
+
+
+def test_important_machines_leave_first_and_come_back(halls):
+    stage = halls.stage
+    worker = stage.machine("node3", 8, "B2CT_EPHEMERAL=YES")
+    plain, important = stage.machine("node1", 12), stage.machine("node2", 10, "USER_PRIORITY=5")
+    assert worker in stage.places()
+    kept = halls.b2ct("evacuate", "hall-a", "--keep-workers", "--dry-run").stdout
+    assert kept.count("it stays: machine") == 2
+    (problem,) = json.loads(halls.b2ct("evacuate", "hall-a", "--json", code=1).stdout)["problems"]
+    assert f"machine {plain} " in problem
+    assert stage.places() == {plain: ("node1", "RUNNING"), important: ("node3", "RUNNING")}
+    assert stage.statuses() == {"node1": 1, "node2": 1}
+    halls.b2ct("evacuate", "hall-a", "--back")
+    assert stage.places()[important] == ("node2", "RUNNING") and not stage.statuses()
+
+
+def test_a_kill_after_each_change(halls):
+    stage = halls.stage
+    for host in ("node1", "node2"):
+        stage.machine(host, 8, moved=0.02)
+    moving = replace(MOVING, consents=Consents(remove_workers=True))
+    with halls.running() as running:
+
+        def back():
+            finish(drain.resume(running, ["node1", "node2"], moving, bring_back=True, checked=True))
+            assert [host for host, _ in stage.places().values()] == ["node1", "node2"]
+            stage.machine("node3", 1, "B2CT_EPHEMERAL=YES")
+
+        for _ in with_kills(lambda: evacuate.evacuate(running, "hall-a", moving), back):
+            assert stage.places() == dict.fromkeys((0, 1), ("node3", "RUNNING"))
+
+
+def test_bad_input_and_what_cannot_be_moved(halls):
+    assert "did you mean 'hall-a'" in halls.b2ct("evacuate", "hal-a", code=2).stderr
+    assert "do not fit" in halls.b2ct("evacuate", "hall-a", "--hosts-are-off", code=2).stderr
+    shown = halls.b2ct("evacuate", "hall-b", "--dry-run").stdout
+    assert "switching hall-b off takes down OpenNebula's front-end" in shown
+
+
+@pytest.fixture
+def lost(halls, monkeypatch):
+    """Return a function that plans the restart after the loss of hall-a; ``fenced`` are calls."""
+    real, fenced = RemoteHosts.run, SimpleNamespace(code=0, calls=[])
+
+    def run(hosts, node, command, **options):
+        if not command.startswith("/usr/local/sbin/b2ct-fence"):
+            return real(hosts, node, command, **options)
+        assert "one.vm.migrate" not in halls.oned.changes()
+        fenced.calls.append(command.split()[1:])
+        return CommandResult(fenced.code, "no answer")
+
+    monkeypatch.setattr(RemoteHosts, "run", run)
+    with halls.running() as running:
+
+        def plan(is_off=False):
+            return evacuate.after_loss(running, "hall-a", MOVING, is_off=is_off)
+
+        plan.fenced = fenced
+        yield plan
+
+
+def lose(halls):
+    for name in ("node1", "node2"):
+        halls.put(name, "down")
+        halls.stage.host(name)["lost"] = True
+
+
+def test_a_building_that_is_not_lost_is_not_fenced(halls, lost):
+    assert "node1 answers" in lost().obstacles
+    lose(halls)
+    halls.stage.host("node2")["lost"] = False
+    assert lost().obstacles == ["OpenNebula still uses node2"]
+
+
+def test_after_a_loss_machines_start_only_after_fencing_and_from_shared_disks(halls, lost):
+    stage = halls.stage
+    important = stage.machine("node1", 1, IMPORTANT, "unknown")
+    plain = stage.machine("node2", 1, state="unknown")
+    lose(halls)
+    assert "its disks are on its host" in lost().notes[0]
+    stage.share_disks()
+    lost.fenced.code = 1
+    work = lost()
+    work.perform()
+    assert "node1 cannot be fenced" in work.problems[0] and "--hosts-are-off" in work.problems[-1]
+    assert stage.places()[important] == ("node1", "UNKNOWN")
+    (note,) = finish(lost(is_off=True)).notes
+    assert f"machine {plain} " in note and ["node2", "off"] in lost.fenced.calls
+    assert stage.places() == {important: ("node3", "RUNNING"), plain: ("node2", "UNKNOWN")}
+
+
+def test_the_pair_switches_only_if_it_is_in_the_building(monkeypatch):
+    switched, running = [], SimpleNamespace(seen_as=lambda _: None)
+    state = SimpleNamespace(active=SimpleNamespace(name="control1"))
+    monkeypatch.setattr(evacuate.pair, "status", lambda _: state)
+    monkeypatch.setattr(evacuate.switch, "switch", lambda *_: switched.append(True))
+    evacuate.leave_pair(running, ["control2"])
+    assert not switched
+    evacuate.leave_pair(running, ["control1"])
+    assert switched
+
+
+def test_check_notes_a_pair_in_one_building(tmp_path):
+    text = PAIR.replace("roles: [control]", "roles: [control]\n    building: a")
+    assert any("the building of node1 is not named" in one for one in notes(tmp_path, text))
+    text = text.replace("roles: [hypervisor]", "roles: [hypervisor]\n    building: b")
+    found = [one for one in notes(tmp_path, text) if "building" in one]
+    assert len(found) == 1 and "the loss of a takes down both nodes of the failover" in found[0]
+
+
+@pytest.mark.parametrize(
+    ("members", "gone", "galera", "cluster"),
+    [("abc", "a", False, False), ("abc", "ab", True, True), ("ab", "a", True, False),
+     ("abcd", "ab", True, True), ("abcd", "cd", True, False)],
+)  # fmt: skip
+def test_majorities(members, gone, galera, cluster, monkeypatch):
+    monkeypatch.setattr("b2ct.check.buildings.database_members", lambda _: [*members])
+    mariadb = SimpleNamespace(mode=DatabaseMode.GALERA)
+    site = SimpleNamespace(
+        lvs=None, ha_nodes=(), mariadb=mariadb, cluster=True, cluster_nodes=tuple(members)
+    )
+    found = [section for section, *_ in lost_with(site, [*gone])]
+    assert found == ["mariadb"] * galera + ["cluster"] * cluster

@@ -1,0 +1,67 @@
+"""`b2ct status`: a site that is well, and one with every problem."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import time
+
+
+def certificate(bench, node, file, days):
+    path = bench.put(node, f"etc/b2ct/tls/{file}")
+    key = ["-newkey", "ed25519", "-nodes", "-keyout", bench.nodes / "key", "-subj", "/CN=x"]
+    argv = ["openssl", "req", "-x509", *key, "-days", str(days), "-out", path]
+    subprocess.run(argv, check=True, capture_output=True)
+
+
+def test_a_site_that_is_well(bench):
+    bench.stage.machine("node1", 4)
+    bench.stage.machine("node2", state="undeployed")
+    bench.put("node2", "pending", "openssl\n")
+    bench.put("node2", "run/reboot-required")
+    certificate(bench, "control1", "ca.pem", 100)
+    lines = [" ".join(line.split()) for line in bench.b2ct("status").stdout.splitlines()]
+    assert lines[1:4] == [
+        "control1 debian 12 7.4.0 0",
+        "node1 debian 12 7.4.0 0 on 1 7.9 CPU, 13 GB",
+        "node2 debian 12 7.4.0 1, restart on 0 8 CPU, 17 GB",
+    ]
+    assert "certificates: the first ends in 99 days" in lines
+    assert any(line.startswith("machines:") and "1 running" in line for line in lines)
+    assert "note: the site has no backup: see docs/how-to/back-up-and-restore.md" in lines
+    assert lines[-1] == "unit is well." and bench.oned.changes() == []
+
+
+def test_every_problem_is_named(bench):
+    bench.data["backup"] = {"repository": "sftp:backup.example.org:/b2ct"}
+    bench.save()
+    old = time.time() - 30 * 3600
+    os.utime(bench.put("control1", "var/lib/b2ct/backup"), (old, old))
+    certificate(bench, "control1", "opennebula/cert.pem", 3)
+    bench.put("control1", "etc/b2ct/tls/nrpe/cert.pem", "damaged")
+    bench.put("node1", "opennebula", "7.2.1-1\n")
+    bench.put("node1", "failed", "squid.service loaded failed failed Squid\n")
+    bench.put("node2", "disks", " 95% /var/lib/one\n")
+    bench.put("node2", "etc/os-release", "ID=debian\nVERSION_ID=13\n")
+    bench.put("node3", "down")
+    bench.stage.host("node3")["lost"] = True
+    bench.stage.machine("node3", state="unknown")
+    assert json.loads(bench.b2ct("status", "--json", code=1).stdout)["problems"] == [
+        "control1: the certificate nrpe is not valid any more",
+        "control1: the certificate opennebula ends in 2 days",
+        "node1 has OpenNebula 7.2.1, and site.yml has 7.4",
+        "node1: squid.service has failed",
+        "node2 runs debian 13, and site.yml has Debian 12",
+        "node2: /var/lib/one is 95 % full",
+        "node3 does not answer: ssh: connect to host 10.20.0.23: No route to host",
+        "OpenNebula cannot use the host node3 (error)",
+        "1 machine in the state unknown; see: onevm list",
+        "the last backup is 30 hours old: run b2ct backup",
+    ]
+
+
+def test_the_nodes_are_shown_while_opennebula_is_down(bench):
+    bench.put("control1", "down")
+    shown = bench.b2ct("status", code=1).stdout
+    assert "OpenNebula does not answer" in shown and "NO ANSWER" in shown and "node3" in shown
