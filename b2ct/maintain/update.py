@@ -126,7 +126,7 @@ class _Update:
 
     def _begin(self) -> None:
         stays = self._is_hypervisor and drain.is_drained(self.running, self.node.name)
-        text = f"{_STAYS_DRAINED if stays else _RESUME} {self.node.boot}"
+        text = f"{_STAYS_DRAINED if stays else _RESUME} $(cat {BOOT_ID})"
         script = f"mkdir -p {Path(_BEGUN).parent} && echo {text} >{_BEGUN} && sync {_BEGUN}"
         self.running.run(self.node.name, "note the update", f"test -s {_BEGUN} || {{ {script}; }}")
 
@@ -149,13 +149,15 @@ class _Update:
         name = self.node.name
         if self._is_hypervisor and (left := drain.check_empty(self.running, [name], strict=True)):
             return left
+        # It may have restarted by itself since the plan was made.
+        boot = self.running.run(name, "be asked", f"cat {BOOT_ID}")
         done = self.running.hosts.run(name, "systemctl reboot")
         if done.code != 0 and not done.error:
             raise B2ctError(f"{name}: cannot restart: {done.reason}")
 
         def not_back() -> list[str]:
             answer = self.running.hosts.run(name, f"cat {BOOT_ID}")
-            is_back = answer.code == 0 and answer.text != self.node.boot
+            is_back = answer.code == 0 and answer.text != boot
             return [] if is_back else [f"{name} is not back: {answer.error or 'it still runs'}"]
 
         return self._until_none(not_back)
