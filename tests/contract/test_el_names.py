@@ -48,6 +48,8 @@ TOLD = {
     "dlm": san.driver,
     "gfs2-utils": san.driver,
     "opennebula-sunstone": sources.published,
+    "/usr/bin/alertmanager": monitoring.packages,
+    "/usr/bin/amtool": monitoring.packages,
     "/usr/bin/prometheus": monitoring.packages,
     "/usr/bin/promtool": monitoring.packages,
 }

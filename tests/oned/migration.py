@@ -95,7 +95,7 @@ def _end(one: Any, events: list[Any], state: str) -> None:
 def vmgroup_pool(oned: Any, user: Any, *_: int) -> str:
     """Give the groups that a test has inserted, with ``roles`` and ``template``."""
     groups = (
-        f"<VM_GROUP>{oned.world.head(one)}"
+        f"<VM_GROUP>{oned.world.head(one)}{oned.world.permissions(one)}"
         f"<ROLES>{''.join(at.vector_xml('ROLE', role) for role in one['roles'])}</ROLES>"
         f"{at.to_xml(one['template'])}</VM_GROUP>"
         for one in oned.world.pool("vmgroup").values()

@@ -16,6 +16,7 @@ from lxml import etree
 from pyone import bindings
 
 from tests.oned.methods import METHODS
+from tests.oned.stage import Stage
 from tests.unit.opennebula.conftest import PASSWORD, Cloud
 from tests.waiting import until
 
@@ -72,6 +73,7 @@ def filled(cloud: Cloud) -> Any:
     )
     machine = one.template.instantiate(template, "first")
     until("the machine runs", lambda: one.vm.info(machine).LCM_STATE == pyone.LCM_STATE.RUNNING)
+    Stage(cloud.oned).group({"ID": "0", "NAME": "web", "POLICY": "AFFINED", "VMS": [machine]})
     return one
 
 
