@@ -73,7 +73,8 @@ def filled(cloud: Cloud) -> Any:
     )
     machine = one.template.instantiate(template, "first")
     until("the machine runs", lambda: one.vm.info(machine).LCM_STATE == pyone.LCM_STATE.RUNNING)
-    Stage(cloud.oned).group({"ID": "0", "NAME": "web", "POLICY": "AFFINED", "VMS": [machine]})
+    hosts = {"HOST_AFFINED": [0], "HOST_ANTI_AFFINED": [1]}
+    Stage(cloud.oned).group(hosts | {"ID": "0", "NAME": "a", "POLICY": "AFFINED", "VMS": [machine]})
     return one
 
 
