@@ -16,7 +16,7 @@
       ansible.builtin.include_role:
         name: b2ct.cloud.san
         tasks_from: mounted.yml
-      when: "'san' in group_names and cluster_silent | length > 0"
+      when: "'san' in group_names and cluster_silent | default([]) | length > 0"
 
 # SBD reads its disks before the cluster starts; those of the SAN come after it.
 - name: Connect the disks of SBD
