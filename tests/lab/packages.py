@@ -11,9 +11,11 @@ from b2ct.lab.image import RELEASE
 from b2ct.lab.lab import Lab
 from tests.containers import apt
 
+#: dpkg does not order them: it refuses one whose pre-dependency comes with it, until a second call.
 _INSTALL = """
 cd "$(mktemp -d)" && base64 -d | tar -x &&
-DEBIAN_FRONTEND=noninteractive dpkg --force-unsafe-io --install *.deb
+export DEBIAN_FRONTEND=noninteractive &&
+{ dpkg --force-unsafe-io -i *.deb || dpkg --force-unsafe-io --skip-same-version -i *.deb; }
 """
 
 
