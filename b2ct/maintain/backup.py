@@ -66,8 +66,9 @@ def parts(running: RunningSite, notes: list[str]) -> Iterator[Part]:
     site, front = running.site, running.frontend().name
     assert site.backup is not None
     yield Part("authority", site.with_role(Role.CONTROL)[0], CA_FOLDER, _paths(CA_FOLDER))
-    folders = [*(f"{ONEADMIN_HOME}/{name}" for name in (".one", ".ssh", "remotes")), "/etc/one"]
-    yield Part("opennebula", front, "keys, settings, probes and hooks", _paths(*folders))
+    keys = _paths(f"{ONEADMIN_HOME}/.one", f"{ONEADMIN_HOME}/.ssh", "/etc/one")
+    probes = f"find -H {ONEADMIN_HOME} -maxdepth 1 -name remotes"
+    yield Part("opennebula", front, "keys, settings, probes and hooks", f"{keys} && {probes}")
     if servers := database_members(site):
         dump = 'dump=$(b2ct-database-backup restic) && printf "%s\\n" "$dump" "$dump.sha256"'
         yield Part("database", front if front in servers else servers[0], "a new dump", dump)
