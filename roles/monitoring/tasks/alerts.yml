@@ -22,7 +22,7 @@
   register: __monitoring_amtool
 
 - name: Write the configuration of Alertmanager
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/b2ct/prometheus/alertmanager.yml.j2
     dest: "{{ __monitoring_configuration }}/alertmanager.yml"
     owner: root
