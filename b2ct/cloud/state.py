@@ -162,8 +162,9 @@ def read_cloud(oned: Oned) -> Cloud:
     if any(one.requirements[1] for one in machines.values()):
         # They can name measurements, which the pool lacks, and attributes of the cluster.
         clusters = {_number(one, "ID"): one for one in oned.info("one.clusterpool.info")}
+        last = oned.info("one.hostpool.monitoring", 0)
         for host in hosts.values():
-            measured = oned.info("one.host.info", host.number, False).findall("MONITORING")
+            measured = last.findall(f"MONITORING[ID='{host.number}']")
             of_cluster = Element("CLUSTER_TEMPLATE")
             of_cluster.extend(clusters[host.cluster].findall("TEMPLATE/*"))
             host.element.extend([*measured, of_cluster])

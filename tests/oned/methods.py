@@ -264,6 +264,7 @@ METHODS: dict[str, Method] = {
     "one.cluster.allocate": ("s", things.cluster_allocate),
     "one.cluster.delete": ("i?b", _with_flag(things.cluster_delete)),
     "one.host.allocate": ("sssi", things.host_allocate),
+    "one.hostpool.monitoring": ("?i", things.hostpool_monitoring),
     "one.host.status": ("ii", things.host_status),
     "one.host.delete": ("i?b", _with_flag(things.host_delete)),
     "one.datastore.allocate": ("si", datastores.datastore_allocate),

@@ -137,7 +137,8 @@ class Oned:
         return [
             m
             for m, _, done in self.calls
-            if done and not m.endswith((".info", ".infoextended", ".version", ".config"))
+            if done
+            and not m.endswith((".info", ".infoextended", ".monitoring", ".version", ".config"))
         ]
 
     def save(self) -> None:

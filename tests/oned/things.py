@@ -142,6 +142,16 @@ def host_xml(world: World, one: Any, extended: bool = True) -> str:
     )
 
 
+def hostpool_monitoring(oned: Any, user: Any, seconds: int = -1) -> str:
+    """Give the last measurement of each host; its machines use all that they were given."""
+    records = (
+        f"<MONITORING><TIMESTAMP>{int(now())}</TIMESTAMP><ID>{one['id']}</ID><CAPACITY><FREE_CPU>"
+        f"{HOST_CPU - oned.world.load(one['id'])[0]:.0f}</FREE_CPU></CAPACITY></MONITORING>"
+        for one in oned.world.pool("host").values()
+    )
+    return f"<MONITORING_DATA>{''.join(records)}</MONITORING_DATA>"
+
+
 def host_status(oned: Any, user: Any, oid: int, status: int) -> int:
     oned.world.may(user, "ADMIN", "host", oid)
     if status not in (0, 1, 2):

@@ -125,7 +125,7 @@ def test_requirements_groups_and_devices_choose_the_host(bench, planned):
     stage.machine("node3", 4)  # without a rule, node2 would be the choice
     stage.host("node3")["pci"] = [GPU]
     at.put(stage.host("node3")["template"], "HALL", "b")
-    wishes = stage.machine("node1", 1, 'SCHED_REQUIREMENTS="HALL = b"')
+    wishes = stage.machine("node1", 1, 'SCHED_REQUIREMENTS="HALL = b & FREE_CPU > 100"')
     card = stage.machine("node1", 1, WITH_GPU)
     apart, other, never, friend = (stage.machine(f"node{n}", 1) for n in (1, 2, 1, 1))
     stage.group({"NAME": "a", "VMS": [apart]}, {"NAME": "b", "VMS": [other]}, ANTI_AFFINED="a, b")
