@@ -167,9 +167,12 @@ def start(lab: Lab, driver: str, number: int) -> None:
 
 
 def timed(step: Callable[[Lab, str, int], None], lab: Lab, driver: str, numbers: range) -> float:
-    """Return the seconds that a step takes for all machines, four at a time."""
+    """Return the seconds that a step takes for all machines.
+
+    Disks are made one at a time: in emulation, the driver lvm gives up waiting for its own lock.
+    """
     begun = time.monotonic()
-    with ThreadPoolExecutor(4) as pool:
+    with ThreadPoolExecutor(1 if step is clone else 4) as pool:
         list(pool.map(lambda number: step(lab, driver, number), numbers))
     return time.monotonic() - begun
 
