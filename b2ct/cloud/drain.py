@@ -80,7 +80,7 @@ def take_out(oned: Oned, names: Collection[str]) -> None:
 
 
 def put_back(oned: Oned, names: Collection[str]) -> None:
-    """Give drained hosts their former status."""
+    """Restore the status that drained hosts had before."""
     for host in read_hosts(oned).values():
         if host.name in names and host.before:
             if host.drained and host.before == "enabled":

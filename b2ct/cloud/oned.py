@@ -43,7 +43,7 @@ class Oned:
         """Call a method as oneadmin, and return its answer.
 
         :raises RefusedError: oned refuses it.
-        :raises B2ctError: there is no answer, so a change may have been made or not.
+        :raises B2ctError: oned does not answer, so the result of the call is unknown.
         """
         self._relay.write(json.dumps([method, *arguments]))
         try:

@@ -64,7 +64,7 @@ def disable(running: RunningSite, names: Sequence[str]) -> None:
 
 
 def enable(running: RunningSite, names: Sequence[str]) -> None:
-    """Give drained hosts their former status."""
+    """Restore the status that drained hosts had before."""
     with running.oned() as oned:
         put_back(oned, names)
 
@@ -139,7 +139,7 @@ def resume(
 
 
 def _as_notes(moves: Step, work: Work) -> None:
-    """A machine that cannot come back is no reason to leave its host unused."""
+    """Move machines back, and only note those that cannot: the host is enabled anyway."""
     lines = (f"it stays away: {line}" for line in moves.do() or ())
     work.notes += [line for line in lines if line not in work.notes]
 

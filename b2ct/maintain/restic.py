@@ -33,11 +33,11 @@ class Restic:
             raise B2ctError("restic is not installed", "install the package restic")
         # From an inherited pipe, the password is in no environment and no process list.
         reader, writer = os.pipe()
-        with open(writer, "w", encoding="utf-8") as pipe:  # noqa: PTH123 - a descriptor
+        with os.fdopen(writer, "w", encoding="utf-8") as pipe:
             pipe.write(self.password)
         argv = ["restic", "--repo", self.repository, "--password-file", f"/dev/fd/{reader}", *words]
         own = ("RESTIC_PASSWORD", "RESTIC_REPOSITORY")
-        with tempfile.TemporaryFile() as errors, open(reader, "rb"):  # noqa: PTH123 - as above
+        with tempfile.TemporaryFile() as errors, os.fdopen(reader, "rb"):
             with subprocess.Popen(
                 tied(argv, signal.SIGINT),  # with this signal it removes its lock
                 bufsize=0,

@@ -8,7 +8,6 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TypeVar
 
 from b2ct.cloud.frontend import Frontend, active_frontend
 from b2ct.cloud.oned import Oned, open_oned
@@ -19,10 +18,9 @@ from b2ct.model import Site
 from b2ct.process import contained
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Fleet, Login, Target, fleet
-from b2ct.remote.hosts import ANSWER_S, RemoteHosts
+from b2ct.remote.hosts import ANSWER_S, Hosts, RemoteHosts
 from b2ct.suggest import did_you_mean
 
-Hosts = TypeVar("Hosts", bound=RemoteHosts)
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 #: One starts a virtual machine, the other is about site.yml.
 _NOT_CHECKED = frozenset({"vm", "leftovers"})
@@ -47,9 +45,9 @@ class RunningSite:
         """The nodes with their variables, by name."""
         return {target.name: target for target in self.fleet.targets}
 
-    def command(self, words: str, *more: str) -> str:
+    def command(self, name: str) -> str:
         """Return a command line for this site, for hints."""
-        return shlex.join(["b2ct", *words.split(), str(self.loaded.path.parent), *more])
+        return shlex.join(["b2ct", name, str(self.loaded.path.parent)])
 
     def known(self, names: Collection[str]) -> tuple[str, ...]:
         """Return some nodes in the order of site.yml; refuse an unknown name."""
@@ -80,11 +78,11 @@ class RunningSite:
         """Connect to the oned that is active now."""
         return open_oned(self.hosts, self.frontend())
 
-    def check(self, nodes: Collection[str], *areas: str) -> list[str]:
+    def check(self, nodes: Collection[str]) -> list[str]:
         """Run the checks of `b2ct verify` on some nodes, and return the failures."""
         from b2ct import verify
 
-        found = verify.find_areas(self.loaded.path.parent, areas)
+        found = verify.find_areas(self.loaded.path.parent, ())
         report = verify.verify(
             self.site,
             replace(self.fleet, targets=tuple(self.targets[name] for name in nodes)),

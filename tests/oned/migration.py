@@ -93,7 +93,7 @@ def _end(one: Any, events: list[Any], state: str) -> None:
 
 
 def vmgroup_pool(oned: Any, user: Any, *_: int) -> str:
-    """Give the groups that a test has inserted, with ``roles`` and ``template``."""
+    """Return the groups that a test has inserted, with ``roles`` and ``template``."""
     groups = (
         f"<VM_GROUP>{oned.world.head(one)}{oned.world.permissions(one)}"
         f"<ROLES>{''.join(at.vector_xml('ROLE', role) for role in one['roles'])}</ROLES>"

@@ -52,7 +52,7 @@ class Stage:
         at.put(self.world.get("datastore", 0)["template"], "SHARED", "YES")
 
     def places(self) -> dict[int, tuple[str, str]]:
-        """Give host and state of each machine that is not terminated."""
+        """Return host and state of each machine that is not terminated."""
         with self.oned._lock:
             return {
                 one["id"]: (one["history"][-1]["HOSTNAME"], lifecycle.state_name(one))
@@ -60,7 +60,7 @@ class Stage:
             }
 
     def statuses(self) -> dict[str, int]:
-        """Give the hosts that are disabled (1) or offline (2)."""
+        """Return the hosts that are disabled (1) or offline (2)."""
         return {
             one["name"]: one["status"] for one in self.world.pool("host").values() if one["status"]
         }

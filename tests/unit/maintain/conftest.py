@@ -148,7 +148,7 @@ def failing_checks(monkeypatch: pytest.MonkeyPatch) -> set[str]:
     """The nodes that fail `b2ct verify`, which needs real services."""
     failing: set[str] = set()
 
-    def check(_self, nodes, *_areas):
+    def check(_self, nodes):
         return [f"{name}: a check fails" for name in nodes if name in failing]
 
     monkeypatch.setattr(RunningSite, "check", check)
