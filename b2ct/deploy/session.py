@@ -128,15 +128,18 @@ def open_session(
     check: bool = False,
     verbosity: int = 0,
     images: bool = False,
+    held: bool = False,
 ) -> Iterator[Session]:
     """Lock a site, and read everything that a run needs: errors are raised before it begins.
 
     :param what: the beginning of the log's name.
     :param check: use Ansible's check mode, which needs no lock.
     :param images: download the site's cloud images, if a control node is among the hosts.
+    :param held: the caller has the lock.
     """
     selected = select_hosts(loaded.path, limit, vault, login)
-    with locked(loaded, vault, login, selected.connection_to, check=check):
+    guard = locked(loaded, vault, login, selected.connection_to, check=check)
+    with contextlib.nullcontext() if held else guard:
         if images and set(selected.hosts) & set(loaded.site.with_role(Role.CONTROL)):
             missing = missing_images(loaded.site, lambda: images_in_cloud(loaded, vault, login))
             if missing:

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import shlex
-from collections.abc import Collection, Iterator
-from dataclasses import dataclass, replace
+import sys
+import time
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 
 from b2ct.cloud.frontend import Frontend, active_frontend
 from b2ct.cloud.oned import Oned, open_oned
+from b2ct.console import human_time, say
 from b2ct.data import collection_folder
 from b2ct.errors import B2ctError
-from b2ct.load import LoadedSite, VaultOptions
+from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.model import Site
 from b2ct.process import contained
 from b2ct.remote.connection import socket_folder
@@ -21,6 +24,7 @@ from b2ct.remote.fleet import Fleet, Login, Target, fleet
 from b2ct.remote.hosts import ANSWER_S, Hosts, RemoteHosts
 from b2ct.suggest import did_you_mean
 
+PAUSE_S: float = 10.0
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 #: One starts a virtual machine, the other is about site.yml.
 _NOT_CHECKED = frozenset({"vm", "leftovers"})
@@ -34,6 +38,7 @@ class RunningSite:
     fleet: Fleet
     hosts: RemoteHosts
     vault: VaultOptions
+    login: Login = field(default_factory=Login)
 
     @property
     def site(self) -> Site:
@@ -92,6 +97,28 @@ class RunningSite:
         )
         return [f"{one.host}: {one.title}: {' '.join(one.detail.split())}" for one in report.failed]
 
+    def deploy(
+        self, stages: Collection[str] = (), nodes: Collection[str] = (), *, full: bool = False
+    ) -> list[str]:
+        """Run some stages of `b2ct deploy`, or all, and return the failures.
+
+        site.yml is read again. Without ``full``, only the roles run whose receipts are outdated.
+        """
+        from b2ct.deploy.session import open_session, stages_of
+        from b2ct.deploy.view import view
+
+        loaded, limit = read_site(self.loaded.path), ",".join(nodes) or None
+        chosen = stages_of(loaded.site, stages)
+        images = "opennebula" in chosen
+        with open_session(
+            loaded, "deploy", self.vault, self.login, limit=limit, images=images, held=True
+        ) as session:
+            say(f"Log: {session.log}")
+            shown, again = view(sys.stderr, chosen, as_json=False), "Run the command again."
+            outcome = session.stages(chosen, shown, full=full, interrupted=again)
+        failures = [one for end in outcome.ends for one in (*end.failures, *end.unfinished)]
+        return [f"{one.host or one.stage}: {' '.join(one.message.split())}" for one in failures]
+
 
 @contextlib.contextmanager
 def open_site(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Iterator[RunningSite]:
@@ -99,7 +126,19 @@ def open_site(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Iterator
     every = fleet(loaded.path, (), vault, login)
     connections = {target.name: target.connection for target in every.targets}
     with socket_folder() as sockets, contained():
-        yield RunningSite(loaded, every, RemoteHosts(loaded.site, connections, sockets), vault)
+        hosts = RemoteHosts(loaded.site, connections, sockets)
+        yield RunningSite(loaded, every, hosts, vault, login)
+
+
+def until_none(problems: Callable[[], list[str]], limit_s: float) -> list[str]:
+    """Wait until there are no problems, or the time is over; return those that remain."""
+    end, before = time.monotonic() + limit_s, ""
+    while (found := problems()) and time.monotonic() < end:
+        if found[0] != before:
+            say(f"  waiting up to {human_time(end - time.monotonic())}: {found[0]}")
+        before = found[0]
+        time.sleep(PAUSE_S)
+    return found
 
 
 def is_this_machine(boot_id: str) -> bool:

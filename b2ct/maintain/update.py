@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -11,18 +10,17 @@ from typing import Final
 
 from b2ct.check.report import short_list
 from b2ct.cloud.drain import away_from, back_to
-from b2ct.console import human_count, human_time, say
+from b2ct.console import human_count, say
 from b2ct.errors import B2ctError
 from b2ct.maintain import drain
 from b2ct.maintain.evacuate import leave_pair
-from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, step_of
+from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, step_of, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.operate import pair
 from b2ct.operate.pair_nodes import PairNodes
 from b2ct.remote.hosts import in_sections, sections
 
-PAUSE_S: float = 10.0
 #: A node has this file from before its drain until it is in service again. It says whether the
 #: node gets its machines back, and which start of the system it had.
 _BEGUN: Final = "/var/lib/b2ct/update"
@@ -160,19 +158,10 @@ class _Update:
             is_back = answer.code == 0 and answer.text != boot
             return [] if is_back else [f"{name} is not back: {answer.error or 'it still runs'}"]
 
-        return self._until_none(not_back)
+        return until_none(not_back, self.moving.limit_s)
 
     def _verify(self) -> list[str]:
-        return self._until_none(partial(self.running.check, [self.node.name]))
-
-    def _until_none(self, problems: Callable[[], list[str]]) -> list[str]:
-        end, before = time.monotonic() + self.moving.limit_s, ""
-        while (found := problems()) and time.monotonic() < end:
-            if found[0] != before:
-                say(f"  waiting up to {human_time(end - time.monotonic())}: {found[0]}")
-            before = found[0]
-            time.sleep(PAUSE_S)
-        return found
+        return until_none(partial(self.running.check, [self.node.name]), self.moving.limit_s)
 
     def _resume(self) -> None:
         names, run = [self.node.name], partial(self.running.run, self.node.name, "end the update")

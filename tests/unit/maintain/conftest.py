@@ -166,7 +166,7 @@ def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Bench]:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.delenv("B2CT_LOCK_FILE", raising=False)
     monkeypatch.setattr("b2ct.cloud.drain.PAUSE_S", 0.01)
-    monkeypatch.setattr("b2ct.maintain.update.PAUSE_S", 0.01)
+    monkeypatch.setattr("b2ct.maintain.site.PAUSE_S", 0.01)
     with Oned(tmp_path / "one_auth") as oned:
         yield Bench(tmp_path, oned)
 
