@@ -1,0 +1,61 @@
+"""Stop and start OpenNebula on a lone control node or a pair, without a failover."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from b2ct.errors import B2ctError
+from b2ct.maintain.site import RunningSite, step_of, until_none
+from b2ct.model import Role
+from b2ct.model.lines import LINES, Line
+
+#: A control node has this file from :func:`stop_opennebula` until :func:`start_opennebula`.
+STOPPED: Final = "/var/lib/b2ct/opennebula-stopped"
+_LIMIT_S: Final = 900.0
+_ANSWER_S: Final = 180.0
+#: opennebula.service and FireEdge want these.
+_WANTED: Final = ("opennebula-hem", "opennebula-ssh-agent", "opennebula-guacd")
+
+
+def stop_opennebula(running: RunningSite) -> None:
+    """Stop OpenNebula on all control nodes. Virtual machines and the database go on.
+
+    It stays stopped until :func:`start_opennebula`, also after a restart, a failover or the
+    installation of a package. Pacemaker also stops the site's own units of the pair.
+    """
+    units = {*_WANTED, *(unit for line in LINES.values() for unit in line.units)}
+    for name, part in _parts(running):
+        _do(running, name, "stop", part, sorted(units))
+
+
+def start_opennebula(running: RunningSite, line: Line | None = None) -> None:
+    """Start OpenNebula on the active control node, and wait until oned answers.
+
+    :param line: the installed release line, if it is not that of site.yml.
+    """
+    units = [*(line or running.site.opennebula.line).units, "opennebula-hem"]
+    for name, part in reversed(_parts(running)):
+        _do(running, name, "start", part, units)
+
+    def silent() -> list[str]:
+        try:
+            with running.oned() as oned:
+                oned.call("one.system.version")
+        except B2ctError as error:
+            return [error.message]
+        return []
+
+    if found := until_none(silent, _ANSWER_S):
+        raise B2ctError(found[0], "see /var/log/one/oned.log there")
+
+
+def _parts(running: RunningSite) -> list[tuple[str, str]]:
+    active = running.frontend().name
+    others = [name for name in running.site.with_role(Role.CONTROL) if name != active]
+    return [(active, "active"), *((name, "standby") for name in others)]
+
+
+def _do(running: RunningSite, name: str, verb: str, part: str, units: list[str]) -> None:
+    words = (verb, part, *(f"{unit}.service" for unit in units))
+    script = step_of("opennebula_frontend", "services.sh", *words)
+    running.run(name, f"{verb} OpenNebula", script, _LIMIT_S)

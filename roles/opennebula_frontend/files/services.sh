@@ -1,0 +1,53 @@
+#!/bin/sh
+# Stop and start OpenNebula on a control node. In a failover pair, address, volumes and database stay where they are.
+# Usage: services.sh stop active|standby UNIT...    UNITs are masked too, even if no package has brought them yet
+#        services.sh start active|standby UNIT...   UNITs are started in this order, on the active node
+set -eu
+verb=$1 part=$2
+shift 2
+# It lists the masks that are b2ct's, and not the admin's.
+note=/var/lib/b2ct/opennebula-stopped
+resource="crm_resource --resource b2ct-unit-opennebula"
+gateway=b2ct-vm-gateway
+
+in_pacemaker() { crm_resource --resource "b2ct-unit-$1" --query-xml >/dev/null 2>&1; }
+installed() { systemctl list-unit-files --plain --no-legend "$@" 'opennebula*' | cut -d ' ' -f 1; }
+
+case $verb in
+stop)
+    mkdir -p "${note%/*}"
+    touch "$note"
+    # Pacemaker would start again what was stopped behind its back. Heartbeat watches no unit, and skips a masked one.
+    if in_pacemaker opennebula; then
+        $resource --meta --set-parameter target-role --parameter-value Stopped >/dev/null
+        crm_resource --wait --timeout=600
+        # It has stopped the rest of the group too, but the guests need their gateway.
+        if [ "$part" = active ] && in_pacemaker $gateway; then systemctl start $gateway; fi
+    fi
+    systemctl stop 'opennebula*'
+    for unit in $(installed) "$@"; do
+        [ "$(readlink "/etc/systemd/system/$unit")" = /dev/null ] || grep -qxF "$unit" "$note" || echo "$unit" >>"$note"
+    done
+    sync "$note"
+    xargs -r systemctl mask --quiet <"$note"
+    ! pgrep -x -u oneadmin oned >/dev/null || { echo 'an oned runs that systemd has not started' >&2; exit 1; }
+    # A killed oned leaves these, and then onedb and oned refuse to run.
+    rm -f /var/lock/one/one /run/one/oned.pid
+    ;;
+start)
+    [ ! -e "$note" ] || xargs -r systemctl unmask --quiet <"$note"
+    if [ "$part" = standby ]; then
+        if in_pacemaker $gateway; then systemctl stop $gateway; fi
+    elif in_pacemaker opennebula; then
+        $resource --meta --delete-parameter target-role >/dev/null
+        crm_resource --wait --timeout=600
+    else
+        # On a busy machine, oned sometimes gives up on its drivers.
+        for unit in "$@" $(installed --state=enabled); do
+            systemctl start "$unit" || { systemctl reset-failed "$unit"; systemctl start "$unit"; }
+        done
+    fi
+    rm -f "$note"
+    ;;
+*) exit 64 ;;
+esac
