@@ -40,6 +40,8 @@ COMMANDS: dict[str, str] = {
     "update": "update",
     "node": "node",
     "evacuate": "evacuate",
+    "shutdown": "shutdown",
+    "startup": "startup",
     "ha": "ha",
     "disk": "disk",
     "san": "san",

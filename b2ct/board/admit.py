@@ -59,7 +59,7 @@ def admitted(
 
         def admit(node: ResolvedNode) -> Target | Problem:
             try:
-                password = _password(node, secrets, loaded.path.parent / VAULT_FILE)
+                password = board_password(node, secrets, loaded.path.parent / VAULT_FILE)
                 server = sessions.enter_context(
                     open_server(loaded.site, node, password, loaded.path.parent)
                 )
@@ -76,7 +76,7 @@ def admitted(
         yield tuple(one for one in results if isinstance(one, Target))
 
 
-def _password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
+def board_password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
     """Return the password of a node's board, if site.yml has all that is needed to use it."""
     if node.board is None or not node.board.url or not node.board.user:
         raise B2ctError(

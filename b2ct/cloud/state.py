@@ -98,6 +98,7 @@ class Machine:
     is_worker: bool
     relaunch: bool
     error: str
+    has_tpm: bool = False
 
     def __str__(self) -> str:
         # Users choose the names.
@@ -231,4 +232,5 @@ def _machine(element: Element) -> Machine:
         is_worker=text("USER_TEMPLATE/B2CT_EPHEMERAL").upper() == "YES",
         relaunch=text("USER_TEMPLATE/B2CT_RELAUNCH").upper() == "YES",
         error=" ".join(text("USER_TEMPLATE/ERROR").split()),
+        has_tpm=element.find("TEMPLATE/TPM") is not None,
     )

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import click
 
+from b2ct.commands import _complete
 from b2ct.commands._options import Command
 from b2ct.commands._site import show, site_options
 from b2ct.errors import B2ctError
@@ -106,3 +107,23 @@ remove_workers_option = click.option(
     is_flag=True,
     help="Terminate workers, with their jobs, if otherwise machines have no room.",
 )
+
+
+def power_options(command: Command) -> Command:
+    """Add the options that shutdown and startup share."""
+    without = click.option(
+        "--without",
+        multiple=True,
+        metavar="NODE",
+        shell_complete=_complete.nodes,
+        help="Leave out this node, which is off; may be given several times.",
+    )
+    timeout = click.option(
+        "--timeout",
+        type=click.FloatRange(0, min_open=True),
+        default=30,
+        show_default=True,
+        metavar="MINUTES",
+        help="How long to wait for one step.",
+    )
+    return without(timeout(command))

@@ -16,7 +16,7 @@ from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 
-_GUESTS = "virsh --connect qemu:///system list --name"
+GUESTS = "virsh --connect qemu:///system list --name"
 
 
 @dataclass(frozen=True)
@@ -75,7 +75,7 @@ def check_empty(running: RunningSite, names: Sequence[str], *, strict: bool = Fa
     :param strict: a host that cannot be asked is a problem, too.
     """
     problems: list[str] = []
-    for name, answer in running.hosts.run_each(dict.fromkeys(names, _GUESTS)).items():
+    for name, answer in running.hosts.run_each(dict.fromkeys(names, GUESTS)).items():
         if answer.code != 0:
             (problems.append if strict else say)(f"{name} cannot be asked: {answer.reason}")
         elif answer.text:

@@ -14,6 +14,7 @@ from b2ct.console import human_count, say
 from b2ct.errors import B2ctError
 from b2ct.maintain import drain
 from b2ct.maintain.evacuate import leave_pair
+from b2ct.maintain.power import BELOW_MACHINES, Power
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, step_of, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
@@ -105,6 +106,10 @@ class _Update:
     def _is_hypervisor(self) -> bool:
         return self.node.name in self.running.site.with_role(Role.HYPERVISOR)
 
+    @property
+    def _power(self) -> Power:
+        return Power(self.running, [self.node.name], self.moving.limit_s, alone=True)
+
     def steps(self) -> Iterator[Step]:
         name, (_, *boot) = self.node.name, self.node.begun.split() or [""]
         # After its restart, a node may lack what the steps before that need.
@@ -113,12 +118,17 @@ class _Update:
                 yield Step(f"{name}: stand by", partial(leave_pair, self.running, [name]))
             if self._is_hypervisor:
                 yield Step(f"{name}: move its machines away", self._drain)
+            # Before the packages, whose scripts restart the cluster's daemons.
+            if leave := list(self._power.stopping(BELOW_MACHINES)):
+                yield Step(f"{name}: check that it can leave its cluster", self._can_leave)
+                yield from leave
             count = human_count(len(self.node.packages), "package")
             listed = [short_list(self.node.packages)] if self.node.packages else []
             yield Step(f"{name}: update {count}", self._install, listed)
             yield Step(f"{name}: restart", self._restart)
         elif self.node.packages or self.node.restart:
             self.work.notes.append(f"{name} has further updates; run the command again for them")
+        yield from self._power.starting(BELOW_MACHINES)
         yield Step(f"{name}: wait until its checks pass", self._verify)
         yield Step(f"{name}: back into service", self._resume)
 
@@ -133,6 +143,14 @@ class _Update:
         drain.disable(self.running, [self.node.name])
         return self.moving.move(self.running, partial(away_from, [self.node.name]))
 
+    def _can_leave(self) -> list[str]:
+        self._begin()
+        return self._guests()
+
+    def _guests(self) -> list[str]:
+        names = [self.node.name] if self._is_hypervisor else []
+        return drain.check_empty(self.running, names, strict=True)
+
     def _install(self) -> None:
         if not self._is_hypervisor:
             self._begin()
@@ -145,7 +163,7 @@ class _Update:
 
     def _restart(self) -> list[str]:
         name = self.node.name
-        if self._is_hypervisor and (left := drain.check_empty(self.running, [name], strict=True)):
+        if left := self._guests():
             return left
         # It may have restarted by itself since the plan was made.
         boot = self.running.run(name, "be asked", f"cat {BOOT_ID}")

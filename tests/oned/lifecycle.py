@@ -31,7 +31,7 @@ LCM = {
     36: "BOOT_FAILURE", 39: "PROLOG_FAILURE", 4: "MIGRATE", 7: "SAVE_MIGRATE", 35: "BOOT_MIGRATE",
     37: "BOOT_MIGRATE_FAILURE", 43: "PROLOG_MIGRATE_POWEROFF", 45: "PROLOG_MIGRATE_SUSPEND",
     44: "PROLOG_MIGRATE_POWEROFF_FAILURE", 46: "PROLOG_MIGRATE_SUSPEND_FAILURE", 69: "BACKUP",
-    60: "PROLOG_MIGRATE_UNKNOWN",
+    60: "PROLOG_MIGRATE_UNKNOWN", 6: "SAVE_SUSPEND", 21: "BOOT_SUSPENDED",
 }  # fmt: skip
 _STATE = {name: number for number, name in STATES.items()}
 #: The life-cycle manager needs a moment after the machine has become active.
@@ -41,7 +41,7 @@ _LCM = {name: number for number, name in LCM.items()}
 _HISTORY = {"poweroff": 19, "poweroff-hard": 20, "terminate": 27, "terminate-hard": 28,
             "delete": 13, "monitor": 44}  # fmt: skip
 _SCHEDULABLE = {"terminate", "terminate-hard", "hold", "release", "resume", "reboot",
-                "reboot-hard", "poweroff", "poweroff-hard"}  # fmt: skip
+                "reboot-hard", "poweroff", "poweroff-hard", "suspend"}  # fmt: skip
 
 
 @dataclass(frozen=True)
@@ -55,7 +55,7 @@ class Fate:
     off: float | None = None
     #: Seconds that a shutdown takes.
     shutdown: float | None = 0.0
-    #: ``copy`` or ``boot``: the step that fails, with these words of the driver.
+    #: ``copy``, ``boot`` or ``save``: the step that fails, with these words of the driver.
     fails: str = ""
     words: str = "no space left on device"
     #: Seconds that each step of a migration takes, and how many migrations fail.
@@ -135,7 +135,12 @@ def _next(world: World, one: Any, events: list[Any], time: float) -> None:
         record["RSTIME"] = int(time)
         _enter(events, one, "ACTIVE", "BOOT")
         _wait(one, fate["booted"], time)
-    elif state in ("BOOT", "BOOT_POWEROFF"):
+    elif state == "SAVE_SUSPEND":
+        _enter(events, one, *(("ACTIVE", "RUNNING") if fate["fails"] == "save" else ("SUSPENDED",)))
+    elif state in ("BOOT_POWEROFF", "BOOT_SUSPENDED") and fate["fails"] == "boot":
+        _fail(one, "Error deploying virtual machine")
+        _enter(events, one, state.removeprefix("BOOT_"))
+    elif state in ("BOOT", "BOOT_POWEROFF", "BOOT_SUSPENDED"):
         if fate["fails"] == "boot":
             _fail(one, "Error deploying virtual machine")
             _enter(events, one, "ACTIVE", "BOOT_FAILURE")
@@ -239,7 +244,7 @@ def _done(one: Any, events: list[Any], time: float) -> None:
 
 
 def vm_action(oned: Any, user: Any, word: str, oid: int) -> int:
-    """Do ``one.vm.action``, of which suspend, stop, undeploy and resched are not known here."""
+    """Do ``one.vm.action``, of which stop, undeploy and resched are not known here."""
     oned.world.may(user, "MANAGE", "vm", oid)
     _act(oned.world.get("vm", oid), word, oned.events)
     return oid
@@ -264,13 +269,16 @@ def _act(one: Any, word: str, events: list[Any]) -> None:
     elif word == "release" and state == "HOLD":
         _enter(events, one, "PENDING")
         _pend(one, time)
-    elif word == "resume" and state == "POWEROFF":
+    elif word == "suspend" and state == "RUNNING":
+        _enter(events, one, "ACTIVE", "SAVE_SUSPEND")
+        one["due"] = time
+    elif word == "resume" and state in ("POWEROFF", "SUSPENDED"):
         last = one["history"][-1]
         last["ETIME"] = int(time)
         unset = dict.fromkeys(("ETIME", "PSTIME", "PETIME", "RETIME", "ACTION"), 0)
         begun = {"SEQ": last["SEQ"] + 1, "STIME": int(time), "RSTIME": int(time)}
         one["history"].append(last | unset | begun)
-        _enter(events, one, "ACTIVE", "BOOT_POWEROFF")
+        _enter(events, one, "ACTIVE", f"BOOT_{state}")
         _wait(one, one["fate"]["booted"], time)
     elif word.startswith("poweroff") and (
         state in ("RUNNING", "UNKNOWN") or (hard and state == "SHUTDOWN_POWEROFF")

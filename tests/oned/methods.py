@@ -254,8 +254,18 @@ def _document_pool(oned: Any, user: Any, whose: int, first: int, last: int, kind
     return f"<DOCUMENT_POOL>{shown}</DOCUMENT_POOL>"
 
 
-def _constant(text: str) -> Callable[..., str]:
-    return lambda oned, user, *_: text
+def _zone_pool(oned: Any, user: Any) -> str:
+    state = int(oned.world.data.get("closed", False))
+    return (
+        f"<ZONE_POOL><ZONE><ID>0</ID><NAME>OpenNebula</NAME><STATE>{state}</STATE><TEMPLATE>"
+        "<ENDPOINT><![CDATA[http://localhost:2633/RPC2]]></ENDPOINT></TEMPLATE>"
+        "<SERVER_POOL></SERVER_POOL></ZONE></ZONE_POOL>"
+    )
+
+
+def _zone_enable(oned: Any, user: Any, oid: int, enable: bool) -> int:
+    oned.world.data["closed"] = not enable
+    return oid
 
 
 METHODS: dict[str, Method] = {
@@ -318,14 +328,8 @@ METHODS: dict[str, Method] = {
     "one.vm.detachsg": ("iii", security_groups.vm_detachsg),
     "one.vm.lock": ("ii?b", machines.vm_lock),
     "one.vm.unlock": ("i", machines.vm_unlock),
-    "one.zonepool.info": (
-        "",
-        _constant(
-            "<ZONE_POOL><ZONE><ID>0</ID><NAME>OpenNebula</NAME><STATE>0</STATE><TEMPLATE>"
-            "<ENDPOINT><![CDATA[http://localhost:2633/RPC2]]></ENDPOINT></TEMPLATE>"
-            "<SERVER_POOL></SERVER_POOL></ZONE></ZONE_POOL>"
-        ),
-    ),
+    "one.zonepool.info": ("", _zone_pool),
+    "one.zone.enable": ("ib", _zone_enable),
 }
 for _kind in _XML:
     METHODS[f"one.{_kind}.info"] = ("i?bb", _info(_kind))

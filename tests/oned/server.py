@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 from xml.sax.saxutils import escape
 
-from .core import AUTHENTICATION, RefusalError, World, sha256
+from .core import AUTHENTICATION, INTERNAL, RefusalError, World, sha256
 from .faults import Fault
 from .lifecycle import Fate, advance, run_hooks
 from .machines import vm_xml
@@ -34,6 +34,9 @@ _BOMB = (
     "<methodResponse><params><param><value><string>&b;</string></value></param></params>"
     "</methodResponse>"
 )
+
+#: What a disabled zone still does. It refuses the rest, also to oneadmin (RequestXRPC.cc).
+_WHILE_CLOSED = (".info", ".infoextended", ".monitoring", ".version", ".config", "zone.enable")
 
 
 class StartError(Exception):
@@ -190,6 +193,8 @@ class Oned:
                 return _fault(-501, wrong)
             done = False
             try:
+                if self.world.data.get("closed") and not method.endswith(_WHILE_CLOSED):
+                    raise RefusalError(INTERNAL, "Cannot process request, zone disabled")
                 answer = function(self, user, *arguments[1:])
                 done = True
                 return _answer([True, answer, 0])

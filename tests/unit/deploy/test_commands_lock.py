@@ -27,6 +27,8 @@ LOCKING = {
     "node resume": "node1",
     "update": "",
     "evacuate": "hall",
+    "shutdown": "--consent",
+    "startup": "",
     "backup": "",
     "prune": "--yes",
     "san check": "",

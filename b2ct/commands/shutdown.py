@@ -1,0 +1,69 @@
+"""`b2ct shutdown`: stop a whole site before a power cut."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from b2ct.commands._work import planned, power_options
+from b2ct.errors import B2ctError
+
+if TYPE_CHECKING:
+    from b2ct.maintain.site import RunningSite
+    from b2ct.maintain.work import Work
+
+
+@click.command()
+@planned
+@click.option(
+    "--consent",
+    is_flag=True,
+    help="Required, because all machines and nodes are switched off, and running jobs are lost.",
+)
+@click.option(
+    "--grace",
+    type=click.FloatRange(0, min_open=True),
+    default=5,
+    show_default=True,
+    metavar="MINUTES",
+    help="How long a guest may take to shut down.",
+)
+@click.option("--suspend", is_flag=True, help="Suspend the guests that still run after that.")
+@click.option(
+    "--force-off",
+    is_flag=True,
+    help="Cut their power; with --suspend, only if that fails. They may lose data.",
+)
+@power_options
+def command(
+    running: RunningSite,
+    *,
+    consent: bool,
+    grace: float,
+    suspend: bool,
+    force_off: bool,
+    without: tuple[str, ...],
+    timeout: float,
+) -> Work:
+    """Shut down all virtual machines, services and nodes, before a power cut.
+
+    Nothing fails over, and no node is fenced. OpenNebula notes which machines ran, and workers are
+    terminated. The services stay stopped, also after a boot, until b2ct startup.
+
+    \b
+    Example:
+      b2ct shutdown torino --dry-run
+      b2ct shutdown torino --consent
+      b2ct shutdown torino --consent --suspend --force-off
+    """
+    from b2ct.maintain.power_machines import Patience
+    from b2ct.maintain.shutdown import shutdown
+
+    if not consent and not click.get_current_context().params["dry_run"]:
+        raise B2ctError(
+            f"this switches off all machines and nodes of {running.site.site.name}",
+            "see the plan with --dry-run, warn the users, then add --consent",
+        )
+    patience = Patience(grace * 60, ["suspend"] * suspend + ["poweroff-hard"] * force_off)
+    return shutdown(running, running.known(without), patience, timeout * 60)

@@ -1,0 +1,199 @@
+"""Shut all virtual machines down, and start the same ones again.
+
+Each host notes in an attribute whether it is to be enabled again, and which machines ran on it. The
+hosts are only disabled: OpenNebula never puts such a host into ERROR, so its hook fences none.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final
+
+from b2ct.cloud.oned import Oned, RefusedError
+from b2ct.cloud.state import Host, Machine, State, read_hosts, read_machines
+from b2ct.console import human_count, human_time, say
+from b2ct.errors import B2ctError
+from b2ct.maintain.site import until_none
+
+NOTE: Final = "B2CT_SHUTDOWN"
+_ENABLE, _KEEP = "enable", "keep"
+#: Arguments of one.host.status and one.host.update.
+_ENABLED, _DISABLED, _MERGE = 0, 1, 1
+#: b2ct makes no federations.
+_ZONE: Final = 0
+_AT_WORK: Final = (State.RUNNING, State.BUSY)
+
+
+def noted(host: Host) -> tuple[str, set[int]]:
+    """Return what is to be done with a host's status, and the machines that are to start."""
+    word, *numbers = host.element.findtext(f"TEMPLATE/{NOTE}", "").split() or [""]
+    return word, {int(one) for one in numbers if one.isdecimal()}
+
+
+def _note(oned: Oned, host: Host, word: str, numbers: set[int]) -> None:
+    if (word, numbers) != noted(host):
+        text = " ".join([word, *map(str, sorted(numbers))])
+        oned.call("one.host.update", host.number, f'{NOTE}="{text}"', _MERGE)
+
+
+def is_closed(oned: Oned) -> bool:
+    """Whether oned refuses all changes, even those of oneadmin."""
+    return oned.info("one.zonepool.info").findtext(f"ZONE[ID='{_ZONE}']/STATE") == "1"
+
+
+def placed(oned: Oned) -> tuple[dict[int, Host], list[Machine]]:
+    """Return the hosts, and the machines that are on them."""
+    hosts = read_hosts(oned)
+    numbers = {number for host in hosts.values() for number in host.machines}
+    return hosts, list(read_machines(oned, numbers))
+
+
+def is_removed(machine: Machine) -> bool:
+    """Whether it is a worker that would be terminated by the hook as soon as it is off."""
+    return machine.is_worker and not machine.locked
+
+
+@dataclass(frozen=True)
+class Patience:
+    """Guests get ``grace_s`` to shut down; then these ``actions`` of oned are tried in turn."""
+
+    grace_s: float
+    actions: Sequence[str]
+
+
+@dataclass
+class Closer:
+    """Shuts the machines down and disables the zone, while users and the scheduler go on working.
+
+    ``press`` presses the power buttons of guests, which it gets by host.
+    """
+
+    oned: Oned
+    press: Callable[[Mapping[str, Sequence[str]]], object]
+    patience: Patience
+    _since: dict[int, float] = field(default_factory=dict)
+    _tried: dict[int, list[str]] = field(default_factory=lambda: defaultdict(list))
+
+    def run(self, limit_s: float) -> list[str]:
+        """Return what still runs when the time is over.
+
+        :raises B2ctError: only machines are left with which nothing more may be done.
+        """
+        return until_none(self._advance, self.patience.grace_s + limit_s)
+
+    def _advance(self) -> list[str]:
+        closed, (hosts, machines) = is_closed(self.oned), placed(self.oned)
+        left = [one for one in machines if one.state in _AT_WORK]
+        enabled = [one for one in hosts.values() if one.state not in {"disabled", "offline"}]
+        if closed and not left and not enabled:
+            return []
+        if closed:
+            self.oned.call("one.zone.enable", _ZONE, True)
+        running = [one for one in left if one.state is State.RUNNING]
+        for host in hosts.values():
+            word, numbers = noted(host)
+            numbers |= {
+                it.number for it in running if it.host == host.number and not is_removed(it)
+            }
+            _note(self.oned, host, _ENABLE if host in enabled else word or _KEEP, numbers)
+            if host in enabled:
+                self.oned.call("one.host.status", host.number, _DISABLED)
+        if not left:
+            self.oned.call("one.zone.enable", _ZONE, False)
+            return ["making sure that no machine was started at the last moment"]
+        buttons: dict[str, list[str]] = defaultdict(list)
+        stubborn = [one for one in running if not self._stop(one, buttons[hosts[one.host].name])]
+        self.press({name: guests for name, guests in buttons.items() if guests})
+        if len(stubborn) == len(left):
+            raise B2ctError(
+                f"still running after {human_time(self.patience.grace_s)}: "
+                + ", ".join(map(str, stubborn)),
+                "shut them down yourself, or add --suspend or --force-off",
+            )
+        return [f"{human_count(len(left), 'machine')} not off yet", *map(str, left)]
+
+    def _stop(self, machine: Machine, buttons: list[str]) -> bool:
+        """Do the next thing that stops a machine; return False if there is none."""
+        number, now = machine.number, time.monotonic()
+        if is_removed(machine):
+            return self._try(machine, ["terminate-hard"])
+        if now - self._since.setdefault(number, now) > self.patience.grace_s:
+            return self._try(machine, self.patience.actions)
+        if machine.has_tpm:
+            # Only OpenNebula's own poweroff saves the state of a TPM.
+            self._try(machine, ["poweroff"])
+        else:
+            # Again and again: a guest that is booting misses it.
+            buttons.append(f"one-{number}")
+        return True
+
+    def _try(self, machine: Machine, actions: Iterable[str]) -> bool:
+        tried = self._tried[machine.number]
+        for action in (one for one in actions if one not in tried):
+            tried.append(action)
+            say(f"  {machine}: {action}")
+            try:
+                self.oned.call("one.vm.action", action, machine.number)
+            except RefusedError as error:
+                say(f"  {machine}: {error.message}")
+            return True
+        return False
+
+
+def open_hosts(oned: Oned, without: Collection[str]) -> list[str]:
+    """Enable the zone and the hosts that were enabled; return those that are not monitored yet."""
+    hosts = [one for one in read_hosts(oned).values() if noted(one)[0]]
+    if hosts and is_closed(oned):
+        oned.call("one.zone.enable", _ZONE, True)
+    late = []
+    for host in hosts:
+        word, numbers = noted(host)
+        if word != _ENABLE or host.name in without:
+            continue
+        if host.state == "on":
+            _note(oned, host, _KEEP, numbers)
+            continue
+        if host.state == "disabled":
+            oned.call("one.host.status", host.number, _ENABLED)
+        late.append(f"OpenNebula cannot use {host.name} yet; see: onehost show {host.name}")
+    return late
+
+
+def start_machines(oned: Oned, without: Collection[str], limit_s: float) -> list[str]:
+    """Start the noted machines, by priority; return those that do not run. They stay noted."""
+    failed: dict[int, str] = {}
+    waiting = until_none(partial(_start, oned, without, set(), failed), limit_s)
+    return [*waiting[1:], *failed.values()]
+
+
+def _start(
+    oned: Oned, without: Collection[str], begun: set[int], failed: dict[int, str]
+) -> list[str]:
+    hosts = read_hosts(oned)
+    here = [one for one in hosts.values() if one.name not in without and noted(one)[0]]
+    machines = read_machines(oned, {number for one in here for number in noted(one)[1]})
+    left = [one for one in machines if one.state not in {State.RUNNING, State.GONE}]
+    numbers, waiting = {one.number for one in left}, []
+    # At once, so that a later run does not start a machine that its owner has switched off since.
+    for host in here:
+        own = noted(host)[1] & numbers
+        _note(oned, host, _KEEP if own else "", own)
+    failed.clear()
+    for one in sorted(left, key=lambda it: -it.priority):
+        is_off = one.state in {State.OFF, State.SUSPENDED}
+        if is_off and one.number not in begun and hosts[one.host].name not in without:
+            begun.add(one.number)
+            try:
+                oned.call("one.vm.action", "resume", one.number)
+            except RefusedError as error:
+                say(f"  {one}: {error.message}")
+        elif one.state is not State.BUSY:
+            why = one.error or f"see: onevm show {one.number}"
+            failed[one.number] = f"{one} has not started: {why}"
+            continue
+        waiting.append(f"{one} is still starting")
+    return waiting and [f"{human_count(len(waiting), 'machine')} starting", *waiting]

@@ -1,0 +1,139 @@
+"""Stop a whole site, and switch its nodes off."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from b2ct.check.report import short_list
+from b2ct.cloud.state import State
+from b2ct.console import human_count
+from b2ct.errors import B2ctError
+from b2ct.maintain import drain
+from b2ct.maintain.power import ABOVE_MACHINES, BELOW_MACHINES, Power, script
+from b2ct.maintain.power_machines import Closer, Patience, is_closed, is_removed, noted, placed
+from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, until_none
+from b2ct.maintain.work import Step, Work
+from b2ct.model import Role
+from b2ct.remote.hosts import in_sections, sections
+
+#: Errors of a login that do not mean that the node is off.
+_NOT_OFF: Final = re.compile(r"denied|sudo|host key|resolve|authentication", re.IGNORECASE)
+
+
+def shutdown(
+    running: RunningSite, without: Collection[str], patience: Patience, limit_s: float
+) -> Work:
+    """Plan to switch off all nodes but those ``without``, which count as off."""
+    site, work = running.site, Work()
+    answers = _ask(running, [name for name in site.nodes if name not in without], work)
+    if not answers:
+        work.notes.append("no node answers: the site is off, or out of this workstation's reach")
+        return work
+    power = Power(running, tuple(answers), limit_s)
+    hosts = [name for name in site.with_role(Role.HYPERVISOR) if name in answers]
+    work.steps += power.stopping(ABOVE_MACHINES)
+    if site.with_role(Role.HYPERVISOR):
+        guests = {name: answers[name]["guests"].split() for name in hosts}
+        _plan_machines(power, guests, patience, work)
+        check = partial(drain.check_empty, running, hosts, strict=True)
+        work.steps.append(Step("Check that no machine runs", check))
+    work.steps += power.stopping(BELOW_MACHINES)
+    stopped = partial(power.run, "base", dict.fromkeys(answers, ("stopped",)))
+    work.steps.append(Step("Note on the nodes that the services have stopped", stopped))
+    here = [name for name, said in answers.items() if is_this_machine(said["boot"])]
+    # Control nodes last: the others may be reached through them.
+    control = [name for name in site.with_role(Role.CONTROL) if name in answers]
+    for names in ([name for name in answers if name not in control], control):
+        if names := [name for name in names if name not in here]:
+            work.steps.append(Step(f"Switch off {short_list(names)}", partial(_off, power, names)))
+    if here:
+        soon = partial(power.run, "base", dict.fromkeys(here, ("off-soon",)))
+        work.steps.append(Step(f"Switch off {here[0]}, this workstation, in a minute", soon))
+    work.notes.append("wait until the nodes' lights are off; then switch off storage and network")
+    return work
+
+
+def _ask(running: RunningSite, names: Sequence[str], work: Work) -> dict[str, dict[str, str]]:
+    """Return what the nodes say that answer. Others count as off only after an earlier run."""
+    questions = {
+        "boot": f"cat {BOOT_ID}",
+        "stopped": script("base", "is-stopped"),
+        "guests": f"{drain.GUESTS} 2>/dev/null",
+    }
+    every = running.hosts.run_each(dict.fromkeys(names, in_sections(questions)))
+    answers = {name: sections(one.text) for name, one in every.items() if one.code == 0}
+    going_off = all(said["stopped"] for said in answers.values())
+    work.obstacles += [
+        f"{name} cannot be asked: {one.reason}; if it is off, add --without {name}"
+        for name, one in every.items()
+        if name not in answers and (not going_off or not one.error or _NOT_OFF.search(one.error))
+    ]
+    return answers
+
+
+def _plan_machines(
+    power: Power, guests: Mapping[str, Sequence[str]], patience: Patience, work: Work
+) -> None:
+    """Add the step for the machines; ``guests`` are those of each hypervisor that answers."""
+    try:
+        with power.running.oned() as oned:
+            closed, (hosts, machines) = is_closed(oned), placed(oned)
+    except B2ctError as error:
+        # An earlier run may have stopped it.
+        if any(guests.values()):
+            work.obstacles.append(f"machines run, and OpenNebula cannot be asked: {error.message}")
+        return
+    if closed and not any(noted(host)[0] for host in hosts.values()):
+        work.obstacles.append("OpenNebula's zone is disabled; enable it: onezone enable 0")
+    known = {f"one-{one.number}" for one in machines if one.state in {State.RUNNING, State.BUSY}}
+    work.obstacles += [
+        f"{name} runs {guest}, which does not run for OpenNebula; shut it down yourself"
+        for name, own in guests.items()
+        for guest in own
+        if guest not in known
+    ]
+    running = [one for one in machines if one.state is State.RUNNING]
+    work.obstacles += [
+        f"{one} runs on {hosts[one.host].name}, which cannot be asked"
+        for one in running
+        if hosts[one.host].name not in guests
+    ]
+    work.notes += [
+        f"{one} is left as it is ({one.state}), and will not be started"
+        for one in machines
+        if one.state in {State.UNKNOWN, State.FAILED}
+    ]
+    work.notes += [
+        f"{one} has a TPM, so OpenNebula shuts it down, and destroys it if that takes 3 minutes"
+        for one in running
+        if one.has_tpm
+    ]
+    workers = [f"{one}: is terminated, with its jobs" for one in running if is_removed(one)]
+    title = f"Shut down {human_count(len(running), 'machine')}, and disable hosts and zone"
+    work.steps.append(Step(title, partial(_close, power, patience), workers))
+
+
+def _close(power: Power, patience: Patience) -> list[str]:
+    def press(guests: Mapping[str, Sequence[str]]) -> None:
+        words = {name: ["stop", *own] for name, own in guests.items() if name in power.nodes}
+        power.run("opennebula_node", words)
+
+    with power.running.oned() as oned:
+        return Closer(oned, press, patience).run(power.limit_s)
+
+
+def _off(power: Power, names: Sequence[str]) -> list[str]:
+    hosts = power.running.hosts
+    done = hosts.run_each(dict.fromkeys(names, script("base", "off")))
+    # The connection may end before the command does.
+    if refused := [f"{name}: {it.text}" for name, it in done.items() if it.code and not it.error]:
+        return refused
+
+    def answering() -> list[str]:
+        answers = hosts.run_each(dict.fromkeys(names, "true"))
+        return [f"{name} still answers" for name, answer in answers.items() if not answer.error]
+
+    return until_none(answering, power.limit_s)

@@ -1,0 +1,21 @@
+#!/bin/sh
+# Stop and start the batch queue. Slurm keeps its jobs, and starts no workers meanwhile.
+# Usage: power.sh stop | start
+case $1 in
+stop)
+    systemctl stop b2ct-batch.timer
+    stop slurmctld b2ct-batch
+    ;;
+start)
+    if is_held b2ct-batch; then
+        start slurmctld
+        # The workers are gone. This queues their jobs again now, and not only when Slurm has given up on them.
+        shown=$(scontrol --oneliner show node)
+        nodes=$(printf '%s\n' "$shown" | sed -n '/ State=[^ ]*POWERED_DOWN/d; s/^NodeName=\([^ ]*\) .*/\1/p' | paste -sd,)
+        [ -z "$nodes" ] || scontrol update nodename="$nodes" state=power_down_force reason='power cut'
+        release b2ct-batch
+    fi
+    start slurmctld b2ct-batch.timer
+    ;;
+*) exit 64 ;;
+esac

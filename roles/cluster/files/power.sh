@@ -1,0 +1,31 @@
+#!/bin/sh
+# Stop and start a member of a cluster. All members do a step before any does the next: while Corosync runs on all of them, none
+# loses the quorum, and Pacemaker fences none for being late.
+# Usage: power.sh stop-resources | stop-pacemaker | stop-corosync | start-corosync | start-pacemaker | start-resources
+property() { crm_attribute --type crm_config --name stop-all-resources "$@" >/dev/null; }
+
+case $1 in
+stop-resources)
+    # Otherwise they would move to the members that stop later.
+    if systemctl is-active --quiet pacemaker; then
+        property --update true
+        crm_resource --wait --timeout=900
+    fi
+    ;;
+stop-pacemaker)
+    hold corosync sbd
+    stop pacemaker
+    ;;
+stop-corosync) stop corosync ;;
+start-corosync)
+    release sbd
+    start corosync
+    ;;
+start-pacemaker) start pacemaker ;;
+start-resources)
+    # Until the members have chosen a controller, its configuration may replace this one's.
+    crm_mon --output-as=xml | grep -q '<current_dc present="true"' || { echo 'the cluster is still forming'; exit 1; }
+    property --delete
+    ;;
+*) exit 64 ;;
+esac

@@ -1,0 +1,21 @@
+#!/bin/sh
+# Stop and start a member of a Galera cluster. Galera marks the server that was the last member: it has every commit.
+# Usage: power.sh stop|start server|arbitrator
+#        power.sh state | bootstrap
+[ "${2:-server}" = server ] && units=mariadb || units='garb garbd'
+
+case $1 in
+stop) for one in $units; do stop "$one"; done ;;
+start) for one in $units; do start "$one"; done ;;
+state)
+    case $(systemctl is-active mariadb) in
+    inactive | failed) if grep -qx 'safe_to_bootstrap: 1' /var/lib/mysql/grastate.dat; then echo last; else echo stopped; fi ;;
+    *) echo runs ;;
+    esac
+    ;;
+bootstrap)
+    release mariadb
+    galera_new_cluster
+    ;;
+*) exit 64 ;;
+esac

@@ -1,0 +1,355 @@
+"""`b2ct shutdown` and `b2ct startup`, with stand-ins that say what the real services would mind."""
+
+from __future__ import annotations
+
+import json
+import time
+from pathlib import Path
+
+import pytest
+from ansible.parsing.vault import VaultLib, VaultSecret
+
+from b2ct.cloud.oned import Oned, RefusedError
+from b2ct.errors import B2ctError
+from b2ct.load import VaultOptions
+from b2ct.maintain import power_machines as machines
+from b2ct.maintain.power import BELOW_MACHINES, Power
+from b2ct.maintain.power_machines import Closer, Patience
+from b2ct.maintain.shutdown import shutdown
+from b2ct.maintain.site import BOOT_ID
+from b2ct.maintain.startup import startup
+from b2ct.maintain.update import update
+from b2ct.maintain.work import Step, Work
+from b2ct.remote.hosts import RemoteHosts
+from tests.boards import PASSWORD, USER, emulated_boards
+from tests.oned.direct import Direct
+from tests.unit.maintain.conftest import MOVING, SSH, finish, with_kills
+
+PATIENT = Patience(60, ())
+UNITS = ("corosync", "pacemaker", "heartbeat", "mariadb", "garb", "opennebula")
+#: A service runs while its node has the file on.UNIT. Lines of the log with ! are accidents.
+PROGRAMS = {
+    "systemctl": r"""for unit; do :; done; anywhere() { ls $NODES/*/on.$1 >/dev/null 2>&1; }
+        case $1:$unit in start:*) [ ! -e /etc/systemd/system/$unit.service.d/b2ct-hold.conf ] &&
+            [ ! -e $NODE/on.$unit ] || exit 0 ;; stop:*) [ -e $NODE/on.$unit ] || exit 0 ;; esac
+        case $1:$unit in
+        start:mariadb | start:garb) anywhere mariadb || exit 1
+            for one in $NODES/*/var/lib/mysql; do echo >$one/grastate.dat; done ;;
+        start:heartbeat | start:opennebula) anywhere mariadb || say '! no database' ;;
+        stop:heartbeat) rm $NODE/on.$unit; [ ! -e $NODE/address ] || ! anywhere $unit ||
+            say '! fails over' ;;
+        stop:mariadb) rm $NODE/on.$unit; anywhere mariadb || anywhere garb ||
+            echo 'safe_to_bootstrap: 1' >/var/lib/mysql/grastate.dat ;;
+        esac
+        case $1 in
+        start) : >$NODE/on.$unit; say "starts $unit" ;;
+        stop) rm -f $NODE/on.$unit; say "stops $unit" ;;
+        is-active) [ -e $NODE/on.$unit ] || { [ $2 = --quiet ] || echo inactive; exit 3; } ;;
+        cat) [ $unit != garbd ] ;;
+        poweroff | reboot) ! ls $NODE/on.* >/dev/null 2>&1 || say '! is fenced'; say $1
+            cat /proc/sys/kernel/random/uuid >$NODE/boot_id
+            [ $1 = reboot ] || : >$NODE/down; exit 255 ;;
+        esac""",
+    "galera_new_cluster": """grep -q 'bootstrap: 1' /var/lib/mysql/grastate.dat &&
+        : >$NODE/on.mariadb && say bootstraps""",
+    "crm_attribute": 'say "$5 ${6:-}"',
+    "crm_mon": """echo '<current_dc present="true"'""",
+    "ip": "cat $NODE/address 2>/dev/null || :",
+    "virsh": """if [ $3 = shutdown ]; then echo $4 >>$NODES/pressed; else cat $NODE/guests; fi""",
+    "shutdown": 'say "shutdown $*"',
+    "scontrol": """[ $1 = update ] && say "$2 $3" || printf 'NodeName=%s Arch=x State=%s X=y\\n' \\
+        w-1 ALLOCATED+CLOUD w-2 IDLE+CLOUD+POWERED_DOWN""",
+    **dict.fromkeys(("crm_resource", "drbdadm", "findmnt", "sync"), ""),
+}
+
+
+def press(bench, guests):
+    """Let guests obey their power button, unless they ignore ACPI."""
+    for guest in guests:
+        one = bench.oned.world.get("vm", int(guest.removeprefix("one-")))
+        if one["fate"]["shutdown"] is not None and one["lcm"] == 3:
+            one["due"] = time.time()
+
+
+@pytest.fixture
+def cloud(bench, monkeypatch):
+    monkeypatch.setattr(Oned, "call", Direct.call)
+    return Oned("control1", bench.oned)
+
+
+def close(bench, cloud, patience=PATIENT):
+    def buttons(guests):
+        press(bench, [guest for own in guests.values() for guest in own])
+
+    return Closer(cloud, buttons, patience).run(60)
+
+
+def reopen(cloud, without=()):
+    while machines.open_hosts(cloud, without):
+        pass
+    return machines.start_machines(cloud, without, 60)
+
+
+def states(bench):
+    return {number: state for number, (_, state) in bench.stage.places().items()}
+
+
+def notes(cloud):
+    found = {one.name: machines.noted(one) for one in machines.placed(cloud)[0].values()}
+    return {name: note for name, note in found.items() if note[0]}
+
+
+def once(function):
+    """Make work of a function, for `with_kills`."""
+    return lambda: Work([Step("all", function)])
+
+
+def test_the_same_machines_run_afterwards_wherever_it_is_killed(bench, cloud):
+    for host, state in (("node1", "running"), ("node1", "off"), ("node2", "running")):
+        bench.stage.machine(host, state=state)
+    bench.stage.machine("node3", state="suspended")
+    cloud.call("one.host.status", 1, 1)
+    before = bench.stage.places()
+
+    def is_down():
+        assert states(bench) == {0: "POWEROFF", 1: "POWEROFF", 2: "POWEROFF", 3: "SUSPENDED"}
+        assert bench.stage.statuses() == {"node1": 1, "node2": 1, "node3": 1}
+        with pytest.raises(RefusedError, match="zone disabled"):
+            cloud.call("one.vm.action", "resume", 1)
+
+    def is_up():
+        assert (bench.stage.places(), bench.stage.statuses()) == (before, {"node2": 1})
+        assert not notes(cloud) and not machines.is_closed(cloud)
+
+    for _ in with_kills(once(lambda: close(bench, cloud)), lambda: reopen(cloud)):
+        is_down()
+        assert not reopen(cloud)
+        is_up()
+    for _ in with_kills(once(lambda: reopen(cloud)), lambda: close(bench, cloud)):
+        is_up()
+
+
+def test_a_machine_that_is_started_at_the_last_moment_is_shut_down_too(bench, cloud, monkeypatch):
+    late, ended = bench.stage.machine("node1", state="off"), []
+
+    def call(oned, method, *arguments):
+        if (method, arguments) == ("one.zone.enable", (0, False)) and not ended:
+            ended.append(Direct.call(oned, "one.vm.action", "resume", late))
+        return Direct.call(oned, method, *arguments)
+
+    monkeypatch.setattr(Oned, "call", call)
+    assert not close(bench, cloud) and states(bench) == {late: "POWEROFF"}
+    assert machines.is_closed(cloud) and notes(cloud)["node1"] == ("enable", {late})
+
+
+def test_workers_are_terminated_unless_they_are_locked(bench, cloud):
+    for _ in range(2):
+        bench.stage.machine("node1", more='B2CT_EPHEMERAL="YES"')
+    cloud.call("one.vm.lock", 1, 3)
+    assert not close(bench, cloud) and not reopen(cloud)
+    assert states(bench) == {1: "RUNNING"}
+
+
+def test_a_guest_that_ignores_its_button_needs_a_consent(bench, cloud):
+    bench.stage.machine("node1")
+    bench.stage.machine("node1", shutdown=None)
+    bench.stage.machine("node2", shutdown=None, fails="save")
+    with pytest.raises(B2ctError, match=r"still running after .*machine 2 .*machine 1"):
+        close(bench, cloud, Patience(0.1, ()))
+    # OpenNebula's poweroff would have destroyed them.
+    assert "one.vm.action" not in bench.oned.changes()
+    assert not close(bench, cloud, Patience(0.01, ("suspend", "poweroff-hard")))
+    assert states(bench) == {0: "POWEROFF", 1: "SUSPENDED", 2: "POWEROFF"}
+    assert not reopen(cloud) and set(states(bench).values()) == {"RUNNING"}
+
+
+def test_what_cannot_start_stays_noted_and_its_host_disabled(bench, cloud):
+    bench.stage.machine("node1")
+    broken = bench.stage.machine("node1", fails="boot")
+    bench.stage.machine("node2")
+    close(bench, cloud)
+    failed = reopen(cloud, ["node2"])
+    assert "machine 1 " in failed[0] and "no space left" in failed[0] and len(failed) == 1
+    assert bench.stage.statuses() == {"node2": 1}, "the hook would fence it"
+    cloud.call("one.vm.action", "poweroff", 0)
+    bench.oned.world.get("vm", broken)["fate"]["fails"] = ""
+    assert not reopen(cloud) and not notes(cloud)
+    assert states(bench) == {0: "POWEROFF", 1: "RUNNING", 2: "RUNNING"}
+
+
+@pytest.fixture
+def site(bench, failing_checks, monkeypatch):
+    """A pair with Heartbeat, Galera with an arbitrator, and three members of a cluster."""
+    data = bench.data
+    control = data["nodes"]["control1"]
+    macs = {card: mac.replace(":00:1", ":09:1") for card, mac in control["macs"].items()}
+    own = {"serial": "control2", "macs": macs, "addresses": {"service": "10.20.0.12"}}
+    data["nodes"]["control2"] = control | own
+    bench._add("control2", "10.20.0.12")
+    bench.put("control2", "var/lib/one/.one/one_auth", "oneadmin:correct-horse\n")
+    data["hardware"]["box"]["fence"] = [{"agent": "fence_b2ctlab"}]
+    data["hardware"]["box"]["volumes"] |= {"one": {"purpose": "drbd", "size": "1GiB"}}
+    volumes = {"one": {"mount": "/srv/pair"}}
+    data["ha"] = {"address": "control", "volumes": volumes, "services": []}
+    data["mariadb"] = {"mode": "galera", "arbitrator": "node3"}
+    data["cluster"] = {"name": "test"}
+    bench.save()
+    units = "mount -n --bind units /etc/systemd/system &&\n    PATH="
+    bench.program(bench.nodes.parent / "bin/ssh", SSH.replace("PATH=", units))
+    start = '#!/bin/sh\nread HOST <$NODE/name\nsay() { echo "$HOST $*" >>$NODES/log; }\n'
+    for name, text in PROGRAMS.items():
+        bench.program(bench.nodes / "bin" / name, f"{start}{text}\n")
+    for name in data["nodes"]:
+        is_control = name.startswith("control")
+        for file in ("units/.keep", "etc/systemd/system/.keep", "var/lib/mysql/grastate.dat"):
+            bench.put(name, file)
+        for unit in ("heartbeat", "mariadb") if is_control else ("corosync", "pacemaker"):
+            bench.put(name, f"on.{unit}")
+    bench.put("node3", "on.garb")
+    bench.put("control1", "on.opennebula")
+    bench.put("control1", "address", "2: eno1 inet 10.20.0.5/24\n")
+    real, pressed = RemoteHosts.run, bench.put(".", "pressed")
+
+    def run(hosts, node, command, **options):
+        answer = real(hosts, node, command, **options)
+        if node == "node1":
+            press(bench, pressed.read_text().split())
+            pressed.write_text("")
+        return answer
+
+    monkeypatch.setattr(RemoteHosts, "run", run)
+    return bench
+
+
+def running_units(bench):
+    return {f"{file.parent.name} {file.name}" for file in bench.nodes.glob("[cn]*/on.*")}
+
+
+def lines(bench, *words):
+    return [line for line in bench.log() if any(word in line for word in words)]
+
+
+def with_a_kill_after_each_step(plan):
+    """Plan anew after each step. A run repeats what was done; the last step stands for that."""
+    done, last, work = set(), [], plan()
+    while todo := [step for step in work.steps if step.title not in done]:
+        for step in [*(one for one in work.steps if one.title in last), todo[0]]:
+            assert not step.do(), step.title
+        last, work = [todo[0].title], plan()
+        done.update(last)
+        assert not work.obstacles
+
+
+def test_a_whole_site_goes_down_and_up_with_a_kill_after_each_step(site):
+    site.stage.machine("node1")
+    before = running_units(site), site.stage.places()
+
+    with site.running() as running:
+        with_a_kill_after_each_step(lambda: shutdown(running, (), PATIENT, 60))
+        assert not running_units(site) and states(site) == {0: "POWEROFF"}
+        assert sorted(lines(site, "poweroff")[3:]) == ["control1 poweroff", "control2 poweroff"]
+        order = [line.split()[-1] for line in lines(site, "--update", "stops coro", "stops pace")]
+        assert order[0] == "true" and order[-6:] == ["pacemaker"] * 3 + ["corosync"] * 3
+        for name in site.data["nodes"]:
+            (site.nodes / name / "down").unlink()
+            for unit in UNITS if name == "control1" else ():
+                held = site.nodes / name / f"units/{unit}.service.d/b2ct-hold.conf"
+                assert held.exists() == (unit in {"heartbeat", "mariadb", "opennebula"})
+        late = site.put("node2", "down")
+        work = startup(running, (), 0.01)
+        work.perform()
+        assert work.problems[0] == "no answer from node2" and not running_units(site)
+        late.unlink()
+        with_a_kill_after_each_step(lambda: startup(running, (), 60))
+    assert {one for one in running_units(site) if "opennebula-" not in one} == before[0]
+    assert (site.stage.places(), site.stage.statuses()) == (before[1], {})
+    order = [line.split()[-1] for line in lines(site, "starts coro", "starts pace")]
+    assert order == ["corosync"] * 3 + ["pacemaker"] * 3
+    assert not lines(site, "!") and lines(site, "bootstraps") == ["control2 bootstraps"]
+    assert not [*site.nodes.glob("*/units/*/*"), *site.nodes.glob("*/var/lib/b2ct/*")]
+
+
+def test_what_is_in_the_way_is_named_before_anything_stops(site):
+    site.stage.machine("node2")
+    site.put("node1", "guests", "by-hand\n")
+    site.put("node2", "down")
+    site.oned.world.data["closed"] = True
+    assert "add --consent" in site.b2ct("shutdown", code=2).stderr
+    found = json.loads(site.b2ct("shutdown", "--consent", "--json", code=2).stdout)["obstacles"]
+    words = ("add --without node2", "zone is disabled", "runs by-hand", "runs on node2")
+    assert all(word in line for word, line in zip(words, found, strict=True))
+    assert not site.log() and not site.oned.changes()
+
+
+def test_the_workstation_goes_last_and_a_second_run_goes_on(site):
+    site.put("control2", "boot_id", Path(BOOT_ID).read_text())
+    site.b2ct("shutdown", "--consent")
+    assert site.log()[-2:] == ["control1 poweroff", "control2 shutdown --poweroff +1"]
+    site.b2ct("shutdown", "--consent")
+    site.put("control2", "down")
+    assert "no node answers" in site.b2ct("shutdown", "--consent").stdout
+    plan = site.b2ct("startup", "--without", "node2", "--dry-run").stdout
+    assert "Start Corosync (node1 and node3)" in plan and "when node2 can start" in plan
+
+
+def test_no_second_database_cluster_is_made(site):
+    with site.running() as running:
+        bootstrap = next(Power(running, ["control1", "control2"], 9).starting(BELOW_MACHINES))
+        site.put("control1", "var/lib/mysql/grastate.dat", "safe_to_bootstrap: 1\n")
+        (site.nodes / "control1/on.mariadb").unlink()
+        assert not bootstrap.do() and not site.log()
+        site.put("control1", "var/lib/mysql/grastate.dat", "safe_to_bootstrap: 0\n")
+        (site.nodes / "control2/on.mariadb").unlink()
+        with pytest.raises(B2ctError, match="which of control1 and control2 has the newest"):
+            bootstrap.do()
+
+
+def test_a_member_leaves_its_cluster_before_its_packages_are_updated(site):
+    site.put("node1", "pending", "corosync\n")
+    with site.running() as running:
+        finish(update(running, ["node1"], MOVING))
+    done = ["stops pacemaker", "stops corosync", "updates", "reboot"]
+    done += ["starts corosync", "starts pacemaker"]
+    assert site.log() == [f"node1 {one}" for one in done]
+
+
+def test_the_batch_queue_gets_its_jobs_back_once(site):
+    site.put("node1", "on.slurmctld")
+    with site.running() as running:
+        for verb in ("stop", "start", "start"):
+            assert not Power(running, (), 60).run("batch", {"node1": [verb]})
+    assert lines(site, "slurmctld", "nodename") == [
+        "node1 stops slurmctld",
+        "node1 starts slurmctld",
+        "node1 nodename=w-1 state=power_down_force",
+    ]
+
+
+def test_boards_switch_on_the_nodes_that_have_one(
+    bench, failing_checks, tmp_path, capsys, monkeypatch
+):
+    def thrice(problems, _limit_s):
+        return [problems() for _ in range(3)][-1]
+
+    monkeypatch.setattr("b2ct.maintain.startup.until_none", thrice)
+    nodes = bench.data["nodes"]
+    macs = {name: nodes[name]["macs"]["eno1"] for name in ("node1", "node2")}
+    passwords = {"vault_board_passwords": {"node1": PASSWORD, "node2": "wrong-password"}}
+    text = VaultLib().encrypt(json.dumps(passwords), VaultSecret(b"test"))
+    (bench.folder / "vault.yml").write_bytes(text)
+    with emulated_boards(tmp_path / "boards", macs) as boards:
+        boards.on_power = lambda name, *_: (bench.nodes / name / "down").unlink()
+        for name in macs:
+            nodes[name]["board"] = {"url": boards.url, "user": USER}
+            nodes[name]["board"]["fingerprint"] = boards.fingerprint
+        bench.save()
+        for name in ("node1", "node2", "node3"):
+            bench.put(name, "down")
+        vault = VaultOptions(password_files=(str(bench.write(tmp_path / "password", "test")),))
+        with bench.running(vault) as running:
+            work = startup(running, (), 1)
+            assert work.steps[0].details[1].endswith("network and storage: node3")
+            work.perform()
+        assert boards.system("node1")["power_state"] == "On" and len(boards.changes) == 1
+    assert work.problems[0] == "no answer from node2 and node3"
+    assert capsys.readouterr().err.count("switch node2 on yourself") == 1
