@@ -37,6 +37,8 @@ COMMANDS: dict[str, str] = {
     "vm": "vm",
     "status": "status",
     "backup": "backup",
+    "backups": "backups",
+    "restore": "restore",
     "update": "update",
     "node": "node",
     "evacuate": "evacuate",

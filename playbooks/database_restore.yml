@@ -3,6 +3,26 @@
 #   ansible-playbook -i inventories/SITE/site.yml b2ct.cloud.database_restore \
 #     -e mariadb_restore_consent=true -e mariadb_restore_file=opennebula-daily-….sql.gz
 # `b2ct database restore` runs it under the lock of the site.
+- name: Refuse to go on without a hypervisor
+  hosts: hypervisor
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - &survey
+      name: Ask which machines and disks are here
+      ansible.builtin.command:
+        argv: >-
+          {{ ['python3', '-c', lookup('ansible.builtin.file', playbook_dir ~ '/../roles/opennebula_node/files/b2ct_survey.py'),
+              ceph_client_user | default('libvirt')] + ceph_client_pools | default([]) }}
+      register: database_restore_survey
+      changed_when: false  # it only asks
+      check_mode: false
+      when:
+        - mariadb_restore_consent | default(false) | bool
+        - groups['hypervisor'] | default([]) | length > 0
+        - inventory_hostname not in mariadb_restore_lost | default([])
+
 - name: Stop OpenNebula
   hosts: control:database
   become: true
@@ -111,6 +131,14 @@
         - database_restore_by_pacemaker
         - not ansible_check_mode
 
+- name: Find what the dump may not know
+  hosts: hypervisor:control
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - *survey
+
 - name: Restore the dump
   hosts: database_restore_here
   become: true
@@ -127,6 +155,28 @@
           ansible.builtin.include_role:
             name: b2ct.cloud.mariadb
             tasks_from: restore.yml
+
+        - name: Keep IDs, addresses and machines from being used twice
+          ansible.builtin.command:
+            argv:
+              - python3
+              - -c
+              - "{{ lookup('ansible.builtin.file', playbook_dir ~ '/../roles/opennebula_frontend/files/b2ct_reconcile.py') }}"
+              - "{{ mariadb_database | default('opennebula') }}"
+            stdin: >-
+              {{ dict(database_restore_asked | zip(database_restore_asked | map('extract', hostvars, ['database_restore_survey', 'stdout'])
+                 | map('from_json'))) | to_json }}
+          vars:
+            database_restore_asked: "{{ groups['hypervisor'] | union(groups['control']) | difference(mariadb_restore_lost | default([])) }}"
+          register: database_restore_findings
+          changed_when: true  # it raises the counters
+          when: groups['hypervisor'] | default([]) | length > 0
+
+        - name: Report what differs between the dump and the nodes
+          ansible.builtin.debug:
+            msg: "{{ database_restore_findings.stdout }}"
+          when: database_restore_findings.stdout | default('') | length > 0
+          tags: [unfinished]
       rescue:
         - name: Report that OpenNebula stays stopped
           ansible.builtin.fail:
@@ -152,8 +202,8 @@
     - name: Change nothing without a restored database
       ansible.builtin.meta: end_host
       when: >-
-        groups['database_restore_here'] | default([]) | map('extract', hostvars) | selectattr('__mariadb_restored', 'defined')
-        | map(attribute='__mariadb_restored') | select('success') | list | length == 0
+        groups['database_restore_here'] | default([]) | map('extract', hostvars) | selectattr('database_restore_findings', 'defined')
+        | map(attribute='database_restore_findings') | select('success') | list | length == 0
 
     - name: Check whether a restore has stopped OpenNebula
       ansible.builtin.stat:

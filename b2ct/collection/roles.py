@@ -24,6 +24,22 @@ OF_INVENTORY: Final = frozenset(
 )
 
 
+class Store(Model):
+    """What a role has that cannot be rebuilt: a part of the backup, and how it comes back."""
+
+    what: str
+    group: str
+    when: dict[str, str] = Field(default_factory=dict)
+    node: Literal["active", "first", "each"] = "active"
+    files: str
+    busy: bool = False
+    restore: Literal["first", "stopped", "last"] = "stopped"
+    found: str = ""
+    keep: str = ""
+    user: str = "root"
+    load: str = ""
+
+
 class Declaration(Model):
     """The file meta/b2ct.yml of a role. docs/developers/add-a-service.md explains its keys."""
 
@@ -31,6 +47,7 @@ class Declaration(Model):
     includes: tuple[str, ...] = ()
     reads: tuple[str, ...] = ()
     packages: dict[str, bool | str] = Field(default_factory=dict)
+    backup: dict[str, Store] = Field(default_factory=dict)
 
 
 @cache

@@ -19,6 +19,14 @@ class Report(Protocol):
     def as_text(self) -> str: ...
 
 
+lost_option = click.option(
+    "--lost",
+    multiple=True,
+    metavar="NODE",
+    help="A hypervisor that is off, and stays off until it is installed again. Repeatable.",
+)
+
+
 def site_options(command: Command) -> Command:
     """Add the parameters ``site``, ``as_json``, ``login`` and ``vault`` to a command."""
     return site_argument(json_option()(login_options(vault_options(command))))

@@ -8,9 +8,6 @@ import click
 
 from b2ct.commands._work import planned
 from b2ct.console import ProgressPrinter
-from b2ct.errors import B2ctError
-from b2ct.inventory.secrets import BACKUP
-from b2ct.load import VAULT_FILE, load_secrets
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -33,19 +30,9 @@ def command(running: RunningSite, *, init: bool) -> Work:
       b2ct backup torino
     """
     from b2ct.maintain.backup import backup
-    from b2ct.maintain.restic import Restic
+    from b2ct.maintain.restic import open_restic
 
-    site, folder = running.site, running.loaded.path.parent
-    if site.backup is None:
-        raise B2ctError(
-            f"the site {site.site.name} has no section backup",
-            "add backup: {repository: sftp:HOST:/FOLDER}; see docs/how-to/back-up-and-restore.md",
-        )
-    password = load_secrets(folder, site, running.vault).backup_password
-    if password is None:
-        hint = f"add {BACKUP} with: b2ct vault edit {folder / VAULT_FILE}"
-        raise B2ctError("the vault has no password for the backups", hint)
+    restic = open_restic(running.loaded, running.vault)
     context = click.get_current_context()
     progress = context.with_resource(ProgressPrinter(as_json=context.params["as_json"]))
-    restic = Restic(site.backup.repository, password.get_secret_value())
     return backup(running, restic, progress, create=init)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import EXIT_PROBLEMS, site_options
+from b2ct.commands._site import EXIT_PROBLEMS, lost_option, site_options
 from b2ct.console import say
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -32,6 +32,7 @@ def command() -> None:
     is_flag=True,
     help="Go on if the current database cannot be dumped first. What is in it is then lost.",
 )
+@lost_option
 @site_options
 @click.argument("file", required=False, metavar="[FILE]")
 def restore(
@@ -40,6 +41,7 @@ def restore(
     file: str | None,
     consent: bool,
     discard_current: bool,
+    lost: tuple[str, ...],
     as_json: bool,
     login: Login,
     vault: VaultOptions,
@@ -49,9 +51,10 @@ def restore(
     FILE is the name of a dump on the node with the database, or its absolute path there. Without
     it, the dumps are listed with their dates and contents, and nothing is changed.
 
-    OpenNebula is stopped, the current database is dumped and replaced, and OpenNebula is started
-    again. If that fails, OpenNebula stays stopped: run the command again. Deploy afterwards, to
-    bring passwords and objects back to what site.yml says.
+    OpenNebula is stopped, the current database is dumped and replaced, the new one is compared with
+    the hypervisors as in b2ct restore, and OpenNebula is started again. If that fails, OpenNebula
+    stays stopped: run the command again. Deploy afterwards, to bring passwords and objects back to
+    what site.yml says.
 
     The exit code is 0 if the dump was restored, 1 if a step failed, 2 for bad input and without
     FILE, and 130 after Ctrl-C.
@@ -63,7 +66,7 @@ def restore(
     """
     from b2ct.deploy.session import open_session
     from b2ct.inventory.roles.mariadb import database_members
-    from b2ct.operate.dumps import list_dumps
+    from b2ct.operate.dumps import list_dumps, refuse_as_lost
 
     loaded = read_site(site)
     if not database_members(loaded.site):
@@ -71,6 +74,7 @@ def restore(
             f"the site {loaded.site.site.name} has no MariaDB, and so no dumps",
             "see docs/how-to/back-up-and-restore.md, The control node",
         )
+    refuse_as_lost(loaded.site, lost)
     place = shlex.quote(str(site))
     if not file:
         say("Reading the dumps.")
@@ -85,7 +89,7 @@ def restore(
             f"this replaces the whole database with {file}, and stops OpenNebula meanwhile",
             "warn the users, then add --consent",
         )
-    variables = {"consent": True, "file": file, "discard": discard_current}
+    variables = {"consent": True, "file": file, "discard": discard_current, "lost": lost}
     extra = json.dumps({f"mariadb_restore_{name}": value for name, value in variables.items()})
     again = (
         "If OpenNebula was stopped and is not running again, run this command again: it starts it."

@@ -8,28 +8,25 @@ from __future__ import annotations
 
 import json
 import secrets
-import shlex
 import subprocess
 import tempfile
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from b2ct.cloud.oned import Oned
 from b2ct.cloud.state import STORED
-from b2ct.console import human_count
 from b2ct.errors import B2ctError
-from b2ct.inventory.roles.mariadb import database_members
 from b2ct.maintain.restic import CHUNK, Restic
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine
+from b2ct.maintain.stores import IMAGES, UNFINISHED, site_stores
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.model.backup import BACKUP_NOTE
-from b2ct.model.batch import BATCH_HOMES, batch_node
-from b2ct.model.paths import CA_FOLDER, DATABASE_DUMPS, ONEADMIN_HOME
 from b2ct.process import tied
 from b2ct.remote.connection import NodeBackend
 from iso_builder.progress import Progress
@@ -40,11 +37,6 @@ WHOLE: Final = "whole"
 _RUN: Final = "run-"
 #: Writes the files whose names come on standard input. A file that changes meanwhile gives code 1.
 _TAR: Final = "tar --create --sparse --directory=/ --verbatim-files-from --files-from=-"
-#: A copy of SQLite's file could hold half a transaction. Python 3.6 cannot make a whole one.
-_SQLITE: Final = f"""import sqlite3, sys
-database = sqlite3.connect("file:{ONEADMIN_HOME}/one.db?mode=ro", timeout=600, uri=True)
-database.execute("BEGIN")
-sys.stdout.buffer.writelines((line + "\\n").encode() for line in database.iterdump())"""
 #: States of an image whose file is whole, and does not change (include/Image.h).
 _RESTING: Final = {"1", "2", "3", "6"}
 _USED_PERSISTENT: Final = "8"
@@ -63,34 +55,17 @@ class Part:
 
 def parts(running: RunningSite, notes: list[str]) -> Iterator[Part]:
     """Iterate over what a site must save, each from the node that has it now."""
-    site, front = running.site, running.frontend().name
-    assert site.backup is not None
-    yield Part("authority", site.with_role(Role.CONTROL)[0], CA_FOLDER, _paths(CA_FOLDER))
-    keys = _paths(f"{ONEADMIN_HOME}/.one", f"{ONEADMIN_HOME}/.ssh", "/etc/one")
-    probes = f"find -H {ONEADMIN_HOME} -maxdepth 1 -name remotes"
-    yield Part("opennebula", front, "keys, settings, probes and hooks", f"{keys} && {probes}")
-    if servers := database_members(site):
-        dump = 'dump=$(b2ct-database-backup restic) && printf "%s\\n" "$dump" "$dump.sha256"'
-        yield Part("database", front if front in servers else servers[0], "a new dump", dump)
-    else:
-        file = f"{DATABASE_DUMPS}/one.sql"
-        dump = f"runuser -u oneadmin -- python3 -c {shlex.quote(_SQLITE)} >{file}"
-        script = f"umask 077 && mkdir -p {DATABASE_DUMPS} && cd / && {dump} && echo {file}"
-        yield Part("database", front, "a new dump", script)
-    if site.backup.images:
-        with running.oned() as oned:
-            files = list(_images(oned, notes))
-        if files:
-            # An image's snapshots are in a folder beside it.
-            each = 'for one; do echo "$one"; test ! -e "$one.snap" || echo "$one.snap"; done'
-            what = f"{human_count(len(files), 'image')} and folders of undeployed machines"
-            yield Part("images", front, what, f"set -- {shlex.join(files)}; {each}")
-    if node := batch_node(site):
-        yield Part("batch", node, BATCH_HOMES, _paths(BATCH_HOMES), busy=True)
-
-
-def _paths(*paths: str) -> str:
-    return f"printf '%s\\n' {shlex.join(paths)}"
+    assert running.site.backup is not None
+    for one in site_stores(running):
+        files = []
+        if one.name == IMAGES:
+            if running.site.backup.images:
+                with running.oned() as oned:
+                    files = list(_images(oned, notes))
+            if not files:
+                continue
+        script = one.command(one.store.files, *files)
+        yield Part(one.name, one.nodes_now(running)[0], one.store.what, script, one.store.busy)
 
 
 def _images(oned: Oned, notes: list[str]) -> Iterator[str]:
@@ -126,6 +101,10 @@ def backup(running: RunningSite, restic: Restic, progress: Progress, *, create: 
             for name, answer in answers.items()
             if is_this_machine(answer.text)
         ]
+    # Half a cloud would become the last backup, and replace the whole one of its day.
+    asked = dict.fromkeys(running.site.with_role(Role.CONTROL), f"test -e {UNFINISHED}")
+    if any(answer.code == 0 for answer in running.hosts.run_each(asked).values()):
+        return Work(obstacles=["a restore is not finished"], remedy=running.command("restore"))
     try:
         restic.snapshots("--latest=1")
     except B2ctError as error:
@@ -185,9 +164,9 @@ class Saving:
 
     def _archive(self, part: Part) -> Iterator[bytes]:
         hosts = self.running.hosts
-        script = (
-            f"files=$({part.script}) || exit 2; printf '%s\\n' \"$files\" | sed s,^/,, | {_TAR}"
-        )
+        # oned's paths have double slashes, and a restore compares the names.
+        names = "printf '%s\\n' \"$files\" | tr -s / | sed s,^/,,"
+        script = f"files=$({part.script}) || exit 2; {names} | {_TAR}"
         argv, typed = NodeBackend(hosts.connections[part.node], hosts.sockets, 0).call(script)
         pipe = subprocess.PIPE
         with tempfile.TemporaryFile() as errors:
@@ -226,3 +205,29 @@ def _unfinished(snapshots: Sequence[dict[str, Any]]) -> list[str]:
     cut = {tag for one in snapshots if WHOLE not in one["tags"] for tag in one["tags"]}
     runs = {tag for tag in cut if tag.startswith(_RUN)}
     return [one["id"] for one in snapshots if not runs.isdisjoint(one["tags"])]
+
+
+@dataclass(frozen=True)
+class Saved:
+    """A whole backup, with the snapshot of each part."""
+
+    name: str
+    time: str
+    snapshots: dict[str, str]
+
+    def __str__(self) -> str:
+        return (
+            f"{self.name}  {self.time[:16].replace('T', ' ')}  {', '.join(sorted(self.snapshots))}"
+        )
+
+
+def whole_backups(restic: Restic, site: str) -> list[Saved]:
+    """Return the whole backups of a site, the oldest first."""
+    snapshots = restic.snapshots("--host", site, "--tag", OURS)
+    cut, runs = _unfinished(snapshots), dict[str, Saved]()
+    for one in snapshots:
+        for name in (tag.removeprefix(_RUN) for tag in one["tags"] if tag.startswith(_RUN)):
+            if one["id"] not in cut:
+                saved = runs.setdefault(name, Saved(name, one["time"], {}))
+                saved.snapshots[Path(one["paths"][0]).stem] = one["id"]
+    return sorted(runs.values(), key=lambda it: datetime.fromisoformat(it.time))

@@ -14,6 +14,8 @@ from dataclasses import dataclass, field
 from typing import IO, Any, Final
 
 from b2ct.errors import B2ctError
+from b2ct.inventory.secrets import BACKUP
+from b2ct.load import VAULT_FILE, LoadedSite, VaultOptions, load_secrets
 from b2ct.process import tied
 
 CHUNK: Final = 1 << 20
@@ -80,3 +82,18 @@ class Restic:
             assert process.stdout is not None
             while chunk := process.stdout.read(CHUNK):
                 yield chunk
+
+
+def open_restic(loaded: LoadedSite, vault: VaultOptions) -> Restic:
+    """Return the repository of a site."""
+    site, folder = loaded.site, loaded.path.parent
+    if site.backup is None:
+        raise B2ctError(
+            f"the site {site.site.name} has no section backup",
+            "add backup: {repository: sftp:HOST:/FOLDER}; see docs/how-to/back-up-and-restore.md",
+        )
+    password = load_secrets(folder, site, vault).backup_password
+    if password is None:
+        hint = f"add {BACKUP} with: b2ct vault edit {folder / VAULT_FILE}"
+        raise B2ctError("the vault has no password for the backups", hint)
+    return Restic(site.backup.repository, password.get_secret_value())

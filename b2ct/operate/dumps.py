@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.data import collection_folder
+from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions
+from b2ct.model import Role, Site
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.suggest import did_you_mean
 
 #: Each dump is read to its end.
 _READ_S: Final = 3600.0
@@ -68,3 +71,14 @@ def list_dumps(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Dumps:
         },
         {name: done.reason for name, done in results.items() if done.code},
     )
+
+
+def refuse_as_lost(site: Site, names: Iterable[str]) -> None:
+    """Refuse to restore a dump without nodes that are not mere hypervisors."""
+    allowed = [
+        it for it in site.with_role(Role.HYPERVISOR) if it not in site.with_role(Role.CONTROL)
+    ]
+    for name in names:
+        if name not in allowed:
+            hint = "install it again" if name in site.nodes else did_you_mean(name, allowed)
+            raise B2ctError(f"--lost is for hypervisors without the role control, not {name}", hint)

@@ -156,13 +156,13 @@ class World:
 
     def _missing(self, user: dict[str, Any], op: str, kind: str, oid: int) -> str:
         one = None if oid < 0 else self.get(kind, oid)
-        if self.is_admin(user):
-            return ""
         from .people import RIGHTS, allows
 
+        # A lock holds back oneadmin, too (AclManager::oneadmin_authorize).
         is_locked = one is not None and 0 < one.get("lock", 0) <= RIGHTS[op]
         if not is_locked and (
-            (one is not None and self._granted(user, op, kind, one))
+            self.is_admin(user)
+            or (one is not None and self._granted(user, op, kind, one))
             or allows(self, user, op, kind, one)
         ):
             return ""

@@ -291,11 +291,9 @@ def _context(world: World, user: Any, one: Any) -> None:
 
 
 def vm_lock(oned: Any, user: Any, oid: int, level: int, test: bool = False) -> int:
-    """Lock a machine: 1 against every use, 2 against who manages, 3 against who administers it.
-
-    Locks hold back everyone but oneadmin and its group.
-    """
-    oned.world.may(user, "MANAGE", "vm", oid)
+    """Lock a machine: 1 against every use, 2 against who manages, 3 against who administers it."""
+    if not oned.world.is_admin(user):
+        oned.world.may(user, "MANAGE", "vm", oid)
     oned.world.get("vm", oid)["lock"] = level
     return oid
 

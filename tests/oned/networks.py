@@ -232,6 +232,7 @@ def lease(
     :param others: cards of the machine that is being made.
     """
     taken = {card.get("MAC") for card in (*others, *(card for _, card in leases(world, one)))}
+    taken.update(one.get("held", ()))
     for part in one["ranges"]:
         low = int(part["MAC"].replace(":", ""), 16)
         for number in range(int(part["SIZE"])):

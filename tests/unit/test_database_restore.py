@@ -18,6 +18,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.deploy import playbook
+from tests.oned import Oned, database
 from tests.unit.site_texts import BASE
 
 pytestmark = pytest.mark.slow
@@ -242,6 +243,7 @@ def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Non
     (folder / "site/site.yml").write_text(BASE)
     here = {"ansible_connection": "local", "ansible_become": False}
     here |= {"ansible_python_interpreter": sys.executable, **machines.places}
+    here["mariadb_database"] = str(folder / "one.db")  # the program takes a path for SQLite's
     (folder / "site/group_vars/all.yml").write_text(json.dumps(here))
     (folder / "site/host_vars").mkdir()
     (folder / "site/host_vars/control1.yml").write_text(json.dumps(machines.places))
@@ -255,6 +257,12 @@ def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Non
     monkeypatch.setattr(playbook, "_argv", lambda *given: [*places, *argv(*given)])
     (folder / "b2ct-database-restore").write_text(f'#!/bin/sh\necho "$*" > {folder}/calls\n')
     words = ["database", "restore", str(folder / "site")]
+    (folder / "one_auth").write_text("oneadmin:correct-horse\n")
+    with Oned(folder / "one_auth") as oned:
+        database.save(oned, folder / "one.db")
+    for name, text in {"virsh": f"cat {folder}/guests", "lvs": ""}.items():
+        (folder / name).write_text(f"#!/bin/sh\n{text}\n")
+        (folder / name).chmod(0o755)
 
     listed = CliRunner().invoke(main, [*words, "--json"])
     assert (listed.exit_code, "no dump is named" in listed.stderr) == (2, True), listed.output
@@ -265,8 +273,16 @@ def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Non
     assert (refused.exit_code, "add --consent" in refused.stderr) == (2, True)
     assert not (folder / "calls").exists()
 
+    unasked = CliRunner().invoke(main, [*words, "a.sql.gz", "--consent"])
+    assert (unasked.exit_code, (folder / "calls").exists()) == (1, False), unasked.output
+
+    (folder / "guests").write_text("one-7\n")
     done = CliRunner().invoke(main, [*words, "a.sql.gz", "--consent", "--discard-current"])
     assert done.exit_code == 0, done.output
+    assert "machine 7 is unknown to OpenNebula: it runs on " in done.stderr
+    with Oned(folder / "one_auth") as oned:
+        database.load(oned, folder / "one.db")
+        assert oned.world.next_id("vm") > 7
     called = (folder / "calls").read_text()
     assert called == f"--replace-database --discard-current {folder}/a.sql.gz\n"
     assert "control1: OpenNebula is stopped, as it was before the restore. Start it" in done.stderr

@@ -24,4 +24,5 @@ mariadb_backup_keep: 14
 mariadb_restore_file: ""
 mariadb_restore_consent: false
 mariadb_restore_discard: false
+mariadb_restore_lost: []
 mariadb_secure_logging: true

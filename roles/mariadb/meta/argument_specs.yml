@@ -87,6 +87,10 @@ argument_specs:
       mariadb_restore_discard:
         type: bool
         description: Consent to go on if the current database cannot be dumped first. What is in it is then lost.
+      mariadb_restore_lost:
+        type: list
+        elements: str
+        description: Hypervisors that the restore need not ask, because they are off and stay off until they are installed again.
       mariadb_secure_logging:
         type: bool
         description: Whether to hide the password in Ansible's output.

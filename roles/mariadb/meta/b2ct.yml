@@ -4,3 +4,11 @@ packages:
   __mariadb_packages: mariadb_member == 'server'
   __mariadb_galera_packages: mariadb_member == 'server' and mariadb_galera
   __mariadb_arbitrator_packages: mariadb_member == 'arbitrator'
+backup:
+  database:
+    what: OpenNebula's database
+    group: database
+    when: {mariadb_member: server}
+    files: dump=$(b2ct-database-backup restic) && printf '%s\n' "$dump" "$dump.sha256"
+    found: mariadb --skip-column-names --execute "SELECT 1 FROM information_schema.TABLES WHERE TABLE_NAME = 'pool_control'" | grep -q 1
+    load: b2ct-database-restore --replace-database "$1"

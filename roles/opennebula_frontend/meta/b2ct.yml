@@ -2,3 +2,27 @@ hosts: together
 includes: [known_hosts, opennebula_repository]
 reads: [fence_nodes]
 packages: {nginx: true}
+backup:
+  opennebula:
+    what: OpenNebula's keys, settings, probes and hooks
+    group: control
+    node: each
+    files: printf '%s\n' /var/lib/one/.one /var/lib/one/.ssh /etc/one && find -H /var/lib/one -maxdepth 1 -name remotes
+    found: test -e /var/lib/one/.one/oneflow_auth
+    # The packages may be newer than the backup.
+    keep: find /var/lib/one/remotes/ -path '*/remotes/etc' -prune -o ! -type d -print
+  database:
+    what: OpenNebula's database
+    group: control
+    when: {opennebula_frontend_db_backend: sqlite}
+    files: sqlite.sh dump
+    found: test -s /var/lib/one/one.db
+    load: sqlite.sh load
+  images:
+    what: images, and the folders of undeployed machines
+    group: control
+    # b2ct names them. An image's snapshots are in a folder beside it.
+    files: for one; do echo "$one"; test ! -e "$one.snap" || echo "$one.snap"; done
+    user: oneadmin
+    # On shared storage, running machines may write to them.
+    keep: find -L /var/lib/one/datastores/ -path '*/lost+found' -prune -o ! -type d -print

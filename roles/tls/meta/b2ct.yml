@@ -1,2 +1,10 @@
 hosts: others
 packages: {__tls_packages: true}
+backup:
+  authority:
+    what: the certificate authority
+    group: control
+    node: first
+    files: echo /etc/b2ct/ca
+    restore: first
+    found: test -e /etc/b2ct/ca/key.pem

@@ -30,6 +30,7 @@ LOCKING = {
     "shutdown": "--consent",
     "startup": "",
     "backup": "",
+    "restore": "",
     "prune": "--yes",
     "san check": "",
     "san grow": "",
@@ -53,7 +54,7 @@ NOT_LOCKING = {
         new, check, show, schema, kickstart, base add, base fetch, base list, base remove,
         base verify, image build, image import, image list, image publish, image revoke,
         iso build, iso inspect, iso verify, usb image, usb inspect, usb list, usb write, oemdrv,
-        discover, vault create, vault edit, vault encrypt, vault rekey, vault view
+        backups, discover, vault create, vault edit, vault encrypt, vault rekey, vault view
     """,
 }
 

@@ -13,6 +13,7 @@ import pytest
 
 from b2ct.maintain import backup
 from b2ct.maintain.restic import Restic
+from b2ct.maintain.site import step_of
 from iso_builder.progress import silent
 from tests.lab.runs import with_vault
 from tests.oned import images
@@ -64,6 +65,7 @@ def test_from_the_first_backup_to_its_files(bench, restic, tmp_path, monkeypatch
         assert not (tmp_path / "repository").exists()
         assert "no backup was made" in bench.b2ct("verify", "control1", "--only", "backup").stdout
         assert PASSWORD not in bench.b2ct("backup", "--init").output
+        assert bench.b2ct("backups").stdout.endswith("authority, database, images, opennebula\n")
         assert "warning" not in bench.b2ct("verify", "control1", "--only", "backup").stdout
     monkeypatch.delenv("RESTIC_PASSWORD")
     saved = opened(restic, "authority") | opened(restic, "opennebula")
@@ -106,6 +108,7 @@ def test_a_backup_that_was_cut_off_never_replaces_a_whole_one(bench, restic, mon
         other.unlink()
         assert "cannot read b: tar: srv/b: Cannot stat" in run("failed").problems[0]
         assert opened(restic, "a") == {"srv/a": "first"} and not note.exists()
+        assert len(backup.whole_backups(restic, running.site.site.name)) == 1
         bench.put("control1", "srv/b")
         assert run("second").good
     assert opened(restic, "a") == {"srv/a": "second"}
@@ -126,12 +129,15 @@ def test_a_damaged_repository_fails_the_backup(bench, restic, tmp_path, monkeypa
     assert work.problems[0].startswith("restic ") and work.done == 0
 
 
-def test_sqlite_is_dumped_while_oned_writes(tmp_path):
-    with contextlib.closing(sqlite3.connect(tmp_path / "one.db")) as database:
+def test_sqlite_is_dumped_while_oned_writes(bench):
+    bench.program(bench.nodes / "bin/runuser", '#!/bin/sh\nshift 3; exec "$@"\n')
+    file = bench.nodes / "control1/var/lib/one/one.db"
+    with contextlib.closing(sqlite3.connect(file)) as database:
         database.executescript("CREATE TABLE vm_pool (body); INSERT INTO vm_pool VALUES ('ü');")
         database.execute("INSERT INTO vm_pool VALUES ('not committed')")
-        program = backup._SQLITE.replace("/var/lib/one", str(tmp_path))
-        dump = subprocess.check_output(["python3", "-c", program]).decode()
+        script = step_of("opennebula_frontend", "sqlite.sh", "dump")
+        name = subprocess.check_output(["ssh", "control1", script], text=True).strip()
+    dump = (bench.nodes / f"control1{name}").read_text()
     with contextlib.closing(sqlite3.connect(":memory:")) as restored:
         restored.executescript(dump)
         assert restored.execute("SELECT * FROM vm_pool").fetchall() == [("ü",)]

@@ -1,0 +1,50 @@
+"""`b2ct restore`: bring lost control nodes back from a backup."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from b2ct.commands._site import lost_option
+from b2ct.commands._work import planned
+from b2ct.console import ProgressPrinter
+
+if TYPE_CHECKING:
+    from b2ct.maintain.site import RunningSite
+    from b2ct.maintain.work import Work
+
+
+@click.command()
+@planned
+@click.option("--backup", default="", metavar="NAME", help="One of b2ct backups, not the last.")
+@click.option("--only", multiple=True, metavar="PART", help="Restore only this part. Repeatable.")
+@click.option("--replace", is_flag=True, help="Consent to replace parts that the nodes still have.")
+@lost_option
+def command(
+    running: RunningSite,
+    *,
+    backup: str,
+    only: tuple[str, ...],
+    replace: bool,
+    lost: tuple[str, ...],
+) -> Work:
+    """Bring lost control nodes back from a backup, while the virtual machines go on.
+
+    Install the nodes again, and run this command instead of b2ct deploy. Before OpenNebula starts,
+    it compares the old database with the hypervisors, so that no ID, disk or address is given out
+    twice and no machine runs twice. At the end it says what you must look after.
+
+    \b
+    Example:
+      b2ct restore torino --dry-run
+      b2ct restore torino
+      b2ct restore torino --only authority
+    """
+    from b2ct.maintain.restic import open_restic
+    from b2ct.maintain.restore import Choice, restore
+
+    restic = open_restic(running.loaded, running.vault)
+    context = click.get_current_context()
+    progress = context.with_resource(ProgressPrinter(as_json=context.params["as_json"]))
+    return restore(running, restic, progress, Choice(backup, only, replace, lost))

@@ -1,0 +1,56 @@
+"""What the roles of a site have that cannot be rebuilt, as their meta/b2ct.yml declare it."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass
+from typing import Final
+
+from b2ct.collection.roles import Store, arguments, declaration
+from b2ct.maintain.site import RunningSite, step_of
+
+#: The part whose files oned names.
+IMAGES: Final = "images"
+#: Nodes have this folder from the beginning of a restore until its end.
+UNFINISHED: Final = "/var/lib/b2ct/restore"
+
+
+@dataclass(frozen=True)
+class SiteStore:
+    """A store of a role, with the nodes that may have it."""
+
+    name: str
+    role: str
+    store: Store
+    nodes: tuple[str, ...]
+
+    def nodes_now(self, running: RunningSite) -> list[str]:
+        """Return the node to save it from, and then the others that get it back, too."""
+        if self.store.node == "first" or len(self.nodes) == 1:
+            return [self.nodes[0]]
+        active = running.frontend().name
+        ordered = sorted(self.nodes, key=lambda name: name != active)
+        return ordered if self.store.node == "each" else ordered[:1]
+
+    def command(self, text: str, *words: str) -> str:
+        """Return the command for one of its keys: a line of shell, or a program of the role."""
+        program, *own = text.split()
+        if program.endswith(".sh"):
+            return step_of(self.role, program, *own, *words)
+        return shlex.join(["sh", "-c", text, self.name, *words])
+
+
+def site_stores(running: RunningSite) -> list[SiteStore]:
+    """Return the stores that a site has, in the order in which they are restored."""
+    found = []
+    for role in sorted(arguments()):
+        declared = declaration(role)
+        for name, store in declared.backup.items() if declared else ():
+            nodes = [
+                node
+                for node in running.known(running.fleet.groups.get(store.group, ()))
+                if all(running.targets[node].variables.get(k) == v for k, v in store.when.items())
+            ]
+            if nodes:
+                found.append(SiteStore(name, role, store, tuple(nodes)))
+    return sorted(found, key=lambda one: ("first", "stopped", "last").index(one.store.restore))

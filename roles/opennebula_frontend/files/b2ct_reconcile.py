@@ -1,0 +1,321 @@
+#!/usr/bin/env python3
+"""Make a restored database safe for hosts that have gone on since the dump. oned must be stopped.
+
+Usage: b2ct_reconcile.py DATABASE    (its name in MariaDB, or SQLite's file from /)
+
+Standard input has the answers of b2ct_survey.py by node. In one transaction the program raises the
+counters of IDs, holds the addresses of machines that the dump does not know, and locks what must
+not be started or removed. It prints a line for each thing that the admin must know.
+
+It writes to the tables because oned's scheduler, scheduled actions and users act from its first
+second. A lock holds back all of them, and oneadmin, too (AclManager.cc).
+"""
+
+# ruff: noqa: S314, S608 - the XML is oned's, and statements get only numbers and hexadecimal texts
+
+import json
+import re
+import sqlite3
+import subprocess
+import sys
+import time
+from typing import Any, Iterable, Iterator
+from xml.etree.ElementTree import Element, fromstring
+
+#: For each table, how many IDs are left out, for objects that have left no trace on the nodes that
+#: were asked; and the names of volumes that have its IDs (drivers fs_lvm, lvm and ceph).
+COUNTERS = {
+    "vm_pool": (1000, r"(?:lv-one|vm-one|one-sys)-(\d+)-|one-\d+-(\d+)-"),
+    "image_pool": (100, r"(?:img-)?one-(\d+)|lv-one-(\d+)$"),
+    "datastore_pool": (100, r"vg-one-(\d+)$"),
+    # Automatic VLANs and bridges follow the ID of a network, accounting those of users and groups.
+    "network_pool": (100, ""),
+    "user_pool": (100, ""),
+    "group_pool": (100, ""),
+}
+#: STATE and LCM_STATE (include/VirtualMachine.h).
+PENDING, ACTIVE, DONE = "1", "3", "6"
+PLACED, STORED, SETTLED = {"3", "5", "8"}, {"4", "9"}, {"3", "16"}
+#: The owner of a lease is its kind and its ID; that of a held one is machine -1 (AddressRange.cc).
+MACHINE = 1 << 36
+HELD = MACHINE | 0xFFFFFFFF
+#: Levels of locks (include/PoolObjectSQL.h).
+USE, MANAGE = 1, 2
+
+
+class Database:
+    """Reads at once, and keeps the changes for :meth:`commit`."""
+
+    def __init__(self, name: str) -> None:
+        self.name, self.changes = name, ["BEGIN"]
+
+    def query(self, text: str) -> "list[list[str]]":
+        """Return rows of numbers and of texts without blanks."""
+        if self.name.startswith("/"):
+            return [list(map(str, row)) for row in sqlite3.connect(self.name).execute(text)]
+        argv = ["mariadb", "--skip-column-names", "--default-character-set=utf8mb4", self.name]
+        done = subprocess.run(argv, input=text.encode(), stdout=subprocess.PIPE, check=False)
+        if done.returncode:
+            sys.exit(done.returncode)
+        return [line.split("\t") for line in done.stdout.decode().splitlines()]
+
+    def texts(self, table: str, where: str = "1 = 1", column: str = "body") -> "dict[int, str]":
+        """Return the XML of objects by ID."""
+        rows = self.query(f"SELECT oid, HEX({column}) FROM {table} WHERE {where}")
+        return {int(number): bytes.fromhex(body).decode() for number, body in rows}
+
+    def objects(self, table: str, where: str = "1 = 1") -> "dict[int, Element]":
+        """Return objects by ID."""
+        return {number: fromstring(text) for number, text in self.texts(table, where).items()}
+
+    def update(self, table: str, number: int, text: str, column: str = "body") -> None:
+        """Replace the XML of an object."""
+        value = f"CAST(X'{text.encode().hex()}' AS CHAR)"
+        self.changes.append(f"UPDATE {table} SET {column} = {value} WHERE oid = {number}")
+
+    def lock(self, table: str, number: int, level: int, *columns: str) -> None:
+        """Lock an object in the name of oneadmin, so that its owner cannot unlock it."""
+        lock = f"<LOCKED>{level}</LOCKED><OWNER>0</OWNER><TIME>{int(time.time())}</TIME>"
+        for column in ("body", *columns):
+            text = self.texts(table, f"oid = {number}", column)[number]
+            if fromstring(text).find("LOCK") is not None:
+                text = re.sub(r"<LOCK>.*?</LOCK>", "", text, count=1)
+            text = text.replace("</ID>", f"</ID><LOCK>{lock}<REQ_ID>-1</REQ_ID></LOCK>", 1)
+            self.update(table, number, text, column)
+
+    def commit(self) -> None:
+        """Make all changes, or none."""
+        script = ";\n".join([*self.changes, "COMMIT;"])
+        if self.name.startswith("/"):
+            sqlite3.connect(self.name).executescript(script)
+        else:
+            self.query(script)
+
+
+def listed(things: "Iterable[Any]") -> str:
+    """Return numbers or names for a sentence."""
+    return ", ".join(map(str, sorted(things)))
+
+
+def short(disk: str) -> str:
+    """Return datastore or pool and name of a disk's image: the datastores may be behind a link."""
+    return "/".join(disk.partition(".snap/")[0].split("/")[-2:])
+
+
+class Reconciler:
+    """Compares a database with the nodes. Each public method yields lines for the admin."""
+
+    def __init__(self, database: Database, nodes: "dict[str, Any]") -> None:
+        self.database, self.nodes = database, nodes
+        self.machines = database.objects("vm_pool", f"state <> {DONE}")
+        self.stores = database.objects("datastore_pool")
+        self.runs, self.folders = self._places("guests"), self._places("folders")
+        #: For machines whose address another one has now, that one.
+        self.displaced = {}  # type: dict[int, int]
+
+    def _places(self, kind: str) -> "dict[int, set[str]]":
+        places = {}  # type: dict[int, set[str]]
+        for name, node in self.nodes.items():
+            for number in node[kind]:
+                places.setdefault(int(number), set()).add(name)
+        return places
+
+    def _takers(self, what: str) -> "dict[str, set[int]]":
+        """Return who has each MAC address or disk. The files of a known machine may be outdated."""
+        takers = {}  # type: dict[str, set[int]]
+        for node in self.nodes.values():
+            newer = [it for it in node["folders"].items() if int(it[0]) not in self.machines]
+            for number, taken in (*node["guests"].items(), *newer):
+                for one in taken[what]:
+                    takers.setdefault(one, set()).add(int(number))
+        return takers
+
+    def _all(self, kind: str) -> "set[Any]":
+        return {one for node in self.nodes.values() for one in node[kind]}
+
+    def _in_volumes(self, table: str) -> "set[int]":
+        found = (re.match(COUNTERS[table][1] or "(?!)", name) for name in self._all("volumes"))
+        return {int(max(one.groups(""))) for one in found if one}
+
+    def counters(self) -> "Iterator[str]":
+        """Let new objects begin above all IDs that may be in use."""
+        last = {it[0]: int(it[1]) for it in self.database.query("SELECT * FROM pool_control")}
+        seen = {"vm_pool": {*self.runs, *self.folders}, "datastore_pool": self._all("datastores")}
+        for table, (gap, _) in COUNTERS.items():
+            used = [last.get(table, -1), *seen.get(table, ()), *self._in_volumes(table)]
+            last[table] = max(used) + gap
+            row = f"('{table}', {last[table]})"
+            self.database.changes.append(f"REPLACE INTO pool_control VALUES {row}")
+        yield f"new machines get IDs from {last['vm_pool'] + 1}"
+
+    def addresses(self) -> "Iterator[str]":
+        """Hold each address that a machine has and the dump does not give it."""
+        takers = self._takers("macs")
+        outside = set(takers) - {
+            mac.text for one in self.machines.values() for mac in one.iterfind("TEMPLATE/*/MAC")
+        }
+        for number, text in self.database.texts("network_pool").items():
+            head, tag, pool = text.rpartition("<AR_POOL>")
+            ranges, held = re.split(r"(?s)(<AR>.*?</AR>)", pool), []
+            for place in range(1, len(ranges), 2):
+                ranges[place], inside, new = self._hold(ranges[place], takers)
+                outside -= inside
+                held += new
+            if held:
+                self.database.update("network_pool", number, head + tag + "".join(ranges))
+                owners = listed(f"{mac} of machine {listed(takers[mac])}" for mac in held)
+                yield (
+                    f"network {number} holds {owners};"
+                    f" when the machine is gone: onevnet release {number} ADDRESS"
+                )
+        for mac in sorted(outside):
+            yield (
+                f"machine {listed(takers[mac])} has the address {mac} of a network or range that"
+                " OpenNebula does not know; if that is made again: onevnet hold NETWORK ADDRESS"
+            )
+
+    def _hold(self, text: str, takers: "dict[str, set[int]]") -> "tuple[str, set[str], list[str]]":
+        """Return a range with its new holds, the addresses in it, and those that are held now."""
+        part = fromstring(text)
+        first = int(part.findtext("MAC", "0").replace(":", ""), 16)
+        words = [int(word) for word in part.findtext("ALLOCATED", "").split()]
+        leases = dict(zip(words[::2], words[1::2]))
+        places = {mac: int(mac.replace(":", ""), 16) - first for mac in takers}
+        inside = {mac for mac in takers if 0 <= places[mac] < int(part.findtext("SIZE", "0"))}
+        held = []
+        for mac in inside:
+            owner = leases.get(places[mac])
+            if owner is not None:
+                # Reservations and routers keep theirs.
+                if owner >> 36 != 1 or owner == HELD or owner - MACHINE in takers[mac]:
+                    continue
+                # Terminating that machine must not free the address.
+                self.displaced[owner - MACHINE] = min(takers[mac])
+            leases[places[mac]] = HELD
+            held.append(mac)
+        if held:
+            pairs = "".join(f" {place} {owner}" for place, owner in sorted(leases.items()))
+            text = re.sub(r"(?s)<ALLOCATED>.*?</ALLOCATED>|<ALLOCATED/>", "", text)
+            text = text.replace("<AR>", f"<AR><ALLOCATED><![CDATA[{pairs}]]></ALLOCATED>", 1)
+        return text, inside, held
+
+    def known_machines(self) -> "Iterator[str]":
+        """Lock the machines that are not as the dump says."""
+        due = f"type = 'VM' AND time > done AND time < {int(time.time())}"
+        harmed = {
+            int(one.findtext("PARENT_ID", "-1"))
+            for one in self.database.objects("schedaction_pool", due).values()
+            if re.search("terminate|revert", one.findtext("ACTION", ""))
+        }
+        gone = []
+        for number, machine in sorted(self.machines.items()):
+            last = (machine.findall("HISTORY_RECORDS/HISTORY") or [Element("HISTORY")])[-1]
+            if last.findtext("VM_MAD") == "dummy":
+                continue
+            why = self._doubt(number, machine, last)
+            has_trace = number in self.runs or number in self.folders
+            if not why and not has_trace and machine.findtext("STATE") in PLACED | STORED:
+                gone.append(number)
+            elif not why and number in self.displaced:
+                why = f"machine {self.displaced[number]} has its address; detach that card"
+            elif not why and number in harmed:
+                why = "a scheduled terminate or revert is overdue; delete it if it was withdrawn"
+            if why:
+                self.database.lock("vm_pool", number, USE, "short_body")
+                yield f"machine {number} is locked: {why}, then: onevm unlock {number}"
+        if gone:
+            yield (
+                "these machines have no files on any node, and may have been terminated since:"
+                f" {listed(gone)}; remove each with: onevm recover --delete ID"
+            )
+
+    def _doubt(self, number: int, machine: Element, last: Element) -> str:
+        """Return why a machine must be locked, and what to do first; nothing if it need not be."""
+        state = machine.findtext("STATE")
+        host = last.findtext("HOSTNAME", "") if state in PLACED else ""
+        folders = self.folders.get(number, set())
+        store = self.stores.get(int(last.findtext("DS_ID", "-1")), Element("DATASTORE"))
+        shared = store.findtext("TEMPLATE/SHARED", "").upper() == "YES"
+        folder = f"/var/lib/one/datastores/{last.findtext('DS_ID', '*')}/{number}"
+        elsewhere = self.runs.get(number, set()) - {host}
+        if elsewhere:
+            target = host or ("the control node" if state in STORED else "a safe place")
+            back = "" if shared else f", and move {folder} to {target}"
+            return (
+                f"it runs on {listed(elsewhere)}, and OpenNebula has it on {host or 'no host'};"
+                f" there run virsh shutdown one-{number}{back}"
+            )
+        if host and host not in self.nodes:
+            return f"its host {host} was not asked; make sure that it does not run there"
+        if state == ACTIVE and machine.findtext("LCM_STATE") not in SETTLED:
+            return "it was between two states, or had failed; onevm recover is needed next"
+        if state in STORED:
+            newer = [name for name in folders if not self.nodes[name]["is_frontend"]]
+            if newer and not shared:
+                return f"it has run on {listed(newer)} since; move {folder} to the control node"
+        elif number not in self.runs and folders - {host} and not (shared and host in folders):
+            return (
+                f"it has files on {listed(folders)}, and OpenNebula has it on {host or 'no host'};"
+                f" move the newest {folder} to {host or 'a safe place'}"
+            )
+        return "it was waiting, and may have run since; ask its owner" if state == PENDING else ""
+
+    def newer_machines(self) -> "Iterator[str]":
+        """Name the machines that the dump does not have."""
+        numbers = {*self.runs, *self.folders, *self._in_volumes("vm_pool")}
+        for number in sorted(numbers - set(self.machines)):
+            where = "has volumes"
+            if number in self.runs:
+                where = f"runs on {listed(self.runs[number])}"
+            elif number in self.folders:
+                where = f"is off, and has files on {listed(self.folders[number])}"
+            yield (
+                f"machine {number} is unknown to OpenNebula: it {where}; leave it,"
+                " or make images of its disks and a new machine of those"
+            )
+
+    def images(self) -> "Iterator[str]":
+        """Lock the images that machines use without the dump knowing; name lost and new files."""
+        files = self._all("files")
+        takers = {}  # type: dict[str, set[int]]
+        for disk, numbers in self._takers("disks").items():
+            takers.setdefault(short(disk), set()).update(numbers)
+        images, lost = self.database.objects("image_pool"), []
+        sources = set()
+        for number, image in sorted(images.items()):
+            source = image.findtext("SOURCE", "").replace("//", "/")
+            sources.add(source)
+            known = {int(one.text or "") for one in image.iterfind("VMS/ID")}
+            users = takers.get(short(source), set()) - known if source else set()
+            if users:
+                is_persistent = image.findtext("PERSISTENT") == "1"
+                self.database.lock("image_pool", number, USE if is_persistent else MANAGE)
+                yield (
+                    f"image {number} is locked: machine {listed(users)} uses it;"
+                    f" when that is gone: oneimage unlock {number}"
+                )
+            store = self.stores.get(int(image.findtext("DATASTORE_ID", "-1")), Element("DATASTORE"))
+            is_here = store.findtext("DS_MAD") == "fs" and not store.findtext(
+                "TEMPLATE/BRIDGE_LIST"
+            )
+            if is_here and re.search(r"/[0-9a-f]{32}$", source) and source not in files:
+                lost.append(number)
+        if lost:
+            yield f"the files of these images are missing: {listed(lost)}"
+        newer = {*(files - sources), *map(str, self._in_volumes("image_pool") - set(images))}
+        if newer:
+            yield f"these images are unknown to OpenNebula: {listed(newer)}"
+
+
+def main(name: str) -> None:
+    """Change the database, and then say what was done."""
+    database = Database(name)
+    it = Reconciler(database, json.loads(sys.stdin.buffer.read().decode()))
+    lines = [*it.counters(), *it.addresses(), *it.known_machines(), *it.newer_machines()]
+    lines += it.images()
+    database.commit()
+    print("\n".join(lines))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,32 @@
+#!/bin/sh
+# Save and restore OpenNebula's database in SQLite.
+# Usage: sqlite.sh dump         prints the name of a new dump
+#        sqlite.sh load FILE    oned must be stopped; the first database that is replaced stays as one.db.before-restore
+set -eu
+umask 077
+cd /
+database=/var/lib/one/one.db
+
+case $1 in
+dump)
+    file=/var/backups/b2ct/database/one.sql
+    mkdir -p "${file%/*}"
+    # A copy of the file could hold half a transaction. Python 3.6 cannot make a whole one.
+    runuser -u oneadmin -- python3 -c 'import sqlite3, sys
+database = sqlite3.connect("file:%s?mode=ro" % sys.argv[1], timeout=600, uri=True)
+database.execute("BEGIN")
+sys.stdout.buffer.writelines((line + "\n").encode() for line in database.iterdump())' $database >$file
+    echo $file
+    ;;
+load)
+    rm -f $database.new $database.new-journal
+    runuser -u oneadmin -- python3 -c 'import sqlite3, sys
+sqlite3.connect(sys.argv[1]).executescript(sys.stdin.buffer.read().decode())' $database.new <"$2"
+    for end in -journal -wal -shm ''; do
+        [ ! -e $database$end ] || [ -e $database.before-restore ] || mv $database$end $database.before-restore$end
+        rm -f $database$end
+    done
+    mv $database.new $database
+    ;;
+*) exit 64 ;;
+esac

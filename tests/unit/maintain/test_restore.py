@@ -1,0 +1,320 @@
+"""`b2ct restore` with the real tar and SQLite, after the hosts have gone on without the backup."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from b2ct.errors import B2ctError
+from b2ct.maintain import backup, restore
+from b2ct.maintain.restic import Restic
+from b2ct.maintain.restore import Choice
+from b2ct.maintain.site import RunningSite
+from b2ct.maintain.work import Step
+from iso_builder.progress import silent
+from tests.oned import attributes as at
+from tests.oned import database, images, lifecycle, machines, networks
+from tests.oned.core import RefusalError
+from tests.unit.maintain.conftest import Killed, finish
+
+ROLES = Path(__file__).parents[3] / "roles"
+STORES = "var/lib/one/datastores"
+IMAGE = f"{STORES}/1/{'a' * 32}"
+FILES = {
+    "etc/b2ct/ca/key.pem": "the key of the authority",
+    "etc/one/oned.conf": "PORT = 2633",
+    "var/lib/one/.one/oneflow_auth": "serveradmin:old",
+    "var/lib/one/.ssh/id_rsa": "the key of oneadmin",
+    "var/lib/one/remotes/VERSION": "7.4.0\n",
+    "var/lib/one/remotes/hooks/own": "a hook",
+    IMAGE: "an image" * 3000,
+}
+PROGRAMS = {
+    "runuser": 'shift 3; exec "$@"',
+    "virsh": 'cd $NODE/domains || exit; case $3 in list) ls ;; dumpxml) cat "$4" ;; esac',
+    "lvs": "cat $NODE/volumes 2>/dev/null; true",
+    # /etc of the bench cannot be written to.
+    "tar": 'case $1 in --extract) set -- "$@" --absolute-names'
+    ' --transform "s,^etc/,${NODE#/}/etc/," ;; esac; exec /usr/bin/tar "$@"',
+}
+NETWORK = "NAME=lan\nVN_MAD=bridge\nAR=[TYPE=IP4,IP=10.30.0.1,SIZE=50]"
+
+
+class Shelf:
+    """One backup in memory, since each call of restic takes most of a second."""
+
+    def __init__(self, running):
+        saving = backup.Saving(running, self, silent)
+        self.parts = {one.name: b"".join(saving._archive(one)) for one in backup.parts(running, [])}
+        self.cut = ""
+
+    def snapshots(self, *_):
+        same = {"tags": ["whole", "run-1"], "time": "2026-12-01T01:30:00Z"}
+        return [same | {"id": name, "paths": [f"/{name}.tar"]} for name in self.parts]
+
+    def read(self, name, _):
+        yield self.parts[name][:10240]
+        if name == self.cut:
+            raise B2ctError("the connection has broken")
+        yield self.parts[name][10240:]
+
+
+class Day:
+    """A cloud with SQLite. Deployments and systemd are played here, and say what they see."""
+
+    def __init__(self, bench, monkeypatch):
+        self.bench, self.oned, self.stage = bench, bench.oned, bench.stage
+        self.control = bench.nodes / "control1"
+        self.file, self.events = self.control / "var/lib/one/one.db", []
+        bench.data["opennebula"]["database"] = "sqlite"
+        bench.data["backup"] = {"repository": str(bench.folder.parent / "repository")}
+        bench.save()
+        for name, script in PROGRAMS.items():
+            bench.program(bench.nodes / "bin" / name, f"#!/bin/sh\n{script}\n")
+        for name in bench.data["nodes"]:
+            (bench.nodes / name / "domains").mkdir()
+        for file, text in FILES.items():
+            bench.put("control1", file, text)
+        networks.vn_allocate(self.oned, self.stage.admin, NETWORK, -1)
+        text = f"NAME=data\nTYPE=DATABLOCK\nSIZE=1\nPERSISTENT=YES\nFORMAT=raw\nSOURCE=/{IMAGE}"
+        text = text.replace("one/", "one//")  # as oned writes it
+        images.image_allocate(self.oned, self.stage.admin, text, 1)
+        monkeypatch.setattr(RunningSite, "deploy", self._deploy)
+        monkeypatch.setattr(restore, "set_up_stopped", self._install)
+        monkeypatch.setattr(restore, "stop_opennebula", lambda _: self.events.append("stop"))
+        monkeypatch.setattr(restore, "start_opennebula", self._start)
+
+    def _deploy(self, stages, nodes, full):
+        assert (self.control / "etc/b2ct/ca/key.pem").exists(), "it makes a new authority"
+        assert "opennebula" not in stages or "start" in self.events, "it starts an empty oned"
+        return []
+
+    def _install(self, *_):
+        assert self.events[-1] == "stop"
+        if not (self.control / "var/lib/one/remotes").exists():
+            self.bench.put("control1", "var/lib/one/remotes/VERSION", "7.4.1\n")
+            self.bench.put("control1", "var/lib/one/.ssh/id_rsa", "a new key")
+            (self.control / STORES).mkdir(exist_ok=True)
+        return []
+
+    def _start(self, _):
+        if self.events[-1] != "start":
+            database.load(self.oned, self.file)
+        self.events.append("start")
+
+    def machine(self, host, state="running", more=""):
+        number = self.stage.machine(host, 0.1, f"NIC=[NETWORK_ID=0]\n{more}", state)
+        self.place(number, "control1" if state == "undeployed" else host, state == "running")
+        return number
+
+    def mac(self, number):
+        return at.get(self.oned.world.get("vm", number)["machine"], "NIC")["MAC"]
+
+    def place(self, number, host, runs=True, disk="disk.0"):
+        """Put a machine's files, and perhaps its guest, on one host only."""
+        for old in self.bench.nodes.glob(f"*[a-z]?/{STORES}/0/{number}"):
+            shutil.rmtree(old)
+        for old in self.bench.nodes.glob(f"*[a-z]?/domains/one-{number}"):
+            old.unlink()
+        if host:
+            text = (
+                f"<domain><devices><interface><mac address='{self.mac(number)}'/></interface>"
+                f"<disk><source file='{disk}'/></disk></devices></domain>"
+            )
+            self.bench.put(host, f"{STORES}/0/{number}/deployment.0", text)
+            if runs:
+                self.bench.put(host, f"domains/one-{number}", text)
+
+    def save(self):
+        database.save(self.oned, self.file)
+
+    def lose(self):
+        shutil.rmtree(self.control / "var/lib/one")
+        for folder in ("var/lib/b2ct", "var/backups", "etc/b2ct", "etc/one"):
+            shutil.rmtree(self.control / folder, ignore_errors=True)
+        self.events.clear()
+
+    def act(self, word, number):
+        lifecycle.vm_action(self.oned, self.stage.admin, word, number)
+
+    def new(self):
+        return machines.vm_allocate(
+            self.oned, self.stage.admin, "CPU=1\nMEMORY=1\nNIC=[NETWORK_ID=0]", True
+        )
+
+    def reconcile(self, without=""):
+        """Run the two programs of the roles, and start from the result."""
+        survey = ROLES / "opennebula_node/files/b2ct_survey.py"
+        nodes = {
+            name: json.loads(
+                subprocess.check_output(["ssh", name, f"{sys.executable} -IS {survey}"])
+            )
+            for name in self.bench.data["nodes"]
+            if name != without
+        }
+        argv = [sys.executable, ROLES / "opennebula_frontend/files/b2ct_reconcile.py", self.file]
+        said = subprocess.check_output(argv, input=json.dumps(nodes), text=True)
+        database.load(self.oned, self.file)
+        return said
+
+    def locked(self):
+        return {one["id"] for one in self.oned.world.machines() if one.get("lock")}
+
+
+@pytest.fixture
+def day(bench, failing_checks, monkeypatch):
+    return Day(bench, monkeypatch)
+
+
+def test_an_old_dump_alone_gives_out_id_and_address_again_and_starts_a_machine_twice(day):
+    moved = day.machine("node1", "off")
+    day.save()
+    newer = day.machine("node2")
+    taken = day.mac(newer)
+    database.load(day.oned, day.file)
+    assert (day.new(), day.mac(newer)) == (newer, taken)
+    day.act("resume", moved)
+
+
+def test_nothing_is_given_out_or_started_twice(day):
+    stays, on_lost, ended = day.machine("node1"), day.machine("node3"), day.machine("node1")
+    moved, moved_off = day.machine("node1", "off"), day.machine("node1", "off")
+    stored, resumed = day.machine("node1", "undeployed"), day.machine("node1", "undeployed")
+    doomed, busy = day.machine("node1"), day.machine("node1", "backup")
+    waiting = day.machine("node1", "off")
+    day.oned.world.get("vm", waiting).update(state=1, history=[])
+    day.place(waiting, "")
+    overdue = {"ID": 0, "ACTION": "terminate", "TIME": 5, "DONE": -1}
+    day.oned.world.get("vm", doomed)["scheduled"].append(overdue)
+    day.save()
+
+    day.place(moved, "node2")
+    day.place(moved_off, "node2", runs=False)
+    day.place(resumed, "node2", runs=False)
+    day.place(ended, "")
+    day.oned.world.get("vm", ended)["state"] = 6
+    heir, off, newer = day.machine("node2"), day.machine("node2", "off"), day.machine("node1")
+    day.place(newer, "node1", disk=f"/{IMAGE}")
+    taken = {day.mac(one) for one in (heir, off, newer)}
+    assert day.mac(heir) == day.mac(ended)
+    day.bench.put("node1", "volumes", "vg-one-104 lv-one-5000-0\nvg-one-104 img-one-300\n")
+
+    said = day.reconcile(without="node3")
+    assert day.locked() == {on_lost, moved, moved_off, resumed, doomed, busy, waiting}
+    assert not {stays, stored} & day.locked()
+    with pytest.raises(RefusalError, match="Not authorized"):
+        day.act("resume", moved)
+    day.oned.world.get("vm", ended)["state"] = 6
+    fresh = [day.new() for _ in range(5)]
+    assert min(fresh) > 5000 and not taken & {day.mac(one) for one in fresh}
+    assert day.oned.world.next_id("image") > 300 and day.oned.world.next_id("datastore") > 104
+    assert day.oned.world.get("image", 0)["lock"] == 1
+    assert "missing" not in said
+    for words in (
+        f"machine {moved} is locked: it runs on node2, and OpenNebula has it on node1",
+        f"machine {newer} is unknown to OpenNebula: it runs on node1",
+        f"machine {off} is unknown to OpenNebula: it is off, and has files on node2",
+        "machine 5000 is unknown to OpenNebula: it has volumes",
+        f"may have been terminated since: {ended};",
+        "these images are unknown to OpenNebula: 300",
+    ):
+        assert words in said
+
+
+def test_shared_folders_lock_only_the_machine_that_has_moved(day):
+    day.stage.share_disks()
+    both = off, moved = day.machine("node1", "off"), day.machine("node1")
+    day.save()
+    day.place(moved, "node2")
+    for host, number in itertools.product(("node1", "node2", "node3"), both):
+        day.bench.put(host, f"{STORES}/0/{number}/disk.0")
+    (day.control / IMAGE).unlink()
+    said = day.reconcile()
+    assert "and move" not in said and "the files of these images are missing: 0\n" in said
+    assert day.locked() == {moved}
+    day.act("resume", off)
+
+
+def restored(day):
+    files = {file: (day.control / file).read_text() for file in FILES}
+    assert files == FILES | {"var/lib/one/remotes/VERSION": "7.4.1\n"}
+    assert not (day.control / "var/lib/b2ct/restore").exists()
+
+
+def test_from_the_backup_to_a_cloud_that_goes_on(day, monkeypatch):
+    moved = day.machine("node1", "off")
+    day.save()
+    with day.bench.running() as running:
+        shelf = Shelf(running)
+    monkeypatch.setattr("b2ct.maintain.restic.open_restic", lambda *_: shelf)
+    newer = day.machine("node2")
+    day.place(moved, "node2")
+    day.lose()
+    done = json.loads(day.bench.b2ct("restore", "--backup", "1", "--json").stdout)
+    restored(day)
+    assert day.locked() == {moved} and day.new() > newer
+    assert any(f"machine {newer} is unknown" in note for note in done["notes"])
+
+
+def test_what_lives_or_cannot_be_asked_is_in_the_way(day):
+    day.save()
+    with day.bench.running() as running:
+        shelf = Shelf(running)
+
+        def obstacles(**choice):
+            return "\n".join(restore.restore(running, shelf, silent, Choice(**choice)).obstacles)
+
+        assert "control1 still has OpenNebula's database (part database)" in obstacles()
+        (day.bench.nodes / "node2/domains").rmdir()
+        assert "node2 cannot be asked: virsh: " in obstacles(replace=True)
+        day.bench.put("node2", "down")
+        assert "No route to host; if it is off and stays off, add --lost node2" in obstacles()
+        assert not obstacles(replace=True, lost=["node2"])
+        shelf.parts["opennebula"] = shelf.parts["opennebula"].replace(b"7.4.0\n", b"7.0.2\n")
+        assert "one of OpenNebula 7.0: set" in obstacles(replace=True, lost=["node2"])
+        with pytest.raises(B2ctError, match="no whole backup 2"):
+            obstacles(backup="2")
+
+
+@pytest.mark.slow
+def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(day):
+    stored = day.machine("node1", "undeployed")
+    day.save()
+    with day.bench.running() as running:
+        shelf = Shelf(running)
+        day.lose()
+        # As on shared storage, where the machine has been started since.
+        survivor = day.bench.put("control1", f"{STORES}/0/{stored}/deployment.0", "newer")
+
+        def plan():
+            work = restore.restore(running, shelf, silent, Choice())
+            assert not work.obstacles
+            return work
+
+        def kill():
+            raise Killed
+
+        shelf.cut, work = "images", plan()
+        work.perform()
+        assert "the connection has broken" in work.problems[0] and "start" not in day.events
+        assert 0 < (day.control / IMAGE).stat().st_size < len(FILES[IMAGE])
+        assert backup.backup(running, Restic("sftp:x:/", ""), silent, create=False).obstacles
+        shelf.cut, used = "", None
+        for title in [step.title for step in work.steps][work.done : -2]:
+            work = plan()
+            work.steps.insert([one.title for one in work.steps].index(title) + 1, Step("", kill))
+            with contextlib.suppress(Killed):
+                work.perform()
+            if used is None and "start" in day.events:
+                used = day.new()
+        assert any("new machines get IDs from 1001" in note for note in finish(plan()).notes)
+    restored(day)
+    assert survivor.read_text() == "newer"
+    assert day.oned.world.get("vm", used), "the dump was loaded over a cloud in use"
