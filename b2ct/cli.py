@@ -40,6 +40,7 @@ COMMANDS: dict[str, str] = {
     "backups": "backups",
     "restore": "restore",
     "update": "update",
+    "upgrade": "upgrade",
     "node": "node",
     "evacuate": "evacuate",
     "shutdown": "shutdown",

@@ -98,6 +98,11 @@ class Receipts:
         }
         self._others = self._keyed(names) if names.keys() >= set(fleet.groups["all"]) else ""
 
+    @property
+    def answering(self) -> Collection[str]:
+        """The hosts whose receipts could be read."""
+        return self._answers.keys()
+
     def every(self, stages: Iterable[str]) -> Due:
         """Return all roles of some stages."""
         roles = [role for stage in stages for role in stage_roles(stage)]

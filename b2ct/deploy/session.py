@@ -17,7 +17,7 @@ from typing import IO
 from b2ct.cloud.images import fetch_image, images_in_cloud, missing_images
 from b2ct.collection.stages import PRECHECK, select_stages
 from b2ct.console import ProgressPrinter, say
-from b2ct.deploy import lock, playbook, site_lock, state
+from b2ct.deploy import installed, lock, playbook, site_lock, state
 from b2ct.deploy.own_playbooks import folder_digest
 from b2ct.deploy.receipts import Receipts, failed_checks, key_from, reasons
 from b2ct.deploy.run import Outcome, Runner, StageEnd, View
@@ -83,18 +83,33 @@ class Session:
             return
         if not full:
             say("Looking for what has changed since the last run.")
+        runner.call = replace(runner.call, extra=(*runner.call.extra, *installed.CHECKED))
         runner.prepare()
         site = self.loaded.site
         remote = RemoteHosts(site, {one.name: one.connection for one in fleet.targets}, sockets)
         key = key_from((password for _, password in self.selected.vault), site.site.name)
         own = folder_digest(self.loaded.path.parent) if runner.own.keys() & set(names) else ""
         runner.receipts = Receipts(remote, fleet, key, own)
+        self._refuse_upgrade(remote, runner.receipts.answering)
         runner.due = every = runner.receipts.every(names)
         if not full:
             checks = partial(failed_checks, self.loaded, fleet, sockets)
             runner.due = runner.receipts.due(names, checks)
             for line in reasons(runner.due, every):
                 say(line)
+
+    def _refuse_upgrade(self, remote: RemoteHosts, answering: Collection[str]) -> None:
+        """Also ask the control nodes outside of the run: a new node must get their release line."""
+        site, known = self.loaded.site, dict(remote.connections)
+        names = [
+            name for name in site.with_role(Role.CONTROL, Role.HYPERVISOR) if name in answering
+        ]
+        for name in {*site.with_role(Role.CONTROL)} - known.keys() if names else ():
+            with contextlib.suppress(B2ctError):
+                known[name] = self.selected.connection_to(name)
+                names.append(name)
+        hosts, folder = replace(remote, connections=known), self.loaded.path.parent
+        installed.refuse_upgrade(hosts, names, site.opennebula.version, folder)
 
     @contextlib.contextmanager
     def _runner(self, call: playbook.Call, view: View, interrupted: str) -> Iterator[Runner]:

@@ -38,6 +38,7 @@ class Line:
     name: str
     systems: tuple[str, ...]
     frontend_packages: tuple[str, ...]
+    migration_packages: tuple[str, ...]
     node_packages: tuple[str, ...]
     core_units: tuple[str, ...]
     services: tuple[WebService, ...]
@@ -66,18 +67,19 @@ LINES: Final = {name: _line(name, facts) for name, facts in _CONTENT["lines"].it
 NEWEST: Final = list(LINES.values())[-1]
 
 
-def _numbers(version: str) -> list[int]:
+def numbers(version: str) -> list[int]:
+    """Return the two numbers of a version that name its line."""
     return [int(number) for number in re.findall(r"\d+", version)[:2]]
 
 
 def line_of(version: str) -> Line:
     """Return the line of a version: its own, else the next newer one, else the newest."""
-    return next((LINES[name] for name in LINES if _numbers(name) >= _numbers(version)), NEWEST)
+    return next((LINES[name] for name in LINES if numbers(name) >= numbers(version)), NEWEST)
 
 
 def is_newer_than_table(version: str) -> bool:
     """Return whether a version came after all lines that b2ct knows."""
-    return _numbers(version) > _numbers(NEWEST.name)
+    return numbers(version) > numbers(NEWEST.name)
 
 
 def published_for(release: Release) -> tuple[str, ...]:

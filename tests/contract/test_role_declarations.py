@@ -23,7 +23,12 @@ pytestmark = pytest.mark.filterwarnings("ignore:invalid escape sequence")
 ROOT = Path(__file__).resolve().parents[2]
 ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(renamed(Kind.ROLE)))
 #: Roles that need less of other hosts than their text shows; their declarations say why.
-APART = {"base": "alone", "precheck": "alone", "known_hosts": "others"}
+APART = {
+    "base": "alone",
+    "precheck": "alone",
+    "known_hosts": "others",
+    "opennebula_repository": "alone",
+}
 #: Ansible sets these while it runs. The receipts cover the facts that roles use by themselves.
 OF_THE_RUN = (
     *("ansible_check_mode", "ansible_diff_mode", "ansible_facts", "ansible_failed_"),

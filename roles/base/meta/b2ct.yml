@@ -1,7 +1,9 @@
 hosts: alone  # of the groups it reads only its own
+includes: [opennebula_repository]
 reads: [ansible_port, ansible_user, b2ct_site, groups, batch_users, vm_network_gateway,
         pair_heartbeat_units, pair_pacemaker_units,
-        opennebula_frontend_repository, opennebula_node_repository, opennebula_repository_login]
+        opennebula_frontend_repository, opennebula_node_repository, opennebula_repository_login,
+        opennebula_repository_check_line]
 packages:
   __base_packages: true
   __base_updates_packages: base_updates

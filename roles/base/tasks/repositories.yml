@@ -1,4 +1,12 @@
 ---
+- name: Check the installed release line of OpenNebula
+  ansible.builtin.include_role:
+    name: b2ct.cloud.opennebula_repository
+    tasks_from: line.yml
+  when:
+    - __base_opennebula_repository | length > 0
+    - opennebula_repository_check_line | default(true)
+
 # One wrong repository makes every use of apt and dnf fail. The role opennebula_repository writes this one again.
 - name: Remove OpenNebula's repository if it is outdated, or not needed here
   b2ct.cloud.package_source:

@@ -21,3 +21,7 @@ argument_specs:
       opennebula_repository_epel:
         type: bool
         description: Whether to enable EPEL and CRB on EL. Set it to V(false) when a local mirror provides their packages.
+      opennebula_repository_check_line:
+        type: bool
+        description: Whether to refuse a site whose release line is not the installed one, or whose upgrade is not finished.
+          C(b2ct deploy) switches it off, because it asks all nodes itself.

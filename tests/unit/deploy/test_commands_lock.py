@@ -26,6 +26,7 @@ LOCKING = {
     "node drain": "node1",
     "node resume": "node1",
     "update": "",
+    "upgrade": "",
     "evacuate": "hall",
     "shutdown": "--consent",
     "startup": "",

@@ -20,6 +20,7 @@ for unit; do
         mask) ln -sf /dev/null $mask ;;
         unmask) rm -f $mask ;;
         stop) rm -f $NODE/active/$unit ;;
+        try-restart) echo $(cat $NODE/name) restarts $unit >>$NODES/log ;;
         is-active) [ -e $NODE/active/$unit ] || code=3 ;;
         start) if [ -L $mask ] || [ ! -e $NODE/units/$unit ] || ! sh $NODE/units/$unit; then
             echo "Failed to start $unit" >&2; code=1; else : >$NODE/active/$unit; fi ;;
@@ -34,6 +35,8 @@ case $* in
     *--query-xml) grep -qx "${2#b2ct-unit-}" $NODES/group 2>/dev/null ;;
     *--set-parameter\\ target-role*) : >$NODES/target-stopped ;;
     *--delete-parameter\\ target-role) rm -f $NODES/target-stopped ;;
+    --list-raw) sed 's/^/b2ct-unit-/' $NODES/group ;;
+    *--delete\\ --resource-type*) sed -i "/^${2#b2ct-unit-}$/d" $NODES/group ;;
     --wait*) verb=start; [ ! -e $NODES/target-stopped ] || verb=stop
         [ $verb != "$(cat $NODES/last 2>/dev/null)" ] || exit 0
         echo $verb >$NODES/last

@@ -1,0 +1,40 @@
+"""`b2ct upgrade`: bring OpenNebula to the version in site.yml."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from b2ct.commands._work import planned
+
+if TYPE_CHECKING:
+    from b2ct.maintain.site import RunningSite
+    from b2ct.maintain.work import Work
+
+
+@click.command()
+@planned
+@click.option(
+    "--timeout",
+    type=click.FloatRange(0, min_open=True),
+    default=10,
+    show_default=True,
+    metavar="MINUTES",
+    help="How long to wait for machines that are starting, moving or being saved.",
+)
+def command(running: RunningSite, *, timeout: float) -> Work:
+    """Upgrade OpenNebula to the newest release of the line in site.yml.
+
+    Virtual machines keep running, but for some minutes nobody can start or change one. If packages,
+    configuration or database cannot be upgraded, the old ones are put back. To change the release
+    line, first set opennebula.version. There is no way to an older line.
+
+    \b
+    Example:
+      b2ct upgrade torino --dry-run
+      b2ct upgrade torino
+    """
+    from b2ct.maintain.upgrade import upgrade
+
+    return upgrade(running, timeout * 60)

@@ -1,0 +1,150 @@
+"""Plan an upgrade of OpenNebula: what the nodes have, what is in the way, and what is left."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from b2ct.check.report import short_list
+from b2ct.cloud.state import read_hosts
+from b2ct.console import say
+from b2ct.deploy.installed import question
+from b2ct.maintain.site import RunningSite, step_of
+from b2ct.maintain.upgrade_steps import LONG_S, READ_MARKS, Mark, Plan, Upgrade, marks_in
+from b2ct.maintain.work import Step, Work
+from b2ct.model import Role
+from b2ct.model.lines import numbers
+from b2ct.operate import pair
+from b2ct.operate.pair_nodes import PairNodes
+from b2ct.remote.hosts import in_sections, sections
+
+
+def upgrade(running: RunningSite, limit_s: float) -> Work:
+    """Plan an upgrade, or the rest of one. This may refresh the nodes' lists of packages."""
+    site, work = running.site, Work()
+    ask = in_sections({"version": question(), "marks": READ_MARKS})
+    names, control = site.with_role(Role.CONTROL, Role.HYPERVISOR), site.with_role(Role.CONTROL)
+    versions: dict[str, str] = {}
+    marks: dict[str, str] = {}
+    silent = {}
+    for name, answer in running.hosts.run_each(dict.fromkeys(names, ask)).items():
+        if answer.code != 0:
+            silent[name] = f"{name} cannot be asked: {answer.reason.splitlines()[-1]}"
+            continue
+        said = sections(answer.text)
+        versions |= {name: said["version"]} if said["version"] else {}
+        marks |= marks_in(said["marks"])
+    work.obstacles = [silent[name] for name in control if name in silent]
+    if work.obstacles:
+        return work
+    # What is left after SERVING is also the end of the next upgrade.
+    fit = all(numbers(one) == numbers(site.opennebula.version) for one in versions.values())
+    if Mark.PLAN in marks and (fit or Mark.SERVING not in marks):
+        plan = Plan.of(marks[Mark.PLAN])
+    else:
+        found = _begin(running, versions, silent, work)
+        if found is None:
+            return work
+        plan, marks = found, {}
+    work.notes += [f"{why}; run the command again when it is back" for why in silent.values()]
+    one = Upgrade(running, plan, marks, frozenset(versions), frozenset(silent), limit_s, work.notes)
+    if Mark.BACK in marks or (plan.line != site.opennebula.version and Mark.OPENED not in marks):
+        work.steps = [*_to_its_node(one), Step(f"Go back to OpenNebula {plan.old}", one.go_back)]
+    elif plan.line != site.opennebula.version:
+        work.obstacles.append(f"the upgrade to {plan.line} is not finished, and cannot be undone")
+        work.remedy = f'set opennebula.version to "{plan.line}", and run the command again'
+    else:
+        work.steps = [*_to_its_node(one), *_steps(one)]
+    return work
+
+
+def _begin(
+    running: RunningSite, versions: dict[str, str], silent: dict[str, str], work: Work
+) -> Plan | None:
+    """Return the plan of a new upgrade; None if nothing is to do, or something is in the way."""
+    site, line = running.site, running.site.opennebula.version
+    if later := [name for name, one in versions.items() if numbers(one) > numbers(line)]:
+        newest = max(versions.values(), key=numbers)
+        work.obstacles.append(f"OpenNebula {newest} on {short_list(later)} is newer than {line}")
+        work.remedy = "OpenNebula has no downgrade; correct opennebula.version in site.yml"
+        return None
+    front = running.frontend().name
+    if front not in versions:
+        work.obstacles.append(f"OpenNebula is not installed on {front}")
+        work.remedy = f"install it with: {running.command('deploy')}"
+        return None
+    due = [name for name, one in versions.items() if numbers(one) < numbers(line)]
+    say("Looking for a newer release.")
+    newer = step_of("opennebula_repository", "packages.sh", "newer")
+    asked = {name: newer for name in versions if name not in due}
+    for name, answer in running.hosts.run_each(asked, LONG_S).items():
+        if answer.code != 0:
+            work.obstacles.append(f"{name} cannot read its repositories: {answer.reason}")
+        elif answer.text:
+            due.append(name)
+    version = running.hosts.run(front, step_of("opennebula_frontend", "upgrade.sh", "version"))
+    if version.code != 0:
+        work.obstacles.append(f"{front}: {version.reason}")
+    if work.obstacles or not due:
+        work.notes += silent.values()
+        return None
+    whole = not set(due).isdisjoint(site.with_role(Role.CONTROL))
+    with running.oned() as oned:
+        used = {one.name for one in read_hosts(oned).values() if one.state in {"on", "error"}}
+        zone = oned.info("one.zonepool.info").findtext("ZONE/STATE")
+    work.obstacles += [
+        f"{why}; to go on without it: onehost offline {name}"
+        for name, why in silent.items()
+        if name in used
+    ]
+    if zone != "0":
+        work.obstacles.append("OpenNebula's zone is disabled; enable it: onezone enable 0")
+    if whole and site.ha:
+        work.obstacles += pair.status(running.seen_as(PairNodes)).problems
+    nodes = [name for name in versions if whole or name in due]
+    return Plan(versions[front if whole else due[0]], line, front, nodes)
+
+
+def _to_its_node(one: Upgrade) -> Iterator[Step]:
+    """The dump is on the node that was active, and a restart of both may have changed that."""
+    if one.marks and Mark.OPENED not in one.marks and not one.is_on_its_node():
+        yield Step(f"Move the services of the pair back to {one.plan.front}", one.move_back)
+
+
+def _steps(one: Upgrade) -> Iterator[Step]:
+    plan, marks = one.plan, one.marks
+    if Mark.PLAN not in marks:
+        if one.control:
+            yield Step("Check the database", one.check_database)
+        yield Step(f"Keep the packages and the configuration of {plan.old}", one.keep)
+    if Mark.OPENED not in marks:
+        for step in _undoable(one):
+            yield Step(step.title, partial(one.or_go_back, step.do), step.details)
+    if Mark.SERVING not in marks:
+        yield Step("Accept changes again", one.open)
+        if one.hypervisors:
+            listed = [short_list(one.hypervisors)]
+            yield Step("Upgrade the hypervisors", one.upgrade_hypervisors, listed)
+        yield Step("Copy the drivers to the hosts", one.copy_drivers)
+        yield Step("Enable the hosts that were enabled before", one.serve)
+    yield Step("Deploy OpenNebula's part of site.yml", one.deploy)
+    yield Step("Check the nodes", one.check)
+
+
+def _undoable(one: Upgrade) -> Iterator[Step]:
+    marks = one.marks
+    if Mark.STOPPED not in marks:
+        listed = [short_list(one.nodes)]
+        yield Step(f"Download the newest packages of {one.plan.line}", one.fetch, listed)
+        if not one.control:
+            return
+        yield Step("Disable the hosts, refuse changes, and wait for busy machines", one.close)
+    if Mark.READY not in marks:
+        yield Step("Stop OpenNebula; virtual machines keep running", one.stop)
+        if not marks.keys() & {Mark.MIGRATING, Mark.MIGRATED}:
+            yield Step("Dump the database", one.dump)
+            yield Step("Install the packages", one.install, [short_list(one.control)])
+            yield Step("Migrate the configuration", one.configure)
+        yield Step("Migrate the database", one.migrate)
+        yield Step("Apply the settings of site.yml", one.apply_settings)
+    yield Step("Start OpenNebula", one.start)

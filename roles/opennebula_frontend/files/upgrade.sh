@@ -1,0 +1,78 @@
+#!/bin/sh
+# The steps of an upgrade on a control node.
+# Usage: upgrade.sh version | check | keep | configure | migrate | old-configuration | drivers HOST,...
+set -eu
+umask 022
+cd /
+kept=/var/backups/b2ct/upgrade
+marks=/var/lib/b2ct/upgrade
+log=/var/log/b2ct-onedb.log
+folders='/etc/one /var/lib/one/remotes'
+
+fail() { echo "$*" >&2; exit 1; }
+
+# Without a dump of its own, onedb has the password in no command line. What it prints is still not shown.
+onedb() {
+    code=0
+    said=$(runuser -u oneadmin -- onedb "$@" 2>&1) || code=$?
+    (umask 077 && printf '%s\n' "$(date -Iseconds) onedb $*" "$said" | sed "s/ -p'.*/ [hidden]/" >>$log)
+    return $code
+}
+
+# Prints what it finds. Exit code 1 can also be Ruby's, so the summary decides.
+fsck() {
+    onedb fsck --dry || :
+    found=$(printf '%s\n' "$said" | sed -n 's/^Total errors found: //p')
+    [ -n "$found" ] || fail "onedb fsck has failed; see $log"
+    echo "$found"
+}
+
+case $1 in
+version)
+    onedb version || fail "the database does not fit the installed packages, or cannot be read; see $log"
+    ;;
+check)
+    fsck
+    ;;
+keep)
+    # A standby node lacks it if /var/lib/one is a volume of the pair.
+    [ -e /var/lib/one/remotes ] || mkdir -p /var/lib/one/remotes/etc
+    # shellcheck disable=SC2086 # a list of words
+    cp -a --parents $folders $kept
+    [ ! -e /etc/onecfg.conf ] || cp -a /etc/onecfg.conf $kept/etc
+    version=$(sed -n "s/^version: *['\"]*\([0-9.]*\).*/\1/p" /etc/onecfg.conf 2>/dev/null) || :
+    echo "${version:-$(sed -n 's/^opennebula \([^-]*\).*/\1/p' $kept/installed)}" >$kept/configuration
+    sync -f $kept
+    ;;
+configure)
+    # From b2ct's copy this can be repeated, and does not depend on the notes that the packages have left for onecfg.
+    onecfg init --force --to "$(cat $kept/configuration)"
+    onecfg upgrade --read-from $kept
+    onecfg status
+    ;;
+migrate)
+    [ ! -e $marks/migrated ] || exit 0
+    # onedb would take a half-migrated database for a whole one.
+    [ ! -e $marks/migrating ] || exit 75
+    echo yes >$marks/migrating
+    sync -f $marks
+    onedb upgrade --verbose --no-backup || fail "onedb upgrade has failed; see $log"
+    onedb version || fail "onedb upgrade has not reached the new version; see $log"
+    found=$(fsck)
+    echo "$found" >$marks/migrated
+    sync -f $marks
+    ;;
+old-configuration)
+    for folder in $folders; do
+        rm -rf "$folder"
+        cp -a "$kept$folder" "$folder"
+    done
+    rm -f /etc/onecfg.conf
+    [ ! -e $kept/etc/onecfg.conf ] || cp -a $kept/etc/onecfg.conf /etc
+    sync
+    ;;
+drivers)
+    runuser -u oneadmin -- onehost sync "$2" --force
+    ;;
+*) exit 64 ;;
+esac

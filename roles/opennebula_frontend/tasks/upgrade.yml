@@ -1,0 +1,16 @@
+---
+# The migrated files have new keys, and some of them make a service listen on all addresses.
+- name: Check whether OpenNebula is installed
+  ansible.builtin.stat:
+    path: /etc/one/oned.conf
+  register: __opennebula_frontend_installed
+
+- name: Tell the handlers that no service runs
+  ansible.builtin.set_fact:
+    __opennebula_frontend_states: {stdout_lines: []}
+
+- name: Configure oned
+  ansible.builtin.import_tasks: oned.yml
+
+- name: Configure the other services
+  ansible.builtin.import_tasks: services.yml

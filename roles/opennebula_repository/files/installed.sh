@@ -1,0 +1,21 @@
+#!/bin/sh
+# Usage: installed.sh         prints the installed version of OpenNebula, if there is one
+#        installed.sh LINE    exits with 3 if this node must not be set up for that release line; with "" any line fits
+if [ -e /etc/debian_version ]; then
+    version=$(dpkg-query --show --showformat='${Version} ${db:Status-Status}\n' opennebula-common 2>/dev/null |
+        grep -v -e config-files -e not-installed)
+elif rpm --quiet -q opennebula-common; then
+    version=$(rpm -q --qf '%{VERSION}\n' opennebula-common)
+else
+    version=
+fi
+version=${version%%[!0-9.]*}
+if [ $# = 0 ]; then
+    echo "$version"
+elif [ -e /var/lib/b2ct/upgrade/plan ] && [ ! -e /var/lib/b2ct/upgrade/serving ]; then
+    echo 'an upgrade of OpenNebula is not finished'
+    exit 3
+elif [ -n "$1" ] && [ -n "$version" ] && [ "$(echo "$version" | cut -d . -f 1,2)" != "$1" ]; then
+    echo "OpenNebula $version is installed, and site.yml has $1"
+    exit 3
+fi

@@ -1,0 +1,115 @@
+#!/bin/sh
+# OpenNebula's packages in an upgrade.
+# Usage: packages.sh newer                          prints the version that the repository offers, if it is newer
+#        packages.sh keep [files]                   notes repository and packages as they are; also gets the packages' files
+#        packages.sh fetch | install LINE NAME...   brings the noted packages and these to the newest version of that line
+#        packages.sh old-repository | old-packages  puts back what was kept
+set -eu
+export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+kept=/var/backups/b2ct/upgrade
+verb=$1
+shift
+
+fail() { echo "$*" >&2; exit 1; }
+has() { installed | grep -q "^$1 "; }
+
+if [ -e /etc/debian_version ]; then
+    sources='etc/apt/sources.list.d/opennebula.sources etc/apt/auth.conf.d/b2ct-opennebula.conf etc/apt/keyrings/opennebula.asc'
+    installed() {
+        dpkg-query --show --showformat='${Package} ${Version} ${db:Status-Status}\n' 'opennebula*' |
+            awk '$3 != "config-files" && $3 != "not-installed" { print $1, $2 }'
+    }
+    refresh() { apt-get update --quiet --error-on=any; }
+    offered() { apt-cache policy "$1" | sed -n 's/^ *Candidate: //p'; }
+    newer() { installed | grep -qxF "$1 $(offered "$1")" || offered "$1"; }
+    apt_install() {
+        # Only after a power cut or a failure does it find something.
+        dpkg --configure --pending --force-confdef --force-confold || :
+        apt-get install --yes --quiet -o DPkg::Lock::Timeout=1800 -o Dpkg::Options::=--force-confdef \
+            -o Dpkg::Options::=--force-confold "$@"
+    }
+    get() { apt-get download --quiet "$1=$2" || { { command -v dpkg-repack || apt_install dpkg-repack; } && dpkg-repack "$1"; }; }
+    exactly() { echo "$1=$2"; }
+    # The packages in $gone are removed.
+    put() {
+        for name in $gone; do set -- "$@" "$name-"; done
+        apt_install "$@"
+    }
+    only_fetch=--download-only
+    put_old() { put --allow-downgrades --reinstall ./*.deb; }
+else
+    sources='etc/yum.repos.d/opennebula.repo etc/pki/rpm-gpg/RPM-GPG-KEY-opennebula'
+    installed() { rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}\n' 'opennebula*'; }
+    refresh() { dnf makecache --assumeyes --quiet --refresh; }
+    offered() { dnf repoquery --assumeyes --quiet --latest-limit=1 --queryformat='%{version}-%{release}' "$@"; }
+    newer() { offered --upgrades "$1"; }
+    get() {
+        dnf download --assumeyes --quiet "$1-$2" || {
+            { command -v rpmrebuild || dnf install --assumeyes rpmrebuild; } &&
+                rpmrebuild --batch --notest-install --directory="$PWD" "$1" && mv ./*/*.rpm .
+        }
+    }
+    exactly() { echo "$1-$2"; }
+    put() {
+        dnf install --assumeyes --allowerasing "$@"
+        [ "$1" != "$only_fetch" ] || return 0
+        for name in $gone; do ! has "$name" || dnf remove --assumeyes --noautoremove "$name"; done
+    }
+    only_fetch=--downloadonly
+    # A rebuilt package has no signature.
+    put_old() { put --setopt=localpkg_gpgcheck=0 ./*.rpm; }
+fi
+
+case $verb in
+newer)
+    refresh >&2
+    newer opennebula-common
+    ;;
+keep)
+    rm -rf $kept
+    mkdir -p ${kept%/*}
+    mkdir -m 700 $kept $kept/packages $kept/repository
+    for file in $sources; do [ ! -e "/$file" ] || cp -a --parents "/$file" $kept/repository; done
+    # Add-ons and the guests' package have versions of their own.
+    version=$(installed | sed -n 's/^opennebula-common \([^-]*\).*/\1/p')
+    installed | awk -v version="$version-" 'index($2 "-", version) == 1' >$kept/installed
+    installed | cut -d ' ' -f 1 >$kept/names
+    cd $kept/packages
+    # The vendor's repository of a line drops a release when the next one appears. Then the installed files are packed.
+    if [ $# != 0 ]; then
+        while read -r name version; do
+            get "$name" "$version" </dev/null || fail "cannot get $name $version, which a roll-back would need"
+        done <$kept/installed
+    fi
+    sync -f $kept
+    ;;
+fetch | install)
+    line=$1 wanted='' gone=''
+    shift
+    [ "$verb" = install ] || refresh
+    for name in $({ cut -d ' ' -f 1 $kept/installed; printf '%s\n' "$@"; } | sort -u); do
+        version=$(offered "$name")
+        case $version in "$line" | "$line"[.-]*) wanted="$wanted $(exactly "$name" "$version")"; continue ;; esac
+        case " $* " in *" $name "*) fail "the repository has no $name $line${version:+, only $version}" ;; esac
+        # Such as Sunstone, which ended with 6.10.
+        ! has "$name" || gone="$gone $name"
+    done
+    [ "$verb" = install ] || wanted="$only_fetch $wanted"
+    [ "$verb" = fetch ] || { touch $kept/changed; sync -f $kept; }
+    # shellcheck disable=SC2086 # a list of words
+    put $wanted
+    ;;
+old-repository)
+    for file in $sources; do
+        if [ -e "$kept/repository/$file" ]; then cp -a "$kept/repository/$file" "/$file"; else rm -f "/$file"; fi
+    done
+    refresh || :
+    ;;
+old-packages)
+    [ -e $kept/changed ] || exit 0
+    gone=$(installed | cut -d ' ' -f 1 | grep -vxFf $kept/names) || :
+    cd $kept/packages
+    put_old
+    ;;
+*) exit 64 ;;
+esac
