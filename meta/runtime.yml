@@ -4,6 +4,7 @@ action_groups:
   # The modules with the options endpoint, auth_file, ca_file and timeout.
   opennebula:
     - opennebula_acl
+    - opennebula_backup_job
     - opennebula_cluster
     - opennebula_datastore
     - opennebula_group

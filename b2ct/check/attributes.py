@@ -30,6 +30,8 @@ _KEYS: Final[Mapping[str, Mapping[str, str]]] = {
     "groups": {"ADMINS": "admins"},
     "users": {key: key.lower() for key in ("GROUPS", "AUTH_DRIVER", "ENABLED")},
     "hooks": {key: key.lower() for key in ("TYPE", "COMMAND")} | {"ON": "event"},
+    "backup_jobs": {"DATASTORE_ID": "datastore", "KEEP_LAST": "keep", "SCHED_ACTION": "time"}
+    | _OWNED,
 }
 #: By section: attributes that count unless the key of the same name is written.
 _UNLESS_WRITTEN: Final = {

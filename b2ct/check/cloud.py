@@ -14,10 +14,12 @@ from b2ct.model.cloud import (
     OWN_USERS,
     WORKER_IMAGE,
     CloudAcl,
+    DatastoreType,
     is_published,
 )
 from b2ct.model.cloud_resolved import virtual_networks
 from b2ct.model.datastores import BUILT_IN, DEFAULT_CLUSTER
+from b2ct.model.datastores import datastores as all_datastores
 from b2ct.model.workers_resolved import with_workers
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
@@ -161,7 +163,14 @@ def people(report: Report) -> None:
                     f"{admin!r} is not in the group, so cannot administer it",
                     f"add {name!r} to the user's groups",
                 )
-    for section in ("datastores", "virtual_networks", "images", "templates", "security_groups"):
+    for section in (
+        "datastores",
+        "virtual_networks",
+        "images",
+        "templates",
+        "security_groups",
+        "backup_jobs",
+    ):
         for name, one in getattr(cloud, section).items():
             path = (_CLOUD, section, name)
             if one.owner is not None:
@@ -219,6 +228,23 @@ def acls(report: Report) -> None:
 
 def _identity(rule: CloudAcl) -> tuple[object, ...]:
     return (rule.users, frozenset(rule.resources), rule.which)
+
+
+def backup_jobs(report: Report) -> None:
+    """Each job has a datastore for backups, and no machine is in two jobs."""
+    stores = all_datastores(report.site)
+    known = [name for name, store in stores.items() if store.type is DatastoreType.BACKUP]
+    jobs: dict[int, str] = {}
+    for name, job in report.site.opennebula.backup_jobs.items():
+        path: YamlPath = (_CLOUD, "backup_jobs", name)
+        _known(report, (*path, "datastore"), "datastore for backups", job.datastore, known)
+        for position, number in enumerate(job.machines or ()):
+            if jobs.setdefault(number, name) != name:
+                report.problem(
+                    (*path, "machines", position),
+                    f"machine {number} is in {jobs[number]!r} already",
+                    "OpenNebula allows one job for each machine; remove it from one",
+                )
 
 
 def hooks(report: Report) -> None:

@@ -190,6 +190,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     cloud.quotas,
     cloud.acls,
     cloud.hooks,
+    cloud.backup_jobs,
     workers.organisations,
     workers.names,
     workers.images,

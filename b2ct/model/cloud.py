@@ -331,6 +331,24 @@ class CloudHook(_Object):
     remote: bool | None = Field(None, description="Whether it runs on the host")
 
 
+class CloudBackupJob(_Owned):
+    """Regular backups of virtual machines."""
+
+    datastore: CloudName = Field(description="A datastore of the type backup")
+    machines: tuple[Annotated[int, Field(ge=0), NOT_A_BOOLEAN], ...] | None = Field(
+        None, description="IDs of all its machines, in order; left as they are if absent"
+    )
+    time: Annotated[str, matching(r"^([01][0-9]|2[0-3]):[0-5][0-9]$", "a time such as 02:30")] = (
+        Field("03:00", description="When it starts, in the time zone of the control nodes")
+    )
+    days: tuple[Literal["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"], ...] | None = Field(
+        None, min_length=1, description="On which days; every day if absent"
+    )
+    keep: Annotated[int, Field(ge=1, le=10000), NOT_A_BOOLEAN] = Field(
+        7, description="How many backups of each machine are kept"
+    )
+
+
 class CloudObjects(Model):
     """Objects inside OpenNebula. b2ct changes only what is written here, and removes nothing."""
 
@@ -367,3 +385,6 @@ class CloudObjects(Model):
     users: dict[CloudUser, CloudAccount] = Field(default_factory=dict, description="Users by name")
     acls: tuple[CloudAcl, ...] = Field((), description="ACL rules")
     hooks: dict[CloudName, CloudHook] = Field(default_factory=dict, description="Hooks by name")
+    backup_jobs: dict[CloudName, CloudBackupJob] = Field(
+        default_factory=dict, description="Backup jobs by name"
+    )

@@ -25,6 +25,7 @@ TAGS = {
     "groups": "GROUP",
     "users": "USER",
     "hooks": "HOOK",
+    "backup_jobs": "BACKUPJOB",
 }
 AGAIN = "run the stage opennebula again"
 

@@ -16,6 +16,7 @@ API, INTERNAL, ALLOCATE = 0x1000, 0x2000, 0x4000
 #: kind -> (noun in refusals, name in rights, name in "already taken", first number of a user's)
 KINDS = {
     "acl": ("ACL", "ACL", "ACL", 0),
+    "backupjob": ("backup job", "BACKUPJOB", "BACKUP JOB", 0),
     "cluster": ("cluster", "CLUSTER", "CLUSTER", 100),
     "datastore": ("datastore", "DATASTORE", "DATASTORE", 100),
     "document": ("document", "DOCUMENT", "DOCUMENT", 0),

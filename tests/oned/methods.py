@@ -12,6 +12,7 @@ from typing import Any
 
 from . import attributes as at
 from . import (
+    backup_jobs,
     datastores,
     images,
     lifecycle,
@@ -27,6 +28,7 @@ from .core import API, INTERNAL, RefusalError, World, sha256
 
 Method = tuple[str, Callable[..., Any]]
 _XML = {
+    "backupjob": backup_jobs.xml,
     "cluster": things.cluster_xml,
     "datastore": datastores.datastore_xml,
     "group": people.group_xml,
@@ -41,6 +43,7 @@ _XML = {
 }
 #: kind -> (root of the pool's XML, what its method takes)
 _POOLS = {
+    "backupjob": ("BACKUPJOB_POOL", "iii"),
     "cluster": ("CLUSTER_POOL", ""),
     "datastore": ("DATASTORE_POOL", ""),
     "group": ("GROUP_POOL", ""),
@@ -54,6 +57,7 @@ _POOLS = {
     "vn": ("VNET_POOL", "iii"),
 }
 _AFTER_UPDATE = {
+    "backupjob": backup_jobs.updated,
     "datastore": datastores.datastore_updated,
     "hook": texts.hook_updated,
     "secgroup": texts.secgroup_updated,
@@ -294,6 +298,10 @@ METHODS: dict[str, Method] = {
     "one.secgroup.delete": ("i?b", _with_flag(texts.secgroup_delete)),
     "one.hook.allocate": ("s", texts.hook_allocate),
     "one.hook.delete": ("i?b", _delete("hook", "MANAGE")),
+    "one.backupjob.allocate": ("s", backup_jobs.allocate),
+    "one.backupjob.delete": ("i", _delete("backupjob", "MANAGE")),
+    "one.backupjob.schedadd": ("is", backup_jobs.schedadd),
+    "one.backupjob.scheddelete": ("ii", backup_jobs.scheddelete),
     "one.document.allocate": ("si", texts.document_allocate),
     "one.document.update": ("is?i", _update("document")),
     "one.document.chmod": ("iiiiiiiiii", _chmod("document")),
@@ -337,7 +345,7 @@ for _kind in _XML:
     METHODS[f"one.{_kind}pool.info"] = (_POOLS[_kind][1], _pool(_kind))
 for _name, _extended in (("info", False), ("infoextended", True)):
     METHODS[f"one.vmpool.{_name}"] = ("iiii?s", _machine_pool(_extended))
-for _kind in ("datastore", "image", "secgroup", "template", "vm", "vn"):
+for _kind in ("backupjob", "datastore", "image", "secgroup", "template", "vm", "vn"):
     METHODS[f"one.{_kind}.chmod"] = ("iiiiiiiiii?b", _chmod(_kind))
     METHODS[f"one.{_kind}.chown"] = ("iii", _chown(_kind))
 for _kind, _word in (("host", "host"), ("datastore", "datastore"), ("vn", "vnet")):

@@ -57,6 +57,7 @@ def site_variables(site: Site) -> dict[str, Any]:
         "opennebula_objects_quotas": _quotas(cloud) + _default_quotas(site),
         "opennebula_objects_acls": [rule.model_dump(mode="json") for rule in cloud.acls],
         "opennebula_objects_hooks": _named(cloud.hooks.items()),
+        "opennebula_objects_backup_jobs": _named(cloud.backup_jobs.items()),
     }
     found = {
         name: [_with_secrets(one) for one in listed] for name, listed in variables.items() if listed

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import time
 from collections.abc import Callable, Mapping
 from typing import Any
 from xml.etree.ElementTree import Element
@@ -325,6 +326,37 @@ def test_people_are_there(cloud: Cloud) -> None:
         command = there.findtext("TEMPLATE/COMMAND")
         wrong += _differences(one, there, type=there.findtext("TYPE"), command=command)
     assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"
+
+
+def test_machines_are_backed_up(cloud: Cloud, warn: Callable[[str], None]) -> None:
+    """The site's backup jobs are there, and have saved their machines"""
+    wrong, notes = [], []
+    for one, there in cloud.wanted("backup_jobs"):
+        (store,) = cloud.names("datastores", [there.findtext("TEMPLATE/DATASTORE_ID")])
+        wrong += _differences(one, there, datastore=store)
+        last = number_of(there, "LAST_BACKUP_TIME")
+        days = (time.time() - last) / 86400
+        has = set(there.findtext("TEMPLATE/BACKUP_VMS", "").split(",")) - {""}
+        waiting = _ids(there, "OUTDATED_VMS") + _ids(there, "BACKING_UP_VMS")
+        found = [
+            f"{words} machine {', '.join(map(str, numbers))}"
+            for words, numbers in (
+                ("could not back up", _ids(there, "ERROR_VMS")),
+                ("after a day has not reached", waiting if days > 1 else []),
+                ("lacks", [it for it in one.get("machines", ()) if str(it) not in has]),
+            )
+            if numbers
+        ]
+        if not has:
+            found.append("has no machines")
+        if last and days > (8 if "days" in one else 2):
+            found.append(f"has not run for {days:.0f} days")
+        if found:
+            see = f"see onebackupjob show {there.findtext('ID')}"
+            notes.append(f"the backup job {one['name']} {', '.join(found)}: {see}")
+    assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"
+    if notes:
+        warn("; ".join(notes))
 
 
 def test_passwords_are_those_of_the_vault(cloud: Cloud) -> None:

@@ -230,7 +230,10 @@ _NAMING: dict[str, Sequence[tuple[str, str]]] = {
         ("network", "AR_POOL/AR/SECURITY_GROUPS"),
         ("template", "TEMPLATE/NIC/SECURITY_GROUPS"),
     ],
-    "datastore": [("machine", "HISTORY_RECORDS/HISTORY/DS_ID")],
+    "datastore": [
+        ("machine", "HISTORY_RECORDS/HISTORY/DS_ID"),
+        ("backup job", "TEMPLATE/DATASTORE_ID"),
+    ],
     "user": [(kind, "UID") for kind in ("machine", "datastore", *OWNED)],
     "group": [(kind, "GID") for kind in ("machine", "datastore", *OWNED)],
 }

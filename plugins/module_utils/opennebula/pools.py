@@ -13,6 +13,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client impor
 
 #: kind -> (tag, beginning of its methods' names, first ID of those that oned does not make itself)
 KINDS = {
+    "backup job": ("BACKUPJOB", "one.backupjob", 0),
     "hook": ("HOOK", "one.hook", 0),
     "template": ("VMTEMPLATE", "one.template", 0),
     "image": ("IMAGE", "one.image", 0),
@@ -32,7 +33,7 @@ _TAGS = {
     **{kind: row[0] for kind, row in KINDS.items()},
 }
 #: Kinds whose names are unique only for each owner.
-OWNED = ("template", "image", "network", "security group")
+OWNED = ("template", "image", "network", "security group", "backup job")
 #: The type of b2ct's document. oned takes any number; OneFlow and its like have those from 100 on.
 RECORD_TYPE = 2228
 
@@ -54,13 +55,14 @@ def read_pools(ask: "Callable[..., Element]", login: str, record_type: int) -> "
 
     kept = re.compile(
         "(ERROR|DISK|NIC|TM_MAD_SYSTEM|SECURITY_GROUPS|CLONE_TARGET_.*|SHARED|COMMAND|RULE"
-        "|B2CT_SHA256|B2CT_DRAINED)$"
+        "|B2CT_SHA256|B2CT_DRAINED|DATASTORE_ID|BACKUP_VMS)$"
     )
     every, salt = (-2, -1, -1), os.urandom(16).hex()
     root = Element("POOLS", login=login, salt=salt)
     for kind, arguments in (
         ("cluster", ()), ("host", ()), ("datastore", ()), ("vn", every), ("image", every),
         ("template", every), ("secgroup", every), ("group", ()), ("user", ()), ("hook", every),
+        ("backupjob", every),
     ):  # fmt: skip
         pool = ask("one." + kind + "pool.info", *arguments)
         limits = {one.findtext("ID"): one for one in pool.findall("QUOTAS")}

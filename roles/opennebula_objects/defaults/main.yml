@@ -23,4 +23,5 @@ opennebula_objects_users: []
 opennebula_objects_quotas: []
 opennebula_objects_acls: []
 opennebula_objects_hooks: []
+opennebula_objects_backup_jobs: []
 opennebula_objects_user_passwords: {}

@@ -99,6 +99,10 @@ argument_specs:
         type: list
         elements: dict
         description: Hooks, each with name, type, resource, event, state, lcm_state, call, command, arguments, arguments_stdin, remote and attributes.
+      opennebula_objects_backup_jobs:
+        type: list
+        elements: dict
+        description: Backup jobs, each with name, datastore, machines, keep, time, days, owner, group, mode and attributes.
       opennebula_objects_user_passwords:
         type: dict
         no_log: true

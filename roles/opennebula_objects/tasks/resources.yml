@@ -86,3 +86,21 @@
   loop_control:
     index_var: __opennebula_objects_index
     label: "{{ item.name }}"
+
+- name: Manage the backup jobs
+  b2ct.cloud.opennebula_backup_job:
+    name: "{{ item.name }}"
+    datastore: "{{ item.datastore | default(omit) }}"
+    machines: "{{ item.machines | default(omit) }}"
+    keep: "{{ item.keep | default(omit) }}"
+    time: "{{ item.time | default(omit) }}"
+    days: "{{ item.days | default(omit) }}"
+    owner: "{{ item.owner | default(omit) }}"
+    group: "{{ item.group | default(omit) }}"
+    mode: "{{ item.mode | default(omit) }}"
+    template: "{{ opennebula_objects_backup_jobs[__opennebula_objects_index].attributes | default(omit) }}"
+    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  loop: "{{ opennebula_objects_backup_jobs | map('combine', __opennebula_objects_no_attributes) }}"
+  loop_control:
+    index_var: __opennebula_objects_index
+    label: "{{ item.name }}"

@@ -17,5 +17,6 @@ __opennebula_objects_all:
   groups: "{{ opennebula_objects_groups | map('combine', __opennebula_objects_no_attributes) | list }}"
   users: "{{ opennebula_objects_users | map('combine', __opennebula_objects_no_attributes) | list }}"
   hooks: "{{ opennebula_objects_hooks | map('combine', __opennebula_objects_no_attributes) | list }}"
+  backup_jobs: "{{ opennebula_objects_backup_jobs | map('combine', __opennebula_objects_no_attributes) | list }}"
   quotas: "{{ opennebula_objects_quotas }}"
   acls: "{{ opennebula_objects_acls }}"

@@ -142,6 +142,25 @@ CASES = (
         {"users": "@belle", "resources": ["NET", "HOST"], "which": "%production"},
     ),
     Case(
+        "backup_job",
+        {"name": "nightly", "datastore": "safe", "time": "02:30", "keep": 7},
+        {"days": ["Sun"]},
+        "one.backupjob.allocate",
+        "schedule backup job 'nightly'",
+        (
+            (
+                "datastore",
+                {
+                    "name": "safe",
+                    "type": "backup",
+                    "ds_mad": "restic",
+                    "tm_mad": "-",
+                    "template": {"RESTIC_PASSWORD": "a-word"},
+                },
+            ),
+        ),
+    ),
+    Case(
         "hook",
         {
             "name": "host_error",

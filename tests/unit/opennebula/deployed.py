@@ -20,7 +20,7 @@ from b2ct.verify.checks import test_opennebula_objects as checks
 
 KINDS = (
     *("cluster", "host", "group", "user", "datastore", "security_group", "network", "image"),
-    *("template", "quota", "acl", "hook"),
+    *("template", "quota", "acl", "hook", "backup_job"),
 )
 _OPTIONS = {"attributes": "template", "ranges": "address_ranges", "state": "resource_state"}
 

@@ -62,6 +62,8 @@ def filled(cloud: Cloud) -> Any:
     addresses = 'AR=[TYPE="IP4",IP="10.0.0.10",SIZE="3"]'
     one.vn.allocate(f'NAME="net"\nVN_MAD="fw"\nBRIDGE="br0"\n{addresses}', -1)
     one.hook.allocate('NAME="log"\nTYPE="api"\nCALL="one.vm.allocate"\nCOMMAND="log"')
+    job = one.backupjob.allocate('NAME="nightly"')
+    one.backupjob.schedadd(job, 'SCHED_ACTION=[TIME="2000000000",REPEAT="0",DAYS="0"]')
     one.document.allocate('NAME="record"\nRECORD="text"', -1)
     user = one.user.allocate("ada", "ada-s-password", "core", [1])
     limits = 'VM=[VMS="2"]\nNETWORK=[ID=0,LEASES=1]\nIMAGE=[ID=0,RVMS=1]\nDATASTORE=[ID=1,SIZE=9]'

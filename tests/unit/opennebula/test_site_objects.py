@@ -99,6 +99,7 @@ def test_attributes_of_every_kind_come_from_the_vault(tmp_path: Path) -> None:
         f"hosts: {{node1: {{{own}}}}}\ndatastores: {{files: {{{own}}}}}",
         f"virtual_networks: {{private: {{{own}}}}}\nimages: {{a: {{size: 1GiB, {own}}}}}",
         f"security_groups: {{a: {{{rule}, {own}}}}}",
+        f"datastores: {{safe: {{ds_mad: rsync}}}}\nbackup_jobs: {{a: {{datastore: safe, {own}}}}}",
         f"hooks: {{a: {{command: a, type: api, call: one.vm.allocate, {own}}}}}",
         "settings: {LOG: {SYSTEM: '{{ vault_c }}'}}",
     )

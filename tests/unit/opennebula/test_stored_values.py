@@ -19,7 +19,7 @@ from tests.unit.opennebula.test_kinds import prepared
 NAMED = [case for case in CASES if "name" in case.first]
 every_kind = pytest.mark.parametrize("case", NAMED, ids=[case.kind for case in NAMED])
 #: The simulation's names of kinds.
-POOLS = {"network": "vn", "security_group": "secgroup"}
+POOLS = {"network": "vn", "security_group": "secgroup", "backup_job": "backupjob"}
 
 
 def with_attributes(case: Case, **attributes: Any) -> dict[str, Any]:

@@ -1,0 +1,56 @@
+"""Backup jobs, from site.yml to oned and to the checks."""
+
+from __future__ import annotations
+
+import time
+from datetime import datetime
+
+import pytest
+
+from tests.oned.stage import Stage
+from tests.unit.cloud_sites import checked, write_site
+from tests.unit.opennebula.deployed import deploy, failures
+
+STORE = "datastores: {safe: {ds_mad: rsync, attributes: {RSYNC_HOST: a.org, RSYNC_USER: b}}}"
+JOB = "backup_jobs: {night: {datastore: safe, machines: [1, 0], keep: 7%s}}"
+
+
+def test_a_job_runs_when_the_site_says_and_its_failures_are_noted(cloud, tmp_path):
+    stage = Stage(cloud.oned, "other")
+    first, _ = stage.machine("other"), stage.machine("other")
+    file = write_site(tmp_path, STORE, JOB % ", time: '03:15', days: [Sat, Sun]")
+    deploy(cloud, file)
+    job = cloud.one("backupjob", "night")
+    (action,) = job["actions"]
+    start = datetime.fromtimestamp(int(action["TIME"]))
+    assert (action["DAYS"], f"{start:%H:%M}") == ("0,6", "03:15")
+    assert start > datetime.now() and start.weekday() >= 5
+    wanted = {"BACKUP_VMS": "1,0", "KEEP_LAST": "7", "DATASTORE_ID": "100"}
+    assert wanted.items() <= cloud.attributes("backupjob", "night").items()
+    assert deploy(cloud, file) == []
+    assert "night" not in str(failures(cloud, file))
+
+    job |= {"ERROR_VMS": [1], "OUTDATED_VMS": [0], "last": int(time.time()) - 2 * 86400}
+    said = failures(cloud, file)["warning"]
+    assert "could not back up machine 1" in said and "has not reached machine 0" in said
+
+    file = write_site(tmp_path, STORE, JOB % "")
+    assert deploy(cloud, file) == [
+        "schedule backup job 'night'",
+        "remove schedule 0 of backup job 'night'",
+    ]
+    cloud.oned.world.get("vm", first)["state"] = 6
+    answer = cloud.done("backup_job", name="night", machines=[1, 0])
+    assert not answer["changed"] and "leaves out machine 0" in answer["warnings"][0]
+
+
+@pytest.mark.parametrize(
+    ("jobs", "words"),
+    [
+        ("{a: {datastore: default}}", "unknown datastore for backups 'default'"),
+        ("{a: {datastore: safe, machines: [4]}, b: {datastore: safe, machines: [4]}}", "in 'a'"),
+    ],
+)
+def test_what_oned_would_refuse_or_fail_at_night_is_refused(tmp_path, jobs, words):
+    (problem,), _ = checked(write_site(tmp_path, STORE, f"backup_jobs: {jobs}"))
+    assert words in problem
