@@ -218,8 +218,12 @@ class _Restoring:
         yield from map(self._unpacking, last)
         yield Step("End the restore", self._end)
         if stopped or last:
-            check = partial(running.check, self.nodes)
-            yield Step("Check the site", partial(until_none, check, _CHECKS_S))
+            yield Step("Check the site", self._check)
+
+    def _check(self) -> list[str]:
+        failed = until_none(partial(self.running.check, self.nodes), _CHECKS_S)
+        done = f"the restore is complete; what to run again is {self.running.command('verify')}"
+        return [*failed, *self.work.notes, done] if failed else []
 
     def _on_control(self, what: str, script: str, text: str) -> None:
         for name in self.running.site.with_role(Role.CONTROL):
@@ -305,7 +309,6 @@ class _Restoring:
         findings = max(self.running.run(name, "keep the findings", keep) for name in control)
         if findings:
             self.work.notes += [*findings.splitlines(), f"{control[0]} keeps this in {FINDINGS}"]
-            say(f"  what you must know is in {FINDINGS} on {control[0]}")
         for name in sorted(self.nodes, key=lambda name: name in control):
             self.running.run(name, "end the restore", f"rm -fr {UNFINISHED}")
 

@@ -22,7 +22,7 @@ from iso_builder.progress import silent
 from tests.oned import attributes as at
 from tests.oned import database, images, lifecycle, machines, networks
 from tests.oned.core import RefusalError
-from tests.unit.maintain.conftest import Killed, finish
+from tests.unit.maintain.conftest import Killed
 
 ROLES = Path(__file__).parents[3] / "roles"
 STORES = "var/lib/one/datastores"
@@ -284,7 +284,9 @@ def test_what_lives_or_cannot_be_asked_is_in_the_way(day):
 
 
 @pytest.mark.slow
-def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(day):
+def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(
+    day, failing_checks, monkeypatch
+):
     stored = day.machine("node1", "undeployed")
     day.save()
     with day.bench.running() as running:
@@ -314,7 +316,12 @@ def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(day):
                 work.perform()
             if used is None and "start" in day.events:
                 used = day.new()
-        assert any("new machines get IDs from 1001" in note for note in finish(plan()).notes)
+        failing_checks.add("node1")
+        monkeypatch.setattr(restore, "_CHECKS_S", 0)
+        work = plan()
+        work.perform()
+        assert "new machines get IDs from 1001" in work.as_text()
+        assert "the restore is complete" in work.problems[-1]
     restored(day)
     assert survivor.read_text() == "newer"
     assert day.oned.world.get("vm", used), "the dump was loaded over a cloud in use"
