@@ -6,6 +6,8 @@
 #        packages.sh old-repository | old-packages  puts back what was kept
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+# Elsewhere, cp --parents of coreutils 9.1 fails.
+cd /
 kept=/var/backups/b2ct/upgrade
 verb=$1
 shift
