@@ -45,6 +45,7 @@ COMMANDS: dict[str, str] = {
     "evacuate": "evacuate",
     "shutdown": "shutdown",
     "startup": "startup",
+    "rotate": "rotate",
     "ha": "ha",
     "disk": "disk",
     "san": "san",

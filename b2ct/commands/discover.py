@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import difflib
 import json
-import os
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -21,7 +19,6 @@ from b2ct.inventory import needed_secrets
 from b2ct.load import check_text, site_file
 from b2ct.model import Site
 from b2ct.new.disk import check_disk
-from iso_builder.atomic import atomic_output
 
 if TYPE_CHECKING:
     from b2ct.discover import Finding, Plan, ServerList, ServerRecord
@@ -137,6 +134,7 @@ def command(
     """
     from b2ct.discover import Wishes, compare, edited_site, plan_nodes, shared_serials
     from b2ct.discover.listed import differences
+    from b2ct.discover.write import replace_file
     from b2ct.load.site import check_document, parse_site, read_bytes
     from b2ct.load.text import decode
 
@@ -187,7 +185,7 @@ def command(
             "add --yes to write it, or --dry-run",
         )
     if writes:
-        _replace(file, raw, raw[: len(raw) - len(text.encode())] + after.encode())
+        replace_file(file, raw, raw[: len(raw) - len(text.encode())] + after.encode())
     if as_json:
         rows = [_as_json(finding, plan) for finding in findings]
         report: dict[str, Any] = {"written": writes, "servers": rows}
@@ -270,21 +268,6 @@ def _list_as_json(
         "lines_left_out": [{"line": line, "reason": why} for line, why in listed.left_out.items()],
         "notes": [{"line": note.line, "message": note.message} for note in notes],
     }
-
-
-def _replace(file: Path, before: bytes, after: bytes) -> None:
-    """Write the site file, unless somebody has changed it; its owner and mode stay."""
-    held = file.stat()
-    with atomic_output(file, mode=held.st_mode & 0o777) as part:
-        part.write_bytes(after)
-        # Reading a key needs sudo. Others can keep only a group that they are in.
-        with contextlib.suppress(PermissionError):
-            os.chown(part, held.st_uid if os.geteuid() == 0 else -1, held.st_gid)
-        if file.read_bytes() != before:
-            raise B2ctError(
-                f"{file} has changed since b2ct read it, so nothing was written",
-                "run the command again",
-            )
 
 
 def _check_numbers(nodes: Mapping[int, str], findings: Sequence[Finding]) -> None:

@@ -1,4 +1,4 @@
-"""`b2ct node`: take hypervisors out of service, and back."""
+"""`b2ct node`: take hypervisors out of service and back, and remove nodes."""
 
 from __future__ import annotations
 
@@ -21,12 +21,13 @@ _nodes = click.argument(
 
 @click.group()
 def command() -> None:
-    """Take hypervisors out of service, and back.
+    """Take hypervisors out of service and back, and remove nodes.
 
     \b
     Example:
       b2ct node drain torino node1
       b2ct node resume torino node1 --bring-back
+      b2ct node remove torino node3
     """
 
 
@@ -73,3 +74,31 @@ def resume(
 
     names = drain.hypervisors(running, nodes)
     return drain.resume(running, names, moving, bring_back=bring_back, checked=not force)
+
+
+@command.command()
+@planned
+@moving_options
+@remove_workers_option
+@click.option(
+    "--dead",
+    is_flag=True,
+    help="You have made sure that the node is off, and stays off. If it is not, its machines may"
+    " run twice, and destroy their disks.",
+)
+@click.argument("node", shell_complete=_complete.nodes)
+def remove(running: RunningSite, *, node: str, dead: bool, moving: Moving) -> Work:
+    """Take a node out of the site for good. No disk is erased.
+
+    b2ct moves its machines away, stops its services, deletes its keys, takes it out of site.yml,
+    and deploys the site. Then the cluster, OpenNebula and known_hosts no longer have it. If
+    something keeps the node from leaving, b2ct says so, and changes nothing.
+
+    \b
+    Example:
+      b2ct node remove torino node3 --dry-run
+      b2ct node remove torino node3 --dead
+    """
+    from b2ct.maintain.remove import remove
+
+    return remove(running, node, moving, dead=dead)

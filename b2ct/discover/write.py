@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
 import re
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any, Final
 
 from b2ct.discover.compare import Comparison
 from b2ct.discover.plan import Plan
 from b2ct.discover.record import ServerRecord
+from b2ct.errors import B2ctError
 from b2ct.load.edit import add_entries, remove_entry, replace_value
 from b2ct.model import Site
 from b2ct.yaml_path import YamlPath
+from iso_builder.atomic import atomic_output
 
 #: A later server of the same chassis may come alone on its key: the site file must remember.
 _SHARED: Final = "# Several servers have this serial number, so b2ct discover gives it to no node: "
@@ -69,3 +74,18 @@ def _comment(record: ServerRecord) -> str:
     ]
     board = f"management board {record.board}" if record.board else ""
     return ", ".join(filter(None, (f"server {record.number}", record.model, *ports, board)))
+
+
+def replace_file(file: Path, before: bytes, after: bytes) -> None:
+    """Write the site file, unless somebody has changed it; its owner and mode stay."""
+    held = file.stat()
+    with atomic_output(file, mode=held.st_mode & 0o777) as part:
+        part.write_bytes(after)
+        # Reading a key needs sudo. Others can keep only a group that they are in.
+        with contextlib.suppress(PermissionError):
+            os.chown(part, held.st_uid if os.geteuid() == 0 else -1, held.st_gid)
+        if file.read_bytes() != before:
+            raise B2ctError(
+                f"{file} has changed since b2ct read it, so nothing was written",
+                "run the command again",
+            )

@@ -65,7 +65,7 @@ def _dump(value: object, *, flow: bool) -> str:
     return text.removesuffix("\n").removesuffix("\n...")
 
 
-def _node_at(text: str, path: YamlPath) -> yaml.Node | None:
+def node_at(text: str, path: YamlPath) -> yaml.Node | None:
     """Return the value at a path; None if it is not written there, but comes from an alias."""
     node: yaml.Node | None = yaml.compose(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
     for step in path:
@@ -85,7 +85,7 @@ def add_entries(
 
     :param comments: a comment for the first line of an entry, by the entry's key.
     """
-    section = _node_at(text, path)
+    section = node_at(text, path)
     if not isinstance(section, yaml.MappingNode):
         return add_entries(text, path[:-1], {str(path[-1]): dict(entries)})
     if section.flow_style:
@@ -120,7 +120,7 @@ def _is_comment_of_next(line: str, column: int) -> bool:
 
 def replace_value(text: str, path: YamlPath, value: str) -> str | None:
     """Replace a scalar; None if it is not written at ``path``, but comes from an alias."""
-    node = _node_at(text, path)
+    node = node_at(text, path)
     if not isinstance(node, yaml.ScalarNode):
         return None
     return text[: node.start_mark.index] + _dump(value, flow=True) + text[node.end_mark.index :]
@@ -128,7 +128,7 @@ def replace_value(text: str, path: YamlPath, value: str) -> str | None:
 
 def remove_entry(text: str, path: YamlPath) -> str:
     """Remove a key and its scalar from a section that has further keys. Its comment stays."""
-    section = _node_at(text, path[:-1])
+    section = node_at(text, path[:-1])
     pairs = section.value if isinstance(section, yaml.MappingNode) else []
     for key, value in pairs:
         if key.value == path[-1]:

@@ -86,7 +86,7 @@ def after_loss(running: RunningSite, building: str, moving: drain.Moving, *, is_
     consents = Consents(False, moving.consents.remove_workers, {host.number for host in hosts})
     moves, stuck = replace(moving, consents=consents).step(running, cloud, partial(_tagged, names))
     work.steps = [
-        Step(f"Fence {short_list(names)}", partial(_fence, running, names, is_off=is_off)),
+        Step(f"Fence {short_list(names)}", partial(fence, running, names, is_off=is_off)),
         Step(f"Disable {short_list(names)}", partial(drain.disable, running, names)),
         moves,
     ]
@@ -105,7 +105,7 @@ def _tagged(names: Collection[str], cloud: Cloud) -> Goal:
     }
 
 
-def _fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[str]:
+def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[str]:
     """Switch hosts off: one that only seems dead would write to the disks of its machines."""
     front, failures = running.frontend().name, []
     for name in names:

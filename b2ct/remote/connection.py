@@ -62,10 +62,14 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         self._sockets = sockets
         self._timeout_s = timeout_s
 
-    def run(self, command: str, *args: str, **_: object) -> CommandResult:
-        """Run a shell command on the host, as root."""
+    def run(self, command: str, *args: str, feed: str = "", **_: object) -> CommandResult:
+        """Run a shell command on the host, as root. It reads ``feed``, which may be a secret."""
         line = self.quote(command, *args)
-        argv, typed = self.call(line)
+        # The mark tells these lines from a password that sudo has not asked for.
+        argv, typed = self.call(f"sed -n 's/^b2ct-feed //p' | {{ {line}\n}}" if feed else line)
+        if feed:
+            marked = "".join(f"b2ct-feed {one}\n" for one in feed.splitlines())
+            typed = (typed or b"") + marked.encode()
         try:
             done = subprocess.run(
                 argv, input=typed, capture_output=True, timeout=self._timeout_s, check=False

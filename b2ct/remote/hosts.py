@@ -50,12 +50,12 @@ class RemoteHosts:
     sockets: Path
 
     def run(
-        self, name: str, command: str, *args: str, timeout_s: float = ANSWER_S
+        self, name: str, command: str, *args: str, timeout_s: float = ANSWER_S, feed: str = ""
     ) -> CommandResult:
-        """Run a command on a host as root."""
+        """Run a command on a host as root. It reads the lines of ``feed``."""
         backend = NodeBackend(self.connections[name], self.sockets, timeout_s)
         try:
-            done = backend.run(command, *args)
+            done = backend.run(command, *args, feed=feed)
         except NotReachableError as error:
             return CommandResult(-1, "", str(error) or "no answer")
         except TooSlowError:

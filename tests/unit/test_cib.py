@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import json
-import re
 import time
 import xml.etree.ElementTree as ET
-from pathlib import Path
 
 import pytest
 from ansible_collections.b2ct.cloud.plugins.modules.pacemaker_configuration import (
@@ -250,11 +247,8 @@ def test_no_xml_is_told() -> None:
         read("Connection failed")
 
 
-def test_what_the_handbook_removes_of_a_former_member() -> None:
-    page = Path(__file__).parents[2] / "docs" / "how-to" / "remove-a-node.md"
-    absent = re.search(r'"absent": (\[.*?\])', page.read_text())
-    assert absent
-    names_of_node1 = json.loads(absent[1].replace("node3", "node1"))
-    left = merged(merged(CIB, WANTED), {"absent": names_of_node1})
+def test_absent_elements_are_removed() -> None:
+    absent = ["fl-node1-1", "location-fence-node1-1-node1", "fence-node1-1"]
+    left = merged(merged(CIB, WANTED), {"absent": absent})
     assert "fence-node1" not in left
     assert "by-hand" in left

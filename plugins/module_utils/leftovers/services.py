@@ -218,7 +218,9 @@ def former_services(site: dict[str, Any]) -> Iterator[Item]:
     names = SERVICES if site.get("group_names") is not None else ()
     found = [item for name in names for item in _service(name, site, held)]
     yield from found
-    user = next((f"{item.name} may still use it" for item in found if item.blocked), "")
+    # Folders that stay for ever are no sign of use.
+    users = (item.name for item in found if item.blocked and item.kind != "folders")
+    user = next((f"{name} may still use it" for name in users), "")
     for one in NAMED:
         for file in matching(one.files[-1]) if one.variable in site else ():
             name = str(file).removesuffix(one.files[-1].partition("*")[2]).rpartition("/")[2]

@@ -1,4 +1,16 @@
 ---
+- name: Look for an unfinished change of the key
+  ansible.builtin.stat:
+    path: /var/lib/b2ct/next-key/cluster
+    get_checksum: false
+  register: __cluster_next_key
+
+- name: Refuse to choose between the old key and the new one
+  ansible.builtin.assert:
+    that: not __cluster_next_key.stat.exists
+    quiet: true
+    fail_msg: "a change of the key was interrupted; finish it with: b2ct rotate SITE cluster (for a failover pair: pair)"
+
 - name: Read the cluster's key
   ansible.builtin.slurp:
     src: "{{ __cluster_key }}"

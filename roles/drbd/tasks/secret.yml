@@ -1,4 +1,16 @@
 ---
+- name: Look for an unfinished change of the key
+  ansible.builtin.stat:
+    path: /var/lib/b2ct/next-key/drbd
+    get_checksum: false
+  register: __drbd_next_key
+
+- name: Refuse to choose between the old key and the new one
+  ansible.builtin.assert:
+    that: not __drbd_next_key.stat.exists
+    quiet: true
+    fail_msg: "a change of the key was interrupted; finish it with: b2ct rotate SITE pair"
+
 - name: Create the folder of the pair's secrets
   ansible.builtin.file:
     path: "{{ __drbd_secret | dirname }}"

@@ -1,4 +1,16 @@
 ---
+- name: Look for an unfinished change of the key
+  ansible.builtin.stat:
+    path: /var/lib/b2ct/next-key/pair_heartbeat
+    get_checksum: false
+  register: __pair_heartbeat_next_key
+
+- name: Refuse to choose between the old key and the new one
+  ansible.builtin.assert:
+    that: not __pair_heartbeat_next_key.stat.exists
+    quiet: true
+    fail_msg: "a change of the key was interrupted; finish it with: b2ct rotate SITE pair"
+
 - name: Read the key if this machine has it
   ansible.builtin.command:
     argv: [sed, -n, "s/^1 sha1 //p", /etc/ha.d/authkeys]

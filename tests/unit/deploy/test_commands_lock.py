@@ -25,6 +25,8 @@ LOCKING = {
     "disk replace": "node1",
     "node drain": "node1",
     "node resume": "node1",
+    "node remove": "node1",
+    "rotate": "oneadmin",
     "update": "",
     "upgrade": "",
     "evacuate": "hall",

@@ -1,0 +1,57 @@
+"""`b2ct rotate`: replace keys that the nodes have made themselves."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from b2ct.commands import _complete
+from b2ct.commands._work import planned
+
+if TYPE_CHECKING:
+    from b2ct.maintain.site import RunningSite
+    from b2ct.maintain.work import Work
+
+
+@click.command()
+@planned
+@click.option(
+    "--node",
+    "nodes",
+    multiple=True,
+    metavar="NODE",
+    shell_complete=_complete.nodes,
+    help="With host-keys: only those of this node; may be given several times.",
+)
+@click.argument(
+    "what",
+    type=click.Choice(["oneadmin", "host-keys", "cluster", "pair", "batch"]),
+    metavar="WHAT",
+)
+def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
+    """Replace keys while the site runs.
+
+    WHAT is oneadmin (the ssh key with which OpenNebula logs in), host-keys (those of sshd, also in
+    known_hosts on the nodes and here), cluster (Corosync's key on the hypervisors), pair (the key
+    of Heartbeat or Corosync, and DRBD's secret) or batch (munge's key). All nodes that know the key
+    must answer. Passwords are in the vault, and need only b2ct deploy.
+
+    \b
+    Example:
+      b2ct rotate torino oneadmin --dry-run
+      b2ct rotate torino host-keys --node node1
+    """
+    from b2ct.maintain import rotate, rotate_ssh
+
+    if what == "host-keys":
+        return rotate_ssh.host_keys(running, running.known(nodes or running.site.nodes))
+    if nodes:
+        raise click.UsageError("--node is only for host-keys: all nodes share the other keys")
+    plans = {
+        "oneadmin": rotate_ssh.oneadmin_key,
+        "cluster": rotate.cluster_key,
+        "pair": rotate.pair_keys,
+        "batch": rotate.batch_key,
+    }
+    return plans[what](running)

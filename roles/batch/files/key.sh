@@ -1,0 +1,36 @@
+#!/bin/sh
+# Replaces munge's key. munge knows only one key, and a worker gets it when it is created: so none may run.
+# Usage: key.sh check | write, and the file with the new key
+set -eu
+key=/etc/munge/munge.key
+
+# While this lock is held, no worker is created.
+exec 9</usr/local/sbin/b2ct-batch
+flock 9
+if ! cmp -s "$2" $key; then
+    nodes=$(scontrol --oneliner show node)
+    running=$(printf '%s\n' "$nodes" | sed -n '/ State=[^ ]*POWER\(ED\|ING\)_DOWN/d; s/^NodeName=\([^ ]*\).*/\1/p' | paste -sd,)
+    if [ -n "$running" ]; then
+        echo "workers run, and would lose their jobs; let them end: scontrol update nodename=$running state=power_down_asap reason=key" >&2
+        exit 1
+    fi
+fi
+[ "$1" = write ] || exit 0
+
+# put FILE COMMAND...: the output replaces the file, whose owner and mode stay.
+put() {
+    file=$1
+    shift
+    cp -p "$file" "$file.part"
+    "$@" >"$file.part"
+    sync "$file.part"
+    mv -f "$file.part" "$file"
+}
+
+with_key() {
+    base64 -w0 "$1" | awk 'NR == FNR { key = $0; next } is_key { sub(/content: .*/, "content: " key) } { is_key = /encoding: b64/ } 1' - "$2"
+}
+
+for settings in /etc/b2ct/batch/*.cloud-config; do put "$settings" with_key "$2" "$settings"; done
+put $key cat "$2"
+systemctl restart munge
