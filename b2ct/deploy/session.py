@@ -47,6 +47,8 @@ class Session:
     redact: Redactor
     log: Path
     _stream: IO[str]
+    #: Whether it is a step of other work, which has the lock.
+    held: bool = False
 
     def play(
         self, name: str, *extra: str, as_json: bool, interrupted: str, hosts: Sequence[str] = ()
@@ -90,7 +92,7 @@ class Session:
         key = key_from((password for _, password in self.selected.vault), site.site.name)
         own = folder_digest(self.loaded.path.parent) if runner.own.keys() & set(names) else ""
         runner.receipts = Receipts(remote, fleet, key, own)
-        self._refuse_upgrade(remote, runner.receipts.answering)
+        self._refuse_unfinished(remote, runner.receipts.answering)
         runner.due = every = runner.receipts.every(names)
         if not full:
             checks = partial(failed_checks, self.loaded, fleet, sockets)
@@ -98,7 +100,7 @@ class Session:
             for line in reasons(runner.due, every):
                 say(line)
 
-    def _refuse_upgrade(self, remote: RemoteHosts, answering: Collection[str]) -> None:
+    def _refuse_unfinished(self, remote: RemoteHosts, answering: Collection[str]) -> None:
         """Also ask the control nodes outside of the run: a new node must get their release line."""
         site, known = self.loaded.site, dict(remote.connections)
         names = [
@@ -109,7 +111,7 @@ class Session:
                 known[name] = self.selected.connection_to(name)
                 names.append(name)
         hosts, folder = replace(remote, connections=known), self.loaded.path.parent
-        installed.refuse_upgrade(hosts, names, site.opennebula.version, folder)
+        installed.refuse_unfinished(hosts, names, site.opennebula.version, folder, own=self.held)
 
     @contextlib.contextmanager
     def _runner(self, call: playbook.Call, view: View, interrupted: str) -> Iterator[Runner]:
@@ -174,7 +176,7 @@ def open_session(
         redact = Redactor([*selected.secrets, login.become_password or ""])
         log, stream = state.open_log(folder, what)
         with stream:
-            yield Session(loaded, selected, call, redact, log, stream)
+            yield Session(loaded, selected, call, redact, log, stream, held)
 
 
 @contextlib.contextmanager

@@ -23,10 +23,11 @@ from b2ct.cloud.state import STORED
 from b2ct.errors import B2ctError
 from b2ct.maintain.restic import CHUNK, Restic
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine
-from b2ct.maintain.stores import IMAGES, UNFINISHED, site_stores
+from b2ct.maintain.stores import IMAGES, site_stores
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.model.backup import BACKUP_NOTE
+from b2ct.model.paths import RESTORE_NOTES
 from b2ct.process import tied
 from b2ct.remote.connection import NodeBackend
 from iso_builder.progress import Progress
@@ -102,7 +103,7 @@ def backup(running: RunningSite, restic: Restic, progress: Progress, *, create: 
             if is_this_machine(answer.text)
         ]
     # Half a cloud would become the last backup, and replace the whole one of its day.
-    asked = dict.fromkeys(running.site.with_role(Role.CONTROL), f"test -e {UNFINISHED}")
+    asked = dict.fromkeys(running.site.with_role(Role.CONTROL), f"test -e {RESTORE_NOTES}")
     if any(answer.code == 0 for answer in running.hosts.run_each(asked).values()):
         return Work(obstacles=["a restore is not finished"], remedy=running.command("restore"))
     try:

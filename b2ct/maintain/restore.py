@@ -12,7 +12,6 @@ import json
 import re
 import shlex
 import subprocess
-import sys
 import tarfile
 import tempfile
 from collections.abc import Collection, Iterable, Iterator
@@ -21,18 +20,17 @@ from functools import partial
 from itertools import chain
 from typing import Any, Final
 
-from b2ct.console import say
 from b2ct.data import collection_folder
-from b2ct.deploy.session import open_session, stages_of
+from b2ct.deploy.session import stages_of
 from b2ct.errors import B2ctError
 from b2ct.maintain.backup import Saved, whole_backups
 from b2ct.maintain.restic import Restic
 from b2ct.maintain.services import start_opennebula, stop_opennebula
 from b2ct.maintain.site import RunningSite, until_none
-from b2ct.maintain.stores import UNFINISHED, SiteStore, site_stores
+from b2ct.maintain.stores import SiteStore, site_stores
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.model.paths import ONEADMIN_HOME
+from b2ct.model.paths import ONEADMIN_HOME, RESTORE_NOTES
 from b2ct.operate.dumps import refuse_as_lost
 from b2ct.process import tied
 from b2ct.remote.connection import NodeBackend
@@ -41,9 +39,9 @@ from b2ct.suggest import did_you_mean
 from iso_builder.progress import Progress
 
 #: The name of the backup, and the parts that come back from it.
-_CHOICE: Final = f"{UNFINISHED}/choice"
+_CHOICE: Final = f"{RESTORE_NOTES}/choice"
 #: With this file, oned may have run since: nothing of it is loaded again. It has the findings.
-_LOADED: Final = f"{UNFINISHED}/loaded"
+_LOADED: Final = f"{RESTORE_NOTES}/loaded"
 #: Where the findings stay.
 FINDINGS: Final = "/var/lib/b2ct/restored.txt"
 _STAGE: Final = "opennebula"
@@ -146,14 +144,7 @@ def _program(role: str, file: str, *words: str) -> str:
 def set_up_stopped(running: RunningSite, nodes: Iterable[str], *roles: str) -> list[str]:
     """Run roles of the stage opennebula as on a node that stands by, and return the failures."""
     extra = ("--tags", ",".join(roles), "--extra-vars", '{"opennebula_frontend_active": false}')
-    loaded, limit = running.loaded, ",".join(nodes)
-    with (
-        open_session(loaded, "restore", running.vault, running.login, limit=limit, held=True) as it,
-        contextlib.redirect_stdout(sys.stderr),
-    ):
-        say(f"Log: {it.log}")
-        end = it.play(_STAGE, *extra, as_json=False, interrupted="Run the command again.")
-    return [f"{one.host or one.stage}: {' '.join(one.message.split())}" for one in end.failures]
+    return running.play(_STAGE, nodes, *extra)
 
 
 @dataclass(frozen=True)
@@ -231,7 +222,7 @@ class _Restoring:
 
     def _begin(self) -> None:
         for name in self.nodes:
-            self.running.run(name, "forget an earlier restore", f"rm -fr {UNFINISHED}")
+            self.running.run(name, "forget an earlier restore", f"rm -fr {RESTORE_NOTES}")
         text = " ".join([self.saved.name, *(one.name for one in self.stores)])
         self._on_control("note the restore", _write(_CHOICE), text)
 
@@ -246,11 +237,11 @@ class _Restoring:
         """List them once: a later run must not take a file that was cut off for one of them."""
         for one in self.stores:
             for name in one.nodes_now(self.running) if one.store.keep else ():
-                kept = f"{UNFINISHED}/{one.name}.kept"
+                kept = f"{RESTORE_NOTES}/{one.name}.kept"
                 found = f"{_as(one)} {one.command(one.store.keep)} >{kept}.found"
                 script = f"{found} && sed s,^/,, {kept}.found | {{ {_write(kept)}; }}"
                 script = (
-                    f"mkdir -p {UNFINISHED} && cd / && {{ test -e {kept} || {{ {script}; }}; }}"
+                    f"mkdir -p {RESTORE_NOTES} && cd / && {{ test -e {kept} || {{ {script}; }}; }}"
                 )
                 self.running.run(name, f"list {one.store.what}", script, _ASK_S)
 
@@ -267,7 +258,7 @@ class _Restoring:
     def _unpack(self, one: SiteStore) -> None:
         script = f"{_as(one)} tar --extract --preserve-permissions --directory=/"
         if one.store.keep:
-            script += f" --anchored --no-wildcards --exclude-from={UNFINISHED}/{one.name}.kept"
+            script += f" --anchored --no-wildcards --exclude-from={RESTORE_NOTES}/{one.name}.kept"
         if one.store.load:
             load = f'{one.command(one.store.load)} "/$(echo "$files" | head -n 1)"'
             script = f"files=$({script} --verbose) && {load}"
@@ -310,7 +301,7 @@ class _Restoring:
         if findings:
             self.work.notes += [*findings.splitlines(), f"{control[0]} keeps this in {FINDINGS}"]
         for name in sorted(self.nodes, key=lambda name: name in control):
-            self.running.run(name, "end the restore", f"rm -fr {UNFINISHED}")
+            self.running.run(name, "end the restore", f"rm -fr {RESTORE_NOTES}")
 
     def _feed(self, node: str, what: str, script: str, chunks: Iterable[bytes]) -> str:
         """Run a script with data on its standard input, and return its output."""
@@ -341,4 +332,6 @@ def _as(one: SiteStore) -> str:
 
 def _write(file: str) -> str:
     """Return a script that writes its input to a file, whole or not at all."""
-    return f"mkdir -p {UNFINISHED} && cat >{file}.part && sync {file}.part && mv {file}.part {file}"
+    return (
+        f"mkdir -p {RESTORE_NOTES} && cat >{file}.part && sync {file}.part && mv {file}.part {file}"
+    )

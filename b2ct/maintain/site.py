@@ -6,10 +6,11 @@ import contextlib
 import shlex
 import sys
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from b2ct.cloud.frontend import Frontend, active_frontend
 from b2ct.cloud.oned import Oned, open_oned
@@ -24,6 +25,11 @@ from b2ct.remote.fleet import Fleet, Login, Target, fleet
 from b2ct.remote.hosts import ANSWER_S, Hosts, RemoteHosts
 from b2ct.suggest import did_you_mean
 
+if TYPE_CHECKING:
+    from b2ct.deploy.run import StageEnd
+    from b2ct.deploy.session import Session
+
+_AGAIN = "Run the command again."
 PAUSE_S: float = 10.0
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 #: One starts a virtual machine, the other is about site.yml.
@@ -104,20 +110,40 @@ class RunningSite:
 
         site.yml is read again. Without ``full``, only the roles run whose receipts are outdated.
         """
-        from b2ct.deploy.session import open_session, stages_of
+        from b2ct.deploy.session import stages_of
         from b2ct.deploy.view import view
 
-        loaded, limit = read_site(self.loaded.path), ",".join(nodes) or None
+        loaded = read_site(self.loaded.path)
         chosen = stages_of(loaded.site, stages)
-        images = "opennebula" in chosen
+        with self._session(loaded, "deploy", nodes, images="opennebula" in chosen) as session:
+            shown = view(sys.stderr, chosen, as_json=False)
+            return _failures(session.stages(chosen, shown, full=full, interrupted=_AGAIN).ends)
+
+    def play(self, name: str, nodes: Iterable[str], *extra: str) -> list[str]:
+        """Run a playbook of the collection with further arguments, and return the failures."""
+        with (
+            self._session(self.loaded, name, nodes) as session,
+            contextlib.redirect_stdout(sys.stderr),
+        ):
+            return _failures([session.play(name, *extra, as_json=False, interrupted=_AGAIN)])
+
+    @contextlib.contextmanager
+    def _session(
+        self, loaded: LoadedSite, what: str, nodes: Iterable[str], *, images: bool = False
+    ) -> Iterator[Session]:
+        from b2ct.deploy.session import open_session
+
+        limit = ",".join(nodes) or None
         with open_session(
-            loaded, "deploy", self.vault, self.login, limit=limit, images=images, held=True
+            loaded, what, self.vault, self.login, limit=limit, images=images, held=True
         ) as session:
             say(f"Log: {session.log}")
-            shown, again = view(sys.stderr, chosen, as_json=False), "Run the command again."
-            outcome = session.stages(chosen, shown, full=full, interrupted=again)
-        failures = [one for end in outcome.ends for one in (*end.failures, *end.unfinished)]
-        return [f"{one.host or one.stage}: {' '.join(one.message.split())}" for one in failures]
+            yield session
+
+
+def _failures(ends: Iterable[StageEnd]) -> list[str]:
+    failures = (one for end in ends for one in (*end.failures, *end.unfinished))
+    return [f"{one.host or one.stage}: {' '.join(one.message.split())}" for one in failures]
 
 
 @contextlib.contextmanager

@@ -11,8 +11,6 @@ from b2ct.maintain.site import RunningSite, step_of
 
 #: The part whose files oned names.
 IMAGES: Final = "images"
-#: Nodes have this folder from the beginning of a restore until its end.
-UNFINISHED: Final = "/var/lib/b2ct/restore"
 
 
 @dataclass(frozen=True)

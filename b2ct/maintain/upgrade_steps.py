@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import json
 import shlex
-import sys
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass
 from enum import StrEnum
@@ -18,7 +17,6 @@ from typing import Final
 from b2ct.check.report import short_list
 from b2ct.cloud.state import State, read_cloud, read_hosts
 from b2ct.console import human_count, say
-from b2ct.deploy.session import open_session
 from b2ct.errors import B2ctError
 from b2ct.maintain.services import start_opennebula, stop_opennebula
 from b2ct.maintain.site import RunningSite, step_of, until_none
@@ -294,16 +292,7 @@ class Upgrade:
 
     def play(self, tag: str, names: list[str]) -> list[str]:
         """Run a part of the playbook ``upgrade``, and return the failures."""
-        one, again = self.running, "Run the command again."
-        with (
-            open_session(
-                one.loaded, "upgrade", one.vault, one.login, limit=",".join(names), held=True
-            ) as session,
-            contextlib.redirect_stdout(sys.stderr),
-        ):
-            end = session.play("upgrade", "--tags", tag, as_json=False, interrupted=again)
-        failures = (*end.failures, *end.unfinished)
-        return [f"{it.host or it.stage}: {' '.join(it.message.split())}" for it in failures]
+        return self.running.play("upgrade", names, "--tags", tag)
 
     def _note_errors(self, count: str) -> None:
         if count != "0":
