@@ -125,7 +125,7 @@ class Host(Kind):
     recovers = True
     failure_hint = (
         "check on the front-end whether oneadmin can log in (ssh HOST true), and read"
-        " /var/log/one/oned.log"
+        " /var/log/one/monitor.log and oned.log"
     )
 
     def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401

@@ -203,6 +203,7 @@ def test_many_hosts_are_added_before_any_is_waited_for(cloud: Cloud) -> None:
     assert answer["changes"] == planned["changes"]
     assert sorted(answer["problems"]) == ["broken1", "later"]
     assert answer["problems"]["broken1"].startswith("host 'broken1' has failed: ")
+    assert "/var/log/one/monitor.log" in answer["problems"]["broken1"]
     assert [name for name in names if not cloud.one("host", name)] == ["later"]
     assert cloud.one("host", "old")["clusters"] == [100]
     again = cloud.done("host", **task)
