@@ -90,25 +90,25 @@ class _Key:
     def script(self, *words: str) -> str:
         return step_of(self.role, "key.sh", *words, self._file)
 
-    def step(self, title: str, *words: str) -> Step:
-        return step_on(self.running, self.nodes, title, self.script(*words))
+    def step(self, title: str, verb: str, nodes: Sequence[str] = ()) -> Step:
+        return step_on(self.running, nodes or self.nodes, title, self.script(verb))
 
-    def plan(self, work: Work, *steps: Step) -> tuple[bool, set[str]]:
-        """Add the steps; return whether they were begun before, and what the nodes' checks say."""
+    def look(self, work: Work) -> tuple[bool, dict[str, str]]:
+        """Return whether a change was begun before, and what the nodes' checks say."""
         question = f"{self.script('check')} && {{ [ ! -e {self._file} ] || echo begun; }}"
-        answers = look(self.running, self.nodes, question, work).values()
-        work.steps += [
+        answers = look(self.running, self.nodes, question, work)
+        if begun := any(one.endswith("begun") for one in answers.values()):
+            work.notes.append(f"{self.owner}: {RESUMED}")
+        return begun, {node: one.removesuffix("begun").strip() for node, one in answers.items()}
+
+    def around(self, *steps: Step) -> list[Step]:
+        """Return some steps, between those that bring the new key and remove its file."""
+        end = f"End the change for {self.owner}"
+        return [
             Step(f"Give {short_list(self.nodes)} a new key for {self.owner}", self._share),
             *steps,
-            step_on(self.running, self.nodes, f"End the change of {self.owner}", self._remove),
+            step_on(self.running, self.nodes, end, f"rm -f {self._file}"),
         ]
-        if begun := any(one.endswith("begun") for one in answers):
-            work.notes.append(f"{self.owner}: {RESUMED}")
-        return begun, {one.removesuffix("begun").strip() for one in answers}
-
-    @property
-    def _remove(self) -> str:
-        return f"rm -f {self._file}"
 
     def _share(self) -> None:
         run, file = partial(on_each, self.running, self.nodes), self._file
@@ -139,8 +139,9 @@ def _corosync(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
         return until_none(problems, _SETTLE_S)
 
     write = key.step("Write it to Corosync's file", "write")
-    begun, settings = key.plan(work, write, Step("Let all members change to it together", reload))
-    if len(settings) > 1:
+    work.steps += key.around(write, Step("Let all members change to it together", reload))
+    begun, settings = key.look(work)
+    if len(set(settings.values())) > 1:
         work.obstacles.append("corosync.conf differs between the members; deploy the site")
     if not begun and work.good:
         work.obstacles += problems()
@@ -149,14 +150,19 @@ def _corosync(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
 
 def _heartbeat(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
     key = _Key(running, nodes, "pair_heartbeat", "Heartbeat", 40)
-    return key.plan(
-        work,
-        key.step("Accept it as the second key", "accept", "2"),
-        key.step("Sign with the second key", "sign", "2"),
-        key.step("Replace the first key", "accept", "1"),
-        key.step("Sign with the first key", "sign", "1"),
-        key.step("Drop the second key", "drop", "2"),
-    )[0]
+    begun, states = key.look(work)
+    stopped = [node for node, state in states.items() if state == "stopped"]
+    active = pair.status(running.seen_as(PairNodes)).active
+    standby = next(iter(stopped), nodes[0] if active and active.name == nodes[1] else nodes[1])
+    (other,) = (node for node in nodes if node != standby)
+    work.steps += key.around(
+        key.step(f"Stop Heartbeat on the standby, {standby}", "stop", [standby]),
+        key.step(f"Change the key on {other}", "write", [other]),
+        key.step(f"Change the key on {standby}", "write", [standby]),
+        key.step("Start Heartbeat where it is stopped", "start"),
+    )
+    work.notes.append(f"while Heartbeat is stopped, {standby} cannot take over")
+    return begun
 
 
 def _checked(running: RunningSite, nodes: Sequence[str], work: Work) -> Work:
@@ -187,7 +193,10 @@ def pair_keys(running: RunningSite) -> Work:
     engine = _corosync if members.pair.engine is HaEngine.PACEMAKER else _heartbeat
     begun = engine(running, nodes, work)
     drbd = _Key(running, nodes, "drbd", "DRBD", 40)
-    begun |= drbd.plan(work, drbd.step("Give it to the volumes", "write"))[0]
+    begun |= drbd.look(work)[0]
+    work.steps += drbd.around(drbd.step("Give it to the volumes", "write"))
+    whole = partial(until_none, lambda: list(pair.status(members).problems), _SETTLE_S)
+    work.steps.append(Step("Wait until the pair is whole", whole))
     # What an interrupted change has broken, only its end can mend.
     if not begun and work.good:
         work.obstacles += pair.status(members).problems
@@ -200,5 +209,6 @@ def batch_key(running: RunningSite) -> Work:
     node, work = batch_node(running.site), Work()
     nodes = _needed([node] if node else [], "batch queue")
     key = _Key(running, nodes, "batch", "munge", 256)
-    key.plan(work, key.step("Give it to munge and to new workers", "write"))
+    key.look(work)
+    work.steps += key.around(key.step("Give it to munge and to new workers", "write"))
     return _checked(running, nodes, work)

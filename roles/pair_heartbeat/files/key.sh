@@ -1,26 +1,37 @@
 #!/bin/sh
-# Replaces Heartbeat's key while it runs: a node accepts all keys of its file, and signs with one.
-# Both nodes end one step before either begins the next. The role expects the key to have the number 1.
-# Usage: key.sh check | accept NUMBER | sign NUMBER | drop NUMBER, and the file with the new key
+# Replaces Heartbeat's key: stop on the standby, write on the active node, then write and start on the standby.
+# A file with two keys does not help: Heartbeat 3.0.6 checks all packets with the key that it signs with.
+# Usage: key.sh check | stop | write | start, and the file with the new key
 set -eu
 umask 077
+heartbeat=/usr/libexec/heartbeat/heartbeat
 cd /etc/ha.d
 
 case $1 in
-check) exec grep -q '^1 sha1 ' authkeys ;;
-accept) { grep -v "^$2 " authkeys; printf '%s sha1 %s\n' "$2" "$(cat "$3")"; } >authkeys.part ;;
-sign) sed "s/^auth .*/auth $2/" authkeys >authkeys.part ;;
-drop) grep -v "^$2 " authkeys >authkeys.part ;;
-esac
-# Heartbeat reads the file only if its time has changed, which it knows to the second.
-if [ "$(stat -c %Y authkeys.part)" = "$(stat -c %Y authkeys)" ]; then
+check)
+    grep -qs '^1 sha1 ' authkeys authkeys.held
+    $heartbeat -s >/dev/null || echo stopped
+    ;;
+stop)
+    systemctl stop heartbeat
+    # Without the file it cannot start. With another key than the active node's, it would fence that one.
+    [ ! -e authkeys ] || mv authkeys authkeys.held
+    sync .
+    ;;
+write)
+    old=authkeys
+    [ -e $old ] || old=authkeys.held
+    # Heartbeat reads the file only if its time has changed, which it knows to the second.
     sleep 1
-    touch authkeys.part
-fi
-sync authkeys.part
-mv -f authkeys.part authkeys
-if /usr/libexec/heartbeat/heartbeat -s >/dev/null; then
-    /usr/libexec/heartbeat/heartbeat -r
-    # That is only a signal; and packets that were lost may be sent again with their old signature.
-    sleep 3
-fi
+    { grep -v '^1 ' $old; printf '1 sha1 %s\n' "$(cat "$2")"; } >authkeys.part
+    sync authkeys.part
+    mv -f authkeys.part authkeys
+    rm -f authkeys.held
+    if $heartbeat -s >/dev/null; then
+        $heartbeat -r
+        # That is only a signal.
+        sleep 2
+    fi
+    ;;
+start) systemctl start heartbeat ;;
+esac

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -10,8 +11,10 @@ import yaml
 from b2ct.data import collection_folder
 from b2ct.maintain import rotate
 from b2ct.maintain.work import Work
+from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.unit.maintain.conftest import HYPERVISORS, finish
 from tests.unit.maintain.keys import killed_again_and_again, with_cluster, with_own_folders
+from tests.unit.test_check_ha import SITE as PAIR
 
 OLD = "0ld" * 13
 #: A reload makes each member use the key in its own file.
@@ -83,7 +86,8 @@ def test_the_roles_look_first_for_the_file_of_an_unfinished_change(role, file):
 
 def change(running, role: str, digits: int = 40) -> Work:
     work, key = Work(), rotate._Key(running, ["node1"], role, role, digits)
-    key.plan(work, key.step("Write it", "write"))
+    key.look(work)
+    work.steps += key.around(key.step("Write it", "write"))
     return work
 
 
@@ -126,3 +130,29 @@ def test_munge_gets_its_key_only_while_no_worker_runs(bench, running, tmp_path):
     assert settings.read_text() == template.read_text().replace(
         "{{ __batch_key.content }}", encoded
     )
+
+
+@pytest.mark.parametrize(
+    ("engine", "said", "step"),
+    [
+        ("pacemaker", {}, "Write it to Corosync's file"),
+        ("heartbeat", {}, "Stop Heartbeat on the standby, control1"),
+        # After an interruption: to stop the other one would stop the services.
+        ("heartbeat", {"control2": "stopped\nbegun"}, "Stop Heartbeat on the standby, control2"),
+    ],
+)
+def test_a_pair_must_be_whole_unless_its_change_was_begun(bench, monkeypatch, engine, said, step):
+    data = yaml.safe_load(PAIR)
+    data["ha"]["engine"] = engine
+    bench.write(bench.folder / "site.yml", yaml.safe_dump(data))
+    state = SimpleNamespace(active=SimpleNamespace(name="control2"), problems=["it is outdated"])
+    monkeypatch.setattr("b2ct.operate.pair.status", lambda _: state)
+    monkeypatch.setattr(rotate, "cluster_problems", lambda *_: [])
+    monkeypatch.setattr(
+        RemoteHosts, "run", lambda _, name, *__, **___: CommandResult(0, said.get(name, ""))
+    )
+    with bench.running() as running:
+        work = rotate.pair_keys(running)
+    assert work.obstacles == ([] if said else ["it is outdated"])
+    assert work.steps[1].title == step
+    assert "Give it to the volumes" in work.as_text()
