@@ -152,8 +152,7 @@ class Members:
         template = jinja2.Template(file.read_text().partition("\n")[2], trim_blocks=True)
         members = {one: {"id": one[-1], "addresses": [f"10.20.0.2{one[-1]}"]} for one in names}
         settings = {"cluster_name": "unit", "cluster_token": 5000, "__cluster_first": names[0]}
-        text = template.render(cluster_members=members, **settings)
-        text = text.replace("to_stderr: no", "to_stderr: yes") + "\n"
+        text = template.render(cluster_members=members, **settings) + "\n"
         for name in names:
             self.run(name, "cat >/etc/corosync/corosync.conf", text)
 
