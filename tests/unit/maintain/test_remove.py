@@ -104,6 +104,7 @@ def test_what_cannot_go_is_named_before_anything_moves(site):
     assert (site.stage.statuses(), site.deployed, site.log()) == ({}, [], [])
 
 
+@pytest.mark.lab
 def test_what_the_site_needs_is_in_the_way(site):
     with_cluster(site)
     site.data["mariadb"] = {"mode": "galera", "nodes": ["control1", "node1", "node2"]}
@@ -144,6 +145,7 @@ def test_a_dead_node_needs_a_consent_and_must_be_dead(site):
     assert site.stage.host("node3") is None
 
 
+@pytest.mark.lab
 def test_an_anchor_is_left_to_the_admin_and_the_second_run_ends_the_work(site):
     file = site.folder / "site.yml"
     plain = file.read_text()

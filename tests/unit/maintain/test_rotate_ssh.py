@@ -201,6 +201,7 @@ def test_the_drivers_log_in_after_a_kill_in_each_step(site):
     assert secret.splitlines()[6] not in "".join(said)
 
 
+@pytest.mark.lab
 def test_a_backup_server_outside_of_the_site_is_not_locked_out(site):
     site.start("node2")
     at.put(site.bench.stage.world.get("datastore", 1)["template"], "RSYNC_HOST", "node2")
@@ -244,6 +245,7 @@ def test_everybody_knows_the_hosts_after_a_kill_in_each_step(site):
     assert site.hosts["node2"] in lines[2]
 
 
+@pytest.mark.lab
 def test_the_old_keys_stay_known_while_sshd_has_not_taken_the_new(site, monkeypatch):
     monkeypatch.setattr(rotate_ssh, "_RELOAD_S", 0)
     site.bench.program(site.bench.nodes / "bin/systemctl", "#!/bin/sh\n")
@@ -258,6 +260,7 @@ def test_the_old_keys_stay_known_while_sshd_has_not_taken_the_new(site, monkeypa
     assert not site.ssh("node1", "true")
 
 
+@pytest.mark.lab
 def test_a_clone_that_would_become_unknown_is_in_the_way(site):
     for part in ("", ".pub"):
         clone = site.at("control1", f"etc/ssh/ssh_host_ecdsa_key{part}")
