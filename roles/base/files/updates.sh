@@ -26,7 +26,7 @@ pending() {
 
 case $1 in
 refresh)
-    if [ -e /etc/debian_version ]; then apt-get update --quiet --error-on=any; else dnf makecache --quiet --refresh; fi
+    if [ -e /etc/debian_version ]; then apt-get update --quiet --error-on=any; else dnf makecache --assumeyes --quiet --refresh; fi
     ;;
 list)
     # Asking takes seconds, so the answer is kept until packages or their lists change.

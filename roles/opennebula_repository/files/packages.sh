@@ -45,21 +45,35 @@ else
     refresh() { dnf makecache --assumeyes --quiet --refresh; }
     offered() { dnf repoquery --assumeyes --quiet --latest-limit=1 --queryformat='%{version}-%{release}' "$@"; }
     newer() { offered --upgrades "$1"; }
+    need() { rpm --quiet -q "$1" || dnf install --assumeyes "$1"; }
     get() {
-        dnf download --assumeyes --quiet "$1-$2" || {
-            { command -v rpmrebuild || dnf install --assumeyes rpmrebuild; } &&
-                rpmrebuild --batch --notest-install --directory="$PWD" "$1" && mv ./*/*.rpm .
+        # A standby node may lack the files in /var/lib/one.
+        { need dnf-plugins-core && dnf download --assumeyes --quiet "$1-$2"; } || {
+            need rpmrebuild && rpmrebuild --batch --notest-install --comment-missing=yes --directory="$PWD" "$1" && mv ./*/*.rpm .
         }
     }
     exactly() { echo "$1-$2"; }
     put() {
+        # A power cut leaves packages in two versions, and dnf would take either for installed.
+        installed | sort -k 1,1 -k 2,2V | awk '$1 == last { print $1 "-" $2 } { last = $1 }' | xargs -r rpm --erase --nodeps --noscripts
         dnf install --assumeyes --allowerasing "$@"
         [ "$1" != "$only_fetch" ] || return 0
         for name in $gone; do ! has "$name" || dnf remove --assumeyes --noautoremove "$name"; done
+        # OpenNebula's %config lacks noreplace, so rpm has put edited files aside.
+        rpm -qa --configfiles 'opennebula*' | while read -r file; do
+            [ -n "$(find "$file.rpmsave" -cnewer $kept/names 2>/dev/null)" ] || continue
+            cp -a "$file" "$file.rpmnew"
+            mv "$file.rpmsave" "$file"
+        done
     }
     only_fetch=--downloadonly
-    # A rebuilt package has no signature.
-    put_old() { put --setopt=localpkg_gpgcheck=0 ./*.rpm; }
+    put_old() {
+        # A rebuilt package has no signature.
+        set -- --setopt=localpkg_gpgcheck=0 ./*.rpm
+        put "$@"
+        # After a power cut, a package of the old version can have files of the new one.
+        dnf reinstall --assumeyes "$@"
+    }
 fi
 
 case $verb in

@@ -1,0 +1,226 @@
+"""The roles' programs for packages on Enterprise Linux, with the real dnf and rpm.
+
+The node is a root folder of its own, with this machine's /usr and Debian's dnf to read.
+The packages are tiny; their needs and their %config are those of OpenNebula's spec file.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import threading
+from collections.abc import Iterator
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import pytest
+from ansible_collections.b2ct.cloud.plugins.modules import package_source
+
+from b2ct.check.el import MAJORS, repository
+from b2ct.maintain.site import step_of
+from tests.debs import unpack_with_needs
+
+pytestmark = pytest.mark.lab
+
+packages = partial(step_of, "opennebula_repository", "packages.sh")
+installed = partial(step_of, "opennebula_repository", "installed.sh")
+updates = partial(step_of, "base", "updates.sh")
+INSTALL = packages("install", "7.4", "opennebula-migration")
+BACK = f"{packages('old-repository')} && {packages('old-packages')}"
+KEY = "/etc/pki/rpm-gpg/RPM-GPG-KEY-opennebula"
+OLD = [f"opennebula{end}-6.10.5" for end in ("", "-common", "-sunstone")]
+NEW = [f"opennebula{end}-7.4.0" for end in ("", "-common", "-migration")]
+ENTER = """mount -n -t overlay -o "lowerdir=$1/usr:/usr" usr usr && mount -n -t proc proc proc &&
+for one in null urandom; do touch dev/$one && mount -n --bind /dev/$one dev/$one || exit; done &&
+exec chroot . env -i PATH=/opt/bin:/usr/bin:/usr/sbin PYTHONPYCACHEPREFIX=/pyc sh -c "$0"
+"""
+#: Debian lacks rpmrebuild. The real one, too, fails on a missing file unless it may leave it out.
+RPMREBUILD = """#!/bin/sh
+for word; do case $word in --directory=*) folder=${word#*=}/noarch ;; esac; done
+case $* in *--comment-missing=yes*) ;; *) ! rpm -V "$word" | grep ^missing || exit ;; esac
+mkdir -p "$folder" && cp /srv/6.10.5/noarch/"$word"-6*.rpm "$folder"
+rpmsign --delsign "$folder"/*.rpm
+"""
+
+
+def build(top: Path, version: str, needs: dict[str, str], files: dict[str, str]) -> None:
+    """Build packages, with their source package. ``files`` has a line of %files for some."""
+    spec = (
+        f"Name: {next(iter(needs))}\nVersion: {version}\nRelease: 1.el9\nSummary: a\nLicense: a\n"
+    )
+    spec += "BuildArch: noarch\nAutoReqProv: no\n"
+    for number, (name, head) in enumerate(needs.items()):
+        spec += f"%package -n {name}\nSummary: a\nAutoReqProv: no\n" if number else ""
+        spec += f"{head}\n%description -n {name}\n%files -n {name}\n{files.get(name, '')}\n"
+    spec += "%install\n"
+    for path in (line.split()[-1] for lines in files.values() for line in lines.splitlines()):
+        own = top.parent / Path(path).name
+        copy = own if own.exists() else "/dev/stdin"
+        spec += f"echo {version} | install -D {copy} %{{buildroot}}{path}\n"
+    top.mkdir(exist_ok=True)
+    (top / "spec").write_text(spec)
+    macros = (f"_topdir {top}", f"_rpmdir {top}", f"_dbpath {top}/db", "__os_install_post %nil")
+    defines = [f"--define={one}" for one in macros]
+    subprocess.run(["rpmbuild", "--quiet", "-ba", *defines, top / "spec"], check=True)
+
+
+class Node:
+    """A node with the repositories ``system`` and ``opennebula``; /srv has their files."""
+
+    def __init__(self, root: Path, debs: Path, url: str) -> None:
+        self.root, self.debs, self.url = root, debs, url
+
+    def put(self, file: str, text: str) -> None:
+        (self.root / file).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / file).write_text(text)
+
+    def run(self, script: str, code: int = 0) -> str:
+        argv = ["unshare", "--mount", "--pid", "--fork", "sh", "-c", ENTER, script, self.debs]
+        done = subprocess.run(
+            argv, cwd=self.root, input="", capture_output=True, text=True, check=False
+        )
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout.strip() if code == 0 else done.stdout + done.stderr
+
+    def use(self, folder: str, name: str = "opennebula") -> None:
+        file = self.root / f"etc/yum.repos.d/{name}.repo"
+        params = {"gpg_key": KEY, "signed_metadata": True}
+        text, _ = package_source._dnf_files(params, file, f"{self.url}/{folder}", "")[file]
+        self.put(f"etc/yum.repos.d/{name}.repo", text.decode())
+
+    def has(self, pattern: str = "opennebula*") -> list[str]:
+        return sorted(self.run(f"rpm -qa --qf '%{{NAME}}-%{{VERSION}}\n' '{pattern}'").split())
+
+
+@pytest.fixture(scope="module")
+def model(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    """A node with 6.10.5, and without dnf's plugins."""
+    if os.geteuid():
+        pytest.skip("mount namespaces need root")
+    debs = unpack_with_needs(tmp_path_factory.mktemp("debs"), "dnf", "dnf-plugins-core")
+    root = tmp_path_factory.mktemp("root")
+    for folder in ("usr", "proc", "dev", "srv", "tmp", "root", "boot", "run", "var/tmp", "etc"):
+        (root / folder).mkdir(parents=True)
+    for folder in ("bin", "sbin", "lib", "lib64"):
+        (root / folder).symlink_to(f"usr/{folder}")
+    for file in ("passwd", "group", "alternatives/awk"):
+        (root / "etc" / file).parent.mkdir(exist_ok=True)
+        shutil.copy(f"/etc/{file}", root / "etc" / file)
+    srv = root / "srv"
+    (srv / "rpmrebuild").write_text(RPMREBUILD)
+    shutil.copy(next(debs.rglob("dnf-plugins/download.py")), srv)
+    for version, other in (("6.10.5", "sunstone"), ("7.4.0", "migration")):
+        common = "Requires: opennebula-common = %{version}"
+        needs = {"opennebula": common, "opennebula-common": "", f"opennebula-{other}": common}
+        files = {
+            "opennebula": "%config /etc/one/oned.conf\n%config /etc/one/tmrc\n/opt/oned",
+            "opennebula-common": "/opt/common\n/var/lib/one/remotes/VERSION",
+            f"opennebula-{other}": f"%config /etc/one/{other}.conf",
+        }
+        build(srv / version, version, needs, files)
+    for version in "12":
+        kernel = {"kernel": "Provides: installonlypkg(kernel)", "openssl": ""}
+        build(srv / version, version, kernel, {"kernel": f"/boot/vmlinuz-{version}-1.el9.x86_64"})
+    tools = {"rpmrebuild": "/opt/bin/rpmrebuild", "dnf-plugins-core": "/opt/plugins/download.py"}
+    build(srv / "1", "1", dict.fromkeys(tools, ""), tools)
+
+    handler = type("Quiet", (SimpleHTTPRequestHandler,), {"log_message": lambda *_: None})
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(handler, directory=srv)) as server:
+        node = Node(root, debs, f"http://127.0.0.1:{server.server_port}")
+        node.put(
+            "etc/rpm/macros", "%_dbpath /var/lib/rpm\n%_gpg_name vendor\n%__gpg /usr/bin/gpg\n"
+        )
+        node.put("etc/dnf/vars/releasever", "9\n")
+        main = "gpgcheck=1\nbest=True\nskip_if_unavailable=False\nclean_requirements_on_remove=True"
+        node.put("etc/dnf/dnf.conf", f"[main]\n{main}\npluginpath=/opt/plugins\n")
+        node.put(KEY[1:], "")
+        node.use("1", "system")
+        node.use("6.10.5")
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            node.run(f"""set -e; mkdir /srv/empty
+                gpg --batch --passphrase '' --quick-generate-key vendor rsa2048 sign
+                gpg --armor --export >{KEY}; rpm --import {KEY}
+                rpmsign --addsign /srv/*/*/*.rpm
+                for one in /srv/*/; do
+                    createrepo_c -q $one; gpg --armor --detach-sign $one/repodata/repomd.xml
+                done
+                dnf install -y opennebula opennebula-sunstone kernel openssl""")
+            yield node
+        finally:
+            server.shutdown()
+
+
+@pytest.fixture
+def node(model: Node, tmp_path: Path) -> Node:
+    subprocess.run(["cp", "-a", model.root, tmp_path / "root"], check=True)
+    return Node(tmp_path / "root", model.debs, model.url)
+
+
+def test_an_upgrade_drops_what_has_ended_keeps_edits_and_goes_back(node):
+    node.run("cd /etc/one; echo mine | tee oned.conf sunstone.conf; echo stale >tmrc.rpmsave")
+    assert not node.run(packages("newer"))
+    node.run(packages("keep", "files"))
+    assert not node.has("rpmrebuild")
+    node.use("7.4.0")
+    assert node.run(packages("newer")) == "7.4.0-1.el9"
+    said = node.run(packages("fetch", "7.2", "opennebula"), code=1)
+    assert "the repository has no opennebula 7.2, only 7.4.0-1.el9" in said
+    node.run(packages("fetch", "7.4", "opennebula-migration"))
+    assert node.has() == OLD and len(list(node.root.glob("var/cache/dnf/*/packages/*"))) == 3
+    assert node.run(installed()) == "6.10.5"
+    assert "6.10.5 is installed, and site.yml has 7.4" in node.run(installed("7.4"), code=3)
+    for _ in range(2):
+        node.run(INSTALL)
+        assert node.has() == NEW and not node.run(installed("7.4"))
+        said = node.run("cd /etc/one; cat oned.conf oned.conf.rpmnew tmrc")
+        assert said.split() == ["mine", "7.4.0", "7.4.0"]
+    node.run(BACK)
+    assert node.has() == OLD and "/6.10.5" in node.run("cat /etc/yum.repos.d/opennebula.repo")
+    said = node.run("cd /etc/one; cat oned.conf sunstone.conf tmrc /opt/oned")
+    assert said.split() == ["mine", "mine", "6.10.5", "6.10.5"]
+
+
+def test_a_release_that_the_repository_has_dropped_is_rebuilt(node):
+    node.use("empty")
+    # As on a standby node, if that is a volume of the pair.
+    node.run("rm -r /var/lib/one")
+    node.run(packages("keep", "files"))
+    node.use("7.4.0")
+    node.run(f"{INSTALL} && {BACK}")
+    assert node.has() == OLD and node.run("cat /opt/oned") == "6.10.5"
+    for tool in ("dnf-plugins-core", "rpmrebuild"):
+        assert node.has(tool) and all(repository(tool, major) for major in MAJORS)
+
+
+@pytest.mark.parametrize(
+    ("step", "has", "version"), [(INSTALL, NEW, "7.4.0"), (BACK, OLD, "6.10.5")], ids=["on", "back"]
+)
+def test_after_a_power_cut_in_the_transaction(node, step, has, version):
+    """rpm removes the old packages last. Here one is there twice, and one is half unpacked."""
+    node.run(packages("keep", "files"))
+    node.use("7.4.0")
+    node.run("""touch /var/backups/b2ct/upgrade/changed && echo half >/opt/oned &&
+        rpm --install --force /srv/7.4.0/noarch/opennebula-common-*""")
+    node.run(step)
+    assert node.has() == has
+    assert node.run("cat /opt/oned /opt/common").split() == [version] * 2
+
+
+def test_updates_leave_opennebula_out_and_take_a_new_kernel(node):
+    node.put("opt/bin/uname", "#!/bin/sh\necho 1-1.el9.x86_64\n")
+    (node.root / "opt/bin/uname").chmod(0o755)
+    assert not node.run(updates("list")) and not node.run(updates("restart-needed"))
+    # dnf asks for the key of a repository that it has no cache of.
+    node.use("2", "system")
+    node.use("7.4.0")
+    node.run(updates("refresh"))
+    assert node.run(updates("list")).split() == ["kernel", "openssl"]
+    node.run(updates("install"))
+    assert node.has() == OLD and node.has("kernel") == ["kernel-1", "kernel-2"]
+    assert not node.run(updates("list"))
+    assert node.run(updates("restart-needed")) == "a new kernel"
+    node.use("gone", "system")
+    assert "system" in node.run(updates("refresh"), code=1)
