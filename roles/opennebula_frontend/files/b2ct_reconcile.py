@@ -140,13 +140,16 @@ class Reconciler:
     def counters(self) -> "Iterator[str]":
         """Let new objects begin above all IDs that may be in use."""
         last = {it[0]: int(it[1]) for it in self.database.query("SELECT * FROM pool_control")}
-        seen = {"vm_pool": {*self.runs, *self.folders}, "datastore_pool": self._all("datastores")}
+        seen = {
+            "vm_pool": {*self.runs, *self.folders, *self._all("former")},
+            "datastore_pool": self._all("datastores"),
+        }
         for table, (gap, _) in COUNTERS.items():
             used = [last.get(table, -1), *seen.get(table, ()), *self._in_volumes(table)]
             last[table] = max(used) + gap
             row = f"('{table}', {last[table]})"
             self.database.changes.append(f"REPLACE INTO pool_control VALUES {row}")
-        yield f"new machines get IDs from {last['vm_pool'] + 1}"
+        yield f"new machines: their IDs begin at {last['vm_pool'] + 1}"
 
     def addresses(self) -> "Iterator[str]":
         """Hold each address that a machine has and the dump does not give it."""
@@ -165,7 +168,7 @@ class Reconciler:
                 self.database.update("network_pool", number, head + tag + "".join(ranges))
                 owners = listed(f"{mac} of machine {listed(takers[mac])}" for mac in held)
                 yield (
-                    f"network {number} holds {owners};"
+                    f"network {number} holds addresses: {owners};"
                     f" when the machine is gone: onevnet release {number} ADDRESS"
                 )
         for mac in sorted(outside):

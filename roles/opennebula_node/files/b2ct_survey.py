@@ -19,6 +19,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 DATASTORES = Path("/var/lib/one/datastores")
+MACHINES = Path("/var/lib/one/vms")
 VIRSH = ("virsh", "--connect", "qemu:///system")
 
 
@@ -78,6 +79,10 @@ def survey(user: str = "", *pools: str) -> "dict[str, Any]":
             files.append(str(entry))
     return {
         "is_frontend": Path("/etc/one/oned.conf").exists(),
+        # A front-end keeps a folder for each machine, also after its end.
+        "former": [
+            max((int(one.name) for one in MACHINES.glob("*") if one.name.isdigit()), default=-1)
+        ],
         "guests": guests,
         "folders": folders,
         "files": files,

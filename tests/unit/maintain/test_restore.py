@@ -236,10 +236,12 @@ def test_shared_folders_lock_only_the_machine_that_has_moved(day):
     for host, number in itertools.product(("node1", "node2", "node3"), both):
         day.bench.put(host, f"{STORES}/0/{number}/disk.0")
     (day.control / IMAGE).unlink()
+    day.bench.put("control1", "var/lib/one/vms/3000/deployment.0")
     said = day.reconcile()
     assert "and move" not in said and "the files of these images are missing: 0\n" in said
     assert day.locked() == {moved}
     day.act("resume", off)
+    assert day.new() > 3000
 
 
 def restored(day):
@@ -320,7 +322,7 @@ def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(
         monkeypatch.setattr(restore, "_CHECKS_S", 0)
         work = plan()
         work.perform()
-        assert "new machines get IDs from 1001" in work.as_text()
+        assert "their IDs begin at 1001" in work.as_text()
         assert "the restore is complete" in work.problems[-1]
     restored(day)
     assert survivor.read_text() == "newer"
