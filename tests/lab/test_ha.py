@@ -13,6 +13,7 @@ import os
 import re
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -22,6 +23,7 @@ from b2ct.operate import drill as drills
 from b2ct.operate.pair import status
 from b2ct.operate.recorder import Recorder
 from b2ct.operate.switch import switch
+from tests.lab.life import life_of
 from tests.lab.pairs import MOUNT, PATIENCE_S, LabPair, install_unit, open_lab_pair
 from tests.lab.runs import SITES, b2ct, lab_of, unplugged
 
@@ -248,3 +250,35 @@ def test_the_checks_of_verify_hold(pair: LabPair) -> None:
     done = b2ct("verify", str(pair.inventory), "--only", "ha")
     assert done.returncode == 0, done.stdout + done.stderr
     print(done.stdout)
+
+
+def test_both_nodes_are_updated_under_load(pair: LabPair, tmp_path: Path) -> None:
+    active = pair.active()
+    # The writer reaches the address through a node, which must not be the one that restarts.
+    for name in (pair.nodes.other(active), active):
+        with (
+            life_of(pair.lab, tmp_path, "ha") as life,
+            Recorder(pair.nodes, pair.nodes.other(name), f"update-{name}", 0.5) as recorder,
+        ):
+            assert recorder.wait(5, PATIENCE_S), recorder.error
+            life.update(name)
+            assert recorder.wait(5, PATIENCE_S), recorder.error
+        assert pair.active() == pair.nodes.other(name)
+        assert {number for number, _ in recorder.acknowledged} <= pair.kept(f"update-{name}")
+
+
+def test_the_pair_is_shut_down_under_load_and_started(pair: LabPair, tmp_path: Path) -> None:
+    """The node that was active boots late, and the other one has never taken over."""
+    active = pair.active()
+    standby = pair.nodes.other(active)
+    since = pair.nodes.run(standby, "date +%s").text
+    with life_of(pair.lab, tmp_path, "ha") as life:
+        with Recorder(pair.nodes, standby, "shutdown", 0.5) as recorder:
+            assert recorder.wait(5, PATIENCE_S), recorder.error
+            life.shutdown()
+        life.startup(active, pair.nodes.pair.engine.value)
+        before = f"journalctl --boot=-1 --since=@{since} --dmesg | grep -o 'role([^)]*)'"
+        of_active, of_standby = life.said(before, [active, standby])
+    assert "Primary -> Secondary" in of_active and "Primary" not in of_standby
+    assert status(pair.nodes).good
+    assert {number for number, _ in recorder.acknowledged} <= pair.kept("shutdown")

@@ -16,6 +16,7 @@ import pytest
 
 from tests.lab import runs
 from tests.lab.conftest import MakeLab
+from tests.lab.life import life_of
 from tests.lab.runs import b2ct, changed
 from tests.lab.sans import MOUNT, San, lost, until, writers
 
@@ -161,6 +162,32 @@ def test_room_and_a_journal_are_added_while_all_is_in_use(san: San) -> None:
 def test_checks_of_verify_accept_it(san: San) -> None:
     done = b2ct("verify", str(san.site), *NODES, "--only", "cluster", "--only", "san")
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_a_member_is_updated_while_all_write(san: San, tmp_path: Path) -> None:
+    """It is the one that controls the cluster."""
+    for name in NODES:
+        san.said(name, "systemctl enable --now libvirtd.socket")
+    member = san.said("node1", "crmadmin --dc_lookup").split()[-1]
+    with (
+        life_of(san.lab, tmp_path, "cluster", "san") as life,
+        writers(san, NODES, tmp_path, first=200_000) as found,
+    ):
+        until("all write", lambda: all(len(one.numbers()) > 10 for one in found.values()))
+        life.update(member)
+        at = {name: len(found[name].numbers()) for name in NODES if name != member}
+        until("the others write on", lambda: all(len(found[it].numbers()) > at[it] for it in at))
+    assert lost(san.lines(), found) == []
+
+
+def test_the_cluster_is_shut_down_while_all_write_and_started(san: San, tmp_path: Path) -> None:
+    """Two members have the quorum, and would fence the third for booting late."""
+    with life_of(san.lab, tmp_path, "cluster", "san") as life:
+        with writers(san, NODES, tmp_path, first=300_000) as found:
+            until("all write", lambda: all(len(one.numbers()) > 10 for one in found.values()))
+            life.shutdown()
+        life.startup("node3", "corosync")
+    assert lost(san.lines(), found) == []
 
 
 #: Boots in a virtual machine of a member, and writes a numbered block a second to its disk.
