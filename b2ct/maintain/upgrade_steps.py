@@ -371,9 +371,9 @@ def _frontend(*words: str) -> str:
 
 def _as_unit(script: str) -> str:
     """As a unit a script goes on if the connection breaks, and the next one waits for it."""
-    logged = f"(umask 077 && date >>{_LOG}) && exec >>{_LOG} 2>&1 && {script}"
+    logged = f"(umask 077 && date +=%c >>{_LOG}) && exec >>{_LOG} 2>&1 && {script}"
     unit = shlex.join(["flock", "/run/b2ct-upgrade", "sh", "-c", logged]).replace("$", "$$")
-    failed = f"{{ code=$?; tail -n 3 {_LOG}; exit $code; }}"
+    failed = f"{{ code=$?; tail -n 3 {_LOG} | tac | sed '/^=/,$d' | tac; exit $code; }}"
     return f"systemd-run --quiet --wait --collect {unit} || {failed}"
 
 

@@ -186,6 +186,8 @@ def test_what_fails_is_rolled_back(site, failing):
     done = site.b2ct("upgrade", code=1)
     assert "the upgrade is undone: OpenNebula 7.0.2 runs as before" in done.stdout
     assert state(site) == before and "too early" not in str(site.log())
+    if failing == "onedb":  # without the lines of the steps before
+        assert "cannot migrate the database: onedb upgrade has failed" in done.stdout
     logs = [*(site.nodes / "control1/var/log").iterdir()]
     assert PASSWORD[5:] not in done.output + str([file.read_text() for file in logs])
     assert {file.stat().st_mode & 0o777 for file in logs} == {0o600}
