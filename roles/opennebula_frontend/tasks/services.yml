@@ -2,13 +2,16 @@
 - name: Bind each service to loopback
   ansible.builtin.lineinfile:
     path: /etc/one/{{ item.file }}
-    regexp: ^{{ item.section | ternary(' +', '') }}{{ item.key }}\s*:(\s|$)
-    line: "{{ item.section | ternary('  ', '') }}{{ item.key }}: 127.0.0.1"
+    regexp: ^{{ item.section | ternary('( +)', '') }}{{ item.key }}\s*:(\s|$)
+    # The package indents by two blanks, and onecfg by four.
+    line: "{{ item.section | ternary(indent, '') }}{{ item.key }}: 127.0.0.1"
     # A key of a section is only replaced: at the end of the file it would be in another section.
     backrefs: "{{ item.section | length > 0 }}"
     owner: root
     group: oneadmin
     mode: "0640"
+  vars:
+    indent: \1
   loop: "{{ __opennebula_frontend_listening }}"
   loop_control:
     label: "{{ item.file }}"
