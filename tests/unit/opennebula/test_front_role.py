@@ -134,9 +134,12 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
     assert "attachdisk" in str(read("onegate")[":restricted_actions"])
     assert not played(tmp_path, "oned", "services")
 
+    site = site.replace("6.10", "7.4")
     (tmp_path / "site.yml").write_text(site + "    ONEGATE_ENDPOINT: https://192.0.2.10\n")
-    (one / "onegate-server.conf").write_text(GATE.replace("#- hold", "- hold"))
+    by_onecfg = ":server:\n    :bind: 0.0.0.0\n    :port: 5030\n"
+    (one / "onegate-server.conf").write_text(by_onecfg + GATE.replace("#- hold", "- hold"))
     played(tmp_path, "oned", "services")
+    assert read("onegate")[":server"] == {":bind": "127.0.0.1", ":port": 5030}
     assert values("ONEGATE_ENDPOINT") == ["https://192.0.2.10"]
     assert read("onegate")[":restricted_actions"] == ["hold"]
     assert values("VM_RESTRICTED_ATTR") == ["CONTEXT/FILES", "NIC/MAC"]
