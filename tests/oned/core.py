@@ -159,8 +159,9 @@ class World:
         one = None if oid < 0 else self.get(kind, oid)
         from .people import RIGHTS, allows
 
-        # A lock holds back oneadmin, too (AclManager::oneadmin_authorize).
-        is_locked = one is not None and 0 < one.get("lock", 0) <= RIGHTS[op]
+        # A lock holds back oneadmin, too (AclManager::oneadmin_authorize), but nobody from reading.
+        op, reads, _ = op.partition("_NO_LCK")
+        is_locked = not reads and one is not None and 0 < one.get("lock", 0) <= RIGHTS[op]
         if not is_locked and (
             self.is_admin(user)
             or (one is not None and self._granted(user, op, kind, one))

@@ -93,7 +93,7 @@ def _info(kind: str) -> Callable[..., str]:
         _sweep(oned)
         if kind == "user" and oid == -1:
             oid = user["id"]
-        oned.world.may(user, "USE", kind, oid)
+        oned.world.may(user, "USE_NO_LCK", kind, oid)
         one = oned.world.get(kind, oid)
         # A template's first flag is "extended".
         decrypt = any(flags[1:2] if kind == "template" else flags[:1]) and oned.world.is_admin(user)
@@ -130,7 +130,7 @@ def _selected(
         if last >= -1 and first != -1 and (one["id"] < first or (last >= 0 and one["id"] > last)):
             continue
         try:
-            world.may(user, "USE", kind, one["id"])
+            world.may(user, "USE_NO_LCK", kind, one["id"])
         except RefusalError:
             continue
         found.append(one)
