@@ -35,3 +35,8 @@ def _first(name: str, *roots: Path) -> Path:
         f"this installation of b2ct is incomplete: the folder {name} is missing",
         "install b2ct again, see docs/how-to/install-b2ct.md",
     )
+
+
+def role_program(role: str, name: str) -> str:
+    """Return the text of a program in a role's folder ``files``."""
+    return (collection_folder("roles") / role / "files" / name).read_text("utf-8")

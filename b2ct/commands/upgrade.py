@@ -28,7 +28,7 @@ def command(running: RunningSite, *, timeout: float) -> Work:
 
     Virtual machines keep running, but for some minutes nobody can start or change one. If packages,
     configuration or database cannot be upgraded, the old ones are put back. To change the release
-    line, first set opennebula.version. There is no way to an older line.
+    line, first set opennebula.version. An older line is refused.
 
     \b
     Example:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from b2ct.check.report import short_list
-from b2ct.data import collection_folder
+from b2ct.data import role_program
 from b2ct.errors import B2ctError
 from b2ct.model.paths import RESTORE_NOTES, SHUTDOWN_NOTE
 from b2ct.remote.hosts import RemoteHosts
@@ -25,8 +25,8 @@ _WAITING: Final = {
 
 def question(*line: str) -> str:
     """Return the command that prints a node's version; or compares it with a release line."""
-    file = collection_folder("roles") / "opennebula_repository/files/installed.sh"
-    return shlex.join(["sh", "-c", file.read_text("utf-8"), file.name, *line])
+    name = "installed.sh"
+    return shlex.join(["sh", "-c", role_program("opennebula_repository", name), name, *line])
 
 
 def refuse_unfinished(

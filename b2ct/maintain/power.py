@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from b2ct.check.report import short_list
-from b2ct.data import collection_folder
+from b2ct.data import role_program
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step
@@ -129,8 +129,7 @@ ABOVE_MACHINES: Final = (
 
 def script(role: str, *words: str) -> str:
     """Return the command for a step of a role."""
-    files = ("base/files/hold.sh", f"{role}/files/power.sh")
-    text = "".join((collection_folder("roles") / one).read_text("utf-8") for one in files)
+    text = role_program("base", "hold.sh") + role_program(role, "power.sh")
     return shlex.join(["sh", "-c", text, "power.sh", *words])
 
 

@@ -20,7 +20,7 @@ from functools import partial
 from itertools import chain
 from typing import Any, Final
 
-from b2ct.data import collection_folder
+from b2ct.data import role_program
 from b2ct.deploy.session import stages_of
 from b2ct.errors import B2ctError
 from b2ct.maintain.backup import Saved, whole_backups
@@ -137,8 +137,7 @@ def _chosen(backups: list[Saved], name: str, running: RunningSite) -> Saved:
 
 
 def _program(role: str, file: str, *words: str) -> str:
-    text = (collection_folder("roles") / role / "files" / file).read_text("utf-8")
-    return shlex.join(["python3", "-c", text, *words])
+    return shlex.join(["python3", "-c", role_program(role, file), *words])
 
 
 def set_up_stopped(running: RunningSite, nodes: Iterable[str], *roles: str) -> list[str]:

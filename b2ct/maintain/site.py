@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from b2ct.cloud.frontend import Frontend, active_frontend
 from b2ct.cloud.oned import Oned, open_oned
 from b2ct.console import human_time, say
-from b2ct.data import collection_folder
+from b2ct.data import role_program
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.model import Site
@@ -174,5 +174,4 @@ def is_this_machine(boot_id: str) -> bool:
 
 def step_of(role: str, program: str, *words: str) -> str:
     """Return the command for a shell program of a role. It is sent along, not installed."""
-    text = (collection_folder("roles") / role / "files" / program).read_text("utf-8")
-    return shlex.join(["sh", "-c", text, program, *words])
+    return shlex.join(["sh", "-c", role_program(role, program), program, *words])
