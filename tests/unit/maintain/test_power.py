@@ -313,6 +313,22 @@ def test_a_member_leaves_its_cluster_before_its_packages_are_updated(site):
     assert site.log() == [f"node1 {one}" for one in done]
 
 
+def test_alerts_stop_first_and_start_last_and_nfs_is_mounted_first(site):
+    site.data["monitoring"] = {"enabled": True, "webhook": "https://chat.example.org/hook"}
+    site.data["nfs"] = {"datastores": {"source": "filer.example.org:/one"}}
+    drivers = {name: {"tm_mad": "qcow2"} for name in ("system", "default")}
+    site.data.setdefault("opennebula", {})["datastores"] = drivers
+    site.save()
+    site.put("control1", "on.prometheus-alertmanager")
+    site.b2ct("shutdown", "--consent")
+    assert site.log()[0] == "control1 stops prometheus-alertmanager"
+    for name in site.data["nodes"]:
+        (site.nodes / name / "down").unlink()
+    site.b2ct("startup")
+    started = [line.split()[-1] for line in lines(site, "starts")]
+    assert (started[0], started[-1]) == ("var-lib-one-datastores.mount", "prometheus-alertmanager")
+
+
 def test_the_batch_queue_gets_its_jobs_back_once(site):
     site.put("node1", "on.slurmctld")
     with site.running() as running:
