@@ -79,7 +79,7 @@ def after_loss(running: RunningSite, building: str, moving: drain.Moving, *, is_
     hosts = [host for host in cloud.hosts.values() if host.name in names]
     answers = running.hosts.run_each(dict.fromkeys(names, "true"))
     work = Work(remedy="wait some minutes; if the building is not lost, leave out --lost")
-    work.obstacles = [f"{name} answers" for name, answer in answers.items() if not answer.error]
+    work.obstacles = [f"{name} answers" for name, answer in answers.items() if answer.is_alive]
     work.obstacles += [f"OpenNebula still uses {host.name}" for host in hosts if host.state == "on"]
     if not hosts:
         return work

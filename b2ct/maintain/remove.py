@@ -32,8 +32,6 @@ from b2ct.remote.hosts import in_sections, sections
 from b2ct.suggest import did_you_mean
 
 _NOTES: Final = "/var/lib/b2ct/removed"
-#: Only a node that runs says this.
-_REFUSED: Final = re.compile("sudo|Permission denied|Host key|authentication failures")
 #: Pacemaker stops the node's resources first, and MariaDB writes out its memory.
 _STOP_S: Final = 1800.0
 #: The variables of a node that has nothing of the site. Admins and packages are not mentioned.
@@ -119,7 +117,7 @@ class _Removal:
             if own.error and not self.dead:
                 work.obstacles.append(f"{name} does not answer: {own.error}")
                 work.remedy = "if you have made sure that it is off, and stays off, add --dead"
-            elif self.dead and (not own.error or _REFUSED.search(own.error)):
+            elif self.dead and own.is_alive:
                 work.obstacles.append(f"{name} answers, so it is not dead")
             elif not own.error and is_this_machine(sections(own.text)["boot"]):
                 work.obstacles.append(f"{name} is this workstation")

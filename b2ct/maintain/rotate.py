@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Collection, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -39,9 +38,7 @@ def on_each(
 
     :raises B2ctError: it has failed on one; ``what`` completes "cannot …".
     """
-    run = partial(running.hosts.run, timeout_s=_STEP_S, feed=feed)
-    with ThreadPoolExecutor(len(nodes) or 1) as pool:
-        answers = dict(zip(nodes, pool.map(lambda node: run(node, script), nodes), strict=True))
+    answers = running.hosts.run_each(dict.fromkeys(nodes, script), _STEP_S, feed)
     failed = [
         f"{node}: cannot {what}: {' '.join(one.reason.splitlines()[-3:])}"
         for node, one in answers.items()

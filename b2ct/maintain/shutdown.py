@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
-from typing import Final
 
 from b2ct.check.report import short_list
 from b2ct.cloud.state import State
@@ -18,9 +16,6 @@ from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.remote.hosts import in_sections, sections
-
-#: Errors of a login that do not mean that the node is off.
-_NOT_OFF: Final = re.compile(r"denied|sudo|host key|resolve|authentication", re.IGNORECASE)
 
 
 def shutdown(
@@ -69,7 +64,7 @@ def _ask(running: RunningSite, names: Sequence[str], work: Work) -> dict[str, di
     work.obstacles += [
         f"{name} cannot be asked: {one.reason}; if it is off, add --without {name}"
         for name, one in every.items()
-        if name not in answers and (not going_off or not one.error or _NOT_OFF.search(one.error))
+        if name not in answers and (not going_off or one.is_alive or "resolve" in one.error)
     ]
     return answers
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -25,6 +26,7 @@ from b2ct.remote.fleet import Login, fleet
 ANSWER_S: Final = 60.0
 #: Marks the begin of a section in an answer; the name of the section follows.
 SECTION: Final = "@@"
+_REFUSED: Final = re.compile("denied|sudo|host key|authentication", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
@@ -39,6 +41,11 @@ class CommandResult:
     def reason(self) -> str:
         """Why the command failed."""
         return self.error or self.text
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether the host has answered, even if only by refusing the login."""
+        return not self.error or bool(_REFUSED.search(self.error))
 
 
 @dataclass(frozen=True)
@@ -64,12 +71,12 @@ class RemoteHosts:
         return CommandResult(done.rc, text.strip())
 
     def run_each(
-        self, commands: Mapping[str, str], timeout_s: float = ANSWER_S
+        self, commands: Mapping[str, str], timeout_s: float = ANSWER_S, feed: str = ""
     ) -> dict[str, CommandResult]:
         """Run a command on each host, on all at the same time."""
         with ThreadPoolExecutor(max(len(commands), 1)) as pool:
             results = {
-                name: pool.submit(self.run, name, command, timeout_s=timeout_s)
+                name: pool.submit(self.run, name, command, timeout_s=timeout_s, feed=feed)
                 for name, command in commands.items()
             }
             return {name: result.result() for name, result in results.items()}

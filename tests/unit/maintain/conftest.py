@@ -37,6 +37,7 @@ MOVING = Moving(Consents(), 2, 60)
 SSH = r"""#!/bin/sh
 for word; do host=$command; command=$word; done
 export NODE=$NODES/$host
+[ ! -e "$NODE/refuses" ] || { echo "$host: Permission denied (publickey)." >&2; exit 255; }
 [ ! -e "$NODE/down" ] || { echo "ssh: connect to host $host: No route to host" >&2; exit 255; }
 exec unshare --mount sh -c 'cd "$NODE" && for folder in boot run srv var; do
     mount -n --bind $folder /$folder || exit; done &&

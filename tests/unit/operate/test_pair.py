@@ -87,7 +87,7 @@ class Scripted(PairNodes):
         object.__setattr__(self, "answers", dict(zip(site.ha_nodes, answers, strict=True)))
         object.__setattr__(self, "power", power)
 
-    def run(self, name: str, command: str, *args: str, timeout_s: float = 1.0) -> CommandResult:
+    def run(self, name: str, command: str, *args: str, **_: object) -> CommandResult:
         return self.power if "b2ct-fence" in command else self.answers[name]
 
 

@@ -47,7 +47,7 @@ class Scripted(ClusterMembers):
         object.__setattr__(self, "reply", reply)
         object.__setattr__(self, "told", [])
 
-    def run(self, name: str, command: str, *args: str, timeout_s: float = 1.0) -> CommandResult:
+    def run(self, name: str, command: str, *args: str, **_: object) -> CommandResult:
         line = command % args if args else command
         self.told.append((name, line))
         return self.reply(name, line)
