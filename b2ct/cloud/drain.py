@@ -79,6 +79,15 @@ def take_out(oned: Oned, names: Collection[str]) -> None:
                 oned.call("one.host.status", host.number, _STATUS["disabled"])
 
 
+def monitor(oned: Oned, names: Collection[str]) -> list[str]:
+    """Let OpenNebula monitor drained hosts again; return those whose room it still lacks."""
+    hosts = [it for it in read_hosts(oned).values() if it.name in names and it.awaits_monitoring]
+    for host in hosts:
+        if host.state == "offline":
+            oned.call("one.host.status", host.number, _STATUS["disabled"])
+    return [host.name for host in hosts]
+
+
 def put_back(oned: Oned, names: Collection[str]) -> None:
     """Restore the status that drained hosts had before."""
     for host in read_hosts(oned).values():

@@ -67,6 +67,11 @@ class Host:
         """Whether b2ct has taken it out of service, and nobody has enabled it since."""
         return bool(self.before) and self.state in {"disabled", "offline"}
 
+    @property
+    def awaits_monitoring(self) -> bool:
+        """Whether it returns from a drain without room: oned forgets that of an offline host."""
+        return self.drained and self.before != "offline" and not self.share("TOTAL_CPU")
+
     def share(self, path: str) -> int:
         """Return a number of its capacity or its load."""
         return _number(self.element, f"HOST_SHARE/{path}")

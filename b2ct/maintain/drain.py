@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from functools import partial
 
 from b2ct.check.report import short_list
-from b2ct.cloud.drain import Mover, away_from, back_to, put_back, take_out
+from b2ct.cloud.drain import Mover, away_from, back_to, monitor, put_back, take_out
 from b2ct.cloud.placement import Consents, Goal, plan
 from b2ct.cloud.state import Cloud, read_cloud, read_hosts
 from b2ct.console import human_count, say
 from b2ct.errors import B2ctError
-from b2ct.maintain.site import RunningSite
+from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 
@@ -84,6 +84,11 @@ def check_empty(running: RunningSite, names: Sequence[str], *, strict: bool = Fa
     return problems
 
 
+def _unmonitored(running: RunningSite, names: Sequence[str]) -> list[str]:
+    with running.oned() as oned:
+        return [f"OpenNebula has not monitored {name}" for name in monitor(oned, names)]
+
+
 def _check_used(running: RunningSite, names: Sequence[str]) -> list[str]:
     with running.oned() as oned:
         failing = [host for host in read_hosts(oned).values() if host.state == "error"]
@@ -128,9 +133,14 @@ def resume(
     if checked:
         # OpenNebula shows no error for a disabled host.
         work.steps.append(Step(f"Check {short_list(names)}", partial(running.check, names)))
+    if late := [host.name for host in hosts if host.awaits_monitoring]:
+        wait = partial(until_none, partial(_unmonitored, running, late), moving.limit_s)
+        work.steps.append(Step(f"Wait until OpenNebula knows the room of {short_list(late)}", wait))
     if bring_back:
         # While the hosts are disabled, the scheduler does not give their room to others.
         moves, stuck = moving.step(running, cloud, partial(back_to, names))
+        if late:
+            moves, stuck = Step("Move the machines back", moves.do), []
         work.steps.append(Step(moves.title, partial(_as_notes, moves, work), moves.details))
         work.notes += [f"it stays away: {line}" for line in stuck]
     work.steps.append(Step(f"Enable {short_list(names)}", partial(enable, running, names)))

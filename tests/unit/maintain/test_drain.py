@@ -220,3 +220,13 @@ def test_a_deployment_does_not_enable_a_drained_host(bench, planned, tmp_path):
     assert bench.stage.statuses() == {"node1": 1}
     finish(planned.resume())
     assert not bench.stage.statuses()
+
+
+def test_a_host_that_was_offline_for_its_repair_gets_its_machines_back(bench, failing_checks):
+    machine = bench.stage.machine("node1")
+    with bench.running() as running:
+        finish(drain.drain(running, ["node1"], MOVING, partly=False))
+        bench.stage.host("node1")["status"] = 2
+        work = finish(drain.resume(running, ["node1"], MOVING, bring_back=True, checked=True))
+    assert (bench.stage.places()[machine], work.notes) == (("node1", "RUNNING"), [])
+    assert not bench.stage.statuses()
