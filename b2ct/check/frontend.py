@@ -169,7 +169,7 @@ def _own_hosts(site: Site) -> set[str]:
 
 
 def logins(report: Report) -> None:
-    """Users of a directory need a server, which b2ct does not configure."""
+    """Users of a directory need a server."""
     cloud = report.site.opennebula
     chosen: list[tuple[YamlPath, object]] = [
         ((*_SETTINGS, "DEFAULT_AUTH"), cloud.settings.get("DEFAULT_AUTH")),
@@ -179,11 +179,15 @@ def logins(report: Report) -> None:
         ),
     ]
     for driver in DIRECTORY_DRIVERS:
+        if driver == "ldap" and report.site.identity and report.site.identity.ldap:
+            continue
         if path := next((path for path, one in chosen if one == driver), None):
             report.note(
                 path,
                 f"b2ct configures no server for {driver}, so these users cannot log in yet",
-                f"enter yours in /etc/one/auth/{driver}_auth.conf on each control node",
+                f"enter yours in /etc/one/auth/{driver}_auth.conf on each control node"
+                + (", or in identity.ldap" if driver == "ldap" else ""),
+                depends_on=[("identity",)],
             )
 
 

@@ -32,6 +32,8 @@ BRIDGING: Final = ("fw", "bridge")
 FILTERING: Final = ("fw", VLAN, VXLAN, "elastic", "nodeport", "ebtables")
 #: Authentication drivers that set the groups of their users (DRIVER_MANAGED_GROUPS in oned.conf).
 DIRECTORY_DRIVERS: Final = ("ldap", "saml")
+#: The driver of the role identity, for users with a ``subject``.
+CERTIFICATE_DRIVER: Final = "b2ct_x509"
 #: The names under which `b2ct image publish` publishes images.
 _PUBLISHED: Final = re.compile(r"[a-z0-9-]+-\d{8}-[0-9a-f]{12}")
 #: What oned takes for a name (its PoolObjectSQL, releases 6.10 and 7.4).
@@ -247,7 +249,13 @@ class CloudAccount(_Object):
         ("users",), min_length=1, description="All groups, the primary one first"
     )
     auth_driver: str = Field("core", description="Authentication driver")
-    enabled: bool | None = Field(None, description="Whether the user may log in")
+    subject: (
+        Annotated[str, matching(r"^/[\w.]+=[^\x00-\x1f]+$", "a subject such as /O=Lab/CN=Ada King")]
+        | None
+    ) = Field(
+        None, description="Subject of the certificate that replaces the password; see identity.x509"
+    )
+    enabled: bool | None = Field(None, description="Whether the user may log in, unless banned")
     quota: Quota | None = Field(None, description="Limits of this user")
 
 

@@ -9,7 +9,7 @@ from pydantic import Field
 
 from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, matching
 
-_Pem = Annotated[
+Pem = Annotated[
     str,
     matching(
         r"^-----BEGIN CERTIFICATE-----\n[A-Za-z0-9+/=\n]+-----END CERTIFICATE-----"
@@ -29,7 +29,7 @@ class KeyType(StrEnum):
 class GivenCertificate(Model):
     """A certificate that the admin brings. Its key is in vault.yml: vault_tls_key_<service>."""
 
-    certificate: _Pem = Field(
+    certificate: Pem = Field(
         description="The certificate as PEM text, followed by its intermediate certificates"
     )
 

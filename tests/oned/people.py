@@ -31,6 +31,8 @@ _METRICS = {
 _PCI_METRICS = ["PCI_DEV", "RUNNING_PCI_DEV", "PCI_NIC", "RUNNING_PCI_NIC"]
 #: Drivers with DRIVER_MANAGED_GROUPS and without PASSWORD_REQUIRED in oned.conf.
 DIRECTORY_DRIVERS = ("ldap", "saml")
+#: Further attributes of oned.conf for ``one.system.config``; the tests' packages fill it.
+CONFIGURED: list[Any] = []
 _NO_QUOTAS = (
     "<DATASTORE_QUOTA></DATASTORE_QUOTA><NETWORK_QUOTA></NETWORK_QUOTA><VM_QUOTA>"
     "</VM_QUOTA><IMAGE_QUOTA></IMAGE_QUOTA>"
@@ -191,7 +193,7 @@ def system_config(oned: Any, user: Any) -> str:
         for managed, names in (("NO", ("core", "x509")), ("YES", DIRECTORY_DRIVERS))
         for name in names
     ]
-    return at.to_xml(drivers, "OPENNEBULA_CONFIGURATION")
+    return at.to_xml([*drivers, *CONFIGURED], "OPENNEBULA_CONFIGURATION")
 
 
 def user_addgroup(oned: Any, user: Any, oid: int, gid: int) -> int:

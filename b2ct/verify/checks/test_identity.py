@@ -1,0 +1,102 @@
+"""Checks of the role ``identity``: logins with the directory and with certificates."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.cloud.frontend import ASK_ONED, Frontend, is_active
+from b2ct.model.cloud import CERTIFICATE_DRIVER
+from b2ct.verify import clients
+from b2ct.verify.objects import AGAIN
+
+GROUPS = ("identity",)
+UNITS = ("b2ct-x509",)
+ROLES = ("opennebula_frontend", "identity")
+
+MAPPING = "/var/lib/one/b2ct-ldap-groups.yaml"
+_ASK = f"""{ASK_ONED}
+config = ask("one.system.config")
+groups = ask("one.grouppool.info").findall("GROUP")
+print(json.dumps(dict(
+    default=text_of(config, "DEFAULT_AUTH"),
+    drivers=text_of(config, "AUTH_MAD/AUTHN").split(","),
+    groups=dict((text_of(one, "NAME"), text_of(one, "ID")) for one in groups),
+)))
+"""
+
+
+@pytest.fixture(scope="module")
+def oned(host: Host, variables: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the drivers and groups of the running oned; nothing on a standby."""
+    if not is_active(host.check_output, variables):
+        return {}
+    front = Frontend.of("", variables)
+    return dict(json.loads(clients.run(host, _ASK, front.endpoint, front.auth_file, front.ca_file)))
+
+
+@pytest.fixture
+def ldap(variables: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the site's directory."""
+    return dict(variables["identity_ldap"] or pytest.skip("the site has no directory"))
+
+
+@pytest.fixture
+def authorities(variables: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the authorities of the site's users."""
+    return dict(variables["identity_authorities"] or pytest.skip("no user has a certificate"))
+
+
+def _as_oneadmin(host: Host, program: str, warn: Callable[[str], None]) -> None:
+    done = host.run(f"cd / && runuser -u oneadmin -- /usr/local/sbin/{program}")
+    assert done.rc == 0, "; ".join(done.stderr.splitlines())
+    if done.stdout:
+        warn("; ".join(done.stdout.splitlines()))
+
+
+@pytest.mark.usefixtures("ldap")
+def test_the_directory_answers(host: Host, warn: Callable[[str], None]) -> None:
+    """Each server of the directory proves its name, and shows people and the mapped groups"""
+    _as_oneadmin(host, "b2ct-directory", warn)
+
+
+def test_only_mapped_groups_get_in(host: Host, ldap: dict[str, Any], oned: dict[str, Any]) -> None:
+    """OpenNebula asks the directory, and lets only the site's groups in"""
+    assert host.file(MAPPING).exists, f"no group is mapped; {AGAIN}"
+    lines = [it for it in host.file(MAPPING).content_string.splitlines() if it[:1] not in "#"]
+    present = {line if oned else line.rpartition(": ")[0] for line in lines}
+    expected = {
+        json.dumps(one["dn"], ensure_ascii=False)
+        + (f': "{oned["groups"].get(one["name"])}"' if oned else "")
+        for one in ldap["groups"]
+    }
+    wrong = ", ".join(sorted(present ^ expected))
+    assert not wrong, f"{MAPPING} differs from the site in {wrong}; {AGAIN}"
+    assert not oned or oned["default"] == "ldap", f"oned's DEFAULT_AUTH is not ldap; {AGAIN}"
+
+
+@pytest.mark.usefixtures("authorities")
+def test_revocation_lists_are_current(host: Host, warn: Callable[[str], None]) -> None:
+    """The revocation lists are signed and current, and are fetched each hour"""
+    _as_oneadmin(host, "b2ct-x509 check", warn)
+    assert host.service("b2ct-x509.timer").is_running, f"b2ct-x509.timer is stopped; {AGAIN}"
+    if host.run("systemctl is-failed b2ct-x509.service").rc == 0:
+        warn("the last fetch has failed; see: journalctl -u b2ct-x509")
+
+
+def test_certificates_are_judged(
+    host: Host, variables: Mapping[str, Any], authorities: dict[str, Any], oned: dict[str, Any]
+) -> None:
+    """OpenNebula has the driver for certificates, with the site's authorities and subjects"""
+    driver = f"/var/lib/one/remotes/auth/{CERTIFICATE_DRIVER}/authenticate"
+    done = host.run("cd / && echo '<AUTHN/>' | runuser -u oneadmin -- %s", driver)
+    is_refused = done.rc == 1 and "neither a login" in done.stderr
+    assert is_refused, f"the driver does not work: {done.stderr.strip()}; {AGAIN}"
+    present = json.loads(host.file("/etc/b2ct/identity/x509.json").content_string)
+    assert present["authorities"] == authorities, f"it has other authorities; {AGAIN}"
+    assert present["subjects"] == variables["identity_subjects"], f"it has other subjects; {AGAIN}"
+    assert not oned or CERTIFICATE_DRIVER in oned["drivers"], f"oned does not use it; {AGAIN}"

@@ -1,0 +1,77 @@
+#!/usr/bin/env ruby
+# Ask each server of the directory with the library and the settings of OpenNebula's driver.
+# Problems go to the standard error, and set the exit code; warnings go to the standard output.
+# Usage: b2ct-directory [SETTINGS [FOLDER OF THE MAPPING]]
+
+GEMS = '/usr/share/one/gems'.freeze
+Gem.use_paths(File.realpath(GEMS)) if File.directory?(GEMS)
+require 'net/ldap'
+require 'timeout'
+require 'yaml'
+
+# One server, with its part of ldap_auth.conf.
+class Server
+  Filter = Net::LDAP::Filter
+
+  def initialize(settings)
+    @settings = settings
+    @ldap = Net::LDAP.new(settings.slice(:host, :port, :encryption))
+    @ldap.auth(settings[:user], settings[:password]) if settings[:user]
+  end
+
+  def check_access
+    if @settings[:user] && !@ldap.bind
+      raise "refuses #{@settings[:user]} (#{@ldap.get_operation_result.message}); check bind_dn and vault_ldap_password"
+    end
+    return if person(Filter.present('objectClass'))
+
+    raise "shows nobody with #{@settings[:user_field]} below #{@settings[:base]}; check base, login_attribute and bind_dn"
+  end
+
+  # Whether the group has a member who can log in.
+  def members?(group)
+    found = entry(group, @settings[:group_field] || 'objectClass')
+    raise "has no group #{group}; correct identity.ldap.groups" unless found
+    raise "spells the group #{group} as #{found.dn}; write it so" unless found.dn.downcase == group.downcase
+    return person(Filter.equals('memberOf', group)) if @settings[:rfc2307bis]
+
+    key, login = @settings.values_at(:user_group_field, :user_field)
+    found[@settings[:group_field]].any? do |member|
+      key == 'dn' ? entry(member, login)&.first(login) : person(Filter.equals(key, member))
+    end
+  end
+
+  private
+
+  def entry(name, attribute)
+    @ldap.search(base: name, scope: Net::LDAP::SearchScope_BaseObject, attributes: [attribute])&.first
+  end
+
+  def person(filter)
+    login = @settings[:user_field]
+    @ldap.search(base: @settings[:base], filter: filter & Filter.present(login), attributes: [login], size: 1)&.first
+  end
+end
+
+all = YAML.load_file(ARGV[0] || '/etc/one/auth/ldap_auth.conf')
+good = all.values_at(*all[:order].flatten).map do |settings|
+  name = "the directory #{settings[:host]}:#{settings[:port]}"
+  encryption = settings[:encryption]
+  unless encryption.is_a?(Hash) && encryption.dig(:tls_options, :verify_mode) == 1
+    raise 'its certificate is not verified; deploy again'
+  end
+  raise 'people without a mapped group get in; deploy again' if settings.fetch(:mapping_default, 1)
+
+  server = Server.new(settings)
+  Timeout.timeout(settings[:timeout]) { server.check_access }
+  (YAML.load_file(File.join(ARGV[1] || '/var/lib/one', settings[:mapping_filename])) || {}).each_key do |group|
+    next if Timeout.timeout(settings[:timeout]) { server.members?(group) }
+
+    puts "#{name}: shows no member of #{group}; if it has some, check identity.ldap.membership"
+  end
+rescue StandardError => e
+  hint = e.message.match?(/certificate verify|does not match/) ? "; check identity.ldap.authority and the server's name" : ''
+  $stderr.puts "#{name}: #{e.message}#{hint}"
+  false
+end
+exit good.all?

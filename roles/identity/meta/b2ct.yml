@@ -1,0 +1,2 @@
+hosts: together
+reads: [opennebula_frontend_active, opennebula_frontend_failover_address, opennebula_frontend_proxy, opennebula_frontend_proxy_direct]

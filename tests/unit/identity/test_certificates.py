@@ -1,0 +1,162 @@
+"""The driver for certificates and its revocation lists, with the real OpenSSL."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from tests.unit.identity.pki import Holder, authority
+from tests.unit.opennebula.front import ROOT
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.server.asked = self.path
+        self.send_response(200 if self.server.published else 503)
+        self.end_headers()
+        self.wfile.write(self.server.published)
+
+    def log_message(self, *_):
+        pass
+
+
+class Front:
+    def __init__(self, folder, server):
+        self.folder, self.server = folder, server
+        self.url = f"http://127.0.0.1:{server.server_port}"
+        self.lab = {"certificate": authority().pem, "revocation_list": self.url, "max_age_days": 30}
+        self.settings = {
+            "authorities": {"lab": self.lab},
+            "subjects": {"ada": "/O=Lab/CN=Ada King", "zoe": "/O=Lab/CN=Zoë"},
+            **{"lists": str(folder), "proxy": "", "direct": []},
+        }
+
+    def run(self, action, given=""):
+        """Return why the program has failed; empty if it has not."""
+        file = self.folder / "x509.json"
+        file.write_text(json.dumps(self.settings))
+        argv = [sys.executable, "-S", ROOT / "roles/identity/files/b2ct-x509", "--settings", file]
+        done = subprocess.run(
+            [*argv, action], input=given, capture_output=True, text=True, check=False
+        )
+        assert "Traceback" not in done.stderr
+        assert done.returncode == bool(done.stderr)
+        self.printed = done.stdout
+        return done.stderr
+
+    def fetch(self, published):
+        self.server.published = published
+        return self.run("fetch")
+
+    def login(self, secret, user="ada"):
+        fields = f"<USERNAME>{user}</USERNAME><PASSWORD>unused</PASSWORD><SECRET>{secret}</SECRET>"
+        return self.run("login", f"<AUTHN>{fields}</AUTHN>")
+
+
+@pytest.fixture
+def front(tmp_path):
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        yield Front(tmp_path, server)
+        server.shutdown()
+
+
+@pytest.fixture
+def ada():
+    return Holder("Ada King", authority())
+
+
+def test_a_certificate_works_until_it_is_revoked(front, ada):
+    assert "no revocation list was fetched" in front.login(ada.login("ada"))
+    assert not front.fetch(authority().revocations())
+    assert not front.login(ada.login("ada"))
+    assert not front.fetch(authority().revocations(ada, form=Encoding.PEM))
+    assert "stored" in front.printed
+    assert "certificate revoked" in front.login(ada.login("ada"))
+    assert not front.login(Holder("Zoë", authority()).login("zoe"), "zoe")
+    assert (front.run("fetch"), front.printed) == ("", "")
+
+
+def test_a_bad_download_does_not_replace_the_list(front, ada, monkeypatch):
+    lab, foreign = authority(), authority("foreign")
+    (front.folder / "system.pem").write_text(foreign.pem)
+    monkeypatch.setenv("SSL_CERT_FILE", str(front.folder / "system.pem"))
+    of_the_same_second = lab.revocations()
+    front.fetch(lab.revocations(ada))
+    for published, problem in [
+        (b"", "cannot fetch"),
+        (b"<html>Log in</html>", "is not a revocation list"),
+        (lab.revocations()[:-9], "is not a revocation list"),
+        (foreign.revocations(), "not signed by this authority"),
+        (of_the_same_second, "an older list"),
+        (lab.revocations(made=-2), "an older list"),
+        (lab.revocations(made=2), "check the clocks"),
+        (lab.revocations(until=-0.5), "too old"),
+    ]:
+        assert problem in front.fetch(published)
+    assert "certificate revoked" in front.login(ada.login("ada"))
+
+
+def test_an_old_list_ends_the_logins_after_a_warning(front, ada):
+    front.fetch(authority().revocations(made=-9))
+    assert (front.run("check"), front.printed) == ("", "")
+    front.lab["max_age_days"] = 10
+    assert not front.run("check")
+    assert "logins end at" in front.printed
+    front.lab["max_age_days"] = 8
+    assert "too old" in front.run("check")
+    assert "too old" in front.login(ada.login("ada"))
+    (stored,) = front.folder.glob("*.crl")
+    stored.write_bytes(authority().revocations(until=-0.5, form=Encoding.PEM))
+    assert "too old" in front.login(ada.login("ada"))
+    stored.write_text("damaged")
+    assert "not signed" in front.login(ada.login("ada"))
+    assert not front.fetch(authority().revocations())
+
+
+def test_wrong_logins_are_refused(front, ada):
+    front.fetch(authority().revocations())
+    for_servers = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.SERVER_AUTH])
+    proxy = Holder("proxy", ada, key="foreign")
+    for secret, problem in [
+        ("a password", "neither a login"),
+        ("YWJjZDpi", "cannot be read"),
+        (ada.login("ada", days=-1), "has expired"),
+        (ada.login("zoe"), "another user"),
+        (proxy.login("ada", proxy, ada), "proxies and chains"),
+        (proxy.login("ada", ada), "not signed with the certificate's"),
+        (Holder("Ada Kingsley", authority()).login("ada"), "is not the subject"),
+        (Holder("Ada King", authority("foreign")).login("ada"), "certificate is refused"),
+        (Holder("Ada King").login("ada"), "certificate is refused"),
+        (Holder("Ada King", authority(), days=-1).login("ada"), "certificate has expired"),
+        (Holder("Ada King", authority(), for_servers).login("ada"), "purpose"),
+    ]:
+        assert problem in front.login(secret)
+    assert "is not the subject" in front.login(ada.login("bob"), "bob")
+
+
+def test_an_intermediate_authority_works_beside_a_broken_one(front, ada):
+    second = Holder("Second", authority(), key="foreign", ca=True)
+    front.settings["authorities"]["second"] = front.lab | {"certificate": second.pem}
+    lost = Holder("Ada King", second)
+    assert front.fetch(second.revocations(lost)).startswith("lab: ")
+    assert not front.login(Holder("Ada King", second).login("ada"))
+    assert "certificate revoked" in front.login(lost.login("ada"))
+    assert front.login(ada.login("ada"))
+
+
+def test_lists_come_through_the_proxy_of_the_site(front):
+    front.settings["proxy"] = front.url
+    front.lab["revocation_list"] += "/lab.crl"
+    assert not front.fetch(authority().revocations())
+    assert front.server.asked == f"{front.url}/lab.crl"
+    front.settings["direct"] = ["127.0.0.1"]
+    assert not front.run("fetch")
+    assert front.server.asked == "/lab.crl"
