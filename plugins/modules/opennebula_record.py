@@ -60,6 +60,7 @@ from dataclasses import replace
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import conflicts, lost
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.bans import is_banned
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
     OneError,
     number_of,
@@ -104,7 +105,8 @@ def _after(compared: Comparison) -> Iterator[Step]:
         if there is None or number_of(there, "ID") not in locked:
             continue
         locked.remove(number_of(there, "ID"))
-        if one.get("enabled") is not False and number_of(there, "ENABLED") == 0:
+        is_welcome = one.get("enabled") is not False and not is_banned(there)
+        if is_welcome and number_of(there, "ENABLED") == 0:
             arguments = (number_of(there, "ID"), True)
             yield Step(f"enable user {one['name']!r}", "one.user.enable", arguments)
     yield from _store(compared, locked)

@@ -23,7 +23,7 @@ options:
       - Password of the user. With another driver than C(core), whatever identifies the user to that
         driver. With C(x509) that is the subject of the certificate, such as C(/O=Lab/CN=Ada King),
         or several with C(|) between them; the module escapes blanks as OpenNebula needs it.
-      - Required for a new user, except with C(ldap) and C(saml).
+      - Required for a new user, except with C(ldap) and C(saml). C(b2ct_x509) ignores it.
     type: str
   update_password:
     description: Whether to change the password of an existing user, too.
@@ -41,7 +41,9 @@ options:
     type: list
     elements: str
   enabled:
-    description: Whether the user may log in. Not changed when omitted.
+    description:
+      - Whether the user may log in. Not changed when omitted.
+      - A user whom C(b2ct user ban) has shut out stays disabled.
     type: bool
 """
 
@@ -71,6 +73,7 @@ import hashlib
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.bans import is_banned
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import (
     OneError,
     number_of,
@@ -96,6 +99,8 @@ class User(Kind):
     def _password(self, driver: str) -> str | None:
         """Return the password as oned takes it."""
         password: str | None = self.params["password"]
+        if (self.params["auth_driver"] or driver) == "b2ct_x509":
+            return "unused"  # oned demands one, and would store a former one in clear
         if password is None or (self.params["auth_driver"] or driver) != "x509":
             return password
         return escaped_subject(password)
@@ -109,6 +114,9 @@ class User(Kind):
         )
 
     def plan(self, element: Element | None) -> Plan:
+        if element is not None and self.params["enabled"] and is_banned(element):
+            self.params = {**self.params, "enabled": None}
+            self.directory.warn(f"{self.label} is banned, and stays so until b2ct user unban")
         if element is not None and self.params["groups"]:
             driver = self.params["auth_driver"] or text_of(element, "AUTH_DRIVER")
             present = self.settings(element)["groups"]

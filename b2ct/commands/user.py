@@ -1,0 +1,108 @@
+"""`b2ct user`: list the users of OpenNebula, shut them out, and let them in again."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from b2ct.commands._site import show, site_options
+from b2ct.commands._work import planned
+from b2ct.load import VaultOptions, read_site
+from b2ct.remote.fleet import Login
+
+if TYPE_CHECKING:
+    from b2ct.maintain.site import RunningSite
+    from b2ct.maintain.work import Work
+
+_names = click.argument("names", nargs=-1, required=True, metavar="NAME...")
+
+
+@click.group()
+def command() -> None:
+    """List the users of OpenNebula, shut them out, and let them in again.
+
+    \b
+    Example:
+      b2ct user list torino
+      b2ct user ban torino mallory --stop-machines
+      b2ct user unban torino mallory
+    """
+
+
+@command.command("list")
+@site_options
+def list_users(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
+    """Show all users, how they log in, and who is banned.
+
+    \b
+    Example:
+      b2ct user list torino
+    """
+    from b2ct.cloud.accounts import AccountList, read_accounts
+    from b2ct.maintain.site import open_site
+
+    with open_site(read_site(site), vault, login) as running, running.oned() as oned:
+        show(AccountList(read_accounts(oned)), as_json=as_json)
+
+
+@command.command()
+@partial(planned, urgent=True)
+@click.option("--reason", default="", help="Why; b2ct user list shows it.")
+@click.option(
+    "--stop-machines",
+    is_flag=True,
+    help="Also cut the power of their machines. The disks stay, except those of workers.",
+)
+@click.option(
+    "--in-advance", is_flag=True, help="Accept people of the directory who have never logged in."
+)
+@click.option(
+    "--timeout",
+    type=click.FloatRange(0, min_open=True),
+    default=10,
+    show_default=True,
+    metavar="MINUTES",
+    help="How long to wait until the machines are off.",
+)
+@_names
+def ban(
+    running: RunningSite,
+    *,
+    names: tuple[str, ...],
+    reason: str,
+    stop_machines: bool,
+    in_advance: bool,
+    timeout: float,
+) -> Work:
+    """Shut users out at once, with their tokens. No deployment lets them in again.
+
+    The web interface restarts, so all other users have to log in again. The command also works
+    while another one has locked the site.
+
+    \b
+    Example:
+      b2ct user ban torino mallory --reason "ticket 4711"
+      b2ct user ban torino mallory --stop-machines
+    """
+    from b2ct.maintain.ban import ban
+
+    limit_s = timeout * 60 if stop_machines else None
+    return ban(running, names, reason=reason, in_advance=in_advance, stop_within_s=limit_s)
+
+
+@command.command()
+@planned
+@_names
+def unban(running: RunningSite, *, names: tuple[str, ...]) -> Work:
+    """Let banned users log in again. Their old login tokens stay invalid.
+
+    \b
+    Example:
+      b2ct user unban torino mallory
+    """
+    from b2ct.maintain.ban import unban
+
+    return unban(running, names)

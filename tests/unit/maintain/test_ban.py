@@ -1,0 +1,154 @@
+"""`b2ct user`, against the double of oned."""
+
+from __future__ import annotations
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from b2ct.deploy import lock, state
+from b2ct.errors import B2ctError
+from b2ct.maintain import ban
+from b2ct.verify.checks import test_opennebula_objects as checks
+from tests.oned import attributes as at
+from tests.unit.maintain.conftest import finish, killed_after, with_kills
+from tests.unit.opennebula.conftest import Cloud
+from tests.unit.opennebula.deployed import tasks
+from tests.unit.opennebula.test_record import Site
+
+USERS = {"ada": {"enabled": True}, "bob": {}}
+BOTH = f"users: {json.dumps(USERS)}"
+RESTART = "control1 try-restart opennebula-fireedge"
+
+
+@pytest.fixture
+def site(bench, tmp_path):
+    """The deployments of the bench's users."""
+    bench.data["opennebula"]["users"] = USERS
+    bench.save()
+    script = '#!/bin/sh\necho "$(cat $NODE/name) $*" >>$NODES/log\n'
+    bench.program(bench.nodes / "bin/systemctl", script)
+    site = Site(Cloud(bench.oned, tmp_path / "one_auth"), tmp_path)
+    site.write(BOTH).deploy()
+    return site
+
+
+@pytest.fixture
+def running(bench, site):
+    with bench.running() as one:
+        yield one
+
+
+def deploy_beside_the_ban(site):
+    answers = [site.cloud.done(kind, **task) for kind, task in tasks(site.variables)]
+    assert "user 'ada' is banned" in str([one["warnings"] for one in answers])
+
+
+def gate_key(site):
+    return site.cloud.attributes("user", "ada")["TOKEN_PASSWORD"]
+
+
+def machine(bench, owner="ada", **how):
+    one = bench.oned.world.get("vm", bench.stage.machine("node1", **how))
+    one["uid"] = bench.oned.world.named("user", owner)["id"]
+    return one
+
+
+def test_a_ban_works_on_a_locked_site_and_outlasts_deployments(bench, site):
+    reason, _running = 'sent "spam" <&> \\', machine(bench)
+    with lock.hold(bench.folder, state.state_folder(bench.folder / "site.yml", "site")):
+        done = bench.b2ct("user ban", "ada", "--reason", reason)
+    assert "1 machine still running" in done.output
+    assert RESTART in bench.log()
+    deploy_beside_the_ban(site)
+    assert not site.failures()
+    assert (site.can_log_in("ada"), site.can_log_in("bob")) == (False, True)
+    ada = json.loads(bench.b2ct("user list", "--json").stdout)["users"][0]
+    assert (ada["state"], ada["ban"].partition("UTC ")[2]) == ("banned", reason)
+    bench.b2ct("user unban", "ada")
+    assert site.can_log_in("ada")
+    assert "banned" not in bench.b2ct("user list").stdout
+
+
+def test_a_user_who_is_back_in_the_site_stays_banned(site, running):
+    site.write("users: {bob: {}}").deploy()
+    finish(ban.ban(running, ["ada"]))
+    deploy_beside_the_ban(site.write(BOTH))
+    assert not site.can_log_in("ada")
+
+
+def test_a_kill_after_each_change_loses_neither_the_ban_nor_the_key(site, running):
+    key = gate_key(site)
+
+    def undo():
+        with killed_after(1):
+            finish(ban.unban(running, ["ada"]))
+        finish(ban.unban(running, ["ada"]))
+        assert (site.can_log_in("ada"), gate_key(site)) == (True, key)
+
+    for _ in with_kills(lambda: ban.ban(running, ["ada"]), undo):
+        assert not site.can_log_in("ada")
+        assert gate_key(site)[:32] != key[:32]
+
+
+def test_a_ban_that_was_undone_is_reported_and_renewed(site, running):
+    first, *rest = ban.ban(running, ["ada"]).steps
+    first.do()
+    ada, warnings = site.cloud.one("user", "ada"), []
+    checks.test_bans_hold(SimpleNamespace(pools=site.pools().root), pytest.fail)
+    ada["enabled"] = True
+    checks.test_bans_hold(SimpleNamespace(pools=site.pools().root), warnings.append)
+    assert "banned, but enabled: ada" in warnings[0]
+    at.take(ada["template"], "B2CT_BANNED")
+    for step in rest:
+        step.do()
+    deploy_beside_the_ban(site)
+    assert not site.can_log_in("ada")
+
+
+def test_only_their_machines_stop_and_none_starts_again(bench, running):
+    machine(bench, "bob")
+    machine(bench)["lock"] = 1
+    actions = (f'SCHED_ACTION=[ACTION="{one}", TIME="+99999"]' for one in ("resume", "terminate"))
+    planned = machine(bench, state="off", more="\n".join(actions))
+    machine(bench, gib=999).update(state=1, lcm=0)
+    busy = machine(bench, state="backup")
+    work = ban.ban(running, ["ada"], stop_within_s=0)
+    work.perform()
+    assert f"machine {busy['id']} " in "".join(work.problems)
+    busy["lcm"] = 3
+    finish(ban.ban(running, ["ada"], stop_within_s=600))
+    states = [state for _host, state in bench.stage.places().values()]
+    assert states == ["RUNNING", "POWEROFF", "POWEROFF", "HOLD", "POWEROFF"]
+    assert [one["ACTION"] for one in planned["scheduled"]] == ["terminate"]
+
+
+def test_wrong_names_are_refused(running):
+    for name, message in ("oneadmin", "needs"), ("serveradmin", "needs"), ("adda", "has no user"):
+        with pytest.raises(B2ctError, match=message):
+            ban.ban(running, ["bob", name], in_advance=True)
+    assert ban.unban(running, ["bob"]).notes == ["bob is not banned"]
+
+
+def test_unban_gives_no_access_that_the_site_withholds(bench, site):
+    bench.data["opennebula"]["users"] = {"ada": {"enabled": False}}
+    bench.save()
+    with bench.running() as running:
+        finish(ban.ban(running, USERS))
+        obstacles = ban.unban(running, USERS).obstacles
+    assert obstacles == ["site.yml disables ada", "site.yml no longer has bob"]
+
+
+def test_a_person_of_the_directory_is_banned_before_the_first_login(bench, site):
+    ldap = {"servers": ["ldaps://ldap.example.org"], "base": "o=a", "groups": {"cn=b,o=a": "users"}}
+    bench.data["identity"] = {"ldap": ldap}
+    bench.save()
+    with bench.running() as running:
+        with pytest.raises(B2ctError, match="has no user"):
+            ban.ban(running, ["eve"])
+        with pytest.raises(B2ctError, match="makes no account"):
+            ban.ban(running, ["Eve"], in_advance=True)
+        finish(ban.ban(running, ["eve"], in_advance=True))
+    eve = site.cloud.one("user", "eve")
+    assert (eve["driver"], eve["enabled"]) == ("ldap", False)
