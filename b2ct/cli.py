@@ -46,6 +46,7 @@ COMMANDS: dict[str, str] = {
     "shutdown": "shutdown",
     "startup": "startup",
     "rotate": "rotate",
+    "user": "user",
     "ha": "ha",
     "disk": "disk",
     "san": "san",

@@ -64,3 +64,12 @@
     - role: b2ct.cloud.opennebula_objects
       opennebula_objects_fenced_hosts: "{{ opennebula_frontend_fenced_hosts | default([]) }}"
       tags: [opennebula_objects]
+
+- name: Set up logins with the directory and with certificates
+  hosts: all:&identity
+  become: true
+  gather_facts: false
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.identity
+      tags: [identity]

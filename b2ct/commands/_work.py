@@ -26,8 +26,11 @@ _EXIT_CODES = (
 )
 
 
-def planned(plan: Callable[..., Work]) -> Callable[..., None]:
-    """Make a command of a function that gets the running site and its options, and returns work."""
+def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[..., None]:
+    """Make a command of a function that gets the running site and its options, and returns work.
+
+    :param urgent: it does not take the lock of the site, so that no other run can hold it up.
+    """
 
     @click.option("--dry-run", is_flag=True, help="Only show the plan.")
     @site_options
@@ -47,7 +50,7 @@ def planned(plan: Callable[..., Work]) -> Callable[..., None]:
         loaded = read_site(site)
         with (
             open_site(loaded, vault, login) as running,
-            locked(loaded, vault, login, running.fleet.connection_to, check=dry_run),
+            locked(loaded, vault, login, running.fleet.connection_to, check=dry_run or urgent),
         ):
             work = plan(running, **own)
             if work.steps and work.good and not dry_run:

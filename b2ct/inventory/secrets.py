@@ -66,6 +66,7 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
     BOARDS: SecretRule("the boards that install the machines"),
     BACKUP: SecretRule("the backups", 16, r"[\x00-\x1f]|\A\s|\s\Z", "begins or ends with a blank"),
     "vault_mail_password": SecretRule("the mail server that gets the alerts"),
+    "vault_ldap_password": SecretRule("the account that searches the directory"),
     "vault_san_chap_password": SecretRule("the portals of the SAN"),
     "vault_ceph_key": SecretRule(
         "the user of Ceph",

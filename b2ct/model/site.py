@@ -17,6 +17,7 @@ from b2ct.model.cluster import Cluster, Sbd, SbdTimes, sbd_times
 from b2ct.model.database import DatabaseMode, MariaDb
 from b2ct.model.general import General
 from b2ct.model.ha import Ha, HaService
+from b2ct.model.identity import Identity
 from b2ct.model.install import Install, OpenNebula
 from b2ct.model.lvs import Lvs
 from b2ct.model.monitoring import Monitoring
@@ -48,6 +49,9 @@ class Site(Model):
     networks: dict[SectionName, Network] = Field(min_length=1, description="The networks, by name")
     install: Install = Field(description="How machines are installed")
     opennebula: OpenNebula = section(OpenNebula, "The cloud's own software")
+    identity: Identity | None = Field(
+        None, description="Logins with a directory or with certificates; none if absent"
+    )
     workers: dict[SectionName, Workers] = Field(
         default_factory=dict,
         description="Virtual machines that an organisation starts for its jobs, by name",

@@ -111,6 +111,7 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the variables of a control node. One front-end is active, the others are standby."""
     cloud = site.opennebula
     control = control_nodes(site)
+    settings = site.identity.oned_settings(cloud.settings) if site.identity else cloud.settings
     variables: dict[str, Any] = {
         **_repository(site, node, "opennebula_frontend"),
         "opennebula_frontend_active": node.name == control[0].name,
@@ -119,7 +120,7 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "opennebula_frontend_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",
         "opennebula_frontend_address": node.address,
         "opennebula_frontend_password": Secret("vault_oneadmin_password"),
-        "opennebula_frontend_settings": with_secrets(cloud.settings),
+        "opennebula_frontend_settings": with_secrets(settings),
         "opennebula_frontend_dummy_drivers": any(
             host.drivers == "dummy" for host in cloud.hosts.values()
         ),

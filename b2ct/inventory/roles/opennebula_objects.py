@@ -10,6 +10,7 @@ from b2ct.inventory.shared import shared_list
 from b2ct.inventory.virtual_networks import group_rules, network_variable
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.cloud import (
+    CERTIFICATE_DRIVER,
     DIRECTORY_DRIVERS,
     OWN_USERS,
     CloudAccount,
@@ -76,7 +77,7 @@ def _passwords(site: Site) -> dict[str, Secret]:
     with_password = tuple(
         name
         for name, user in with_workers(site).users.items()
-        if user.auth_driver == "core" and name not in OWN_USERS
+        if user.auth_driver == "core" and not user.subject and name not in OWN_USERS
     )
     if with_password:
         return {"opennebula_objects_user_passwords": Secret(PASSWORDS, keys=with_password)}
@@ -141,7 +142,7 @@ def _user(name: str, user: CloudAccount) -> dict[str, Any]:
         keys &= user.model_fields_set
     elif user.auth_driver in DIRECTORY_DRIVERS:
         keys -= {"groups"} - user.model_fields_set
-    return _plain(name, user, keys)
+    return _plain(name, user, keys) | ({"auth_driver": CERTIFICATE_DRIVER} if user.subject else {})
 
 
 def _hosts(site: Site) -> list[dict[str, Any]]:

@@ -15,6 +15,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
     quotas,
     ranges,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.bans import ban_note, is_banned
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.client import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import requested_ranges
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
@@ -319,6 +320,8 @@ def test_people_are_there(cloud: Cloud) -> None:
             "auth_driver": driver,
             "enabled": there.findtext("ENABLED") == "1",
         }
+        if is_banned(there):
+            del present["enabled"]
         if driver not in DIRECTORY_DRIVERS:
             present["groups"] = cloud.names("groups", _ids(there, "GROUPS"))
         wrong += _differences(one, there, **present)
@@ -326,6 +329,14 @@ def test_people_are_there(cloud: Cloud) -> None:
         command = there.findtext("TEMPLATE/COMMAND")
         wrong += _differences(one, there, type=there.findtext("TYPE"), command=command)
     assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"
+
+
+def test_bans_hold(cloud: Cloud, warn: Callable[[str], None]) -> None:
+    """Banned users are still disabled"""
+    # Only a warning, because users can write the mark themselves.
+    users = [one for one in cloud.pools.findall("USER") if ban_note(one) and not is_banned(one)]
+    if names := ", ".join(one.findtext("NAME", "") for one in users):
+        warn(f"banned, but enabled: {names}; run b2ct user ban again, or b2ct user unban")
 
 
 def test_machines_are_backed_up(cloud: Cloud, warn: Callable[[str], None]) -> None:

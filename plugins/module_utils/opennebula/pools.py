@@ -55,7 +55,7 @@ def read_pools(ask: "Callable[..., Element]", login: str, record_type: int) -> "
 
     kept = re.compile(
         "(ERROR|DISK|NIC|TM_MAD_SYSTEM|SECURITY_GROUPS|CLONE_TARGET_.*|SHARED|COMMAND|RULE"
-        "|B2CT_SHA256|B2CT_DRAINED|DATASTORE_ID|BACKUP_VMS)$"
+        "|B2CT_SHA256|B2CT_DRAINED|B2CT_BANNED|DATASTORE_ID|BACKUP_VMS)$"
     )
     every, salt = (-2, -1, -1), os.urandom(16).hex()
     root = Element("POOLS", login=login, salt=salt)
