@@ -130,6 +130,7 @@ def packages(version: str) -> tuple[Package, ...]:
             "/etc/one/oned.conf": File(
                 (_HERE / "oned.conf").read_text() + files["oned.conf"], 0o640, "oneadmin"
             ),
+            "/etc/one/auth/ldap_auth.conf": File(":order: []\n", 0o640, "oneadmin"),
             "/etc/one/monitord.conf": File(
                 (_HERE / "monitord.conf").read_text(), 0o640, "oneadmin"
             ),

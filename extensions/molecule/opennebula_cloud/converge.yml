@@ -11,5 +11,8 @@
   roles:
     - role: b2ct.cloud.squid
 
+- name: Set up the servers of the institute
+  ansible.builtin.import_playbook: institute.yml
+
 - name: Run the stage of OpenNebula
   ansible.builtin.import_playbook: b2ct.cloud.opennebula

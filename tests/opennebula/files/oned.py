@@ -69,7 +69,10 @@ def main():
         "/var/log/one/oned.log",
     ]
     from oned.__main__ import main as double
+    from oned.people import CONFIGURED
 
+    CONFIGURED.append(["DEFAULT_AUTH", said("DEFAULT_AUTH", "default")])
+    CONFIGURED.append(["AUTH_MAD", {"AUTHN": said("AUTHN", "")}])
     return double()
 
 

@@ -80,6 +80,38 @@ opennebula:
       arguments: $TEMPLATE -m -p 5
       arguments_stdin: true
 
+# institute.yml starts both servers. The key of this authority was thrown away.
+identity:
+  ldap:
+    servers: ["ldaps://10.89.0.11"]
+    base: dc=example,dc=org
+    bind_dn: cn=cloud,dc=example,dc=org
+    groups:
+      cn=belle,dc=example,dc=org: belle
+  x509:
+    lab:
+      revocation_list: http://127.0.0.1:8389/users.crl
+      max_age_days: 36500
+      certificate: |
+        -----BEGIN CERTIFICATE-----
+        MIIC9DCCAdygAwIBAgIBATANBgkqhkiG9w0BAQsFADAyMQwwCgYDVQQKDANMYWIx
+        IjAgBgNVBAMMGUF1dGhvcml0eSBvZiB0aGUgc2NlbmFyaW8wIBcNMjUxMTIyMDQz
+        MzA0WhgPMjEwOTAyMTUwNDMzMDRaMDIxDDAKBgNVBAoMA0xhYjEiMCAGA1UEAwwZ
+        QXV0aG9yaXR5IG9mIHRoZSBzY2VuYXJpbzCCASIwDQYJKoZIhvcNAQEBBQADggEP
+        ADCCAQoCggEBAMXuRTn9EMtthx1NwOC25OdxGrxjqNjnE8/TqrWbL25otR1JKN5n
+        h73sUnuPTMTtpMRTqeGyLak24iG/uDEvaqbKQFrgXYu885VA5+LcI8TS+r9dCqIC
+        pLigl+KZJmCAShrCf83jECBit9qm3vqJk198hnyM8GM++LtwcGbLI2hus1Fa6f6L
+        27uKOC8VU+7SYrBYkBIF7bChgBqM8CkfwRGJxF4KapeRwWG8ut2I4PSk8MAm2z7c
+        Kimuy8oewanej47NFmb+ucP+CEBMaO4b+DyUJeU3AFzrds3/s6QFYIbdCwXZaE/Y
+        kBW8k/VTwjCLLGkXaPlkE7lwsH4YUrH7e50CAwEAAaMTMBEwDwYDVR0TAQH/BAUw
+        AwEB/zANBgkqhkiG9w0BAQsFAAOCAQEABdgc7zyfFPRxymBdwuW/mXPzj94xd0LZ
+        jPibLhWppKtLIZkfv2P7gbKe4LH8IZAS/utYD3Zt4aUS2UwTM7pUThQ/4Mc1DBV9
+        cD6Pwlbo9/LaGuMkVk7G6tSrDVMzoF1a/KWwu9egZpwoJn5E2e/jNG5b8eRTdC3C
+        n++w5hY6AFlLBM+RBJNOj/Uc0vdwoPrUejmDCykpYl5NS5kjp/vlX7xwxVgvERWS
+        h2mXRjMae7eV9Vbtu9474MwziW8Na+WNfbxbAwg0Wu0jYb1S7pf1jXIz/4pGKbIY
+        r4PM6jONvFzyj8UjSI2qLCClh4m1YyWamk7XPkCaqG+K3j6sEckheQ==
+        -----END CERTIFICATE-----
+
 workers:
   belle:
     organisation: belle

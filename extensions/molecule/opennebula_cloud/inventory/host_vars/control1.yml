@@ -7,6 +7,7 @@ opennebula_frontend_gpg_key: "{{ lookup('ansible.builtin.pipe', 'python -m tests
 opennebula_frontend_gpg_fingerprint: "{{ lookup('ansible.builtin.pipe', 'python -m tests.opennebula.which fingerprint') }}"
 opennebula_frontend_password: not-a-real-password
 opennebula_objects_user_passwords: {belle: not-a-real-one-either, small: a-third-one}
+identity_ldap_password: 'not: "a" real #one\'
 # Any file will do for a datastore that pretends.
 opennebula_objects_images:
   - {name: scratch, datastore: disks, type: datablock, size: 100}
