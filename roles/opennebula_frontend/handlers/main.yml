@@ -3,6 +3,11 @@
   ansible.builtin.systemd_service:
     name: opennebula
     state: restarted
+  # On a busy machine, oned can end at its start with "Driver initialization time out". Its unit allows three starts in a minute.
+  register: __opennebula_frontend_start
+  until: __opennebula_frontend_start is succeeded
+  retries: 3
+  delay: 30
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula' in __opennebula_frontend_running
 
 - name: Restart opennebula-flow

@@ -17,6 +17,11 @@
     enabled: "{{ opennebula_frontend_active and opennebula_frontend_failover_address | length == 0 }}"
     state: "{{ opennebula_frontend_active | ternary('started', 'stopped') }}"
   loop: "{{ __opennebula_frontend_core }}"
+  # On a busy machine, oned can end at its start with "Driver initialization time out". Its unit allows three starts in a minute.
+  register: __opennebula_frontend_start
+  until: __opennebula_frontend_start is succeeded
+  retries: 3
+  delay: 30
   when: __opennebula_frontend_installed.stat.exists
 
 - name: Restart oned now if its configuration changed
