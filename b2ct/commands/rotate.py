@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 )
 @click.argument(
     "what",
-    type=click.Choice(["oneadmin", "host-keys", "cluster", "pair", "batch"]),
+    type=click.Choice(["oneadmin", "host-keys", "cluster", "pair", "batch", "serveradmin"]),
     metavar="WHAT",
 )
 def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
@@ -34,15 +34,16 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
 
     WHAT is oneadmin (the ssh key with which OpenNebula logs in), host-keys (those of sshd, also in
     known_hosts on the nodes and here), cluster (Corosync's key on the hypervisors), pair (the key
-    of Heartbeat or Corosync, and DRBD's secret) or batch (munge's key). All nodes that know the key
-    must answer. Passwords are in the vault, and need only b2ct deploy.
+    of Heartbeat or Corosync, and DRBD's secret), batch (munge's key) or serveradmin (the password
+    of the web services). All nodes that know a key must answer. Other passwords are in the vault,
+    and need only b2ct deploy.
 
     \b
     Example:
       b2ct rotate torino oneadmin --dry-run
       b2ct rotate torino host-keys --node node1
     """
-    from b2ct.maintain import rotate, rotate_ssh
+    from b2ct.maintain import rotate, rotate_serveradmin, rotate_ssh
 
     if what == "host-keys":
         return rotate_ssh.host_keys(running, running.known(nodes or running.site.nodes))
@@ -53,5 +54,6 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
         "cluster": rotate.cluster_key,
         "pair": rotate.pair_keys,
         "batch": rotate.batch_key,
+        "serveradmin": rotate_serveradmin.serveradmin_password,
     }
     return plans[what](running)

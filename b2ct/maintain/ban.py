@@ -11,7 +11,6 @@ import secrets
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime
 from functools import partial
-from typing import Final
 from xml.etree.ElementTree import Element
 
 from b2ct.cloud.accounts import Account, mark, read_accounts
@@ -20,14 +19,12 @@ from b2ct.cloud.oned import Oned, RefusedError
 from b2ct.cloud.state import Machine, State, read_machines
 from b2ct.console import human_count, say
 from b2ct.errors import B2ctError
+from b2ct.maintain.rotate_serveradmin import serveradmin_password
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model.cloud import OWN_USERS
-from b2ct.model.lines import line_of
 from b2ct.suggest import did_you_mean
 
-#: They keep their sessions in memory.
-_WEB_UNITS: Final = ("opennebula-fireedge", "opennebula-sunstone")
 #: ``STATE`` of a machine (include/VirtualMachine.h). After the other two, it becomes pending.
 _PENDING, _INIT, _CLONING = 1, 0, 10
 
@@ -50,13 +47,9 @@ def ban(
         known = [users[name] for name in names if name in users]
         machines = _machines(oned, known)
     shut_out = partial(_shut_out, running, names, reason)
-    work = Work(
-        [
-            Step(f"Disable {', '.join(names)}, and end their tokens", shut_out),
-            Step("Restart the web interface: everybody logs in again", partial(_restart, running)),
-            Step("Make sure that no open session has undone the ban", shut_out),
-        ]
-    )
+    work = serveradmin_password(running)
+    work.steps.insert(0, Step(f"Disable {', '.join(names)}, and end their tokens", shut_out))
+    work.steps.append(Step("Make sure that no open session has undone the ban", shut_out))
     if stop_within_s is not None:
         stop = partial(_stop_machines, running, names, stop_within_s)
         details = [f"{one}{': a worker, which is removed' * one.is_worker}" for one in machines]
@@ -141,15 +134,6 @@ def _let_in(running: RunningSite, name: str) -> None:
         user = read_accounts(oned)[name]
         oned.call("one.user.enable", user.number, True)
         mark(oned, user, "")
-
-
-def _restart(running: RunningSite) -> None:
-    units = " ".join(
-        it for it in line_of(running.site.opennebula.version).units if it in _WEB_UNITS
-    )
-    # The units allow three starts in a minute; reset-failed clears that count.
-    script = f"systemctl reset-failed {units}; systemctl try-restart {units}"
-    running.run(running.frontend().name, "restart the web interface", script, 180)
 
 
 def _machines(oned: Oned, users: Sequence[Account]) -> list[Machine]:

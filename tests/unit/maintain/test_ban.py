@@ -19,7 +19,7 @@ from tests.unit.opennebula.test_record import Site
 
 USERS = {"ada": {"enabled": True}, "bob": {}}
 BOTH = f"users: {json.dumps(USERS)}"
-RESTART = "control1 try-restart opennebula-fireedge"
+RESTART = "control1 try-restart opennebula-flow opennebula-gate opennebula-fireedge"
 
 
 @pytest.fixture
@@ -57,10 +57,11 @@ def machine(bench, owner="ada", **how):
 
 def test_a_ban_works_on_a_locked_site_and_outlasts_deployments(bench, site):
     reason, _running = 'sent "spam" <&> \\', machine(bench)
+    before = site.cloud.one("user", "serveradmin")["password"]
     with lock.hold(bench.folder, state.state_folder(bench.folder / "site.yml", "site")):
         done = bench.b2ct("user ban", "ada", "--reason", reason)
     assert "1 machine still running" in done.output
-    assert RESTART in bench.log()
+    assert RESTART in bench.log() and site.cloud.one("user", "serveradmin")["password"] != before
     deploy_beside_the_ban(site)
     assert not site.failures()
     assert (site.can_log_in("ada"), site.can_log_in("bob")) == (False, True)

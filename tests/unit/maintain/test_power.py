@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import time
 from pathlib import Path
@@ -327,6 +328,26 @@ def test_alerts_stop_first_and_start_last_and_nfs_is_mounted_first(site):
     site.b2ct("startup")
     started = [line.split()[-1] for line in lines(site, "starts")]
     assert (started[0], started[-1]) == ("var-lib-one-datastores.mount", "prometheus-alertmanager")
+
+
+def test_serveradmin_s_password_reaches_a_standby_that_was_down(site):
+    """The active node has what a run leaves that is killed between two files."""
+    texts = {"onegate_auth": "newer", "sunstone_auth": "old"}
+    files = [
+        site.put(node, f"var/lib/one/.one/{name}", f"serveradmin:{text}\n")
+        for node in ("control1", "control2")
+        for name, text in texts.items()
+    ]
+    site.put("control1", "var/lib/one/.one/sunstone_auth.part", "servera")
+    down = site.put("control2", "down")
+    assert "control2 lacks the new password" in site.b2ct("rotate", "serveradmin").stdout
+    down.unlink()
+    shown = site.b2ct("rotate", "serveradmin").output
+    (password,) = {file.read_text().removeprefix("serveradmin:").strip() for file in files}
+    known = site.oned.world.named("user", "serveradmin")["password"]
+    assert known == hashlib.sha256(password.encode()).hexdigest() and password not in shown
+    assert {file.stat().st_mode & 0o777 for file in files} == {0o600}
+    assert files[0].with_name("one_auth").read_text() == "oneadmin:correct-horse\n"
 
 
 def test_the_batch_queue_gets_its_jobs_back_once(site):
