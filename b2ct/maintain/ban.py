@@ -127,6 +127,9 @@ def _shut_out(running: RunningSite, names: Collection[str], reason: str) -> None
                 mark(oned, user, user.ban if user.state == "banned" and not reason else note)
             finally:
                 oned.call("one.user.enable", user.number, False)
+            # Oned remembers an accepted token for 15 minutes. Disabling clears that only the first
+            # time; setting the same driver always does (User::set_auth_driver).
+            oned.call("one.user.chauth", user.number, user.driver, "")
 
 
 def _let_in(running: RunningSite, name: str) -> None:

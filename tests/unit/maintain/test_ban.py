@@ -62,6 +62,7 @@ def test_a_ban_works_on_a_locked_site_and_outlasts_deployments(bench, site):
         done = bench.b2ct("user ban", "ada", "--reason", reason)
     assert "1 machine still running" in done.output
     assert RESTART in bench.log() and site.cloud.one("user", "serveradmin")["password"] != before
+    assert bench.oned.changes()[-1] == "one.user.chauth", "the real oned keeps a session otherwise"
     deploy_beside_the_ban(site)
     assert not site.failures()
     assert (site.can_log_in("ada"), site.can_log_in("bob")) == (False, True)
