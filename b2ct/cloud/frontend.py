@@ -41,6 +41,8 @@ class Frontend:
     endpoint: str
     auth_file: str
     ca_file: str
+    #: Where files are put for oned to import them.
+    copy_folder: str = "/var/tmp"  # noqa: S108 - SAFE_DIRS of a datastore
 
     @classmethod
     def of(cls, name: str, variables: Mapping[str, Any]) -> Frontend:
@@ -48,7 +50,8 @@ class Frontend:
         endpoint, auth_file, ca_file = (
             variables[f"opennebula_objects_{key}"] for key in ("endpoint", "auth_file", "ca_file")
         )
-        return cls(name, endpoint, auth_file, ca_file or "")
+        folder = variables.get("opennebula_objects_copy_folder", cls.copy_folder)
+        return cls(name, endpoint, auth_file, ca_file or "", folder)
 
 
 def is_active(run: Callable[[str], str], variables: Mapping[str, Any]) -> bool:
