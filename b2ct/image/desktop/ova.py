@@ -1,0 +1,145 @@
+"""Read and write an OVA: a tar archive with an OVF, a manifest of checksums, and disks.
+
+Nothing is unpacked under a name from the archive, and only its regular files count.
+"""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import io
+import itertools
+import re
+import tarfile
+import time
+from collections.abc import Iterator, Sequence
+from typing import IO, Final
+from urllib.parse import unquote
+
+from b2ct.errors import B2ctError
+from b2ct.image.desktop.disks import Disk
+from b2ct.image.desktop.headers import damaged
+from b2ct.image.desktop.ovf import DiskFile, Hardware, read_ovf, write_ovf
+from b2ct.image.desktop.scratch import BLOCK, Scratch, blocks, fill, size_of
+from iso_builder.progress import Progress
+
+_LARGEST_TEXT: Final = 16 << 20
+_SUM: Final = re.compile(r"(?i)SHA(?:2-)?(1|256|512) *\((.+)\) *= *([0-9a-f]+)")
+#: The standard asks for the tar format ustar, whose files are smaller than this.
+_USTAR_LIMIT: Final = 8 << 30
+
+
+class Ova:
+    """An archive that is being read. It has been found to contain all of its disks."""
+
+    def __init__(self, archive: tarfile.TarFile, name: str, progress: Progress) -> None:
+        self._archive, self._name, self._progress = archive, name, progress
+        self._members: dict[str, tarfile.TarInfo] = {}
+        self._sums: dict[str, tuple[str, str]] = {}
+        for member in filter(tarfile.TarInfo.isfile, archive):
+            if self._members.setdefault(member.name.removeprefix("./"), member) is not member:
+                raise damaged(name, f"it contains {member.name!r} twice")
+        for manifest in self._ending(".mf"):
+            self._read_manifest(manifest)
+        ovfs = self._ending(".ovf")
+        if len(ovfs) != 1:
+            raise damaged(name, f"an OVA contains one file *.ovf, and this one has {len(ovfs)}")
+        self._folder = _folder(ovfs[0])
+        self.description = read_ovf(self._text(ovfs[0]), f"{name}: {ovfs[0]!r}")
+        self._parts = {disk: self._find(disk) for disk in self.description.disks if disk.name}
+        self.notes = [f"{one!r} is not a disk, and is left out" for one in self.description.others]
+        if self._ending(".cert"):
+            self.notes.append("the signature of the OVA was not checked")
+
+    def disk(self, disk: DiskFile, scratch: Scratch) -> Disk:
+        """Unpack and check one of the disks."""
+        if not disk.name:
+            return Disk.empty(scratch(), disk.capacity, f"an empty disk of {self._name}")
+        file = fill(scratch(), itertools.chain(*map(self._content, self._parts[disk])))
+        if disk.gzip:
+            with file, gzip.GzipFile(fileobj=file, mode="rb") as packed:
+                file = fill(scratch(), iter(lambda: packed.read(BLOCK), b""))
+        return Disk.checked(file, f"{disk.name!r} of {self._name}")
+
+    def _ending(self, suffix: str) -> list[str]:
+        # The tar of macOS adds a file ._NAME to each.
+        return [
+            one for one in self._members if one.lower().endswith(suffix) and "/._" not in f"/{one}"
+        ]
+
+    def _read_manifest(self, manifest: str) -> None:
+        lines = self._text(manifest).decode("utf-8-sig", "replace").splitlines()
+        for number, line in enumerate(lines, 1):
+            if entry := _SUM.fullmatch(line.strip()):
+                member = _folder(manifest) + entry[2].removeprefix("./")
+                self._sums[member] = (f"sha{entry[1]}", entry[3].lower())
+            elif line.strip():
+                raise damaged(self._name, f"line {number} of {manifest!r} is not a checksum")
+
+    def _find(self, disk: DiskFile) -> list[str]:
+        for spelling in (disk.name, unquote(disk.name)):
+            name = self._folder + spelling.removeprefix("./")
+            chunks = (f"{name}.{number:09d}" for number in itertools.count())
+            names = chunks if disk.chunked else iter([name])
+            if parts := list(itertools.takewhile(self._members.__contains__, names)):
+                return parts
+        raise B2ctError(
+            f"{self._name} refers to other files: {disk.name!r} is not a file in the archive",
+            "export the machine again, as one OVA",
+        )
+
+    def _text(self, name: str) -> bytes:
+        if self._members[name].size > _LARGEST_TEXT:
+            raise damaged(self._name, f"{name!r} is larger than {_LARGEST_TEXT >> 20} MiB")
+        return b"".join(self._content(name))
+
+    def _content(self, name: str) -> Iterator[bytes]:
+        member = self._members[name]
+        file = self._archive.extractfile(member)
+        assert file is not None
+        algorithm, expected = self._sums.get(name, ("sha1", ""))
+        digest = hashlib.new(algorithm)
+        for block in blocks(file, f"unpacking {name!r}", member.size, self._progress):
+            digest.update(block)
+            yield block
+        if expected and digest.hexdigest() != expected:
+            raise damaged(self._name, f"{name!r} does not have the checksum of the manifest")
+
+
+def _folder(member: str) -> str:
+    return member[: member.rfind("/") + 1]
+
+
+def write_ova(
+    target: IO[bytes],
+    name: str,
+    hardware: Hardware,
+    disks: Sequence[Disk],
+    *,
+    scratch: Scratch,
+    progress: Progress,
+) -> None:
+    """Write a machine, with its files in the order that the standard demands."""
+    files: dict[str, IO[bytes]] = {}
+    described = []
+    for number, disk in enumerate(disks, 1):
+        member, file = f"disk{number}.vmdk", scratch()
+        disk.convert(file, member, progress, "-o", "subformat=streamOptimized")
+        files[member] = file
+        described.append(DiskFile(member, disk.size(), size_of(file)))
+    ovf: IO[bytes] = io.BytesIO(write_ovf(name, hardware, described).encode())
+    manifest = io.BytesIO()
+    for member, file in {"machine.ovf": ovf, **files}.items():
+        digest = hashlib.sha256()
+        for block in blocks(file, f"checking {member}", file.seek(0, io.SEEK_END), progress):
+            digest.update(block)
+        manifest.write(f"SHA256({member})= {digest.hexdigest()}\n".encode())
+    small = all(disk.size < _USTAR_LIMIT for disk in described)
+    kind = tarfile.USTAR_FORMAT if small else tarfile.GNU_FORMAT
+    with tarfile.open(fileobj=target, mode="w", format=kind) as archive:
+        for member, file in {"machine.ovf": ovf, "machine.mf": manifest, **files}.items():
+            progress(f"packing {member}", 0, 0)
+            entry = tarfile.TarInfo(member)
+            entry.size, entry.mtime = file.seek(0, io.SEEK_END), int(time.time())
+            file.seek(0)
+            archive.addfile(entry, file)
