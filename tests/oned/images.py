@@ -1,7 +1,12 @@
-"""Images."""
+"""Images.
+
+They have no content, unless a test sets ``world.data["files"]`` to a folder. Then an image from a
+path is copied there, and a machine's disk is the file ``VM.DISK`` there, or else that of its image.
+"""
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -47,6 +52,10 @@ def image_allocate(oned: Any, user: Any, text: str, datastore: int, unchecked: b
         at.put(template, "DEV_PREFIX", "hd" if kind == 1 else "sd")
     if not fields["PATH"]:
         fields["FORMAT"] = fields["FORMAT"] or "raw"
+    elif world.data.get("files"):
+        fields["SOURCE"] = f"{world.data['files']}/{world.data['last'].get('image', -1) + 1}"
+        content = Path(shutil.copyfile(fields["PATH"], fields["SOURCE"])).read_bytes()
+        fields["FORMAT"] = "qcow2" if content.startswith(b"QFI\xfb") else "raw"
     return world.insert(
         "image",
         user,
@@ -193,9 +202,45 @@ def image_chtype(oned: Any, user: Any, oid: int, word: str) -> int:
     return oid
 
 
-def image_delete(oned: Any, user: Any, oid: int) -> int:
+def image_rename(oned: Any, user: Any, oid: int, name: str) -> int:
     oned.world.may(user, "MANAGE", "image", oid)
     one = oned.world.get("image", oid)
+    check_name(name)
+    oned.world.refuse_taken("image", name, one["uid"])
+    one["name"] = name
+    return oid
+
+
+def vm_disksaveas(oned: Any, user: Any, oid: int, number: int, name: str, kind: str, _: int) -> int:
+    """Copy a disk to a new image (VirtualMachineAPI.cc). The machine's passing state is omitted."""
+    world: World = oned.world
+    vm = world.get("vm", oid)
+    if vm["state"] not in (4, 5, 8, 9) and (vm["state"], vm["lcm"]) != (3, 3):
+        raise RefusalError(INTERNAL, "VM has to be RUNNING, POWEROFF or SUSPENDED to save disks.")
+    disks = {int(disk["DISK_ID"]): disk for disk in at.every(vm["machine"], "DISK")}
+    if number not in disks:
+        raise RefusalError(INTERNAL, "Cannot use DISK. DISK does not exist.")
+    if "IMAGE_ID" not in disks[number]:
+        raise RefusalError(INTERNAL, "Cannot use DISK. DISK does not have a valid IMAGE_ID.")
+    world.may(user, "MANAGE", "vm", oid)
+    old = world.get("image", int(disks[number]["IMAGE_ID"]))
+    own = Path(world.data["files"], f"{oid}.{number}")
+    path = own if own.exists() else old["source"]
+    text = f'NAME="{name}"\nTYPE="{kind or _IMAGE_TYPES[old["kind"]]}"\nPATH="{path}"'
+    new = image_allocate(oned, user, text, old["datastore"])
+    world.get("image", new).update(path="", format=old["format"])
+    return new
+
+
+def image_delete(oned: Any, user: Any, oid: int, force: bool = False) -> int:
+    oned.world.may(user, "MANAGE", "image", oid)
+    one = oned.world.get("image", oid)
+    if image_state(one) == 4 and not force:
+        raise RefusalError(
+            INTERNAL,
+            "Image locked, use --force flag to remove the image. Force delete may leave some files"
+            " on Datastore",
+        )
     if users := image_users(oned.world, one):
         words = f"Cannot delete image. There are {len(users)} VMs using it."
         raise RefusalError(ACTION, words)
