@@ -1,4 +1,4 @@
-"""`b2ct vm`: try whether the cloud starts virtual machines."""
+"""`b2ct vm`: try whether the cloud starts virtual machines; import and export them."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from b2ct.commands._options import SizeType
 from b2ct.commands._renamed import RenamedOption
 from b2ct.commands._site import show, site_options
 from b2ct.console import ProgressPrinter
@@ -16,11 +17,13 @@ from b2ct.remote.fleet import Login
 
 @click.group()
 def command() -> None:
-    """Try whether the cloud starts virtual machines.
+    """Try, import and export virtual machines.
 
     \b
     Example:
       b2ct vm try torino
+      b2ct vm import torino windows.ova
+      b2ct vm export torino 42 -o analysis.ova
     """
 
 
@@ -86,3 +89,157 @@ def try_(
     ):
         report = try_machine(hosts, frontend, chosen, keep=keep, limit_s=limit_s, progress=progress)
     show(report, as_json=as_json, good=report.good)
+
+
+_copy_timeout = click.option(
+    "--timeout",
+    "limit_s",
+    type=click.IntRange(1),
+    default=7200,
+    show_default=True,
+    metavar="SECONDS",
+    help="Give up if OpenNebula needs longer than this to copy one disk.",
+)
+
+
+@command.command("import")
+@site_options
+@click.argument(
+    "files", nargs=-1, required=True, type=click.Path(exists=True, dir_okay=False, path_type=Path)
+)
+@click.option("--name", metavar="NAME", help="Of the template and image. Default: the file's.")
+@click.option("--owner", metavar="USER", help="Who gets them. Default: oneadmin.")
+@click.option(
+    "--datastore", metavar="NAME", default="default", show_default=True, help="For the images."
+)
+@click.option(
+    "--network",
+    "networks",
+    multiple=True,
+    metavar="NAME",
+    help="Add a card on this virtual network. Repeatable. Default: the cloud's only one.",
+)
+@click.option("--no-network", is_flag=True, help="Give the machine no network card.")
+@click.option("--cpus", type=click.IntRange(1), help="Default: as in the OVA, or 2.")
+@click.option("--memory", type=SizeType(), help="Default: as in the OVA, or 4GiB.")
+@click.option(
+    "--uefi/--bios", default=None, help="Default: as in the OVA, or what the partitions need."
+)
+@click.option(
+    "--local-time/--utc",
+    default=None,
+    help="The machine's clock; Windows expects local time. Default: as in the OVA, or UTC.",
+)
+@click.option("--persistent", is_flag=True, help="For one machine, whose changes the images keep.")
+@click.option("--virtio", is_flag=True, help="Use faster devices: the guest has virtio drivers.")
+@_copy_timeout
+def import_(
+    site: Path,
+    files: tuple[Path, ...],
+    *,
+    name: str | None,
+    owner: str | None,
+    datastore: str,
+    networks: tuple[str, ...],
+    no_network: bool,
+    cpus: int | None,
+    memory: int | None,
+    uefi: bool | None,
+    local_time: bool | None,
+    persistent: bool,
+    virtio: bool,
+    limit_s: int,
+    as_json: bool,
+    login: Login,
+    vault: VaultOptions,
+) -> None:
+    """Make images and a template of a machine from a desktop.
+
+    FILES is one OVA, or the disks of one machine as VMDK, VDI, VHDX or qcow2; it boots from the
+    first. A file that refers to other files is refused. The template has SATA disks and Intel's
+    network card, so the guest needs no virtio drivers. No image or template is ever replaced.
+
+    \b
+    Example:
+      b2ct vm import torino windows.ova --owner anna --persistent
+      b2ct vm import torino system.vhdx data.vhdx --name lab --memory 8GiB
+    """
+    from b2ct.cloud.desktop.importing import Request, import_machine
+    from b2ct.cloud.desktop.transfer import open_transfer
+    from b2ct.cloud.frontend import open_cloud
+    from b2ct.image.desktop.ovf import Hardware
+
+    if networks and no_network:
+        raise click.UsageError("--network and --no-network exclude each other")
+    request = Request(
+        name=files[0].stem if name is None else name,
+        files=files,
+        hardware=Hardware(cpus, memory and memory >> 20, uefi, local_time),
+        networks=networks if networks or no_network else None,
+        datastore=datastore,
+        owner=owner,
+        persistent=persistent,
+        virtio=virtio,
+    )
+    with (
+        open_cloud(read_site(site), vault, login) as (hosts, front),
+        ProgressPrinter(as_json=as_json) as progress,
+        open_transfer(hosts, front, f"import-{request.name}", limit_s, progress) as transfer,
+    ):
+        report = import_machine(transfer, request)
+    show(report, as_json=as_json)
+
+
+@command.command("export")
+@site_options
+@click.argument("machine")
+@click.option(
+    "-o",
+    "--output",
+    required=True,
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="The file to write: .ova for the whole machine; .vmdk, .vdi, .vhdx or .qcow2 for a disk.",
+)
+@click.option(
+    "--disk", "disks", multiple=True, type=int, metavar="ID", help="Only this disk. Repeatable."
+)
+@click.option("--replace", is_flag=True, help="Replace the file if it exists.")
+@_copy_timeout
+def export(
+    site: Path,
+    machine: str,
+    *,
+    output: Path,
+    disks: tuple[int, ...],
+    replace: bool,
+    limit_s: int,
+    as_json: bool,
+    login: Login,
+    vault: VaultOptions,
+) -> None:
+    """Write a machine of the cloud to a file for a desktop.
+
+    MACHINE is its ID or name. It must be powered off or undeployed, and stays as it is. Only you
+    can read the file: it has all data of the disks, passwords and keys included.
+
+    \b
+    Example:
+      b2ct vm export torino 42 -o analysis.ova
+      b2ct vm export torino analysis --disk 1 -o data.vhdx
+    """
+    from b2ct.cloud.desktop.exporting import check_target, export_machine
+    from b2ct.cloud.desktop.lookup import find, id_of
+    from b2ct.cloud.desktop.transfer import open_transfer
+    from b2ct.cloud.frontend import open_cloud
+    from b2ct.cloud.oned import open_oned
+
+    check_target(output, replace=replace)
+    with open_cloud(read_site(site), vault, login) as (hosts, front):
+        with open_oned(hosts, front) as oned:
+            number = id_of(find(oned.info("one.vmpool.info", -2, -1, -1, -1), machine, "machine"))
+        with (
+            ProgressPrinter(as_json=as_json) as progress,
+            open_transfer(hosts, front, f"export-{number}", limit_s, progress) as transfer,
+        ):
+            report = export_machine(transfer, number, output, disks)
+    show(report, as_json=as_json)

@@ -1,0 +1,1 @@
+"""Move virtual machines between desktops and the cloud."""

@@ -1,0 +1,81 @@
+"""Whether the machines of `b2ct vm import` have what they need to start."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+from xml.etree.ElementTree import Element
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.cloud.desktop.template import IMPORTED, OVMF_CODE
+from b2ct.cloud.desktop.transfer import ERROR, MINE, TEMPORARY
+from b2ct.cloud.frontend import Frontend, is_active
+from b2ct.cloud.oned import Oned, open_oned
+from b2ct.model import Role
+from b2ct.remote.hosts import RemoteHosts
+from b2ct.verify.job import Job
+
+GROUPS = ("control",)
+UNITS = ("opennebula",)
+# No role has made these templates.
+ROLES = ()
+
+#: For each ``FIRMWARE`` that an import writes, a command that succeeds if a hypervisor has it.
+_UEFI_TESTS = {
+    "UEFI": "virsh -c qemu:///system domcapabilities --machine q35 | grep -q '>efi</value>'",
+    OVMF_CODE: f"test -r {OVMF_CODE}",
+}
+
+
+@pytest.fixture(scope="module")
+def oned(host: Host, variables: Mapping[str, Any], job: Job) -> Iterator[Oned]:
+    """Return the oned of this front-end."""
+    if not is_active(host.check_output, variables):
+        pytest.skip("this front-end is a standby")
+    front = Frontend.of(job.target.name, variables)
+    with job.open(RemoteHosts, [front.name]) as hosts, open_oned(hosts, front) as client:
+        yield client
+
+
+def test_imported_templates(oned: Oned, job: Job, warn: Callable[[str], None]) -> None:
+    """Templates of machines from desktops have their images and their firmware"""
+    templates = [
+        one
+        for one in oned.info("one.templatepool.info", -2, -1, -1)
+        if one.find(f"TEMPLATE/{IMPORTED}") is not None
+    ]
+    left = [
+        f"an import or export is running, or has left the image {one.findtext('NAME')!r}:"
+        f" oneimage delete {one.findtext('ID')}"
+        for one in oned.info("one.imagepool.info", MINE, -1, -1)
+        if TEMPORARY.fullmatch(one.findtext("NAME", ""))
+    ]
+    if not templates and not left:
+        pytest.skip("no machine was imported")
+    # What users do to their own templates and images must not reject the site.
+    if warnings := [*_lost_images(oned, templates), *left]:
+        warn("\n".join(warnings))
+    firmwares = {one.findtext("TEMPLATE/OS/FIRMWARE", "") for one in templates}
+    tests = [test for firmware, test in _UEFI_TESTS.items() if firmware in firmwares]
+    names = job.site.with_role(Role.HYPERVISOR) if tests else ()
+    with job.open(RemoteHosts, names) as hosts:
+        answers = hosts.run_each(dict.fromkeys(names, " && ".join(tests)))
+    lacking = [f"{name} {one.reason}".strip() for name, one in answers.items() if one.code]
+    assert not lacking, (
+        f"imported machines need UEFI, which was not found on: {', '.join(lacking)}. Install the"
+        " package ovmf (Debian) or edk2-ovmf there: see docs/how-to/install-further-packages.md"
+    )
+
+
+def _lost_images(oned: Oned, templates: list[Element]) -> Iterator[str]:
+    images = oned.info("one.imagepool.info", -2, -1, -1)
+    usable = {one.findtext("ID") for one in images if one.findtext("STATE") != ERROR}
+    for one in templates:
+        for number in one.findall("TEMPLATE/DISK/IMAGE_ID"):
+            if number.text not in usable:
+                yield (
+                    f"the template {one.findtext('NAME')!r} needs the image {number.text!r}, which"
+                    f" is gone or has failed: onetemplate delete {one.findtext('ID')}"
+                )
