@@ -19,7 +19,7 @@ from dataclasses import dataclass, replace
 from typing import IO, Final
 from xml.etree.ElementTree import Element, tostring
 
-from b2ct.cloud.desktop import on_frontend
+from b2ct.cloud.desktop import courier
 from b2ct.cloud.frontend import Frontend
 from b2ct.cloud.oned import Oned, RefusedError, open_oned
 from b2ct.console import say
@@ -60,9 +60,9 @@ class Transfer:
     def upload(self, file: IO[bytes], what: str) -> str:
         """Copy a file to the front-end, in place of the previous one, and return its path."""
         with self._talking():
-            on_frontend.send(self._requests, ["put"])
+            courier.send(self._requests, ["put"])
             content = blocks(file, f"uploading {what}", size_of(file), self.progress)
-            on_frontend.send_file(self._requests, content)
+            courier.send_file(self._requests, content)
             return str(json.loads(self._answers.readline()))
 
     def download(self, image: Element, what: str) -> Iterator[bytes]:
@@ -74,8 +74,8 @@ class Transfer:
         request = ["get", *where, image.findtext("ID"), tostring(both, "unicode")]
         done = 0
         with self._talking():
-            on_frontend.send(self._requests, request)
-            for block in on_frontend.receive_file(self._answers):
+            courier.send(self._requests, request)
+            for block in courier.receive_file(self._answers):
                 done += len(block)
                 self.progress(f"downloading {what}", done, 0)
                 yield block
@@ -90,7 +90,7 @@ class Transfer:
     def begin(self) -> None:
         """Refuse a second run, and remove what a killed one has left."""
         with self._talking():
-            self._requests.write(on_frontend.BEGIN)
+            self._requests.write(courier.BEGIN)
             self._requests.flush()
             alone = json.loads(self._answers.readline())
         if not alone:
@@ -142,7 +142,7 @@ class Transfer:
             lines = self._errors.read().decode(errors="replace").strip().splitlines()
             raise B2ctError(
                 f"{self.oned.name}: cannot copy: {lines[-1] if lines else 'the connection ended'}",
-                "remove the cause, and run the command again",
+                "remove the cause, and try again; an import needs room in /var/tmp there",
             ) from None
 
 
@@ -157,7 +157,7 @@ def open_transfer(
     # With a wrong password, sudo would wait for another one on the program's input.
     if (login := hosts.run(front.name, "true")).code:
         raise B2ctError(f"{front.name}: {login.reason}")
-    words = ["python3", "-c", inspect.getsource(on_frontend), front.auth_file, front.copy_folder]
+    words = ["python3", "-c", inspect.getsource(courier), front.auth_file, front.copy_folder]
     backend = NodeBackend(hosts.connections[front.name], hosts.sockets, 0)
     argv, typed = backend.call(f"exec {shlex.join([*words, name])}")
     with tempfile.TemporaryFile() as errors, open_oned(hosts, front) as oned:

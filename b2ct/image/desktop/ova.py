@@ -18,7 +18,7 @@ from urllib.parse import unquote
 
 from b2ct.errors import B2ctError
 from b2ct.image.desktop.disks import Disk
-from b2ct.image.desktop.headers import damaged
+from b2ct.image.desktop.headers import SECTOR, damaged
 from b2ct.image.desktop.ovf import DiskFile, Hardware, read_ovf, write_ovf
 from b2ct.image.desktop.scratch import BLOCK, Scratch, blocks, fill, size_of
 from iso_builder.progress import Progress
@@ -125,6 +125,7 @@ def write_ova(
     for number, disk in enumerate(disks, 1):
         member, file = f"disk{number}.vmdk", scratch()
         disk.convert(file, member, progress, "-o", "subformat=streamOptimized")
+        file.truncate(size_of(file) + SECTOR)  # the end-of-stream marker, which qemu-img omits
         files[member] = file
         described.append(DiskFile(member, disk.size(), size_of(file)))
     ovf: IO[bytes] = io.BytesIO(write_ovf(name, hardware, described).encode())

@@ -123,6 +123,7 @@ def test_there_and_back_and_there_again(cloud, tmp_path):
     assert cloud.names() == ["pc", "pc-disk2"]
     listed = subprocess.check_output(["tar", "-xvf", out], cwd=tmp_path, text=True)
     assert listed.split() == ["machine.ovf", "machine.mf", "disk1.vmdk", "disk2.vmdk"]
+    assert (tmp_path / "disk1.vmdk").read_bytes().endswith(bytes(512))
     subprocess.run(["sha256sum", "--strict", "-c", "machine.mf"], cwd=tmp_path, check=True)
 
     again = json.loads(cloud.b2ct("import", out, "--json", "--no-network"))

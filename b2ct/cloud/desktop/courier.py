@@ -69,7 +69,7 @@ def _image(source: str, driver: str, number: str, description: str) -> "Iterator
             yield block
     # The downloader's exit code does not tell whether its source has failed.
     if digest.hexdigest() != values["MD5"]:
-        sys.exit(f"OpenNebula's downloader.sh has not delivered all of image {number}")
+        raise OSError(f"OpenNebula's downloader.sh has not delivered all of image {number}")
 
 
 def main(auth_file: str, place: str, name: str) -> None:
@@ -102,10 +102,12 @@ def main(auth_file: str, place: str, name: str) -> None:
                 send(answers, f"{folder}/disk")
 
 
+def _explain(_: object, error: BaseException, __: object) -> None:
+    """Write an error as one line, with the output of a driver that has failed."""
+    output = getattr(error, "output", b"").decode(errors="replace")
+    print(error, *output.split(), file=sys.stderr)
+
+
 if __name__ == "__main__":
-    try:
-        main(*sys.argv[1:])
-    except OSError as error:
-        sys.exit(f"{error.filename or sys.argv[2]}: {error.strerror}")
-    except subprocess.CalledProcessError as error:
-        sys.exit(f"{error.cmd[0]} failed: {' '.join(error.output.decode().split())}")
+    sys.excepthook = _explain
+    main(*sys.argv[1:])
