@@ -114,7 +114,7 @@ def _save(transfer: Transfer, before: Element, disk: int) -> Element:
     image = transfer.finished(int(new), f"disk {disk}")
     after = oned.info("one.vm.info", number)
     if image.findtext("STATE") != READY:
-        reason = image.findtext("TEMPLATE/ERROR") or after.findtext("USER_TEMPLATE/ERROR", "")
+        reason = image.findtext("TEMPLATE/ERROR", "") or after.findtext("USER_TEMPLATE/ERROR", "")
         raise B2ctError(
             f"OpenNebula cannot copy disk {disk}: {reason.strip()}",
             f"see /var/log/one/{number}.log on {oned.name}",

@@ -86,7 +86,7 @@ def _description(root: Element) -> Description:
     system = systems[0]
     offered = root.findall("DeploymentOptionSection/Configuration")
     offered.sort(key=lambda one: one.get("default") not in {"true", "1"})
-    default = offered[0].get("id") if offered else None
+    default = offered[0].get("id", "") if offered else ""
     items = [
         item
         for item in system.findall("VirtualHardwareSection[1]/*[ResourceType]")
