@@ -121,6 +121,9 @@ _copy_timeout = click.option(
 )
 @click.option("--no-network", is_flag=True, help="Give the machine no network card.")
 @click.option("--cpus", type=click.IntRange(1), help="Default: as in the OVA, or 2.")
+@click.option(
+    "--cpu-model", metavar="NAME", default="", help="One of libvirt's. Default: the host's."
+)
 @click.option("--memory", type=SizeType(), help="Default: as in the OVA, or 4GiB.")
 @click.option(
     "--uefi/--bios", default=None, help="Default: as in the OVA, or what the partitions need."
@@ -143,6 +146,7 @@ def import_(
     networks: tuple[str, ...],
     no_network: bool,
     cpus: int | None,
+    cpu_model: str,
     memory: int | None,
     uefi: bool | None,
     local_time: bool | None,
@@ -180,6 +184,7 @@ def import_(
         owner=owner,
         persistent=persistent,
         virtio=virtio,
+        cpu_model=cpu_model,
     )
     with (
         open_cloud(read_site(site), vault, login) as (hosts, front),

@@ -37,8 +37,13 @@ class Request:
     owner: str | None = None
     persistent: bool = False
     virtio: bool = False
+    cpu_model: str = ""
 
     def __post_init__(self) -> None:
+        if not re.fullmatch(r"[\w.-]*", self.cpu_model):
+            raise B2ctError(
+                f"{self.cpu_model!r} is not a CPU model", "see: virsh cpu-models x86_64"
+            )
         name = self.name
         if not (name.isprintable() and _NAME.fullmatch(name)) or len(name.encode()) > _LONGEST_NAME:
             raise B2ctError(
@@ -81,7 +86,7 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
         networks,
         virtio=request.virtio,
         version=oned.call("one.system.version"),
-        kvm=oned.info("one.hostpool.info").find("HOST[VM_MAD='qemu']") is None,
+        cpu_model=request.cpu_model or _cpu_model(oned),
     )
     to = None if id_of(owner) == id_of(admin) else (id_of(owner), int(owner.findtext("GID", "")))
     number = _publish(oned, {"NAME": name, **attributes}, images, to)
@@ -91,6 +96,12 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
     if not request.persistent:
         notes.append("each machine gets a copy of the disks, which is lost when it is terminated")
     return Imported(number, name, hardware, images, notes, owner.findtext("NAME", ""))
+
+
+def _cpu_model(oned: Oned) -> str:
+    """Return the host's own model, which needs KVM; else one with x86-64-v2."""
+    emulating = oned.info("one.hostpool.info").findall("HOST[VM_MAD='qemu']")
+    return "Westmere" if emulating else "host-passthrough"
 
 
 def _networks(oned: Oned, names: Sequence[str] | None) -> list[int]:

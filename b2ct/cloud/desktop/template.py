@@ -23,9 +23,9 @@ def template(
     *,
     virtio: bool,
     version: str,
-    kvm: bool,
+    cpu_model: str,
 ) -> dict[str, Any]:
-    """Return the attributes for an oned of this version; ``kvm`` says that no host emulates."""
+    """Return the attributes for an oned of this version."""
     # Without SD_DISK_BUS, disks "sd" are behind a virtio-scsi controller.
     system: dict[str, Any] = {"MACHINE": "q35", "SD_DISK_BUS": "sata", "BOOT": "disk0"}
     if hardware.uefi:
@@ -38,7 +38,7 @@ def template(
         # Otherwise each processor is a socket, and Windows for desktops uses only one or two.
         "TOPOLOGY": {"SOCKETS": 1, "CORES": hardware.cpus, "THREADS": 1},
         # The default, qemu64, lacks instructions that current systems need.
-        "CPU_MODEL": [{"MODEL": "host-passthrough"}] if kvm else [],
+        "CPU_MODEL": {"MODEL": cpu_model},
         "MEMORY": hardware.memory,
         "OS": system,
         "FEATURES": {"ACPI": True, "APIC": True, "LOCALTIME": bool(hardware.local_time)},

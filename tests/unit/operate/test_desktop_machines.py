@@ -106,6 +106,7 @@ def test_there_and_back_and_there_again(cloud, tmp_path):
     assert "4 processors, 1024 MiB, UEFI, 1 network card, clock in local time" in text
     assert [cloud.content(0), cloud.content(1)] == [data(1), data(2)]
     template = cloud.world.get("template", 0)["template"]
+    assert at.get(template, "CPU_MODEL") == {"MODEL": "host-passthrough"}
     assert "virtio" not in str(template)
     assert at.get(template, "OS").items() >= {"SD_DISK_BUS": "sata", "FIRMWARE": "UEFI"}.items()
     assert [one["DEV_PREFIX"] for one in at.every(template, "DISK")] == ["sd", "sd"]
@@ -133,9 +134,10 @@ def test_there_and_back_and_there_again(cloud, tmp_path):
 
 def test_options_and_an_older_release(cloud):
     cloud.oned.version = "6.10.5"
-    cloud.load(owner="anna", persistent=True, virtio=True)
+    cloud.load(owner="anna", persistent=True, virtio=True, cpu_model="EPYC")
     template, image = cloud.world.get("template", 0), cloud.world.get("image", 1)
     assert (template["uid"], image["uid"], image["gid"], image["persistent"]) == (2, 2, 1, True)
+    assert at.get(template["template"], "CPU_MODEL") == {"MODEL": "EPYC"}
     assert at.get(template["template"], "NIC")["MODEL"] == "virtio"
     assert at.get(template["template"], "OS")["FIRMWARE"].startswith("/usr/share/OVMF/")
     with pytest.raises(B2ctError, match="anna already has the template 'pc'"):
