@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from b2ct.cloud.desktop.lookup import find, id_of
 from b2ct.cloud.desktop.report import CopiedDisk, Imported
-from b2ct.cloud.desktop.template import template
+from b2ct.cloud.desktop.template import prefix, template
 from b2ct.cloud.desktop.transfer import READY, Transfer
 from b2ct.cloud.oned import Oned, RefusedError
 from b2ct.errors import B2ctError
@@ -136,7 +136,7 @@ def _upload(transfer: Transfer, disk: Disk, position: int, store: int, request: 
         "TYPE": "OS" if position == 1 else "DATABLOCK",
         "PATH": transfer.upload(disk.file, disk.name),
         "PERSISTENT": request.persistent,
-        "DEV_PREFIX": "vd" if request.virtio else "sd",
+        "DEV_PREFIX": prefix(request.virtio),
     }
     number = int(transfer.oned.call("one.image.allocate", _text(attributes), store))
     image = transfer.finished(number, disk.name)

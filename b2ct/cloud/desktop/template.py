@@ -16,6 +16,15 @@ OVMF_CODE: Final = "/usr/share/OVMF/OVMF_CODE.secboot.fd"
 _UEFI_OF_6: Final = {"FIRMWARE": OVMF_CODE, "FIRMWARE_SECURE": True}
 
 
+def prefix(virtio: bool) -> str:
+    """Return the ``DEV_PREFIX`` of the disks.
+
+    On q35, "hd" means the ports of the chipset's SATA controller. With "sd" each disk gets a
+    controller of its own behind a PCI bridge, which no desktop has.
+    """
+    return "vd" if virtio else "hd"
+
+
 def template(
     hardware: Hardware,
     images: Sequence[int],
@@ -26,7 +35,7 @@ def template(
     cpu_model: str,
 ) -> dict[str, Any]:
     """Return the attributes for an oned of this version."""
-    # Without SD_DISK_BUS, disks "sd" are behind a virtio-scsi controller.
+    # Without SD_DISK_BUS, disks "sd" that are added later are behind a virtio-scsi controller.
     system: dict[str, Any] = {"MACHINE": "q35", "SD_DISK_BUS": "sata", "BOOT": "disk0"}
     if hardware.uefi:
         system |= {"FIRMWARE": "UEFI"} if numbers(version) >= [7, 0] else _UEFI_OF_6
@@ -42,12 +51,13 @@ def template(
         "MEMORY": hardware.memory,
         "OS": system,
         "FEATURES": {"ACPI": True, "APIC": True, "LOCALTIME": bool(hardware.local_time)},
-        "DISK": [{"IMAGE_ID": one, "DEV_PREFIX": "vd" if virtio else "sd"} for one in images],
+        "DISK": [{"IMAGE_ID": one, "DEV_PREFIX": prefix(virtio)} for one in images],
         "NIC": [{"NETWORK_ID": one, **card} for one in networks],
         "NIC_DEFAULT": card,
         "VIDEO": {"TYPE": "vga"},
         "INPUT": {"TYPE": "tablet", "BUS": "usb"},
         # The front-end connects to the console.
         "GRAPHICS": {"TYPE": "VNC", "LISTEN": "0.0.0.0", "RANDOM_PASSWD": True},  # noqa: S104
-        "CONTEXT": {"NETWORK": True, "SSH_PUBLIC_KEY": "$USER[SSH_PUBLIC_KEY]"},
+        # As "sda" its CD would get the same port as the disk "hda".
+        "CONTEXT": {"DEV_PREFIX": "hd", "NETWORK": True, "SSH_PUBLIC_KEY": "$USER[SSH_PUBLIC_KEY]"},
     }
