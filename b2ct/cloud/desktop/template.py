@@ -58,6 +58,6 @@ def template(
         "INPUT": {"TYPE": "tablet", "BUS": "usb"},
         # The front-end connects to the console.
         "GRAPHICS": {"TYPE": "VNC", "LISTEN": "0.0.0.0", "RANDOM_PASSWD": True},  # noqa: S104
-        # As "sda" its CD would get the same port as the disk "hda".
+        # As "sda" its CD would get the same port as the first disk.
         "CONTEXT": {"DEV_PREFIX": "hd", "NETWORK": True, "SSH_PUBLIC_KEY": "$USER[SSH_PUBLIC_KEY]"},
     }
