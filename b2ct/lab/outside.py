@@ -44,6 +44,9 @@ def cut_off(site: Site, data: dict[str, Any], guests: Collection[str]) -> tuple[
     for key in filter(_SLURM.fullmatch, site.batch.settings):
         del data["batch"]["settings"][key]
         places.append(f"batch.settings.{key}")
+    if site.usage and site.usage.apel:
+        del data["usage"]["apel"]
+        places.append("usage.apel")
     # They may register the guests, which have the names of real nodes, with real servers.
     for section, key in (("install", "script"), ("site", "playbooks")):
         if data[section].pop(key, None):

@@ -55,7 +55,19 @@ def vm_migrate(oned: Any, user: Any, oid: int, hid: int, live: bool, enforce: bo
 
 
 def _record(one: Any, place: dict[str, Any]) -> None:
-    one["history"].append(one["history"][-1] | place | {"SEQ": len(one["history"]), "ETIME": 0})
+    times = {"STIME": int(now()), "ETIME": 0, "RSTIME": 0, "RETIME": 0}
+    one["history"].append(one["history"][-1] | place | times | {"SEQ": len(one["history"])})
+
+
+def _hand_over(one: Any, time: float) -> None:
+    """Close the earlier records; a machine that runs goes on in the last one."""
+    *earlier, last = one["history"]
+    for record in earlier:
+        record["ETIME"] = record["ETIME"] or int(time)
+        if record["RSTIME"]:
+            record["RETIME"] = record["RETIME"] or int(time)
+    if one["move"]["was"] in ("RUNNING", "UNKNOWN"):
+        last["RSTIME"] = int(time)
 
 
 def go_on(one: Any, events: list[Any], time: float) -> None:
@@ -70,12 +82,12 @@ def go_on(one: Any, events: list[Any], time: float) -> None:
         one["held"] = []
         _enter(events, one, "ACTIVE", last_step)
     else:
-        _end(one, events, state)
+        _end(one, events, state, time)
         return
     _wait(one, one["fate"]["moved"], time)
 
 
-def _end(one: Any, events: list[Any], state: str) -> None:
+def _end(one: Any, events: list[Any], state: str, time: float) -> None:
     move, fails = one["move"], one["fate"]["failing_moves"] > 0
     one["fate"]["failing_moves"] -= fails
     one["held"] = []
@@ -85,6 +97,7 @@ def _end(one: Any, events: list[Any], state: str) -> None:
         return
     if fails:  # it runs on where it was, and has no error
         _record(one, move["from"])
+    _hand_over(one, time)
     one["move"] = None
     if move["was"] in ("RUNNING", "UNKNOWN"):
         _enter(events, one, "ACTIVE", "RUNNING")

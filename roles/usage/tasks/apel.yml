@@ -1,0 +1,24 @@
+---
+- name: Create the folder of b2ct's settings
+  ansible.builtin.file:
+    path: /etc/b2ct
+    state: directory
+    owner: root
+    group: root
+    mode: "0755"
+
+- name: Write what is sent to APEL
+  ansible.builtin.copy:
+    content: "{{ usage_apel | to_nice_json }}\n"
+    dest: /etc/b2ct/apel.json
+    owner: root
+    group: oneadmin
+    mode: "0640"
+
+- name: Install the program that writes APEL's records
+  ansible.builtin.copy:
+    src: b2ct-apel
+    dest: /usr/local/sbin/b2ct-apel
+    owner: root
+    group: root
+    mode: "0755"

@@ -1,0 +1,31 @@
+---
+- name: Check whether oned runs here
+  ansible.builtin.command:  # noqa: command-instead-of-module (the module fails for a unit that is not installed yet)
+    argv: [systemctl, is-active, opennebula.service]
+  register: __usage_oned
+  check_mode: false
+  changed_when: false
+  failed_when: false  # on a standby it does not
+
+- name: Install the program that counts
+  ansible.builtin.copy:
+    content: "{{ lookup('ansible.builtin.file', 'b2ct-usage') | b2ct.cloud.with_oned_client }}\n"
+    dest: /usr/local/sbin/b2ct-usage
+    owner: root
+    group: root
+    mode: "0755"
+    validate: python3 -m py_compile %s
+
+- name: Create the folder of the store
+  ansible.builtin.file:
+    path: /var/lib/one/b2ct
+    state: directory
+    owner: oneadmin
+    group: oneadmin
+    mode: "0750"
+
+- name: Count the history that OpenNebula has
+  ansible.builtin.command:
+    argv: [runuser, -u, oneadmin, --, /usr/local/sbin/b2ct-usage, collect]
+    creates: /var/lib/one/b2ct/usage.db
+  when: __usage_active

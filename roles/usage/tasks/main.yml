@@ -1,0 +1,13 @@
+---
+- name: Set up the counting
+  ansible.builtin.import_tasks: collector.yml
+
+- name: Set up the reports to APEL
+  ansible.builtin.include_tasks: apel.yml
+  when: usage_apel | length > 0
+
+- name: Set up the timers
+  ansible.builtin.import_tasks: timers.yml
+
+- name: Set up the probe for CPU time
+  ansible.builtin.import_tasks: probe.yml
