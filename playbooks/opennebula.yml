@@ -64,3 +64,12 @@
     - role: b2ct.cloud.opennebula_objects
       opennebula_objects_fenced_hosts: "{{ opennebula_frontend_fenced_hosts | default([]) }}"
       tags: [opennebula_objects]
+
+- name: Count what the virtual machines use
+  hosts: all:&usage
+  become: true
+  gather_facts: false
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.usage
+      tags: [usage]

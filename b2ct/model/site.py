@@ -29,6 +29,7 @@ from b2ct.model.san import San, SanTransport
 from b2ct.model.service import Service
 from b2ct.model.tls import Tls
 from b2ct.model.types import Format, HostName, Model, Role, SectionName, section
+from b2ct.model.usage import Usage
 from b2ct.model.workers import Workers
 
 if TYPE_CHECKING:
@@ -63,6 +64,9 @@ class Site(Model):
     )
     backup: Backup | None = Field(
         None, description="Where b2ct backup saves what cannot be rebuilt; none if absent"
+    )
+    usage: Usage | None = Field(
+        None, description="Counts what the virtual machines use; nothing is counted if absent"
     )
     rocci: Rocci = section(Rocci, "OCCI, for clients that speak nothing else")
     cluster: Cluster | None = Field(

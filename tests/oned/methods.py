@@ -10,8 +10,8 @@ import base64
 from collections.abc import Callable
 from typing import Any
 
-from . import attributes as at
 from . import (
+    accounting,
     backup_jobs,
     datastores,
     images,
@@ -24,6 +24,7 @@ from . import (
     texts,
     things,
 )
+from . import attributes as at
 from .core import API, INTERNAL, RefusalError, World, sha256
 
 Method = tuple[str, Callable[..., Any]]
@@ -330,6 +331,8 @@ METHODS: dict[str, Method] = {
     "one.vm.allocate": ("s?b", machines.vm_allocate),
     "one.vm.action": ("si", lifecycle.vm_action),
     "one.vm.migrate": ("iib?bii", migration.vm_migrate),
+    "one.vmpool.accounting": ("iii", accounting.history),
+    "one.vmpool.monitoring": ("i?i", accounting.monitoring),
     "one.vmgrouppool.info": ("iii", migration.vmgroup_pool),
     "one.vm.recover": ("ii", lifecycle.vm_recover),
     "one.vm.attachsg": ("iii", security_groups.vm_attachsg),

@@ -135,6 +135,16 @@ SERVICES = {
     "workers-hook": Service(
         "control", f"{_HOOKS}/finished_workers", switches=("opennebula_frontend_workers",),
         units=("b2ct-finished-workers.timer",)),
+    "usage": Service(
+        "usage", "/usr/local/sbin/b2ct-usage", units=("b2ct-usage.timer",),
+        files=tuple(f"/var/lib/one/remotes/im/{driver}-probes.d/vm/monitor/b2ct-cpu-probe"
+                    for driver in ("kvm", "qemu")), stays=("/var/lib/one/b2ct",)),
+    "usage-purge": Service(
+        "usage", f"{_UNITS}/b2ct-usage-purge.timer", switches=("usage_purge_after_days",),
+        units=("b2ct-usage-purge.timer",)),
+    "apel": Service(
+        "usage", "/usr/local/sbin/b2ct-apel", switches=("usage_apel",),
+        units=("b2ct-apel.timer",), files=("/etc/b2ct/apel.json",)),
     "fence": Service(
         "control ha", "/usr/local/sbin/b2ct-fence", files=("/etc/b2ct/fence",),
         busy=(_HEARTBEAT, _DRBD)),

@@ -94,6 +94,8 @@ workers:
     number: 2
     network: bridged
 
+usage: {}
+
 # The workers fetch from node1.
 squid:
   packages: [node1.scenario.example.org]
