@@ -11,6 +11,8 @@ def store(report: Report) -> None:
     """The store is wherever OpenNebula runs, and is saved if it is the only record."""
     site = report.site
     if site.usage is None:
+        if "usage" in site.model_fields_set:
+            report.problem(("usage",), "is empty", "write usage: {} to count, or remove the line")
         return
     if not site.with_role(Role.CONTROL):
         report.problem(

@@ -1,0 +1,94 @@
+"""`b2ct usage`: what the virtual machines have used."""
+
+from __future__ import annotations
+
+import re
+import time
+from pathlib import Path
+
+import click
+
+from b2ct.commands._site import show, site_options
+from b2ct.console import say
+from b2ct.errors import B2ctError
+from b2ct.load import VaultOptions, read_site
+from b2ct.model.usage import MONTH
+from b2ct.remote.fleet import Login
+
+_FILE = click.Path(dir_okay=False, path_type=Path)
+
+
+def _month(_: click.Context, option: click.Parameter, text: str | None) -> str:
+    first = option.name == "first"
+    month = text or ("2000" if first else "2999")
+    if month.isdigit():
+        month += "-01" if first else "-12"
+    if not re.fullmatch(MONTH, month):
+        raise click.BadParameter(f"{text!r} is not a month or year; write it like 2027-03 or 2027")
+    return month
+
+
+@click.command()
+@site_options
+@click.option(
+    "--by",
+    type=click.Choice(["month", "organisation", "user"]),
+    multiple=True,
+    help="What has a row of its own. Repeatable; by default all three.",
+)
+@click.option("--from", "first", metavar="MONTH", callback=_month, help="First month or year.")
+@click.option("--to", "last", metavar="MONTH", callback=_month, help="Last month or year.")
+@click.option("--organisation", multiple=True, metavar="GROUP", help="Only this one. Repeatable.")
+@click.option("--csv", "sheet", type=_FILE, help="Write the rows to this file, for a spreadsheet.")
+@click.option("--html", "page", type=_FILE, help="Write a page with charts to this file.")
+def command(
+    site: Path,
+    *,
+    by: tuple[str, ...],
+    first: str,
+    last: str,
+    organisation: tuple[str, ...],
+    sheet: Path | None,
+    page: Path | None,
+    as_json: bool,
+    login: Login,
+    vault: VaultOptions,
+) -> None:
+    """Show what the virtual machines have used.
+
+    It shows wall time, CPU time, memory and efficiency by month (in UTC), organisation and user.
+    An organisation is a group of OpenNebula. The site needs the section usage.
+
+    \b
+    Example:
+      b2ct usage torino --by organisation --from 2027-01 --to 2027-03
+      b2ct usage torino --from 2027 --csv usage.csv --html usage.html
+    """
+    from b2ct.cloud.frontend import open_cloud
+    from b2ct.cloud.usage.page import html
+    from b2ct.cloud.usage.report import KEYS, STALE_S, fetch
+    from iso_builder.atomic import write_atomically
+
+    if first > last:
+        raise click.UsageError(f"--from {first} is after --to {last}")
+    if sheet and page and sheet.resolve() == page.resolve():
+        raise click.UsageError("--csv and --html name the same file")
+    loaded = read_site(site)
+    if loaded.site.usage is None:
+        raise B2ctError(
+            f"{loaded.path} has no section usage, so nothing is counted",
+            "add the line usage: {} and deploy; see docs/how-to/report-usage.md",
+        )
+    with open_cloud(loaded, vault, login) as (hosts, frontend):
+        report = fetch(hosts, frontend.name)
+    if time.time() - report.counted.timestamp() > STALE_S:
+        say(f"warning: the counting has stopped; on {frontend.name}, see journalctl -u b2ct-usage")
+    report = report.select(tuple(dict.fromkeys(by)) or KEYS, first, last, organisation)
+    if sheet:
+        write_atomically(sheet, report.as_csv())
+        say(f"wrote {sheet}")
+    if page:
+        write_atomically(page, html(report))
+        say(f"wrote {page}")
+    if as_json or not (sheet or page):
+        show(report, as_json=as_json)

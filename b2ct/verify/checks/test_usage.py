@@ -1,0 +1,85 @@
+"""Checks of the role ``usage``: the counting goes on, has CPU times, and reaches APEL."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.cloud.frontend import is_active
+from b2ct.cloud.usage.report import PROGRAM, STALE_S
+
+GROUPS = ("usage",)
+UNITS = ("b2ct-usage", "b2ct-usage-purge", "b2ct-apel")
+_DAY_S = 86400
+
+
+@pytest.fixture(scope="module")
+def status(host: Host, variables: Mapping[str, Any]) -> dict[str, Any]:
+    """Return what the active front-end says of its store."""
+    if not is_active(host.check_output, variables):
+        pytest.skip("this front-end stands by")
+    answer = host.run(f"{PROGRAM} status")
+    assert answer.rc == 0, answer.stderr
+    return dict(json.loads(answer.stdout))
+
+
+@pytest.fixture
+def apel(variables: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings of APEL."""
+    if not variables["usage_apel"]:
+        pytest.skip("the site does not report to APEL")
+    return dict(variables["usage_apel"])
+
+
+def _timer_works(host: Host, unit: str) -> None:
+    assert host.service(f"{unit}.timer").is_running, f"{unit}.timer is not running"
+    failed = host.run("systemctl is-failed %s", f"{unit}.service").rc == 0
+    assert not failed, f"the last run failed; see journalctl -u {unit}"
+
+
+def test_counting(host: Host, status: Mapping[str, Any], warn: Callable[[str], None]) -> None:
+    """Usage is counted every few minutes."""
+    _timer_works(host, "b2ct-usage")
+    # Right after a restore or a start of the site, the timer has not run yet.
+    if status["counted_s"] > STALE_S:
+        warn(f"the last count is {status['counted_s'] // 60} minutes old")
+
+
+def test_cpu_time(status: Mapping[str, Any]) -> None:
+    """The hypervisors report the CPU time of their machines."""
+    silent = ", ".join(status["silent"])
+    assert not silent, f"none comes from {silent}; as oneadmin, run onehost sync --force"
+
+
+@pytest.mark.usefixtures("status")
+def test_purging(host: Host, variables: Mapping[str, Any]) -> None:
+    """Old machines are purged each night."""
+    if not variables["usage_purge_after_days"]:
+        pytest.skip("the site purges nothing")
+    _timer_works(host, "b2ct-usage-purge")
+
+
+def test_apel_sender(host: Host, apel: Mapping[str, Any]) -> None:
+    """APEL's sender is installed, and has a valid certificate with its key."""
+    run = "runuser -u oneadmin --"
+    assert host.run(f"{run} ssmsend --version").rc == 0, "ssmsend does not run; install apel-ssm"
+    # ssmsend refuses a certificate on its last day.
+    certificate = host.run(
+        f"{run} openssl x509 -noout -pubkey -checkend {_DAY_S} -in %s", apel["certificate"]
+    )
+    assert certificate.rc == 0, f"{apel['certificate']} expires, or oneadmin cannot read it"
+    key = host.run(f"{run} openssl pkey -pubout -passin pass: -in %s", apel["key"])
+    assert key.rc == 0, f"oneadmin cannot read {apel['key']}"
+    assert key.stdout.strip() in certificate.stdout, f"{apel['key']} is another certificate's key"
+
+
+@pytest.mark.usefixtures("apel")
+def test_apel_delivery(host: Host, status: Mapping[str, Any], warn: Callable[[str], None]) -> None:
+    """The records of the last night were delivered to APEL."""
+    _timer_works(host, "b2ct-apel")
+    if status["sent_s"] is None or status["sent_s"] > 2 * _DAY_S:
+        warn("nothing was sent in the last two days; to send now: systemctl start b2ct-apel")

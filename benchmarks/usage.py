@@ -1,0 +1,91 @@
+"""Measure how long the front-end needs to sum a year of history, from an empty store.
+
+    .venv/bin/python benchmarks/usage.py [--machines 100000] [--rounds 3]
+
+oned's replies are written to files first. "sum" reads them through b2ct's client, fills the store
+and adds it up. "parse" gives each record once to ElementTree, without XML-RPC around it.
+The target is 3 times that, in under 300 MB, growing linearly.
+"""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import os
+import subprocess
+import sys
+import tempfile
+import xmlrpc.client
+from pathlib import Path
+from xml.etree.ElementTree import fromstring
+
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
+
+from benchmarks.measure import Case, measure, table  # noqa: E402
+from tests.oned.year import END, Past, program, year  # noqa: E402
+
+#: With this, a record has the 2 kB of a real one of a small machine.
+PADDING = "".join(f"<KEY_{n}><![CDATA[value {n}]]></KEY_{n}>" for n in range(44))
+
+
+def summed(folder: Path, store: str, past: Past | None = None) -> None:
+    """Sum the replies of a folder; with ``past``, write them on the way."""
+    usage = program("b2ct-usage")
+
+    class Replay(usage.Client):
+        def exchange(self, method, body, reading):
+            file = folder / hashlib.sha256(body).hexdigest()
+            if past:
+                text = past.text(method, *xmlrpc.client.loads(body)[0][2:])
+                file.write_text(xmlrpc.client.dumps(([True, text, 0],), methodresponse=True))
+            return file.read_bytes()
+
+    db = usage.open_store(store)
+    usage.Count(db, Replay(login="nobody:nothing"), END).run()
+    assert sum(row[3] for row in usage.sums(db)["rows"]) == int((folder / "truth").read_text())
+
+
+def prepare(folder: Path) -> None:
+    count = int(folder.name)
+    machines = year(count, count // 500)
+    folder.mkdir()
+    wall = sum(run.stop - run.start for one in machines for run in one.runs)
+    (folder / "truth").write_text(str(wall))
+    for first in range(0, count, 1000):
+        some = Past(machines[first : first + 1000], END, padding=PADDING)
+        (folder / f"{first}.xml").write_text(some.text("one.vmpool.accounting", 0, END))
+    summed(folder, str(folder / "usage.db"), Past(machines, END, padding=PADDING))
+    print(f"{count} machines: a store of {(folder / 'usage.db').stat().st_size / 1e6:.0f} MB")
+
+
+STEPS = {
+    "prepare": prepare,
+    "parse": lambda folder: [len(fromstring(one.read_bytes())) for one in folder.glob("*.xml")],
+    "sum": lambda folder: summed(folder, f"{os.environ['OUT']}/usage.db"),
+}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--machines", type=int, default=100_000)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--step", nargs=2, help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if options.step:
+        STEPS[options.step[0]](Path(options.step[1]))
+        return
+    step, many, few = (sys.executable, __file__, "--step"), options.machines, options.machines // 10
+    with tempfile.TemporaryDirectory() as data, tempfile.TemporaryDirectory() as out:
+        for count in (many, few):
+            subprocess.run([*step, "prepare", f"{data}/{count}"], check=True)
+        cases = [
+            Case(f"parse {many}", (*step, "parse", f"{data}/{many}")),
+            Case(f"sum {many}", (*step, "sum", f"{data}/{many}"), (f"parse {many}",), 3),
+            Case(f"sum {few}", (*step, "sum", f"{data}/{few}"), (f"sum {many}",)),
+        ]
+        print(table(measure(cases, Path(out), rounds=options.rounds, before=lambda: None)))
+
+
+if __name__ == "__main__":
+    main()

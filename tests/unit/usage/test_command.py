@@ -1,0 +1,120 @@
+"""The section, and `b2ct usage` from the store to its files."""
+
+import contextlib
+import csv
+import json
+import re
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from click.testing import CliRunner
+
+from b2ct.cli import main
+from b2ct.lab.site import lab_site
+from b2ct.load import read_site
+from b2ct.remote.hosts import CommandResult
+from tests.oned.year import HOUR, MONTHS, Machine, Past, Run
+from tests.unit.site_texts import BASE, told
+
+ROOT = Path(__file__).parents[3]
+APEL = """usage:
+  apel: {site: EXAMPLE, server: ams.example.net, since: 2027-01, organisations: {belle: belle}}
+"""
+
+
+@pytest.fixture
+def usage(store, tmp_path, monkeypatch):
+    """Return a function that runs the command. The first machine ended before the first count."""
+    at = MONTHS[2]
+    old = Machine(0, [Run(MONTHS[0], MONTHS[0] + HOUR)])
+    store.count(Past([old, Machine(1, [Run(at - HOUR, at + 2 * HOUR)])]), at + 3 * HOUR)
+
+    def open_cloud(loaded, *_):
+        answer = CommandResult(0, json.dumps(store.program.sums(store.db)))
+        hosts = SimpleNamespace(site=loaded.site, run=lambda *_, **__: answer)
+        return contextlib.nullcontext((hosts, SimpleNamespace(name="control1")))
+
+    monkeypatch.setattr("b2ct.cloud.frontend.open_cloud", open_cloud)
+    monkeypatch.chdir(tmp_path)
+    Path("site.yml").write_text(BASE + "usage: {}\n")
+    return lambda *words: CliRunner().invoke(main, ["usage", "site.yml", *words])
+
+
+def test_time_without_samples_does_not_lower_the_efficiency(usage):
+    result = usage("--by", "month")
+    assert [" ".join(line.split()) for line in result.stdout.splitlines()[3:]] == [
+        "2025-01 1.0 2.0 – 4.0 – 0%",
+        "2025-02 1.0 2.0 1.0 4.0 50% 100%",
+        "2025-03 2.0 4.0 2.0 8.0 50% 100%",
+        "total 4.0 8.0 3.0 16.0 50% 75%",
+    ]
+    assert "the counting has stopped" in result.stderr
+
+
+def test_json_of_a_period(usage):
+    result = usage("--json", "--by", "user", "--from", "2025-03", "--to", "2025")
+    hours = {"wall_hours": 2, "core_hours": 4, "cpu_hours": 2, "memory_gib_hours": 8}
+    row = {"user": "dirac", **hours, "efficiency": 0.5, "measured": 1}
+    assert json.loads(result.stdout)["rows"] == [row]
+
+
+@pytest.mark.parametrize("cell", ["'=1+1", "'@a", "'007", "'1e5", "'MARCH1", "marco1", 'Zoë,"<b>'])
+def test_names_stay_text(usage, store, cell):
+    store.db.execute("UPDATE span SET user = :it, organisation = :it", {"it": cell.lstrip("'")})
+    assert usage("--csv", "u.csv", "--html", "u.html").exit_code == 0
+    row = next(csv.DictReader(Path("u.csv").read_text("utf-8-sig").splitlines()))
+    assert (row["month"], row["user"], row["cpu_hours"]) == ("2025-01", cell, "")
+    assert "<b>" not in Path("u.html").read_text()
+
+
+def test_charts_are_to_scale(usage):
+    usage("--html", "u.html")
+    heights = re.findall(r'<rect .*?height="(\d+)', Path("u.html").read_text())
+    assert heights[:3] == ["100", "100", "200"]
+    usage("--html", "u.html", "--from", "2030")
+    assert "No machine ran" in Path("u.html").read_text()
+
+
+@pytest.mark.parametrize(
+    ("words", "error"),
+    [
+        ("--from 03/2025", "write it like 2027-03"),
+        ("--from 2026 --to 2025", "is after"),
+        ("--organisation bele", "there are: belle"),
+        ("--csv a --html a", "the same file"),
+        ("", "has no section usage"),
+    ],
+)
+def test_bad_input(usage, words, error):
+    if not words:
+        Path("site.yml").write_text(BASE)
+    result = usage(*words.split())
+    assert (result.exit_code, error in result.stderr) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("usage:\n", "write usage: {}"),
+        ("usage: {purge_after_days: 0}\n", "purge_after_days"),
+        (APEL.replace("2027-01", "2027-13"), "a month such as 2027-01"),
+        (APEL.replace("EXAMPLE", "'A%%B'"), "a name of letters"),
+    ],
+)
+def test_bad_sections(tmp_path, text, error):
+    (problem,) = told(tmp_path, BASE + text)
+    assert error in str(problem)
+
+
+def test_a_pair_needs_a_replicated_store(tmp_path):
+    text = (ROOT / "inventories/example/site.yml").read_text() + "usage: {}\n"
+    assert "a failover would lose the sums" in str(told(tmp_path, text))
+    text = text.replace("{mount: /var/lib/mysql}", "{mount: /var/lib/one/b2ct}")
+    assert "a failover would lose the sums" not in str(told(tmp_path, text))
+
+
+def test_a_lab_reports_to_no_real_server(tmp_path):
+    text = (ROOT / "extensions/molecule/batch/inventory/site.yml").read_text()
+    (tmp_path / "site.yml").write_text(text + APEL)
+    assert "ams.example" not in lab_site(read_site(tmp_path), ("control1",), rehearsal=False).text
