@@ -153,6 +153,7 @@ bench: setup-test ## Measure the speed of loading, the inventory, rendering and 
 	$(BIN)/python benchmarks/inventory.py
 	$(BIN)/python benchmarks/media.py
 	$(BIN)/python benchmarks/render.py
+	$(BIN)/python benchmarks/usage.py
 
 docs: setup $(DOCS_STAMP) ## Build and check the handbook
 	@tools/handbook

@@ -36,6 +36,7 @@ COMMANDS: dict[str, str] = {
     "prune": "prune",
     "vm": "vm",
     "status": "status",
+    "usage": "usage",
     "backup": "backup",
     "backups": "backups",
     "restore": "restore",
