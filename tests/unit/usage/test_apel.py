@@ -82,3 +82,13 @@ def test_months_and_organisations_get_their_own(store, send, tmp_path):
     assert [one["Status"] for one in received(tmp_path)] == ["completed"] * 2
     with pytest.raises(SystemExit, match="since 2025-02 was sent already"):
         send(since="2025-03")
+
+
+@pytest.mark.parametrize(("delay", "status"), [(7200, "completed"), (3 * DAY, "started")])
+def test_the_status_in_a_closed_month_stays(store, send, tmp_path, delay, status):
+    past = Past([Machine(7, [Run(START, START + 2 * DAY)])])
+    for now in (START + DAY, MONTHS[1] + delay):
+        store.count(past, now)
+        send()
+    assert [one["Status"] for one in received(tmp_path)] == ["started", status]
+    assert summary(tmp_path) == {("2025-01", "belle"): 2 * DAY}
