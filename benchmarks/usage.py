@@ -10,6 +10,7 @@ The target is 3 times that, in under 300 MB, growing linearly.
 from __future__ import annotations
 
 import argparse
+import gc
 import hashlib
 import os
 import subprocess
@@ -32,6 +33,7 @@ PADDING = "".join(f"<KEY_{n}><![CDATA[value {n}]]></KEY_{n}>" for n in range(44)
 def summed(folder: Path, store: str, past: Past | None = None) -> None:
     """Sum the replies of a folder; with ``past``, write them on the way."""
     usage = program("b2ct-usage")
+    gc.disable()  # as its main() does
 
     class Replay(usage.Client):
         def exchange(self, method, body, reading):

@@ -122,9 +122,10 @@ class Past:
 
     def _monitoring(self, seconds):
         step = self.interval
-        first = (self.now - min(seconds, 12 * HOUR)) // step * step + step
-        for one in self.machines:
-            for time in range(first, min(self.now, one.ended) + 1, step):
+        first = (self.now - min(seconds or DAY, 12 * HOUR)) // step * step + step
+        for one in (one for one in self.machines if one.created < self.now):
+            times = range(first, min(self.now, one.ended) + 1, step)
+            for time in times if seconds else times[-1:]:
                 # While the machine is off, its last values are repeated.
                 polls = [(run, min(time, run.stop // step * step)) for run in one.runs]
                 polls = [(run, at - run.start) for run, at in polls if at > run.start]
