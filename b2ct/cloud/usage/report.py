@@ -22,7 +22,7 @@ KEYS: Final = ("month", "organisation", "user")
 HEADS: Final = ("wall h", "core h", "CPU h", "memory GiB h", "efficiency", "measured")
 _VALUE: Final = re.compile(
     r"(?i)true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)"
-    r"(r?uary|ch|il|[eyt]|ust|t?ember|ober)?[ .-]?\d+"
+    r"(r?uary|ch|il|e|y|t|ust|t?ember|ober)?[ .-]?\d+"
 )
 
 
