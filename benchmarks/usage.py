@@ -26,7 +26,7 @@ sys.path.insert(0, str(ROOT))
 from benchmarks.measure import Case, measure, table  # noqa: E402
 from tests.oned.year import END, Past, program, year  # noqa: E402
 
-#: With this, a record has the 2 kB of a real one of a small machine.
+#: With this, a record has 2 kB, like the smallest real ones.
 PADDING = "".join(f"<KEY_{n}><![CDATA[value {n}]]></KEY_{n}>" for n in range(44))
 
 
