@@ -73,3 +73,12 @@
   roles:
     - role: b2ct.cloud.identity
       tags: [identity]
+
+- name: Count what the virtual machines use
+  hosts: all:&usage
+  become: true
+  gather_facts: false
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.usage
+      tags: [usage]
