@@ -75,6 +75,31 @@ def users(report: Report) -> None:
         seen.add(user.name)
 
 
+def shares(report: Report) -> None:
+    """With fair share, each user is in a group that has a share."""
+    batch = report.site.batch
+    if "root" in batch.shares:
+        report.problem(
+            (_SECTION, "shares", "root"), "Slurm has an account 'root'", "choose another name"
+        )
+    for position, user in enumerate(batch.users):
+        path: YamlPath = (_SECTION, "users", position)
+        if user.group is None and batch.shares:
+            report.problem(
+                path,
+                f"{user.name!r} is in no group, and would get no share of the workers",
+                f"add group: with one of {', '.join(batch.shares)}",
+                depends_on=[(*path, "group")],
+            )
+        elif user.group is not None and user.group not in batch.shares:
+            report.problem(
+                (*path, "group"),
+                f"the group {user.group!r} has no share",
+                did_you_mean(user.group, batch.shares) or f"add shares: {{{user.group}: 1}}",
+                depends_on=[(_SECTION, "shares")],
+            )
+
+
 def images(report: Report) -> None:
     """The workers' image has Slurm's daemon."""
     for name, one in batch_workers(report.site).items():

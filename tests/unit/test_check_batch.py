@@ -43,6 +43,25 @@ PROBLEMS = [
         "batch.users[1].name: 'phys' is listed twice; remove one of the two",
     ),
     Apple(
+        "user_without_a_group",
+        HERE,
+        f"{users('phys').rstrip()} #!\n  shares: {{belle: 3}}\n{workers(SLURM)}",
+        "batch.users[0]: 'phys' is in no group, and would get no share of the workers; add group:"
+        " with one of belle",
+    ),
+    Apple(
+        "group_without_a_share",
+        HERE,
+        f"{users('phys, group: belle').rstrip()} #!\n{workers(SLURM)}",
+        "batch.users[0].group: the group 'belle' has no share; add shares: {belle: 1}",
+    ),
+    Apple(
+        "group_named_root",
+        HERE,
+        f"batch:\n  shares: {{root: 3}} #!\n{workers(SLURM)}",
+        "batch.shares.root: Slurm has an account 'root'; choose another name",
+    ),
+    Apple(
         "image_without_slurm",
         HERE,
         workers(f"{SLURM}\nimage: vendor #!", cloud="\n    vendor: {cloud_image: debian-13-cloud}"),

@@ -47,6 +47,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             {"name": one.name, "comment": one.full_name, "ssh_keys": list(one.ssh_keys)}
             for one in site.batch.users
         ],
+        "batch_shares": dict(site.batch.shares),
+        "batch_user_groups": {one.name: one.group for one in site.batch.users if one.group},
         "batch_idle_minutes": site.batch.idle_minutes,
         "batch_settings": dict(site.batch.settings),
     }

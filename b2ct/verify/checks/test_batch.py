@@ -11,7 +11,7 @@ from testinfra.host import Host
 from b2ct.model.batch import BATCH_HOMES
 
 GROUPS = ("batch",)
-UNITS = ("slurmctld", "munge", "b2ct-batch", "nfs-server")
+UNITS = ("slurmctld", "slurmdbd", "munge", "b2ct-batch", "nfs-server")
 
 
 def test_controller_answers(host: Host) -> None:
@@ -47,6 +47,18 @@ def test_machines_can_be_started(host: Host) -> None:
     assert host.service("b2ct-batch.timer").is_running, "b2ct-batch.timer does not run"
     told = host.run("runuser --user slurm -- /usr/local/sbin/b2ct-batch --check")
     assert told.rc == 0, told.stderr.strip()
+
+
+def test_groups_have_their_shares(host: Host, variables: Mapping[str, Any]) -> None:
+    """The controller shares the workers between the groups as site.yml says"""
+    if not variables["batch_shares"]:
+        pytest.skip("site.yml has no batch.shares")
+    missing = host.run("/usr/local/sbin/b2ct-batch-shares --check")
+    assert missing.rc == 0, missing.stderr.strip()
+    assert not missing.stdout, f"the accounting needs these changes: {missing.stdout.strip()}"
+    rows = host.check_output("sshare --noheader --parsable2 --format=account,rawshares").split()
+    for group, share in variables["batch_shares"].items():
+        assert f"{group}|{share}" in rows, f"the controller does not know the share of {group}"
 
 
 def test_passwords_and_key_are_private(host: Host) -> None:

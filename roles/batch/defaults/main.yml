@@ -5,6 +5,8 @@ batch_endpoint: http://127.0.0.1:2633/RPC2
 batch_passwords: {}
 batch_networks: []
 batch_users: []
+batch_shares: {}
+batch_user_groups: {}
 batch_idle_minutes: 10
 batch_start_minutes: 10
 batch_settings: {}

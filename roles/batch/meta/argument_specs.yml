@@ -66,6 +66,12 @@ argument_specs:
             elements: str
             required: true
             description: ssh public keys.
+      batch_shares:
+        type: dict
+        description: Groups and their shares of the workers. With any, the role sets up Slurm's accounting and fair share.
+      batch_user_groups:
+        type: dict
+        description: The group of each user, by login name.
       batch_idle_minutes:
         type: int
         description: Minutes without a job after which a machine is removed.

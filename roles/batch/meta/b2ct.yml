@@ -1,5 +1,7 @@
 hosts: alone
-packages: {__batch_packages: true}
+packages:
+  __batch_packages: true
+  __batch_accounting_packages: batch_shares | length > 0
 # Not Slurm's state: an old queue would run finished jobs again.
 backup:
   batch:

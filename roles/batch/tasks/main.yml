@@ -1,7 +1,7 @@
 ---
 - name: Install Slurm
   b2ct.cloud.package:
-    name: "{{ __batch_packages }}"
+    name: "{{ __batch_packages + (__batch_accounting_packages if batch_shares else []) }}"
   register: __batch_installed
 
 - name: Set up the accounts of the users
@@ -16,6 +16,18 @@
   # In check mode the accounts and the key of the packages may not exist yet.
   when: not (ansible_check_mode and __batch_installed is changed)
 
+- name: Set up the accounting that fair share needs
+  ansible.builtin.include_tasks: accounting.yml
+  when:
+    - batch_shares | length > 0
+    - not (ansible_check_mode and __batch_installed is changed)
+
 - name: Configure and start the controller
   ansible.builtin.include_tasks: controller.yml
   when: not (ansible_check_mode and __batch_installed is changed)
+
+- name: Share the workers between the groups
+  ansible.builtin.include_tasks: shares.yml
+  when:
+    - batch_shares | length > 0
+    - not (ansible_check_mode and __batch_installed is changed)

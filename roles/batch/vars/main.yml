@@ -1,5 +1,6 @@
 ---
 __batch_packages: [slurmctld, slurm-client, munge, nfs-kernel-server]
+__batch_accounting_packages: [slurmdbd, mariadb-server-core, mariadb-client-core]
 __batch_homes: /srv/batch
 __batch_settings:
   ClusterName: b2ct
@@ -24,6 +25,14 @@ __batch_settings:
   ResumeTimeout: "{{ batch_start_minutes * 60 }}"
   SuspendTimeout: 30
   SuspendTime: "{{ batch_idle_minutes * 60 }}"
+__batch_share_settings:
+  AccountingStorageType: accounting_storage/slurmdbd
+  AccountingStorageHost: localhost
+  # Without it, Slurm does not count a job that ends before its next calculation of the shares.
+  AccountingStorageEnforce: limits
+  PriorityType: priority/multifactor
+  PriorityWeightFairshare: 100000
+  PriorityWeightAge: 1000
 __batch_cgroup_settings:
   ConstrainCores: "yes"
   ConstrainRAMSpace: "yes"

@@ -1,0 +1,31 @@
+---
+- name: Create the folder of slurmdbd's settings in systemd
+  ansible.builtin.file:
+    path: /etc/systemd/system/slurmdbd.service.d
+    state: directory
+    owner: root
+    group: root
+    mode: "0755"
+
+- name: Configure slurmdbd and its database
+  ansible.builtin.template:
+    src: "{{ item.path[1:] }}.j2"
+    dest: "{{ item.path }}"
+    owner: "{{ item.owner }}"
+    group: root
+    mode: "{{ item.mode }}"
+  loop:
+    - {path: /etc/systemd/system/b2ct-batch-database.service, owner: root, mode: "0644"}
+    - {path: /etc/systemd/system/slurmdbd.service.d/b2ct.conf, owner: root, mode: "0644"}
+    - {path: /etc/slurm/slurmdbd.conf, owner: slurm, mode: "0600"}
+  loop_control:
+    label: "{{ item.path }}"
+  register: __batch_accounting
+  notify: Restart the accounting
+
+- name: Start slurmdbd with the system
+  ansible.builtin.systemd_service:
+    name: slurmdbd
+    daemon_reload: "{{ __batch_accounting is changed }}"
+    enabled: true
+    state: started
