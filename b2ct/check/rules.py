@@ -206,6 +206,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     placement.templates,
     batch.controller,
     batch.users,
+    batch.shares,
     batch.images,
     batch.reach,
     neighbours.organisations,

@@ -71,6 +71,11 @@ SERVICES = {
     "batch": Service(
         "batch", "/usr/local/sbin/b2ct-batch", units=("b2ct-batch.timer", "slurmctld.service"),
         files=("/etc/b2ct/batch", "/etc/slurm/slurm.conf", "/etc/slurm/cgroup.conf")),
+    "batch-accounting": Service(
+        "batch", f"{_UNITS}/b2ct-batch-database.service", switches=("batch_shares",),
+        units=("slurmdbd.service", "b2ct-batch-database.service"),
+        files=("/etc/slurm/slurmdbd.conf", "/usr/local/sbin/b2ct-batch-shares"),
+        data="/var/lib/b2ct-batch-database"),
     "batch-export": Service(
         "batch", "/etc/exports.d/b2ct-batch.exports",
         doors=("/etc/exports.d/b2ct-batch.exports",), reload=("exportfs", "-r")),

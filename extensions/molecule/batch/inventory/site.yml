@@ -44,8 +44,10 @@ workers:
     own_network: true
 
 batch:
+  shares: {belle: 3, theory: 1}
   users:
     - name: phys
+      group: belle
       ssh_keys:
         - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM9gA26Vp2BLOiiblXk/jrQLTJLTeWxg9tGHob7gIvXA test
   # Short times for the test. In a container slurmd can neither limit jobs nor find all their processes.
