@@ -95,7 +95,9 @@ def shares(report: Report) -> None:
             report.problem(
                 (*path, "group"),
                 f"the group {user.group!r} has no share",
-                did_you_mean(user.group, batch.shares) or f"add shares: {{{user.group}: 1}}",
+                did_you_mean(user.group, batch.shares)
+                if batch.shares
+                else f"add shares: {{{user.group}: 1}}",
                 depends_on=[(_SECTION, "shares")],
             )
 
