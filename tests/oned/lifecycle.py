@@ -32,6 +32,8 @@ LCM = {
     37: "BOOT_MIGRATE_FAILURE", 43: "PROLOG_MIGRATE_POWEROFF", 45: "PROLOG_MIGRATE_SUSPEND",
     44: "PROLOG_MIGRATE_POWEROFF_FAILURE", 46: "PROLOG_MIGRATE_SUSPEND_FAILURE", 69: "BACKUP",
     60: "PROLOG_MIGRATE_UNKNOWN", 6: "SAVE_SUSPEND", 21: "BOOT_SUSPENDED",
+    29: "SHUTDOWN_UNDEPLOY", 30: "EPILOG_UNDEPLOY", 31: "PROLOG_UNDEPLOY", 32: "BOOT_UNDEPLOY",
+    42: "EPILOG_UNDEPLOY_FAILURE",
 }  # fmt: skip
 _STATE = {name: number for number, name in STATES.items()}
 #: The life-cycle manager needs a moment after the machine has become active.
@@ -39,9 +41,10 @@ _TO_PROLOG_S = 0.4
 _LCM = {name: number for number, name in LCM.items()}
 #: The numbers that the history has for what ended a record.
 _HISTORY = {"poweroff": 19, "poweroff-hard": 20, "terminate": 27, "terminate-hard": 28,
-            "delete": 13, "monitor": 44}  # fmt: skip
+            "delete": 13, "monitor": 44, "undeploy": 5, "undeploy-hard": 6}  # fmt: skip
 _SCHEDULABLE = {"terminate", "terminate-hard", "hold", "release", "resume", "reboot",
-                "reboot-hard", "poweroff", "poweroff-hard", "suspend"}  # fmt: skip
+                "reboot-hard", "poweroff", "poweroff-hard", "suspend", "undeploy",
+                "undeploy-hard"}  # fmt: skip
 
 
 @dataclass(frozen=True)
@@ -55,7 +58,7 @@ class Fate:
     off: float | None = None
     #: Seconds that a shutdown takes.
     shutdown: float | None = 0.0
-    #: ``copy``, ``boot`` or ``save``: the step that fails, with these words of the driver.
+    #: ``copy``, ``boot``, ``save`` or ``undeploy``: the step that fails, with the driver's words.
     fails: str = ""
     words: str = "no space left on device"
     #: Seconds that each step of a migration takes, and how many migrations fail.
@@ -122,8 +125,22 @@ def _next(world: World, one: Any, events: list[Any], time: float) -> None:
     elif state == "PENDING":
         _place(world, one, events, time)
     elif state == "LCM_INIT":
-        _enter(events, one, "ACTIVE", "PROLOG")
+        _enter(events, one, "ACTIVE", "PROLOG_UNDEPLOY" if record["SEQ"] else "PROLOG")
         _wait(one, fate["copied"], time)
+    elif state == "PROLOG_UNDEPLOY":
+        record["PETIME"] = record["RSTIME"] = int(time)
+        _enter(events, one, "ACTIVE", "BOOT_UNDEPLOY")
+        _wait(one, fate["booted"], time)
+    elif state == "SHUTDOWN_UNDEPLOY":
+        record["RETIME"] = record["ESTIME"] = int(time)
+        _enter(events, one, "ACTIVE", "EPILOG_UNDEPLOY")
+        _wait(one, fate["copied"], time)
+    elif state == "EPILOG_UNDEPLOY" and fate["fails"] == "undeploy":
+        _fail(one, "Error executing image transfer script")
+        _enter(events, one, "ACTIVE", "EPILOG_UNDEPLOY_FAILURE")
+    elif state == "EPILOG_UNDEPLOY":
+        record["EETIME"] = record["ETIME"] = int(time)
+        _enter(events, one, "UNDEPLOYED")
     elif state == "PROLOG":
         record["PETIME"] = int(time)
         if fate["fails"] == "copy":
@@ -140,7 +157,7 @@ def _next(world: World, one: Any, events: list[Any], time: float) -> None:
     elif state in ("BOOT_POWEROFF", "BOOT_SUSPENDED") and fate["fails"] == "boot":
         _fail(one, "Error deploying virtual machine")
         _enter(events, one, state.removeprefix("BOOT_"))
-    elif state in ("BOOT", "BOOT_POWEROFF", "BOOT_SUSPENDED"):
+    elif state in ("BOOT", "BOOT_POWEROFF", "BOOT_SUSPENDED", "BOOT_UNDEPLOY"):
         if fate["fails"] == "boot":
             _fail(one, "Error deploying virtual machine")
             _enter(events, one, "ACTIVE", "BOOT_FAILURE")
@@ -244,7 +261,7 @@ def _done(one: Any, events: list[Any], time: float) -> None:
 
 
 def vm_action(oned: Any, user: Any, word: str, oid: int) -> int:
-    """Do ``one.vm.action``, of which stop, undeploy and resched are not known here."""
+    """Do ``one.vm.action``, of which stop and resched are not known here."""
     oned.world.may(user, "MANAGE", "vm", oid)
     _act(oned.world.get("vm", oid), word, oned.events)
     return oid
@@ -266,9 +283,19 @@ def _act(one: Any, word: str, events: list[Any]) -> None:
     if word == "hold" and state == "PENDING":
         one["due"] = None
         _enter(events, one, "HOLD")
-    elif word == "release" and state == "HOLD":
+    elif (word, state) in (("release", "HOLD"), ("resume", "UNDEPLOYED")):
         _enter(events, one, "PENDING")
         _pend(one, time)
+    elif word.startswith("undeploy") and state == "POWEROFF":
+        one["history"][-1] |= {"ACTION": _HISTORY["undeploy"], "ESTIME": int(time)}
+        _enter(events, one, "ACTIVE", "EPILOG_UNDEPLOY")
+        _wait(one, one["fate"]["copied"], time)
+    elif word.startswith("undeploy") and (
+        state in ("RUNNING", "UNKNOWN") or (hard and state == "SHUTDOWN_UNDEPLOY")
+    ):
+        one["history"][-1]["ACTION"] = _HISTORY[word]
+        _enter(events, one, "ACTIVE", "SHUTDOWN_UNDEPLOY")
+        _wait(one, 0.0 if hard else one["fate"]["shutdown"], time)
     elif word == "suspend" and state == "RUNNING":
         _enter(events, one, "ACTIVE", "SAVE_SUSPEND")
         one["due"] = time
@@ -302,7 +329,7 @@ def _terminate(one: Any, hard: bool, events: list[Any], time: float) -> bool:
         one["history"][-1]["ACTION"] = _HISTORY["terminate-hard" if hard else "terminate"]
         _enter(events, one, "ACTIVE", "SHUTDOWN")
         _wait(one, 0.0 if hard else one["fate"]["shutdown"], time)
-    elif state == "POWEROFF":
+    elif state in ("POWEROFF", "UNDEPLOYED"):
         one["history"][-1] |= {"ACTION": _HISTORY["terminate"], "ESTIME": int(time)}
         _enter(events, one, "ACTIVE", "EPILOG")
         one["due"] = time
