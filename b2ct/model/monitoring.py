@@ -13,10 +13,9 @@ _Percent = Annotated[int, Field(ge=1, le=99), NOT_A_BOOLEAN]
 _MailAddress = Annotated[str, matching(r"^[A-Za-z0-9._+=-]+@[A-Za-z0-9.-]+$", "a mail address")]
 
 
-class Mail(Model):
-    """Who gets the alerts by mail, and through which server."""
+class MailServer(Model):
+    """A server through which mail is sent."""
 
-    to: tuple[_MailAddress, ...] = Field(min_length=1, description="The recipients")
     server: Annotated[
         str, matching(r"^([A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\]):[0-9]{1,5}$", "a host and its port")
     ] = Field(description="The mail server, such as smtp.example.org:587")
@@ -25,6 +24,12 @@ class Mail(Model):
         None, description="The login, if the server wants one; its password is vault_mail_password"
     )
     tls: bool = Field(True, description="Whether the server must offer STARTTLS")
+
+
+class Mail(MailServer):
+    """Who gets the alerts by mail, and through which server."""
+
+    to: tuple[_MailAddress, ...] = Field(min_length=1, description="The recipients")
 
 
 class Monitoring(Model):
