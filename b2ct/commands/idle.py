@@ -1,0 +1,40 @@
+"""`b2ct idle`: list idle virtual machines."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from b2ct.commands._site import show, site_options
+from b2ct.errors import B2ctError
+from b2ct.load import VaultOptions, read_site
+from b2ct.remote.fleet import Login
+
+
+@click.command()
+@site_options
+def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
+    """List idle virtual machines, and what happens to them.
+
+    It also lists those that were undeployed, wait to be woken, or are awake. It changes nothing:
+    the front-end does what the section idle of site.yml asks for.
+
+    The exit code is 1 if something needs an admin, such as an owner without a mail address, and 2
+    for bad input or if the front-end does not answer.
+
+    \b
+    Example:
+      b2ct idle torino
+    """
+    from b2ct.cloud.frontend import open_cloud
+    from b2ct.cloud.idle import read_idle
+
+    loaded = read_site(site)
+    if loaded.site.idle is None:
+        raise B2ctError(
+            f"{loaded.path} has no section idle", "see docs/how-to/reclaim-idle-machines.md"
+        )
+    with open_cloud(loaded, vault, login) as (hosts, frontend):
+        report = read_idle(hosts, frontend.name)
+    show(report, as_json=as_json, good=not report.problems)

@@ -1,0 +1,101 @@
+"""Section ``idle``: virtual machines that do nothing, and those that were off for long."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+from pydantic import Field
+
+from b2ct.model.monitoring import MailServer
+from b2ct.model.service import Secret, Service
+from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, Role, Size, matching
+
+if TYPE_CHECKING:
+    from b2ct.model.resolved import ResolvedNode
+    from b2ct.model.site import Site
+
+_TIME: Final = "([01]?[0-9]|2[0-3]):[0-5][0-9]"
+
+
+class IdleAction(StrEnum):
+    """What happens to an idle machine."""
+
+    REPORT = "report"
+    TELL = "tell"
+    UNDEPLOY = "undeploy"
+
+
+class OwnerMail(MailServer):
+    """How owners are told. A user's address is the attribute EMAIL in OpenNebula."""
+
+    domain: DomainName | None = Field(
+        None, description="Users without EMAIL get their mail at their name in this domain"
+    )
+
+
+class Wake(Model):
+    """Machines that were off for long run for a while, so that they can update themselves."""
+
+    window: Annotated[str, matching(rf"^{_TIME} ?- ?{_TIME}$", "two times such as 22:00-05:00")] = (
+        Field(description="When they may run, each day, in the site's time zone")
+    )
+    after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN] = Field(
+        30, description="Days for which a machine must have been off"
+    )
+    minutes: Annotated[int, Field(ge=5, le=720), NOT_A_BOOLEAN] = Field(
+        90, description="For how long each runs"
+    )
+    at_once: Annotated[int, Field(ge=1, le=1000), NOT_A_BOOLEAN] = Field(
+        3, description="How many are awake at a time"
+    )
+
+    @property
+    def span(self) -> tuple[int, int]:
+        """The window's first minute of the day, and its length in minutes."""
+        times = (one.split(":") for one in self.window.split("-"))
+        start, end = (int(hour) * 60 + int(minute) for hour, minute in times)
+        return start, (end - start) % 1440
+
+
+class Idle(Service):
+    """Finds idle machines in the measurements of the section ``usage``."""
+
+    action: IdleAction = Field(
+        IdleAction.REPORT,
+        description="report: b2ct idle lists them; tell: their owners also get a mail; undeploy:"
+        " they are also undeployed after grace_days",
+    )
+    # Together they stay below the 100 days for which the measurements are kept.
+    days: Annotated[int, Field(ge=1, le=60), NOT_A_BOOLEAN] = Field(
+        14, description="Days without a busy hour after which a machine is idle"
+    )
+    grace_days: Annotated[int, Field(ge=1, le=30), NOT_A_BOOLEAN] = Field(
+        7, description="Days between the mail and undeploying"
+    )
+    cpu_percent: Annotated[int, Field(ge=1, le=50), NOT_A_BOOLEAN] = Field(
+        5, description="An hour is busy with more than this share of one processor"
+    )
+    network_per_hour: Size = Field(
+        20 << 20, description="An hour is also busy with more traffic than this"
+    )
+    keep_free_percent: Annotated[int, Field(ge=1, le=99), NOT_A_BOOLEAN] = Field(
+        20, description="Share of the front-end's file system that undeployed disks leave free"
+    )
+    mail: OwnerMail | None = Field(None, description="The mail server; tell and undeploy need it")
+    wake: Wake | None = Field(None, description="Wake machines that were off; not if absent")
+
+    def members(self, site: Site) -> tuple[str, ...]:
+        """Return the control nodes; it runs on the one that runs oned."""
+        return site.with_role(Role.CONTROL)
+
+    def variables(self, site: Site, node: ResolvedNode) -> dict[str, Any]:
+        """Return the section's keys, with the sender, the password and the window in minutes."""
+        variables = self.model_dump(mode="json", exclude_none=True) | {"site": site.site.name}
+        if self.wake:
+            variables["wake"]["window"] = list(self.wake.span)
+        if self.mail:
+            variables["mail"].setdefault("sender", f"b2ct@{site.site.domain}")
+            if self.mail.user:
+                variables["mail_password"] = Secret("vault_mail_password")
+        return variables

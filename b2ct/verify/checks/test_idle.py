@@ -1,0 +1,43 @@
+"""Checks of the role ``idle``: idle machines are found, and their owners can be told."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.cloud.frontend import is_active
+from b2ct.cloud.idle import COMMAND, IdleReport
+
+GROUPS = ("idle",)
+UNITS = ("b2ct-idle",)
+
+
+def test_timer_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
+    """The active front-end looks for idle machines, and its last run has worked"""
+    assert host.service("b2ct-idle.timer").is_enabled, "b2ct-idle.timer will not start with oned"
+    if is_active(host.check_output, variables):
+        assert host.service("b2ct-idle.timer").is_running, "b2ct-idle.timer does not run"
+        failed = host.run("systemctl is-failed b2ct-idle.service").rc == 0
+        assert not failed, "the last run has failed; see: journalctl -u b2ct-idle"
+
+
+def test_no_machine_is_stuck(host: Host, variables: Mapping[str, Any]) -> None:
+    """Idle machines have an owner with an address, and room on the front-end"""
+    if not is_active(host.check_output, variables):
+        pytest.skip("this front-end is a standby")
+    answer = host.run(COMMAND)
+    assert answer.rc == 0, answer.stderr.strip()
+    problems = IdleReport(json.loads(answer.stdout)).problems
+    assert not problems, "\n".join(problems)
+
+
+def test_mail_server_accepts_the_sender(host: Host, variables: Mapping[str, Any]) -> None:
+    """The mail server accepts the login and the sender of the mails to owners"""
+    if not variables["idle_mail"]:
+        pytest.skip("site.yml has no idle.mail")
+    answer = host.run(f"{COMMAND} --check-mail")
+    assert answer.rc == 0, f"{variables['idle_mail']['server']}: {answer.stderr.strip()}"

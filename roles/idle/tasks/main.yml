@@ -1,0 +1,52 @@
+---
+- name: Create the folder of the settings
+  ansible.builtin.file:
+    path: /etc/b2ct
+    state: directory
+    owner: root
+    group: root
+    mode: "0755"
+
+- name: Install the program that looks after idle machines
+  ansible.builtin.copy:
+    content: "{{ lookup('ansible.builtin.file', 'b2ct-idle') | b2ct.cloud.with_oned_client }}\n"
+    dest: /usr/local/sbin/b2ct-idle
+    owner: root
+    group: root
+    mode: "0755"
+    validate: python3 -m py_compile %s
+
+- name: Write its settings
+  ansible.builtin.template:
+    src: etc/b2ct/idle.json.j2
+    dest: /etc/b2ct/idle.json
+    owner: root
+    group: oneadmin
+    mode: "0640"
+  no_log: "{{ idle_secure_logging }}"
+
+- name: Write its units
+  ansible.builtin.template:
+    src: etc/systemd/system/{{ item }}.j2
+    dest: /etc/systemd/system/{{ item }}
+    owner: root
+    group: root
+    mode: "0644"
+  loop: [b2ct-idle.service, b2ct-idle.timer]
+  register: __idle_units
+
+- name: Check whether oned runs here
+  ansible.builtin.command: # noqa: command-instead-of-module
+    argv: [systemctl, is-active, opennebula]
+  register: __idle_oned
+  changed_when: false
+  failed_when: false
+  check_mode: false
+
+- name: Start the timer together with oned
+  ansible.builtin.systemd_service:
+    name: b2ct-idle.timer
+    daemon_reload: "{{ __idle_units is changed }}"
+    enabled: true
+    state: "{{ (__idle_oned.rc == 0) | ternary('started', 'stopped') }}"
+  when: not (ansible_check_mode and __idle_units is changed)

@@ -1,0 +1,54 @@
+"""Section ``idle``: its faults, and what the role gets from it."""
+
+import pytest
+from click.testing import CliRunner
+
+from b2ct.commands.idle import command
+from b2ct.inventory import inventory
+from b2ct.lab.outside import cut_off
+from b2ct.load import load_site
+from tests.unit.site_texts import BASE, told
+
+LOGIN = "server: 'smtp.example.org:587', user: b2ct"
+
+
+@pytest.mark.parametrize(
+    ("section", "message"),
+    [
+        ("{action: undeploy}", "cannot be told without a mail server"),
+        ("{action: suspend}", "undeploy"),
+        ("{days: 0}", "idle.days"),
+        (f"{{mail: {{{LOGIN}, tls: false}}}}", "in the clear"),
+        (
+            f"{{mail: {{{LOGIN}}}}}\nmonitoring: {{mail: {{{LOGIN}2, to: [a@example.org]}}}}",
+            "only one vault_mail_password",
+        ),
+        ("{wake: {window: night}}", "two times such as 22:00-05:00"),
+        ("{wake: {window: '23:30-0:30'}}", "has 60 minutes, and each machine runs for 90"),
+    ],
+)
+def test_problem_is_told_with_its_line(tmp_path, section, message):
+    (problem,) = told(tmp_path, f"{BASE}idle: {section}\nusage: {{}}\n")
+    assert problem.startswith(f"{len(BASE.splitlines()) + 1}: idle")
+    assert message in problem
+
+
+def test_it_needs_measurements(tmp_path):
+    (problem,) = told(tmp_path, BASE + "idle: {}\n")
+    assert "add the section usage" in problem
+
+
+def test_the_control_nodes_get_it_and_a_lab_sends_no_mail(tmp_path):
+    section = f"usage: {{}}\nidle:\n  mail: {{{LOGIN}}}\n  wake:\n    window: 22:00 - 5:30\n"
+    (tmp_path / "site.yml").write_text(BASE + section)
+    site = load_site(tmp_path)
+    variables = inventory(site).host_variables["control1"]
+    assert variables["idle_action"] == "report"
+    assert variables["idle_wake"]["window"] == [1320, 450]
+    assert variables["idle_mail_password"].name == "vault_mail_password"
+    assert cut_off(site, {"idle": {}, "install": {}, "site": {}}, ()) == ("idle.mail",)
+
+
+def test_the_command_needs_the_section(tmp_path):
+    (tmp_path / "site.yml").write_text(BASE)
+    assert "has no section idle" in str(CliRunner().invoke(command, [str(tmp_path)]).exception)

@@ -1,0 +1,198 @@
+"""Idle machines are undeployed, but never unmeasured, unannounced or without room."""
+
+import ssl
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import trustme
+
+from b2ct.cloud.idle import IdleReport
+from tests.oned import Fault
+from tests.oned.lifecycle import Fate
+from tests.unit.idle.conftest import GIB, HOLDS
+
+ON, AWAY = ["RUNNING"], ["UNDEPLOYED"]
+
+
+@pytest.fixture
+def told(site):
+    site.machine()
+    assert site.run(25.1) == ON
+    assert len(site.smtp.mails) == 1
+    return site
+
+
+def test_the_idle_one_goes_and_comes_back_and_the_busy_one_stays(site):
+    site.machine('NAME="Müller"')
+    site.machine()
+    site.run(23.5, busy=[1])
+    assert not site.smtp.mails
+    site.run(1, busy=[1])
+    assert site.run(23.9, busy=[1]) == ON + ON
+    (mail,) = site.smtp.mails
+    assert mail["To"] == "phys@example.org"
+    assert "machine 0 (Müller): idle for 1.0 days" in mail.get_content()
+    assert "undeployed after 2027-01-12 00:30" in mail.get_content()
+    assert site.run(0.2, busy=[1]) == AWAY + ON
+    site.run(busy=[1])
+    assert "were undeployed" in site.smtp.mails[1]["Subject"]
+    site.do("resume")
+    assert site.run(busy=[1]) == site.run(23, busy=[1]) == ON + ON
+    assert len(site.smtp.mails) == 2
+
+
+def test_by_default_it_only_reports(site, defaults):
+    site.settings["action"] = defaults["action"]
+    site.machine()
+    site.machine(action="poweroff")
+    site.oned.calls.clear()
+    site.run(1000)
+    text = IdleReport(site.report()).as_text()
+    assert "0   one-0  phys   idle    idle for 41.7 days" in text
+    assert "Idle: 1 of 1 running machine." in text
+    assert all(".info" in method for method, *_ in site.oned.calls)
+    assert not site.smtp.commands
+
+
+@pytest.mark.parametrize("use", [{"cpu": 0.2}, {"network": 20000}, {"measured": 0}], ids=str)
+def test_one_busy_or_missing_hour_begins_everything_anew(told, use):
+    told.wait(1, **use)
+    assert told.run(50) == told.run(23) == ON
+    assert len(told.smtp.mails) == 2
+
+
+@pytest.mark.parametrize(("hours", "measured"), [(500, 0), (500, 0.5), (29, 0.8)])
+def test_missing_measurements_do_not_count(site, hours, measured):
+    site.machine()
+    site.wait(hours, measured=measured)
+    assert site.report()["machines"] == []
+    assert site.report()["unmeasured"] == ([] if measured else [0])
+
+
+def test_a_damaged_store_stops_nothing(told):
+    told.wait(30)
+    told.store.execute("DROP TABLE activity")
+    assert told.run(0, code=1) == ON
+    assert "cannot be read" in told.report()["problems"][0]
+
+
+def test_work_that_has_just_begun_defers_it(told):
+    told.wait(30 - told.now % 3600 / 3600)
+    assert told.run(0.03, cpu=1) == ON
+    assert told.run(0.9) == AWAY
+
+
+@pytest.mark.parametrize("hold", HOLDS)
+def test_what_is_held_keeps_running(told, hold):
+    told.call(*HOLDS[hold])
+    assert told.run(30) == told.run(30) == ON
+
+
+def test_an_exemption_counts_until_the_last_moment(told, monkeypatch):
+    act = told.program.act
+    monkeypatch.setattr(told.program, "act", lambda it: told.call(*HOLDS["exempt"]) and act(it))
+    assert told.run(30) == ON
+
+
+def test_after_an_exemption_the_owner_is_told_again(told):
+    told.call("one.vm.update", 0, 'B2CT_EXEMPT="2027-01-12"', 1)
+    assert told.run(46) == told.run(1) == told.run(23.5) == ON
+    assert told.run(1) == AWAY
+
+
+def test_a_new_owner_is_told_too(told):
+    told.call("one.vm.chown", 0, told.user("theo"), -1)
+    assert told.run(30) == ON
+    assert told.smtp.mails[1]["To"] == "theo@example.org"
+
+
+def test_only_the_date_in_a_mail_counts(site):
+    site.machine()
+    site.settings["action"] = "tell"
+    assert site.run(25.1) == site.run(100) == ON
+    site.settings |= {"action": "undeploy", "grace_days": 7}
+    assert site.run() == ON
+    site.settings["grace_days"] = 1
+    assert site.run(100) == ON
+    assert len(site.smtp.mails) == 2
+
+
+@pytest.mark.parametrize("verb", ["MAIL", "RCPT", "DATA"])
+def test_the_grace_period_begins_when_the_mail_is_accepted(site, verb):
+    site.machine()
+    site.smtp.answers[verb] = "550 no"
+    assert site.run(25.1, code=1) == site.run(50, code=1) == ON
+    site.smtp.answers.clear()
+    assert site.run() == site.run(23) == ON
+    assert site.run(2) == AWAY
+
+
+@pytest.mark.parametrize("address", ["", "a@example.org\nBcc: b@example.org", "a@."])
+def test_an_owner_without_an_address_keeps_the_machine(site, address):
+    site.machine()
+    site.call("one.user.update", site.phys, f'EMAIL="{address}"', 1)
+    assert site.run(25.1) == site.run(50) == ON
+    assert "no valid EMAIL" in IdleReport(site.report()).problems[0]
+    site.settings["mail"]["domain"] = "lab.example.org"
+    site.run()
+    assert [one["To"] for one in site.smtp.mails] == ([] if address else ["phys@lab.example.org"])
+
+
+def test_the_password_goes_only_to_a_trusted_server(site, tmp_path, monkeypatch):
+    site.settings["mail"] |= {"tls": True, "user": "b2ct"}
+    site.smtp.answers["EHLO"] = "250-test\r\n250 AUTH PLAIN"
+    assert site.main("--check-mail") == 1
+    site.smtp.answers["EHLO"] = "250-test\r\n250-STARTTLS\r\n250 AUTH PLAIN"
+    authority, site.smtp.tls = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(site.smtp.tls)
+    assert site.main("--check-mail") == 1
+    assert "AUTH" not in str(site.smtp.commands)
+    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+    assert site.main("--check-mail") == 0
+    assert "AUTH" in str(site.smtp.commands)
+
+
+def test_the_front_end_keeps_its_room_while_disks_are_on_their_way(site):
+    site.oned.fate = lambda _: Fate(shutdown=None)
+    for _ in range(4):
+        site.machine()
+    site.disk.free = 35 * GIB
+    site.run(25.1)
+    assert len(site.smtp.mails) == 1
+    assert site.run(25) == site.run() == ["SHUTDOWN_UNDEPLOY", *ON * 3]
+    assert "lacks 5.0 GiB" in IdleReport(site.report()).problems[0]
+    site.call("one.datastore.update", 0, 'TM_MAD="shared"', 1)
+    assert site.run() == ["SHUTDOWN_UNDEPLOY"] * 3 + ON
+
+
+def test_a_failed_copy_is_reported(told):
+    told.oned.world.get("vm", 0)["fate"]["fails"] = "undeploy"
+    told.run(25)
+    assert "onevm show 0" in IdleReport(told.report()).problems[0]
+
+
+@pytest.mark.parametrize("method", ["one.vm.update", "one.vm.action"])
+@pytest.mark.parametrize("kind", ["drop-before", "drop-after", "refuse"])
+def test_later_runs_finish_an_interrupted_one(told, method, kind):
+    told.oned.faults.append(Fault(method, kind))
+    told.run(25, code=1)
+    for hours in (0.1, 25, 25, 0.1):
+        told.run(hours)
+    assert told.states == AWAY
+    assert sum("were undeployed" in one["Subject"] for one in told.smtp.mails) == 1
+
+
+def test_two_runs_at_once_send_one_mail(site):
+    site.machine()
+    site.wait(25)
+    site.report()
+    with ThreadPoolExecutor() as pool:
+        assert list(pool.map(site.program.main, [["--act"]] * 2, [site.now] * 2)) == [0, 0]
+    assert len(site.smtp.mails) == 1
+
+
+def test_a_copied_or_garbled_note_is_no_warning(site):
+    site.machine(f'B2CT_IDLE="1 7 told {site.now + 9} 2 1 -1 -1"')
+    site.machine('B2CT_IDLE="1 1 told yesterday"')
+    assert site.run(50.1) == ON + ON
