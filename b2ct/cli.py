@@ -37,6 +37,7 @@ COMMANDS: dict[str, str] = {
     "vm": "vm",
     "status": "status",
     "usage": "usage",
+    "idle": "idle",
     "backup": "backup",
     "backups": "backups",
     "restore": "restore",

@@ -73,3 +73,12 @@
   roles:
     - role: b2ct.cloud.usage
       tags: [usage]
+
+- name: Look after idle virtual machines
+  hosts: all:&idle
+  become: true
+  gather_facts: false
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.idle
+      tags: [idle]

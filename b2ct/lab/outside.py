@@ -47,6 +47,9 @@ def cut_off(site: Site, data: dict[str, Any], guests: Collection[str]) -> tuple[
     if site.usage and site.usage.apel:
         del data["usage"]["apel"]
         places.append("usage.apel")
+    if site.idle and site.idle.mail:
+        data["idle"] |= {"mail": None, "action": "report"}
+        places.append("idle.mail")
     # They may register the guests, which have the names of real nodes, with real servers.
     for section, key in (("install", "script"), ("site", "playbooks")):
         if data[section].pop(key, None):

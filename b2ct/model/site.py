@@ -17,6 +17,7 @@ from b2ct.model.cluster import Cluster, Sbd, SbdTimes, sbd_times
 from b2ct.model.database import DatabaseMode, MariaDb
 from b2ct.model.general import General
 from b2ct.model.ha import Ha, HaService
+from b2ct.model.idle import Idle
 from b2ct.model.install import Install, OpenNebula
 from b2ct.model.lvs import Lvs
 from b2ct.model.monitoring import Monitoring
@@ -67,6 +68,9 @@ class Site(Model):
     )
     usage: Usage | None = Field(
         None, description="Counts what the virtual machines use; nothing is counted if absent"
+    )
+    idle: Idle | None = Field(
+        None, description="Idle and forgotten virtual machines; all are left alone if absent"
     )
     rocci: Rocci = section(Rocci, "OCCI, for clients that speak nothing else")
     cluster: Cluster | None = Field(

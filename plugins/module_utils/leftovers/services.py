@@ -150,6 +150,9 @@ SERVICES = {
     "apel": Service(
         "usage", "/usr/local/sbin/b2ct-apel", switches=("usage_apel",),
         units=("b2ct-apel.timer",), files=("/etc/b2ct/apel.json",)),
+    "idle": Service(
+        "idle", "/usr/local/sbin/b2ct-idle", units=("b2ct-idle.timer",),
+        files=("/etc/b2ct/idle.json",)),
     "fence": Service(
         "control ha", "/usr/local/sbin/b2ct-fence", files=("/etc/b2ct/fence",),
         busy=(_HEARTBEAT, _DRBD)),

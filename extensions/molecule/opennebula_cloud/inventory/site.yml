@@ -95,6 +95,7 @@ workers:
     network: bridged
 
 usage: {}
+idle: {}
 
 # The workers fetch from node1.
 squid:
