@@ -23,7 +23,8 @@ ROOT = Path(__file__).parents[2]
 DEBIAN_ROLES = {"batch", "heartbeat", "pair_heartbeat"}
 #: Units that only Debian has, or that only Debian's roles use.
 DEBIAN_UNITS = {
-    "chrony", "garb", "heartbeat", "munge", "nfs-server", "open-iscsi", "slurmctld", "ssh",
+    "chrony", "garb", "heartbeat", "munge", "nfs-server", "open-iscsi", "slurmctld", "slurmdbd",
+    "ssh",
     "systemd-networkd",
 }  # fmt: skip
 #: What the site of the golden kickstarts asks for itself.
