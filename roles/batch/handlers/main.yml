@@ -1,12 +1,4 @@
 ---
-# slurmdbd requires the database, and restarts with it.
-- name: Restart the accounting
-  ansible.builtin.systemd_service:
-    name: b2ct-batch-database
-    daemon_reload: true
-    state: restarted
-  when: not ansible_check_mode
-
 - name: Restart the controller
   ansible.builtin.systemd_service:
     name: slurmctld

@@ -21,11 +21,17 @@
   loop_control:
     label: "{{ item.path }}"
   register: __batch_accounting
-  notify: Restart the accounting
+
+# Not by a handler: that would stop a new slurmdbd while it creates its tables. A running one restarts with its database.
+- name: Start the database
+  ansible.builtin.systemd_service:
+    name: b2ct-batch-database
+    daemon_reload: "{{ __batch_accounting is changed }}"
+    state: "{{ (__batch_accounting is changed) | ternary('restarted', 'started') }}"
+  when: not (ansible_check_mode and __batch_accounting is changed)
 
 - name: Start slurmdbd with the system
   ansible.builtin.systemd_service:
     name: slurmdbd
-    daemon_reload: "{{ __batch_accounting is changed }}"
     enabled: true
     state: started
