@@ -22,7 +22,7 @@ from .security_groups import rules_xml
 _MACHINE = {
     "CONTEXT", "CPU", "CPU_MODEL", "DISK", "EMULATOR", "FEATURES", "GRAPHICS", "INPUT", "MEMORY",
     "NIC", "NIC_ALIAS", "NIC_DEFAULT", "NUMA_NODE", "OS", "PCI", "RAW", "SUBMIT_ON_HOLD",
-    "TM_MAD_SYSTEM", "TOPOLOGY", "VCPU", "VIDEO",
+    "TM_MAD_SYSTEM", "TOPOLOGY", "TPM", "VCPU", "VIDEO",
 }  # fmt: skip
 #: What disks and cards take, and the metrics of quotas that count it.
 _PARTS = (("DISK", "image", "IMAGE", "RVMS"), ("NIC", "vn", "NETWORK", "LEASES"))

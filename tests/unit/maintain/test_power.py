@@ -151,6 +151,13 @@ def test_workers_are_terminated_unless_they_are_locked(bench, cloud):
     assert states(bench) == {1: "RUNNING"}
 
 
+def test_a_machine_with_a_tpm_is_shut_down_by_opennebula(bench, cloud):
+    bench.stage.machine("node1", 1, 'TPM=[MODEL="tpm-crb"]')
+    pressed = []
+    assert not Closer(cloud, lambda guests: pressed.extend(guests.values()), PATIENT).run(60)
+    assert states(bench) == {0: "POWEROFF"} and not any(pressed)
+
+
 def test_a_guest_that_ignores_its_button_needs_a_consent(bench, cloud):
     bench.stage.machine("node1")
     bench.stage.machine("node1", shutdown=None)
