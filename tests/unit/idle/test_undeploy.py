@@ -76,6 +76,13 @@ def test_a_damaged_store_stops_nothing(told):
     assert "cannot be read" in told.report()["problems"][0]
 
 
+def test_no_mail_while_work_has_just_begun(site):
+    site.machine()
+    site.wait(25)
+    site.run(0.03, cpu=1)
+    assert not site.smtp.mails
+
+
 def test_work_that_has_just_begun_defers_it(told):
     told.wait(30 - told.now % 3600 / 3600)
     assert told.run(0.03, cpu=1) == ON
