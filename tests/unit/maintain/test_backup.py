@@ -49,7 +49,9 @@ def opened(restic, part):
     environment = os.environ | {"RESTIC_PASSWORD": PASSWORD}
     data = subprocess.check_output([*argv, "latest", f"/{part}.tar"], env=environment)
     with tarfile.open(fileobj=io.BytesIO(data)) as tar:
-        return {one.name: tar.extractfile(one).read().decode() for one in tar if one.isfile()}
+        return {
+            one.name: tar.extractfile(one).read().decode("latin-1") for one in tar if one.isfile()
+        }
 
 
 @pytest.mark.slow
@@ -156,3 +158,17 @@ def test_sqlite_is_dumped_while_oned_writes(bench):
 def test_a_repository_on_a_node_or_with_a_password_is_refused(tmp_path, address, words):
     (problem,) = told(tmp_path, f'{BASE}backup: {{repository: "{address}"}}\n')
     assert words in problem and "secret" not in problem
+
+
+@pytest.mark.slow
+def test_the_counted_usage_is_saved(bench, restic):
+    bench.data["usage"] = {}
+    bench.save()
+    bench.program(bench.nodes / "bin/runuser", '#!/bin/sh\nshift 3; exec "$@"\n')
+    store = bench.put("control1", "var/lib/one/b2ct/usage.db")
+    with contextlib.closing(sqlite3.connect(store)) as db:
+        db.execute("CREATE TABLE span(vm)")
+    with bench.running() as running:
+        finish(backup.backup(running, restic, silent, create=True))
+    saved = opened(restic, "usage")["var/backups/b2ct/usage/usage.db"]
+    assert saved.encode("latin-1") == store.read_bytes()
