@@ -23,7 +23,7 @@ _LIST_TYPES = frozenset({"tuple_type", "list_type"})
 _MAP_TYPES = frozenset({"model_type", "dict_type", "model_attributes_type", "dataclass_type"})
 _NUMBER_TYPES = frozenset({"int_type", "int_parsing", "int_from_float", "int_parsing_size"})
 _TRUTH_TYPES = frozenset({"bool_type", "bool_parsing"})
-_MOST_KEYS = 24
+_MOST_KEYS = 30
 _OF_MACHINE = "hardware.<name>.{0} or nodes.<name>.{0}".format
 #: What people try who know kickstarts, other tools or the kernel, and the key for it.
 _INSTEAD = {

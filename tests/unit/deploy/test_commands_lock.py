@@ -27,6 +27,7 @@ LOCKING = {
     "node resume": "node1",
     "node remove": "node1",
     "rotate": "oneadmin",
+    "user unban": "ada",
     "update": "",
     "upgrade": "",
     "evacuate": "hall",
@@ -46,9 +47,11 @@ LOCKING = {
 NOT_LOCKING = {
     "it only reads from the nodes": """
         plan, status, ha status, san status, fence status,
-        workers handover, workers probe, image capture
+        workers handover, workers probe, image capture, user list, usage, idle
     """,
     "it changes only a virtual machine of its own, as any user of the cloud may": "verify, vm try",
+    "it only makes images and templates, as any user of the cloud may": "vm import, vm export",
+    "it is urgent, and no deployment undoes it": "user ban",
     "it works on the lab's machines; what it deploys there takes their lock": """
         rehearse, lab cable, lab disk, lab down, lab freeze, lab image, lab inventory,
         lab power, lab ssh, lab status, lab up

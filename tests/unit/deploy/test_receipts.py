@@ -186,9 +186,9 @@ def test_a_changed_line_runs_the_roles_that_it_concerns(
 def test_each_role_has_a_line(example: Fleet) -> None:
     played = {role.name for stage in STAGES for role in stage_roles(stage)}
     # The pair of the example site is on Pacemaker. It has no rOCCI-server, Slurm, NFS or Ceph, and
-    # has addresses for its virtual machines.
+    # has addresses for its virtual machines. It asks for nothing about users and usage.
     absent = {"batch", "ceph_client", "nfs_client", "pair_heartbeat", "rocci", "vm_network"}
-    assert played - set(LINES) == {PRECHECK, *absent}
+    assert played - set(LINES) == {PRECHECK, *absent, "identity", "usage", "idle"}
 
 
 def test_nothing_runs_where_nothing_changed(again: Again) -> None:
