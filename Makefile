@@ -24,7 +24,7 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 # Only this scenario is in `make test`, which must take less than an hour on a slow machine.
 QUICK_SCENARIOS := base
 
-# The tests of the failover pair that are in `make test`.
+# The tests of the failover pair that are in `make lab-quick-test`.
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
@@ -119,11 +119,11 @@ side-by-side-test: setup-test
 	@echo 'The next tests run side by side, and take long. Each group prints its results when it ends.'
 	$(MAKE) --jobs=2 --output-sync=target rehearsal-test check role-test boot-test slow-test
 
-# It runs alone, because a busy host would delay heartbeats.
+# It must run alone, because a busy host would delay heartbeats. That would take `make test` beyond an hour.
 lab-quick-test: setup-test ## Test the failover pair on virtual machines
 	$(LAB_TEST) $(QUICK_LAB)
 
-test: side-by-side-test lab-quick-test ## Run the tests of CI: the quick ones, and a choice of the long ones
+test: side-by-side-test ## Run the tests of CI: the quick ones, and a choice of the long ones
 
 test-all: check slow-test boot-test install-test lab-test molecule ## Run all tests that need nothing from you
 
