@@ -64,6 +64,18 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
     return command
 
 
+def timeout_option(minutes: int, description: str) -> Callable[[Command], Command]:
+    """Return the option --timeout, with its default."""
+    return click.option(
+        "--timeout",
+        type=click.FloatRange(0, min_open=True),
+        default=minutes,
+        show_default=True,
+        metavar="MINUTES",
+        help=description,
+    )
+
+
 def moving_options(command: Command) -> Command:
     """Add the options of migrations to a command; its function gets ``moving: Moving``."""
 
@@ -80,14 +92,7 @@ def moving_options(command: Command) -> Command:
         show_default=True,
         help="Number of machines that move at the same time.",
     )
-    @click.option(
-        "--timeout",
-        type=click.FloatRange(0, min_open=True),
-        default=60,
-        show_default=True,
-        metavar="MINUTES",
-        help="How long to wait for one machine or node.",
-    )
+    @timeout_option(60, "How long to wait for one machine or node.")
     @functools.wraps(command)
     def with_moving(
         *args: object,
@@ -121,12 +126,5 @@ def power_options(command: Command) -> Command:
         shell_complete=_complete.nodes,
         help="Leave out this node, which is off; may be given several times.",
     )
-    timeout = click.option(
-        "--timeout",
-        type=click.FloatRange(0, min_open=True),
-        default=30,
-        show_default=True,
-        metavar="MINUTES",
-        help="How long to wait for one step.",
-    )
+    timeout = timeout_option(30, "How long to wait for one step.")
     return without(timeout(command))

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands._work import planned
+from b2ct.commands._work import planned, timeout_option
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -15,14 +15,7 @@ if TYPE_CHECKING:
 
 @click.command()
 @planned
-@click.option(
-    "--timeout",
-    type=click.FloatRange(0, min_open=True),
-    default=10,
-    show_default=True,
-    metavar="MINUTES",
-    help="How long to wait for machines that are starting, moving or being saved.",
-)
+@timeout_option(10, "How long to wait for machines that are starting, moving or being saved.")
 def command(running: RunningSite, *, timeout: float) -> Work:
     """Upgrade OpenNebula to the newest release of the line in site.yml.
 

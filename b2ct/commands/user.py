@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._site import show, site_options
-from b2ct.commands._work import planned
+from b2ct.commands._work import planned, timeout_option
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
@@ -59,14 +59,7 @@ def list_users(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) 
 @click.option(
     "--in-advance", is_flag=True, help="Accept people of the directory who have never logged in."
 )
-@click.option(
-    "--timeout",
-    type=click.FloatRange(0, min_open=True),
-    default=10,
-    show_default=True,
-    metavar="MINUTES",
-    help="How long to wait until the machines are off.",
-)
+@timeout_option(10, "How long to wait until the machines are off.")
 @_names
 def ban(
     running: RunningSite,
