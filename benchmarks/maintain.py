@@ -44,15 +44,20 @@ from tests.oned.stage import Stage  # noqa: E402 - needs the path
 
 HERE = Connection("localhost", local=True, become=False)
 POOLS = (("one.hostpool.info",), ("one.vmpool.infoextended", -2, -1, -1, -1))
-#: What b2ct does before it asks a node, and then one command on all nodes.
-_LIMIT = """import sys, time, pathlib, b2ct.commands.status, b2ct.maintain.status
+#: Times one command on all nodes, and the status, in turn and each with new connections. b2ct's
+#: start is outside of both: it varies by more than they take.
+_IN_TURN = """import sys, time, pathlib
 from b2ct.load import VaultOptions, read_site
 from b2ct.maintain.site import Login, open_site
-with open_site(read_site(pathlib.Path(sys.argv[1])), VaultOptions(), Login()) as running:
-    begun = time.monotonic()
-    assert not any(one.code for one in running.hosts.run_each(
+from b2ct.maintain.status import status
+def one(running):
+    assert not any(it.code for it in running.hosts.run_each(
         dict.fromkeys(running.site.nodes, "true")).values())
-    print(time.monotonic() - begun)"""
+for work in (one, status) * 5:
+    with open_site(read_site(pathlib.Path(sys.argv[1])), VaultOptions(), Login()) as running:
+        begun = time.monotonic()
+        work(running)
+        print(time.monotonic() - begun)"""
 
 
 def seconds(work: Callable[[], object], rounds: int = 3) -> float:
@@ -146,11 +151,10 @@ def status(_folder: Path, _options: argparse.Namespace) -> None:
         # Exit code 1 is a result, too: the disk of this machine may be full.
         ask = partial(hosts.run, "sh", "-c", 'b2ct status "$0"; test $? -le 1', hosts.file)
         print(ask(), file=sys.stderr)
-        ssh: list[float] = []
-        limit = seconds(lambda: ssh.append(float(hosts.run("python", "-c", _LIMIT, hosts.file))), 5)
-        whole, one = seconds(ask, 5), statistics.median(ssh)
-    print("| status s | b2ct's start s | one command on all s | ratio |\n|---|---|---|---|")
-    print(f"| {whole:.2f} | {limit - one:.2f} | {one:.2f} | {(whole - limit + one) / one:.1f} |")
+        times = [float(it) for it in hosts.run("python", "-c", _IN_TURN, hosts.file).split()]
+    one, whole = statistics.median(times[::2]), statistics.median(times[1::2])
+    print("| status s | one command on all s | ratio |\n|---|---|---|")
+    print(f"| {whole:.2f} | {one:.2f} | {whole / one:.1f} |")
 
 
 def main() -> None:
