@@ -105,7 +105,8 @@ def _note(oned: Oned, host: Host, before: str, machines: Iterable[int]) -> None:
 class Mover:
     """Moves machines, ``jobs`` at a time. It plans anew each time, because users go on working.
 
-    ``limit_s`` is how long it waits while no machine gets anywhere.
+    ``limit_s`` is how long it waits while no machine gets anywhere. A machine that cannot move
+    is no problem if it ``may_stay``.
     """
 
     oned: Oned
@@ -114,6 +115,7 @@ class Mover:
     jobs: int
     limit_s: float
     witnesses: Witnesses
+    may_stay: Callable[[Machine], bool] = lambda _: False
     #: Why machines stay that may run where OpenNebula does not expect them, and their state then.
     _doubts: dict[int, tuple[State, str]] = field(default_factory=dict)
     _moving: dict[int, Move] = field(default_factory=dict)
@@ -175,7 +177,11 @@ class Mover:
         stuck = {
             it: "; ".join(self._failed[it].values()) or why for it, why in planned.stuck.items()
         }
-        lines = [f"{cloud.machines[number]}: {why}" for number, why in (doubts | stuck).items()]
+        lines = [
+            f"{cloud.machines[number]}: {why}"
+            for number, why in (doubts | stuck).items()
+            if number in self.witnesses.found or not self.may_stay(cloud.machines[number])
+        ]
         if self.witnesses.found & doubts.keys():
             raise B2ctError("; ".join(lines))
         return lines

@@ -69,7 +69,10 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
         refused = bool(work.obstacles) and not dry_run
         show(work, as_json=as_json, good=work.good or refused)
         if refused:
-            raise B2ctError("the work was not begun, because something is in the way", work.remedy)
+            remedy = work.remedy
+            if work.job and work.job.is_begun and not work.lasts:
+                remedy += f"; see also: b2ct give-up {site} {work.job.command} --dry-run"
+            raise B2ctError("the work was not begun, because something is in the way", remedy)
 
     command.__doc__ = inspect.cleandoc(plan.__doc__ or "").replace("\b", f"{_EXIT_CODES}\n\n\b")
     return command

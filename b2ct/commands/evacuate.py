@@ -63,9 +63,12 @@ def command(
         raise B2ctError(
             "these options do not fit", "give --back, --lost, or --lost --hosts-are-off"
         )
+    names = evacuate.hypervisors_of(running.site, building)
     if lost:
-        return evacuate.after_loss(running, building, moving, is_off=hosts_are_off)
-    if back:
-        names = evacuate.hypervisors_of(running.site, building)
-        return drain.resume(running, names, moving, bring_back=True, checked=True)
-    return evacuate.evacuate(running, building, moving)
+        work = evacuate.after_loss(running, building, moving, is_off=hosts_are_off)
+    elif back:
+        work = drain.resume(running, names, moving, bring_back=True, checked=True)
+    else:
+        work = evacuate.evacuate(running, building, moving)
+    job = running.job("evacuate", building, [building, *["--lost"] * lost, *["--back"] * back])
+    return drain.as_job(running, job, names, work)

@@ -51,7 +51,9 @@ def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving:
     """
     from b2ct.maintain import drain
 
-    return drain.drain(running, drain.hypervisors(running, nodes), moving, partly=partly)
+    names = drain.hypervisors(running, nodes)
+    job = running.job("node drain", " ".join(names), [*names, *["--partly"] * partly])
+    return drain.as_job(running, job, names, drain.drain(running, names, moving, partly=partly))
 
 
 @command.command()
@@ -73,7 +75,9 @@ def resume(
     from b2ct.maintain import drain
 
     names = drain.hypervisors(running, nodes)
-    return drain.resume(running, names, moving, bring_back=bring_back, checked=not force)
+    job = running.job("node resume", " ".join(names), [*names, *["--bring-back"] * bring_back])
+    work = drain.resume(running, names, moving, bring_back=bring_back, checked=not force)
+    return drain.as_job(running, job, names, work)
 
 
 @command.command()

@@ -25,7 +25,8 @@ def command(running: RunningSite, *, nodes: tuple[str, ...], moving: Moving) -> 
 
     By default this concerns all nodes that need it. Each hands over its machines or services first,
     and gets its machines back when it passes its checks. At the first failure the command stops,
-    and the other nodes do the work. OpenNebula's own packages stay as they are.
+    and the other nodes do the work. OpenNebula's own packages stay as they are. A machine that no
+    other host can take stays if it is off; --interrupt shuts it down, and starts it again.
 
     \b
     Example:

@@ -11,13 +11,17 @@ from b2ct.cloud.drain import Mover, away_from, back_to, monitor, put_back, take_
 from b2ct.cloud.guests import Witnesses, ask_guests
 from b2ct.cloud.measured import MEASURED_S, Measurements
 from b2ct.cloud.placement import Consents, Goal, Move, plan
-from b2ct.cloud.state import Cloud, read_cloud, read_hosts
+from b2ct.cloud.state import Cloud, Machine, read_cloud, read_hosts
 from b2ct.console import human_count
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.remote import life
+from b2ct.remote.record import Job
+
+#: Their entries in the record have the fact ``hosts``.
+_OF_HOSTS = ("node drain", "node resume", "evacuate")
 
 
 @dataclass(frozen=True)
@@ -27,6 +31,7 @@ class Moving:
     consents: Consents
     jobs: int
     limit_s: float
+    may_stay: Callable[[Machine], bool] = lambda _: False
 
     def move(
         self,
@@ -42,7 +47,9 @@ class Moving:
         consents = replace(self.consents, named=named)
         with running.oned() as oned:
             witnesses = Witnesses(running.hosts, oned, consents.fenced)
-            return Mover(oned, goal, consents, self.jobs, self.limit_s, witnesses).run()
+            return Mover(
+                oned, goal, consents, self.jobs, self.limit_s, witnesses, self.may_stay
+            ).run()
 
     def step(
         self, running: RunningSite, cloud: Cloud, goal: Callable[[Cloud], Goal]
@@ -50,11 +57,16 @@ class Moving:
         """Return the step that moves the machines of a goal, and why some would stay."""
         wanted = goal(cloud)
         with running.oned() as oned:
-            doubts = Witnesses(running.hosts, oned, self.consents.fenced).doubts(cloud, wanted)
+            witnesses = Witnesses(running.hosts, oned, self.consents.fenced)
+            doubts = witnesses.doubts(cloud, wanted)
         planned = plan(cloud, {it: wanted[it] for it in wanted.keys() - doubts}, self.consents)
         waiting = [f"{one}: is busy, and moves when that has ended" for one in planned.busy]
         title = f"Move {human_count(len(planned.moves) + len(waiting), 'machine')}"
-        stuck = [f"{cloud.machines[it]}: {why}" for it, why in (doubts | planned.stuck).items()]
+        stuck = [
+            f"{cloud.machines[it]}: {why}"
+            for it, why in (doubts | planned.stuck).items()
+            if it in witnesses.found or not self.may_stay(cloud.machines[it])
+        ]
         move = partial(self.move, running, goal, planned.moves)
         return Step(title, move, [*planned.moves, *waiting]), stuck
 
@@ -71,6 +83,42 @@ def hypervisors(running: RunningSite, names: Sequence[str]) -> tuple[str, ...]:
         if name not in running.site.with_role(Role.HYPERVISOR):
             raise B2ctError(f"{name} is not a hypervisor", "only hypervisors have machines")
     return running.known(names)
+
+
+def as_job(running: RunningSite, job: Job, names: Sequence[str], work: Work) -> Work:
+    """Let some work on hosts be ``job``. It takes them over from earlier, unfinished work."""
+    first = next((one for one in work.steps if not one.looks), None)
+    if first is not None:
+
+        def begin() -> Iterable[str] | None:
+            job.note(hosts=" ".join(names))
+            release(running, names, but=job)
+            return first.do()
+
+        work.steps[work.steps.index(first)] = replace(first, do=begin)
+    elif any(
+        set(names) & set(one.facts.get("hosts", "").split())
+        for one in running.record.entries.values()
+    ):
+        work.steps.append(
+            Step(
+                "Note that earlier work on these hosts has ended", partial(release, running, names)
+            )
+        )
+    work.job = job
+    return work
+
+
+def release(running: RunningSite, names: Sequence[str], but: Job | None = None) -> None:
+    """Take hosts out of unfinished drains, resumes and evacuations."""
+    for one in list(running.record.entries.values()):
+        job, hosts = running.job(one.command, one.subject), one.facts.get("hosts", "").split()
+        if one.command in _OF_HOSTS and job != but and (gone := set(hosts) & set(names)):
+            if gone == set(hosts):
+                job.end()
+            else:
+                one.words = [word for word in one.words if word not in gone]
+                job.note(hosts=" ".join(name for name in hosts if name not in gone))
 
 
 def disable(running: RunningSite, names: Sequence[str]) -> None:
@@ -157,7 +205,8 @@ def resume(
         return work
     if checked:
         # OpenNebula shows no error for a disabled host.
-        work.steps.append(Step(f"Check {short_list(names)}", partial(running.check, names)))
+        check = partial(running.check, names)
+        work.steps.append(Step(f"Check {short_list(names)}", check, looks=True))
     late = any(host.awaits_monitoring for host in hosts)
     if awaited := [
         host.name for host in hosts if host.before == "enabled" or host.awaits_monitoring
@@ -173,7 +222,9 @@ def resume(
         work.steps.append(Step(moves.title, partial(_as_notes, moves, work), moves.details))
         work.notes += [f"it stays away: {line}" for line in stuck]
     work.steps.append(Step(f"Enable {short_list(names)}", partial(enable, running, names)))
-    work.steps.append(Step("Check OpenNebula's view", partial(_check_used, running, names)))
+    work.steps.append(
+        Step("Check OpenNebula's view", partial(_check_used, running, names), looks=True)
+    )
     return work
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.maintain import restore, restore_dump, update, upgrade
+from b2ct.maintain import remove, restore, restore_dump, update, upgrade
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import Job
@@ -29,6 +29,7 @@ _WAYS: Final[Mapping[str, GiveUp]] = {
     "node drain": _DRAINED,
     "node resume": _DRAINED,
     "evacuate": _DRAINED,
+    "node remove": remove.give_up,
     "restore": restore.give_up,
     "database restore": restore_dump.give_up,
     "shutdown": _never("only a startup starts what it has stopped"),

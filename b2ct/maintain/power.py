@@ -165,6 +165,11 @@ class Power:
             if done.code != 0
         ]
 
+    def press(self, guests: Mapping[str, Sequence[str]]) -> None:
+        """Press the power buttons of guests, which it gets by host."""
+        words = {name: ["stop", *own] for name, own in guests.items() if name in self.nodes}
+        self.run("opennebula_node", words)
+
     def _steps(self, part: Part, actions: Iterable[Action]) -> Iterator[Step]:
         members = {
             name: words

@@ -81,12 +81,14 @@ class Patience:
 class Closer:
     """Shuts the machines down and disables the zone, while users and the scheduler go on working.
 
-    ``press`` presses the power buttons of guests, which it gets by host.
+    ``press`` presses the power buttons of guests, which it gets by host. Once a plan has been
+    shown, ``named`` are the only workers that are terminated; others are shut down.
     """
 
     oned: Oned
     press: Callable[[Mapping[str, Sequence[str]]], object]
     patience: Patience
+    named: Collection[int] | None = None
     _since: dict[int, float] = field(default_factory=dict)
     _tried: dict[int, list[str]] = field(default_factory=lambda: defaultdict(list))
 
@@ -96,6 +98,24 @@ class Closer:
         :raises B2ctError: only machines are left with which nothing more may be done.
         """
         return until_none(self._advance, self.patience.grace_s + limit_s)
+
+    def only(self, name: str, numbers: Collection[int]) -> list[str]:
+        """Shut down some machines of one host; return those that still run after their time."""
+
+        def advance() -> list[str]:
+            (host,) = (one for one in read_hosts(self.oned).values() if one.name == name)
+            machines = read_machines(self.oned, host.machines & set(numbers))
+            left = [one for one in machines if one.state in _AT_WORK]
+            buttons: list[str] = []
+            if running := [one for one in left if one.state is State.RUNNING]:
+                word, before = noted(host)
+                _note(self.oned, host, word or _KEEP, before | {one.number for one in running})
+            for one in running:
+                self._stop(one, buttons)
+            self.press({name: buttons} if buttons else {})
+            return [f"{one} is not off yet; you may shut it down yourself" for one in left]
+
+        return until_none(advance, self.patience.grace_s)
 
     def _advance(self) -> list[str]:
         closed, (hosts, machines) = is_closed(self.oned), placed(self.oned)
@@ -132,7 +152,7 @@ class Closer:
     def _stop(self, machine: Machine, buttons: list[str]) -> bool:
         """Do the next thing that stops a machine; return False if there is none."""
         number, now = machine.number, time.monotonic()
-        if is_removed(machine):
+        if is_removed(machine) and (self.named is None or number in self.named):
             return self._try(machine, ["terminate-hard"])
         if now - self._since.setdefault(number, now) > self.patience.grace_s:
             return self._try(machine, self.patience.actions)

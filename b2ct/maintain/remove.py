@@ -1,7 +1,7 @@
 """Take a node out of a site for good.
 
 All that needs the node itself is done while site.yml still says how to reach it. From then until
-the end, the other nodes keep a note of its names.
+the end, the record of unfinished work has its names.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from b2ct.leftovers.model import Leftover, Unknown
 from b2ct.load import read_site
 from b2ct.load.without import Without, without_node
 from b2ct.maintain import drain, evacuate, known_hosts
-from b2ct.maintain.rotate import on_each
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, open_site, step_of
+from b2ct.maintain.spare import can_spare
 from b2ct.maintain.work import Step, Work
 from b2ct.model import DatabaseMode, Role, Site
 from b2ct.model.batch import batch_node
@@ -30,9 +30,9 @@ from b2ct.operate.cluster import CRM_MON, read_cluster
 from b2ct.remote import life
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import in_sections, sections
+from b2ct.remote.record import Job
 from b2ct.suggest import did_you_mean
 
-_NOTES: Final = "/var/lib/b2ct/removed"
 #: Pacemaker stops the node's resources first, and MariaDB writes out its memory.
 _STOP_S: Final = 1800.0
 #: The variables of a node that has nothing of the site. Admins and packages are not mentioned.
@@ -46,7 +46,15 @@ def remove(running: RunningSite, name: str, moving: drain.Moving, *, dead: bool)
     """
     if not re.fullmatch(r"[a-z0-9][a-z0-9-]*", name):
         running.known([name])
-    return _Removal(running, name, moving, dead).plan()
+    return _Removal(running, name, moving, dead, Work(job=running.job("node remove", name))).plan()
+
+
+def give_up(running: RunningSite, job: Job) -> Work:
+    """Plan to keep a node, as long as site.yml has it."""
+    if job.subject not in running.site.nodes:
+        return Work(obstacles=["it has left site.yml, and the site may still have its traces"])
+    again = f"{running.command('deploy')}, and then b2ct node resume"
+    return Work(notes=[f"to put {job.subject} back into service, run: {again}"])
 
 
 @dataclass
@@ -55,7 +63,7 @@ class _Removal:
     name: str
     moving: drain.Moving
     dead: bool
-    work: Work = field(default_factory=Work)
+    work: Work
     #: The other nodes that answer.
     others: list[str] = field(default_factory=list)
     #: By which the node may be in a known_hosts file.
@@ -92,7 +100,8 @@ class _Removal:
             work.notes = ["; ".join(filter(None, (f"nothing in the site knows {name}", hint)))]
             return work
         if self._is_reached:
-            work.steps.append(Step(f"Stop {name}'s services, and delete its keys", self._clear))
+            title = f"Stop {name}'s services, and delete its keys"
+            work.steps.append(Step(title, self._clear, only_if=self._may_stop))
         work.steps.append(Step(f"Note {name}'s names on the other nodes", self._note))
         if edited:
             work.steps.append(self._edit(edited))
@@ -109,7 +118,8 @@ class _Removal:
     def _ask_nodes(self) -> None:
         running, name, work = self.running, self.name, self.work
         in_hosts = "{ for (at = 2; at <= NF; at++) if ($at == name) print }"
-        names = f"cat {_NOTES}/{name} 2>/dev/null; awk -v name={name} '{in_hosts}' /etc/hosts"
+        names = f"awk -v name={name} '{in_hosts}' /etc/hosts"
+        self.names.update(running.job("node remove", name).facts.get("names", "").split())
         question = in_sections({"boot": f"cat {BOOT_ID}", "names": names})
         answers = running.hosts.run_each(dict.fromkeys(running.site.nodes, question))
         if own := answers.pop(name, None):
@@ -223,10 +233,19 @@ class _Removal:
         shared = leave("delete oneadmin's keys", step_of("opennebula_frontend", "leave.sh"))
         self.work.notes += [f"it stays on {self.name}: {one}" for one in stay + shared.splitlines()]
 
+    def _may_stop(self) -> list[str]:
+        is_hypervisor = self.name in self.running.site.with_role(Role.HYPERVISOR)
+        guests = drain.check_empty(self.running, [self.name] if is_hypervisor else [])
+        return guests or can_spare(self.running, self.name)
+
     def _note(self) -> None:
-        file = f"{_NOTES}/{self.name}"
-        script = f"mkdir -p {_NOTES} && cat >{file} && sync {file}"
-        on_each(self.running, self.others, "keep a note", script, " ".join(sorted(self.names)))
+        running, record = self.running, self.running.record
+        drain.release(running, [self.name])
+        for command in ("update", "startup"):
+            running.job(command, self.name).end()
+        # Its host key is about to be forgotten.
+        record.answering = [name for name in record.answering if name != self.name]
+        running.job("node remove", self.name).note(names=" ".join(sorted(self.names)))
 
     def _edit(self, edited: Without) -> Step:
         file = self.running.loaded.path
@@ -250,10 +269,7 @@ class _Removal:
             files = {str(file) for one in lookups for file in one.files}
             known_hosts.edit(running, nodes, files, "forget", names)
             problems = [one.blocked for one in _prune(running, running.fleet, self.name)]
-            if problems := problems or running.check(nodes):
-                return problems
-            on_each(running, nodes, "end the removal", f"rm -f {_NOTES}/{self.name}")
-        return []
+            return problems or running.check(nodes)
 
 
 def _duties(site: Site, name: str) -> Iterator[str]:

@@ -124,18 +124,17 @@ def _plan_machines(
         if one.has_tpm
     ]
     work.notes += about_locks(machines)
-    workers = [f"{one}: is terminated, with its jobs" for one in running if is_removed(one)]
+    workers = [one for one in running if is_removed(one)]
     title = f"Shut down {human_count(len(running), 'machine')}, and disable hosts and zone"
-    work.steps.append(Step(title, partial(_close, power, patience), workers))
+    close = partial(_close, power, patience, {one.number for one in workers})
+    work.steps.append(
+        Step(title, close, [f"{one}: is terminated, with its jobs" for one in workers])
+    )
 
 
-def _close(power: Power, patience: Patience) -> list[str]:
-    def press(guests: Mapping[str, Sequence[str]]) -> None:
-        words = {name: ["stop", *own] for name, own in guests.items() if name in power.nodes}
-        power.run("opennebula_node", words)
-
+def _close(power: Power, patience: Patience, workers: Collection[int]) -> list[str]:
     with power.running.oned() as oned:
-        return Closer(oned, press, patience).run(power.limit_s)
+        return Closer(oned, power.press, patience, workers).run(power.limit_s)
 
 
 def _off(power: Power, names: Sequence[str]) -> list[str]:

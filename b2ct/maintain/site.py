@@ -100,7 +100,7 @@ class RunningSite:
         """
         done = self.hosts.run(node, script, timeout_s=timeout_s)
         if done.code != 0:
-            raise B2ctError(f"{node}: cannot {what}: {' '.join(done.reason.splitlines()[-3:])}")
+            raise B2ctError(f"{node}: cannot {what}: {cause(done.reason)}")
         return done.text
 
     def frontend(self) -> Frontend:
@@ -182,6 +182,13 @@ def open_site(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Iterator
         finally:
             for note in running.notes:
                 say(f"note: {note}")
+
+
+def cause(output: str) -> str:
+    """Return the lines that tell why a script has failed. After dpkg, apt only sums up."""
+    lines = output.splitlines()
+    end = next((at + 2 for at, line in enumerate(lines) if line.startswith("dpkg: error")), None)
+    return " ".join(" ".join(lines[:end][-4 if end else -3 :]).split())
 
 
 def until_none(problems: Callable[[], list[str]], limit_s: float) -> list[str]:

@@ -16,12 +16,18 @@ from b2ct.maintain.power_machines import open_zone, start_machines
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
+from b2ct.remote.life import against_off
 
 
 def startup(running: RunningSite, without: Collection[str], limit_s: float) -> Work:
     """Plan to start all nodes but those ``without``, and their machines."""
     names = [name for name in running.site.nodes if name not in without]
-    power, work = Power(running, names, limit_s), Work()
+    power, work = (
+        Power(running, names, limit_s),
+        Work(remedy="switch it off, or leave out --without"),
+    )
+    # Its database could run, and a second cluster would be made beside it.
+    work.obstacles = against_off(running.hosts, without, power=False)
     silent = list(_silent(running, names))
     by_board = [name for name in silent if (it := running.site.resolved[name].board) and it.url]
     # Now, because it may ask for a password.

@@ -17,6 +17,7 @@ from b2ct.maintain.evacuate import leave_pair
 from b2ct.maintain.power import BELOW_MACHINES, Power
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, step_of, until_none
 from b2ct.maintain.spare import can_spare
+from b2ct.maintain.staying import Staying, can_restart
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.operate import pair
@@ -66,13 +67,7 @@ def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> 
     hypervisors = [node.name for node in due if node.name in site.with_role(Role.HYPERVISOR)]
     removals: list[Move] = []
     checks: set[tuple[str, ...]] = set()
-    fresh = [name for name in hypervisors if name not in unfinished]
-    if planned := hypervisors if moving.consents.remove_workers else fresh:
-        cloud = drain.look(running)
-        for name in planned:
-            moves, stuck = moving.step(running, cloud, partial(away_from, [name]))
-            removals += [one for one in moves.details if isinstance(one, Move) and one.removed]
-            work.obstacles += stuck if name in fresh else []
+    staying = _plan_machines(running, hypervisors, moving, work, removals)
     # Redundancy must be whole before a node is taken out. One that is out would fail the checks.
     for node in due:
         if not node.job.is_begun:
@@ -83,10 +78,35 @@ def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> 
         if checked and checked not in checks:
             checks.add(checked)
             work.steps.append(Step("Check the site", partial(running.check, checked), looks=True))
-        work.steps += _Update(running, node, moving, work, removals).steps()
+        stays = staying.get(node.name, Staying(node.name))
+        work.steps += _Update(running, node, moving, work, removals, stays).steps()
     if not site.ha and (alone := last & {node.name for node in due}):
         work.notes.append(f"while {min(alone)} restarts, nobody can start or stop machines")
     return work
+
+
+def _plan_machines(
+    running: RunningSite,
+    names: Sequence[str],
+    moving: drain.Moving,
+    work: Work,
+    removals: list[Move],
+) -> dict[str, Staying]:
+    """Add obstacles and removals for some hypervisors, and return what stays on each."""
+    fresh = [name for name in names if not running.job("update", name).is_begun]
+    consents, staying = moving.consents, {}
+    if planned := names if consents.remove_workers or consents.interrupt else fresh:
+        cloud = drain.look(running)
+        for name in planned:
+            staying[name] = Staying.on(name, cloud, consents)
+            own = replace(moving, may_stay=staying[name].allows)
+            moves, stuck = own.step(running, cloud, partial(away_from, [name]))
+            removals += [one for one in moves.details if isinstance(one, Move) and one.removed]
+            work.obstacles += stuck if name in fresh else []
+            left = (cloud.machines[number] for number in away_from([name], cloud))
+            if stuck and not consents.interrupt and any(map(can_restart, left)):
+                work.remedy = "remove the causes; or add --interrupt, to restart what cannot move"
+    return staying
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
@@ -97,7 +117,9 @@ def give_up(running: RunningSite, job: Job) -> Work:
     for node in _ask(running, [name], (), work):
         if "installing" in job.facts and not node.has_restarted:
             work.obstacles.append(f"the packages of {name} may be half installed")
-        one = _Update(running, node, drain.Moving(Consents(), 2, _PACKAGES_S), work, ())
+        one = _Update(
+            running, node, drain.Moving(Consents(), 2, _PACKAGES_S), work, (), Staying(name)
+        )
         work.steps += one.coming_back(checked=False)
     return work
 
@@ -139,6 +161,7 @@ class _Update:
     work: Work
     #: The moves of the whole plan that remove workers.
     removals: Sequence[Move]
+    staying: Staying
 
     @property
     def _is_hypervisor(self) -> bool:
@@ -162,7 +185,15 @@ class _Update:
             yield Step(f"{name}: stand by", partial(leave_pair, self.running, [name]))
         if self._is_hypervisor:
             own = [one for one in self.removals if one.source.name == name]
-            yield Step(f"{name}: move its machines away", self._drain, own)
+            yield Step(f"{name}: move its machines away", self._drain, [*own, *self.staying.lines])
+            if self.staying.running:
+                count = human_count(len(self.staying.running), "machine")
+                shut_down = partial(self.staying.shut_down, self._power)
+                yield Step(
+                    f"{name}: shut down {count}",
+                    shut_down,
+                    only_if=partial(can_spare, self.running, name),
+                )
         # Before the packages, whose scripts restart the cluster's daemons.
         yield from (replace(it, only_if=may_stop) for it in self._power.stopping(BELOW_MACHINES))
         count = human_count(len(self.node.packages), "package")
@@ -182,7 +213,8 @@ class _Update:
             job.note(resume="yes")
         with self.running.oned() as oned:
             take_out(oned, [name])
-        return self.moving.move(self.running, partial(away_from, [name]), self.removals)
+        moving = replace(self.moving, may_stay=self.staying.allows)
+        return moving.move(self.running, partial(away_from, [name]), self.removals)
 
     def _may_stop(self) -> list[str]:
         name = self.node.name
@@ -194,8 +226,9 @@ class _Update:
         # As a unit it goes on if the connection breaks, and a second run waits for it.
         unit = "systemd-run --quiet --wait --collect --property=SyslogIdentifier=b2ct-updates"
         install = step_of("base", "updates.sh", "install").replace("$", "$$")
-        failed = "{ journalctl --identifier=b2ct-updates --lines=3 --output=cat; exit 1; }"
-        script = f"{unit} flock /run/b2ct-updates {install} || {failed}"
+        said = "journalctl --identifier=b2ct-updates --lines=200 --since=@$begun --output=cat"
+        failed = f"{{ {said}; exit 1; }}"
+        script = f"begun=$(date +%s); {unit} flock /run/b2ct-updates {install} || {failed}"
         self.running.run(self.node.name, "install the updates", script, _PACKAGES_S)
 
     def _restart(self) -> list[str]:
@@ -217,11 +250,15 @@ class _Update:
         return until_none(partial(self.running.check, [self.node.name]), self.moving.limit_s)
 
     def _resume(self) -> list[str]:
-        names = [self.node.name]
-        if self._is_hypervisor and "resume" in self.node.job.facts:
-            if late := drain.await_measurement(self.running, names, self.moving.limit_s):
-                return late
+        names, resumes = [self.node.name], "resume" in self.node.job.facts
+        if not self._is_hypervisor:
+            return []
+        if resumes and (late := drain.await_measurement(self.running, names, self.moving.limit_s)):
+            return late
+        # Before others take their room. One that fails does not keep the host out of service.
+        failed = self.staying.start(self._power)
+        if resumes:
             away = self.moving.move(self.running, partial(back_to, names))
             self.work.notes += [f"it stays away: {line}" for line in away]
             drain.enable(self.running, names)
-        return []
+        return failed

@@ -10,6 +10,7 @@ from b2ct.cloud.state import read_hosts
 from b2ct.console import say
 from b2ct.deploy.installed import question
 from b2ct.maintain.site import RunningSite, step_of
+from b2ct.maintain.upgrade_room import lacks_room
 from b2ct.maintain.upgrade_steps import LONG_S, READ_MARKS, Mark, Plan, Upgrade, marks_in
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
@@ -115,6 +116,7 @@ def _begin(
     if whole and site.ha:
         work.obstacles += pair.status(running.seen_as(PairNodes)).problems
     nodes = [name for name in versions if whole or name in due]
+    work.obstacles += lacks_room(running, nodes, front)
     return Plan(versions[front if whole else due[0]], line, front, nodes)
 
 
@@ -129,7 +131,11 @@ def _steps(one: Upgrade) -> Iterator[Step]:
     if Mark.PLAN not in marks:
         if one.control:
             yield Step("Check the database", one.check_database, looks=True)
-        yield Step(f"Keep the packages and the configuration of {plan.old}", one.keep)
+        yield Step(
+            f"Keep the packages and the configuration of {plan.old}",
+            one.keep,
+            only_if=partial(lacks_room, one.running, one.nodes, plan.front),
+        )
     if Mark.OPENED not in marks:
         for step in _undoable(one):
             yield Step(step.title, partial(one.or_go_back, step.do), step.details)

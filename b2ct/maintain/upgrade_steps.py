@@ -20,7 +20,7 @@ from b2ct.console import human_count, say
 from b2ct.errors import B2ctError
 from b2ct.maintain.power_machines import is_closed
 from b2ct.maintain.services import start_opennebula, stop_opennebula
-from b2ct.maintain.site import RunningSite, step_of, until_none
+from b2ct.maintain.site import RunningSite, cause, step_of, until_none
 from b2ct.model import Role
 from b2ct.model.lines import line_of
 from b2ct.operate import switch
@@ -337,6 +337,7 @@ class Upgrade:
         name, script = self._database("load", self.marks[Mark.DUMP])
         self._as_units("load the dump", {name: script})
         self._unmark(Mark.MIGRATING)
+        self.notes.append(f"the replaced database stays on {name}, with before-restore in its name")
 
     def _enable_zone(self) -> None:
         if Mark.HOSTS in self.marks:
@@ -387,15 +388,13 @@ def _as_unit(script: str) -> str:
     """As a unit a script goes on if the connection breaks, and the next one waits for it."""
     logged = f"(umask 077 && date +=%c >>{_LOG}) && exec >>{_LOG} 2>&1 && {script}"
     unit = shlex.join(["flock", "/run/b2ct-upgrade", "sh", "-c", logged]).replace("$", "$$")
-    failed = f"{{ code=$?; tail -n 3 {_LOG} | tac | sed '/^=/,$d' | tac; exit $code; }}"
+    failed = f"{{ code=$?; tail -n 200 {_LOG} | tac | sed '/^=/,$d' | tac; exit $code; }}"
     return f"systemd-run --quiet --wait --collect {unit} || {failed}"
 
 
 def _raise_failures(what: str, answers: Mapping[str, CommandResult]) -> None:
     failed = {name: one for name, one in answers.items() if one.code != 0}
-    said = [
-        f"{name}: cannot {what}: {' '.join(one.reason.split())}" for name, one in failed.items()
-    ]
+    said = [f"{name}: cannot {what}: {cause(one.reason)}" for name, one in failed.items()]
     if any(one.error for one in failed.values()):
         raise _LostError("; ".join(said), "the step may still run there")
     if failed:

@@ -16,14 +16,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from b2ct.errors import B2ctError
-from b2ct.model import Role
+from b2ct.model import Role, Site
 from b2ct.node.user_text import printable
 from b2ct.remote import old_marks
 from b2ct.remote.hosts import RemoteHosts, in_sections, sections
 
 FILE: Final = "/var/lib/b2ct/unfinished.json"
 _FORMAT: Final = 1
-_QUESTION: Final = in_sections({"record": f"cat {FILE} 2>/dev/null", "marks": old_marks.QUESTION})
+QUESTION: Final = in_sections({"record": f"cat {FILE} 2>/dev/null", "marks": old_marks.QUESTION})
 _WRITE: Final = (
     f"mkdir -p {Path(FILE).parent} && umask 077 && cat >{FILE}.part && sync {FILE}.part"
     f" && mv {FILE}.part {FILE} && sync {Path(FILE).parent}"
@@ -75,7 +75,7 @@ class Entry:
 
 @dataclass
 class Record:
-    """The record as the nodes of ``hosts`` have it. Only who has the site's lock writes to it.
+    """The record as the nodes of ``hosts`` have it. Only who keeps other work out writes to it.
 
     ``who`` and ``typed`` describe this run.
     """
@@ -96,7 +96,7 @@ class Record:
         control = site.with_role(Role.CONTROL)
         asked = self.hosts.connections if names is None else names
         order = sorted(asked, key=lambda name: (name not in control, name))
-        answers = self.hosts.run_each(dict.fromkeys(order, _QUESTION))
+        answers = self.hosts.run_each(dict.fromkeys(order, QUESTION))
         said = {name: sections(one.text) for name, one in answers.items() if one.code == 0}
         said = {name: one for name, one in said.items() if {"record", "marks"} <= one.keys()}
         copies = [_parse(name, one["record"]) for name, one in said.items()]
@@ -137,6 +137,12 @@ class Record:
         work = [asdict(one) for one in self.entries.values()]
         text = json.dumps({"format": _FORMAT, "serial": self._serial, "work": work})
         return text.replace("@", "\\u0040")  # two of them begin a section of an answer
+
+
+def names_work(site: Site, node: str, answer: str) -> bool:
+    """Whether a node's own answer to :data:`QUESTION` has any entry."""
+    said = sections(answer)
+    return bool(_parse(node, said["record"])[1] or [*old_marks.read(site, node, said["marks"])])
 
 
 def _parse(node: str, text: str) -> tuple[int, list[Entry]]:

@@ -23,9 +23,14 @@ dump)
     echo $dump
     ;;
 load)
-    # SQLite would apply the journal of a killed migration to the copy.
-    rm -f $database-journal $database-wal $database-shm
-    cp -a "$2" $database
+    cp -a "$2" $database.new
+    sync -f $database.new
+    # With its journal, which SQLite would apply to the copy.
+    kept=$database.before-restore-$(date --utc +%Y%m%dT%H%M%S.%3NZ)
+    for end in -journal -wal -shm ''; do
+        [ ! -e $database$end ] || mv $database$end "$kept$end"
+    done
+    mv $database.new $database
     sync -f $database
     ;;
 *) exit 64 ;;

@@ -57,7 +57,7 @@ PROGRAMS = {
         exec python3 -ISc 'import os, re, sys
 words = [re.sub(r"\\$(\\$)|\\$\\{\\w+\\}", r"\\1", one) for one in sys.argv[1:]]
 os.execvp(words[0], words)' "$@" >$NODE/journal 2>&1""",
-    "journalctl": "tail -n 3 $NODE/journal",
+    "journalctl": "tail -n 200 $NODE/journal",
     "dpkg": "",
     "dpkg-query": "cat $NODE/opennebula",
     "apt-get": """case $* in
