@@ -1,0 +1,144 @@
+"""The record of unfinished work: who reads it, what ends it, and the marks of release 0.3.0."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import shlex
+from dataclasses import replace
+
+import pytest
+
+from b2ct.deploy import lock, site_lock
+from b2ct.errors import B2ctError
+from b2ct.maintain.work import Step, Work
+from b2ct.remote.record import FILE
+from tests.unit.maintain.keys import with_own_folders
+
+
+def stopped(bench, command, *words):
+    """Let a command fail at its last look at node1."""
+    by_hand = bench.put("node1", "guests", "by-hand\n")
+    bench.b2ct(command, *words, code=1)
+    by_hand.write_text("")
+
+
+def reported(bench):
+    return json.loads(bench.b2ct("status", "--json", code=1).stdout)["unfinished"]
+
+
+@pytest.mark.parametrize("words", ["node drain:node1 node2", "evacuate:a", "update:node1"])
+def test_status_and_verify_name_the_command_that_ends_it(bench, failing_checks, words):
+    for name, node in bench.data["nodes"].items():
+        node["building"] = "a" if name == "node1" else "b"
+    bench.save()
+    bench.put("node1", "pending", "openssl\n")
+    command, rest = words.split(":")
+    stopped(bench, command, *rest.split())
+    (entry,) = reported(bench)
+    assert entry["who"] and entry["since"] and entry["step"]
+    assert shlex.split(entry["ends_with"]) == [
+        "b2ct",
+        *command.split(),
+        str(bench.folder),
+        *rest.split(),
+    ]
+    said = bench.b2ct("verify", "--only", "unfinished", code=1).stdout
+    assert f"run: b2ct {command} SITE {rest}" in " ".join(said.split())
+    bench.b2ct(command, *rest.split())
+    bench.b2ct("status")
+    bench.b2ct("verify", "--only", "unfinished")
+
+
+def test_later_work_on_a_host_takes_it_out_of_the_earlier(bench, failing_checks):
+    stopped(bench, "node drain", "node1", "node2")
+    bench.b2ct("node resume", "node2")
+    assert reported(bench)[0]["ends_with"].endswith(f"{bench.folder} node1")
+    bench.b2ct("node resume", "node1")
+    assert not bench.unfinished()
+
+
+def test_a_removal_is_given_up_while_the_site_has_the_node(bench, failing_checks):
+    with_own_folders(bench)
+    stopped(bench, "node remove", "node1")
+    assert "node remove node1 is not finished" in bench.b2ct("upgrade", code=2).stdout
+    assert "b2ct node resume" in bench.b2ct("give-up", "node", "remove").stdout
+    stopped(bench, "node remove", "node1")
+    del bench.data["nodes"]["node1"]
+    bench.save()
+    assert "it has left site.yml" in bench.b2ct("give-up", code=2).stdout
+
+
+def test_it_outlasts_a_node_and_one_that_was_down_brings_nothing_back(bench, failing_checks):
+    stopped(bench, "node drain", "node1")
+    (bench.nodes / f"control1{FILE}").unlink()
+    assert bench.unfinished() == ["node drain node1"]
+    down = bench.put("node3", "down")
+    bench.b2ct("give-up")
+    down.unlink()
+    assert "node drain" in (bench.nodes / f"node3{FILE}").read_text()
+    assert not bench.unfinished()
+    bench.b2ct("verify", "--only", "unfinished")
+
+
+@pytest.mark.parametrize(
+    ("node", "mark", "text", "name"),
+    [
+        ("node1", "b2ct/update", "resume 1234\n", "update node1"),
+        ("control1", "b2ct/restore/choice", "latest\n", "restore"),
+        ("control1", "b2ct-database-restore.stopped", "", "database restore"),
+        ("control1", "b2ct/upgrade/plan", "{}\n", "upgrade"),
+        ("control1", "b2ct/shutdown", "", "shutdown"),
+        ("node2", "b2ct/shutdown", "", "startup node2"),
+        ("node2", "b2ct/removed/node9", "10.20.0.29 node9", "node remove node9"),
+        ("control1", "b2ct/next-key/cluster", "key", "rotate cluster"),
+    ],
+)
+def test_the_marks_of_the_last_release_are_entries(bench, node, mark, text, name):
+    bench.put(node, f"var/lib/{mark}", text)
+    assert [one["name"] for one in reported(bench)] == [name]
+    with bench.running() as running:
+        before = dict(running.record.entries)
+        running.record.write()
+        assert running.record.read().entries == before
+
+
+def test_an_update_of_the_last_release_is_finished(bench, failing_checks):
+    bench.stage.machine("node1")
+    bench.b2ct("node drain", "node1")
+    mark = bench.put("node1", "var/lib/b2ct/update", "resume an-earlier-start\n")
+    bench.b2ct("update")
+    assert (bench.stage.places(), bench.stage.statuses()) == ({0: ("node1", "RUNNING")}, {})
+    assert not (mark.exists() or bench.unfinished() or bench.log())
+
+
+def test_notes_are_shown_after_a_failure():
+    work = Work()
+    work.steps = [
+        Step("one", lambda: work.notes.append("a fingerprint")),
+        Step("two", lambda: ["no"]),
+    ]
+    work.perform()
+    assert work.as_text().startswith("note: a fingerprint\nStopped at step 2")
+
+
+def test_a_lost_lock_is_a_failure_with_a_report(bench, monkeypatch):
+    @contextlib.contextmanager
+    def lost(*_):
+        yield ""
+        raise B2ctError("the lock of the site is lost")
+
+    monkeypatch.setattr(site_lock, "hold", lost)
+    report = json.loads(bench.b2ct("node drain", "node1", "--json", code=1).stdout)
+    assert report["steps"][0]["done"] and report["problems"] == ["the lock of the site is lost"]
+
+
+@pytest.mark.parametrize(("other", "code"), [("b2ct backup torino", 0), ("b2ct deploy torino", 2)])
+def test_a_backup_does_not_keep_an_emergency_out(bench, monkeypatch, other, code):
+    with monkeypatch.context() as patch, contextlib.ExitStack() as stack:
+        holder = replace(lock.this_process(), command=other)
+        patch.setattr(lock, "this_process", lambda: holder)
+        stack.enter_context(lock.hold(bench.folder, bench.folder))
+        patch.undo()
+        bench.b2ct("node drain", "node1", code=code)
+        bench.b2ct("node resume", "node1", code=2)
