@@ -22,10 +22,10 @@ def _cluster(running: RunningSite, name: str) -> Iterator[str]:
     if name not in members or not (others := [one for one in members if one != name]):
         return
     answer = running.hosts.run(others[0], CRM_MON)
-    if answer.code != 0:
+    try:
+        yield from read_cluster("" if answer.code else answer.text).missing({}, others)
+    except ValueError:
         yield f"Pacemaker does not answer on {others[0]}"
-    else:
-        yield from read_cluster(answer.text).missing({}, others)
 
 
 def _galera(running: RunningSite, name: str) -> Iterator[str]:

@@ -11,13 +11,14 @@ from collections.abc import Iterator
 from typing import Final
 
 from b2ct.model import Role, Site
+from b2ct.model.paths import DUMP_NOTE
 
 _FOLDER: Final = "/var/lib/b2ct"
 #: Their lines are facts.
 _TEXTS: Final = "update restore/choice restore/loaded removed/*"
-_DATABASE: Final = "../b2ct-database-restore.stopped"
-_OF_ROLES: Final = f"upgrade/plan upgrade/serving next-key/* {_DATABASE}"
+_OF_ROLES: Final = "upgrade/plan upgrade/serving next-key/*"
 QUESTION: Final = (
+    f"! test -e {DUMP_NOTE} || echo {DUMP_NOTE}:\n"
     f"(cd {_FOLDER} && for file in {_TEXTS} shutdown {_OF_ROLES}; do"
     f" ! test -e $file || echo $file:; done; grep -H '' {_TEXTS}) 2>/dev/null"
 )
@@ -37,7 +38,7 @@ def read(site: Site, node: str, answer: str) -> Iterator[tuple[str, str, dict[st
     if "restore/choice" in files:
         loaded = {"loaded": files["restore/loaded"]} if "restore/loaded" in files else {}
         yield "restore", "", {"choice": files["restore/choice"], **loaded}
-    if _DATABASE in files:
+    if DUMP_NOTE in files:
         yield "database restore", "", {}
     if "upgrade/plan" in files:
         yield "upgrade", "", {HARMLESS: "yes"} if "upgrade/serving" in files else {}

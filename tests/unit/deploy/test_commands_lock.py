@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.deploy import site_lock
+from b2ct.deploy import site_lock, unfinished
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Login, connections
@@ -29,6 +29,7 @@ LOCKING = {
     "rotate": "oneadmin",
     "user unban": "ada",
     "update": "",
+    "give-up": "",
     "upgrade": "",
     "evacuate": "hall",
     "shutdown": "--consent",
@@ -105,6 +106,11 @@ def test_it_is_refused_while_a_run_from_another_folder_holds_the_lock(
         done = CliRunner().invoke(main, words, catch_exceptions=False)
     assert done.exit_code == 2, done.output
     assert "another run is changing the nodes of this site" in done.stderr
+
+
+def test_the_table_of_unfinished_work_has_each_command_that_locks() -> None:
+    named = {"san" if name.startswith("san ") else name for name in LOCKING}
+    assert named == unfinished.COMMANDS
 
 
 def test_the_lock_does_not_ask_for_the_vault_password_again(

@@ -140,6 +140,10 @@ class Bench:
         assert done.exit_code == code, done.output
         return done
 
+    def unfinished(self) -> list[str]:
+        with self.running() as running:
+            return [one.name for one in running.record.entries.values()]
+
     def running(self, vault: VaultOptions | None = None) -> Any:
         return open_site(read_site(self.folder), vault or VaultOptions(), Login())
 
@@ -188,7 +192,10 @@ def killed_after(changes: int) -> Iterator[list[str]]:
     def counting(real: Callable[..., Any], is_change: Callable[[str], bool], place: int) -> Any:
         def call(*words: Any, **options: Any) -> Any:
             answer = real(*words, **options)
-            if is_change(words[place]):
+            # Of the record's copies, one stands for all; and so does its first writing.
+            is_record = "unfinished.json" in words[place]
+            is_note = is_record and (words[1] != "control1" or words[place] in made)
+            if is_change(words[place]) and not is_note:
                 made.append(words[place])
                 if len(made) == changes:
                     raise Killed
@@ -196,7 +203,15 @@ def killed_after(changes: int) -> Iterator[list[str]]:
 
         return call
 
-    changing = ("systemctl reboot", "systemd-run", "test -s", "rm -f", "/usr/local", "mkdir")
+    changing = (
+        "systemctl reboot",
+        "systemd-run",
+        "begun=",
+        "test -s",
+        "rm -f",
+        "/usr/local",
+        "mkdir",
+    )
     with pytest.MonkeyPatch.context() as patch, contextlib.suppress(Killed):
         patch.setattr(Relay, "call", counting(Relay.call, lambda it: ".info" not in it, 1))
         run = counting(RemoteHosts.run, lambda it: it.startswith(changing), 2)

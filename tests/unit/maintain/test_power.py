@@ -55,7 +55,10 @@ PROGRAMS = {
     "galera_new_cluster": """grep -q 'bootstrap: 1' /var/lib/mysql/grastate.dat &&
         : >$NODE/on.mariadb && say bootstraps""",
     "crm_attribute": 'say "$5 ${6:-}"',
-    "crm_mon": """echo '<current_dc present="true"'""",
+    "crm_mon": r"""echo '<crm_mon><summary><current_dc present="true" with_quorum="true"/>'
+        echo '</summary><nodes>'; for one in node1 node2 node3; do
+            [ -e $NODES/$one/on.corosync ] && [ ! -e $NODES/$one/down ] && up=true || up=false
+            echo "<node name=\"$one\" online=\"$up\"/>"; done; echo '</nodes></crm_mon>'""",
     "ip": "cat $NODE/address 2>/dev/null || :",
     "virsh": """if [ $3 = shutdown ]; then echo $4 >>$NODES/pressed; else cat $NODE/guests; fi""",
     "shutdown": 'say "shutdown $*"',
@@ -298,12 +301,14 @@ def test_a_whole_site_goes_down_and_up_with_a_kill_after_each_step(site):
         assert work.problems[0] == "no answer from node2" and not running_units(site)
         late.unlink()
         with_a_kill_after_each_step(lambda: startup(running, (), 60))
+        finish(startup(running, (), 60))
+        assert not running.record.read().entries
     assert {one for one in running_units(site) if "opennebula-" not in one} == before[0]
     assert (site.stage.places(), site.stage.statuses()) == (before[1], {})
     order = [line.split()[-1] for line in lines(site, "starts coro", "starts pace")]
     assert order == ["corosync"] * 3 + ["pacemaker"] * 3
     assert not lines(site, "!") and lines(site, "bootstraps") == ["control2 bootstraps"]
-    assert not [*site.nodes.glob("*/units/*/*"), *site.nodes.glob("*/var/lib/b2ct/*")]
+    assert not [*site.nodes.glob("*/units/*/*")]
 
 
 def test_what_is_in_the_way_is_named_before_anything_stops(site):
@@ -348,6 +353,56 @@ def test_a_member_leaves_its_cluster_before_its_packages_are_updated(site):
     done = ["stops pacemaker", "stops corosync", "updates", "reboot"]
     done += ["starts corosync", "starts pacemaker"]
     assert site.log() == [f"node1 {one}" for one in done]
+
+
+def test_a_member_stays_if_another_has_died_during_its_drain(site):
+    site.put("node1", "pending", "corosync\n")
+    site.stage.machine("node1")
+    site.oned.entered = lambda _: site.put("node3", "down")
+    assert (
+        "node1 is needed: node3 is not in the cluster"
+        in site.b2ct("update", "node1", code=1).stdout
+    )
+    assert not site.log()
+
+
+def test_the_arbitrator_stays_while_a_database_server_is_not_in_step(site):
+    site.program(site.nodes / "bin/mariadb", "#!/bin/sh\nprintf 'state\\tDonor/Desynced'")
+    site.put("node3", "pending", "galera\n")
+    assert "control1 is not in step with Galera" in site.b2ct("update", "node3", code=1).stdout
+    assert not site.log()
+
+
+def test_a_shutdown_that_stops_half_way_is_known_to_all(site):
+    site.stage.machine("node1", shutdown=None)
+    with site.running() as running:
+        work = shutdown(running, (), Patience(0.01, ()), 60)
+        work.perform()
+    assert "still running" in work.problems[0]
+    assert "shutdown is not finished" in site.b2ct("status", code=1).stdout
+    for command in ("deploy", "update", "give-up"):
+        assert "b2ct startup" in site.b2ct(command, code=2).output
+    site.b2ct("startup")
+    assert not site.unfinished() and not site.stage.statuses()
+
+
+def test_a_shutdown_that_reaches_no_node_is_no_success(site):
+    for name in site.data["nodes"]:
+        site.put(name, "down")
+    report = json.loads(site.b2ct("shutdown", "--consent", "--json", code=1).stdout)
+    assert not report["good"] and "unknown whether the site is off" in report["problems"][0]
+
+
+@pytest.mark.parametrize("words", ["shutdown --consent", "startup"])
+def test_a_node_that_answers_is_not_left_out(site, words):
+    command, *rest = words.split()
+    assert "node2 answers" in site.b2ct(command, *rest, "--without", "node2", code=2).stdout
+
+
+def test_a_worker_that_the_plan_has_not_named_is_only_shut_down(bench, cloud):
+    bench.stage.machine("node1", more='B2CT_EPHEMERAL="YES"')
+    closer = Closer(cloud, lambda it: press(bench, it.get("node1", ())), PATIENT, named=())
+    assert not closer.run(60) and states(bench) == {0: "POWEROFF"}
 
 
 def test_alerts_stop_first_and_start_last_and_nfs_is_mounted_first(site):

@@ -5,14 +5,18 @@ from __future__ import annotations
 import os
 import subprocess
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
+from b2ct.cloud.placement import Consents
 from b2ct.maintain import drain
+from b2ct.maintain.power import Power
 from b2ct.maintain.site import step_of
 from b2ct.maintain.update import update
 from b2ct.remote.hosts import RemoteHosts
 from tests.unit.maintain.conftest import MOVING, finish, with_kills
+from tests.unit.maintain.test_power import press
 
 
 def outdate(bench, *nodes):
@@ -36,7 +40,7 @@ def watch(bench, monkeypatch):
     real = RemoteHosts.run
 
     def run(hosts, node, command, **options):
-        if command.startswith(("systemd-run", "systemctl reboot")):
+        if command.startswith(("begun=", "systemctl reboot")):
             assert node not in dict(bench.stage.places().values())
             assert set(bench.stage.statuses()) == {node} - {"control1"}
         return real(hosts, node, command, **options)
@@ -72,7 +76,7 @@ def test_a_kill_after_each_change(bench, planned, monkeypatch):
     for _ in with_kills(lambda: planned("node1"), undo):
         assert bench.log()[-1] == "node1 restarts" and bench.log().count("node1 restarts") == 1
         assert (bench.stage.places(), bench.stage.statuses()) == ({0: ("node1", "RUNNING")}, {})
-        assert not (bench.nodes / "node1/var/lib/b2ct/update").exists()
+        assert not bench.unfinished()
 
 
 def test_it_stops_at_a_node_that_stays_broken_and_goes_on_there(bench, planned, failing_checks):
@@ -121,6 +125,83 @@ def test_a_host_that_an_admin_has_drained_stays_drained(bench, planned):
     outdate(bench, "node1")
     finish(planned())
     assert bench.stage.statuses() == {"node1": 1} and len(bench.log()) == 2
+
+
+def stopped_after_its_drain(bench):
+    outdate(bench, "node1")
+    by_hand = bench.put("node1", "guests", "by-hand\n")
+    bench.b2ct("update", "node1", code=1)
+    by_hand.write_text("")
+
+
+def test_an_old_update_does_not_spare_the_site_its_check(bench, failing_checks):
+    stopped_after_its_drain(bench)
+    bench.b2ct("node resume", "node1")
+    failing_checks.add("node3")
+    assert "node3: a check fails" in bench.b2ct("update", code=1).stdout and not bench.log()
+
+
+def test_an_old_update_does_not_put_back_a_host_that_was_drained_since(bench, failing_checks):
+    bench.stage.machine("node1")
+    stopped_after_its_drain(bench)
+    bench.b2ct("node drain", "node1")
+    bench.b2ct("update", "node2")
+    assert bench.stage.statuses() == {"node1": 1} and bench.stage.places()[0][0] != "node1"
+
+
+def test_an_update_is_given_up_until_its_first_package(bench, failing_checks):
+    bench.stage.machine("node1")
+    stopped_after_its_drain(bench)
+    bench.b2ct("give-up", "update", "node1")
+    assert (bench.stage.places(), bench.stage.statuses()) == ({0: ("node1", "RUNNING")}, {})
+    assert not bench.unfinished() and not bench.log()
+    said = "x: no room\ndpkg: error processing x\n script failed\nErrors:\n x\nE: dpkg (1)\n"
+    bench.put("node1", "broken", said)
+    assert "x: no room" in bench.b2ct("update", "node1", code=1).stdout
+    assert "may be half installed" in bench.b2ct("give-up", code=2).stdout
+
+
+@pytest.fixture
+def alone(bench, failing_checks, monkeypatch):
+    """One hypervisor, with a machine that is off. Its guests obey their power button."""
+    for name in ("node2", "node3"):
+        bench.stage.host(name)["status"] = 2
+    bench.stage.machine("node1", state="off")
+    outdate(bench, "node1")
+    monkeypatch.setattr(Power, "press", lambda _, guests: press(bench, guests.get("node1", ())))
+    return bench
+
+
+def test_a_machine_that_is_off_may_stay(alone):
+    assert "has no other host, and stays off" in alone.b2ct("update", "node1").stderr
+    assert alone.stage.places() == {0: ("node1", "POWEROFF")} and len(alone.log()) == 2
+
+
+def test_with_a_consent_the_others_are_shut_down_and_started_again(alone, planned, monkeypatch):
+    alone.stage.machine("node1")
+    assert "add --interrupt" in alone.b2ct("update", "node1", code=2).stderr
+    before, real = (alone.stage.places(), alone.stage.statuses()), RemoteHosts.run
+
+    def run(hosts, node, command, **options):
+        if command == "systemctl reboot":
+            assert set(alone.stage.places().values()) == {("node1", "POWEROFF")}
+        return real(hosts, node, command, **options)
+
+    monkeypatch.setattr(RemoteHosts, "run", run)
+    moving = replace(MOVING, consents=Consents(interrupt=True))
+    plan = partial(update, planned.running, ["node1"], moving)
+    for _ in with_kills(plan, lambda: outdate(alone, "node1")):
+        assert (alone.stage.places(), alone.stage.statuses()) == before
+
+
+def test_the_consent_reaches_neither_workers_nor_machines_that_came_later(alone, planned):
+    work = update(planned.running, ["node1"], replace(MOVING, consents=Consents(interrupt=True)))
+    alone.stage.machine("node1", more='B2CT_EPHEMERAL="YES"')
+    assert "machine 1" in alone.b2ct("update", "node1", "--interrupt", code=2).stdout
+    alone.stage.machine("node1")
+    work.perform()
+    assert "machine 2" in str(work.problems) and not alone.log()
+    assert [state for _, state in alone.stage.places().values()] == ["POWEROFF", *["RUNNING"] * 2]
 
 
 @pytest.mark.parametrize(

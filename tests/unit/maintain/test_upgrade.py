@@ -21,11 +21,10 @@ from b2ct.errors import B2ctError
 from b2ct.maintain import drain, upgrade_steps
 from b2ct.maintain.services import start_opennebula
 from b2ct.maintain.site import RunningSite, step_of
-from b2ct.maintain.update import update
 from b2ct.maintain.upgrade import upgrade
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.unit.maintain import releases
-from tests.unit.maintain.conftest import MOVING, Killed, finish
+from tests.unit.maintain.conftest import Killed, finish
 from tests.unit.maintain.control import active, make_pair, masked
 from tests.unit.maintain.releases import PASSWORD, SOURCE, install, publish
 
@@ -167,13 +166,55 @@ def test_a_failed_migration_is_rolled_back_with_a_kill_after_each_change(site, m
                 upgrade(running, 1).perform()
         with pytest.raises(B2ctError, match="upgrade of OpenNebula is not finished"):
             start_opennebula(running)
-        with pytest.raises(B2ctError, match="upgrade of OpenNebula is not finished"):
-            update(running, ["node1"], MOVING)
+    assert "upgrade is not finished" in site.b2ct("update", code=2).stdout
     set_version(site, "7.2")
     with site.running() as running:
         for _ in killed_again_and_again(running, monkeypatch):
             pass
     assert state(site) == before and "too early" not in str(site.log())
+
+
+def killed_before(site, monkeypatch, step):
+    with site.running() as running, monkeypatch.context() as patch, pytest.raises(Killed):
+        patch.setattr(upgrade_steps.Upgrade, step, lambda _: (_ for _ in ()).throw(Killed))
+        upgrade(running, 1).perform()
+
+
+def test_a_killed_upgrade_keeps_the_backup_out_and_can_be_given_up(site, monkeypatch):
+    install(site, "7.0.2", sqlite=True)
+    site.data["backup"] = {"repository": str(site.nodes / "backups"), "images": False}
+    site.save()
+    before = state(site)
+    killed_before(site, monkeypatch, "open")
+    assert "upgrade is not finished" in site.b2ct("backup", code=2).output
+    assert not (site.nodes / "backups").exists()
+    assert "the replaced database stays" in site.b2ct("give-up").stdout
+    assert state(site) == before and not site.unfinished()
+    (kept,) = site.nodes.glob("control1/var/lib/one/one.db.before-restore-*Z")
+    with contextlib.closing(sqlite3.connect(kept)) as database:
+        assert database.execute("SELECT * FROM versions").fetchall() == [("7.4", "7.4")]
+
+
+def test_there_is_no_way_back_once_somebody_has_enabled_the_zone(site, monkeypatch):
+    install(site, "7.0.2", sqlite=True)
+    killed_before(site, monkeypatch, "open")
+    site.oned.world.data["closed"] = False
+    set_version(site, "7.0")
+    for command in ("upgrade", "give-up"):
+        assert "cannot be undone" in site.b2ct(command, code=2).stdout
+    assert "'7.4','7.4'" in str(state(site))
+
+
+@pytest.mark.parametrize("sqlite", [True, False])
+def test_without_room_for_the_way_back_nothing_is_begun(site, sqlite):
+    """200 MB are free, and the database has 120."""
+    install(site, "7.0.2", sqlite=sqlite)
+    stat = '#!/bin/sh\n[ "$1" != -f ] && echo 7 || echo 50000 4096\n'
+    site.program(site.nodes / "control1/bin/stat", stat)
+    site.b2ct("upgrade", "--dry-run")
+    site.program(site.nodes / "control1/bin/du", "#!/bin/sh\necho 120000 database\n")
+    said = site.b2ct("upgrade", code=2).stdout
+    assert "control1 has 205 MB free for /var/" in said and not site.oned.changes()
 
 
 @pytest.mark.parametrize(

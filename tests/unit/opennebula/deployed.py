@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 import subprocess
 import sys
@@ -89,7 +90,11 @@ def failures(cloud: Any, file: Path, variables: Mapping[str, Any] | None = None)
     found: dict[str, str] = {}
     fixtures = {
         "cloud": checks.Cloud(read_answer(answer), variables or variables_of(file)),
-        "job": SimpleNamespace(site=load_site(file)),
+        "job": SimpleNamespace(
+            site=(site := load_site(file)),
+            fleet=SimpleNamespace(groups={"all": ()}),  # no node can be asked
+            open=lambda kind, _: contextlib.nullcontext(kind(site, {}, file.parent)),
+        ),
         "warn": lambda words: found.update(warning=words),
     }
     for name, check in vars(checks).items():
