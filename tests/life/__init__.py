@@ -1,1 +1,1 @@
-"""A seeded simulation of a site's life: python -m tests.life.life FIRST_SEED [LAST_SEED]."""
+"""A seeded simulation of a site's life. docs/developers/simulated-lives.md describes it."""

@@ -1,209 +1,299 @@
-"""One life: commands, kills and failures by a seed, and then b2ct's advice until all is well."""
+"""One life: days of commands, kills and failures by a seed; then b2ct's advice until all is well."""
 
 from __future__ import annotations
 
-import os
+import json
 import re
-import shlex
-import sys
-import tempfile
-import threading
-from pathlib import Path
+import shutil
+from collections import Counter
 from random import Random
 
-import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from tests.life.world import World
-from tests.oned import Oned, lifecycle
-from tests.oned.core import RefusalError
-from tests.unit.maintain.conftest import HYPERVISORS, Killed
+from b2ct.maintain.backup import whole_backups
+from tests.life.admin import heal
+from tests.life.programs import DUMP
+from tests.life.repository import unpacked
+from tests.life.sites import HYPERVISORS, NEW, OLD, Shape, site_text
+from tests.life.world import KEY, World
+from tests.unit.maintain.conftest import Killed
 
 #: With the chance that a day has them. The admin's word that a host is off may be mistaken.
 COMMANDS = {
-    "status SITE": 3,
-    "update SITE NODE": 4,
-    "node drain SITE NODE": 2,
-    "node resume SITE NODE": 2,
+    "status SITE": 2,
+    "deploy SITE": 2,
+    "give-up SITE": 3,
+    "update SITE NODE": 5,
+    "upgrade SITE": 4,
+    "restore SITE": 1,
+    "restore SITE --replace --backup BACKUP": 3,
+    "restore SITE --replace --lost HOST": 1,
+    "node drain SITE HOST": 2,
+    "node resume SITE HOST --bring-back": 2,
+    "node remove SITE node1": 1,
+    "node remove SITE node1 --dead": 1,
     "evacuate SITE hall-a": 1,
     "evacuate SITE hall-a --back": 1,
     "evacuate SITE hall-a --lost --hosts-are-off": 2,
     "shutdown SITE --consent": 3,
-    "startup SITE": 1,
+    "shutdown SITE --consent --without HOST": 1,
+    "startup SITE": 2,
+    "startup SITE --without HOST": 1,
 }
-FAILURES = ("dies", "loses its sshd", "loses libvirt", "has a guest that oned does not know")
-_ADVICE = re.compile(r"b2ct ((?:[a-z-]+ ){1,2}SITE(?: (?:--[a-z-]+|node\d|control1|hall-\w))*)")
-_DAYS, _ROUNDS = 4, 6
+FAULTS = ("dead", "dead", "burnt", "cut off", "without sshd", "without libvirt", "restarted")
+_DAYS = 5
 
 
 class BrokenError(AssertionError):
-    """An invariant fails."""
+    """An invariant fails. The first line says which, the others tell the story."""
 
 
 class Life:
-    def __init__(self, seed, folder, oned, patch):
+    def __init__(self, seed, wiring, *, loud=False):
         self.dice = dice = Random(seed)
-        shape = {"cluster": dice.random() < 0.6, "shared": dice.random() < 0.6}
-        self.world = world = World(folder, oned, patch, **shape)
-        self.story = [f"life {seed}: {shape}"]
-        for host in HYPERVISORS:
-            world.guests[host].add(f"one-{world.bench.stage.machine(host, 1, 'B2CT_RELAUNCH=YES')}")
+        self.file, self.loud, self.story, self.counts = wiring.file, loud, [], Counter()
+        pair, cluster, shared, is_old = (dice.random() < it for it in (0.4, 0.6, 0.6, 0.5))
+        shape = Shape(pair, cluster, shared, OLD if is_old else NEW)
+        self.tell(f"life {seed}: {shape}")
+        self.file.write_text(site_text(shape))
+        shutil.rmtree(self.file.parent.parent / "state", ignore_errors=True)
+        self.line, self.mishap, self.countdown, self.doomed = "", None, None, False
+        wiring.life, self.world = self, World(shape, wiring.oned, wiring.empty)
+        self.killed, self.step, self.at = False, "", 0.0
+        self.world.meanwhile = self._in_migration
+        self.world.repository.contact = self.contact
+        self.world.deploy(("base", "storage", "ha", "opennebula"), self.world.nodes, shape.line)
+        self.key, self.good, self._judged = self.world.front.files[KEY], [], None
+
+    def tell(self, line):
+        self.story.append(line)
+        if self.loud:
+            print(line, file=self.loud)
+
+    def fail(self, why):
+        raise BrokenError("\n  ".join([why, *self.story]))
 
     def live(self):
+        for host in HYPERVISORS:
+            self.world.cloud.create(host)
+        self.b2ct("backup SITE")
         for _ in range(_DAYS):
             self.day()
-        self.heal()
+        heal(self)
+        for _ in range(3):
+            self.user()
+        self.judge()
 
     def day(self):
         dice, world = self.dice, self.world
-        (line,) = dice.choices(list(COMMANDS), list(COMMANDS.values()))
-        node = "node1" if "hall-a" in line else dice.choice(HYPERVISORS)
-        if dice.random() < 0.3:
+        world.now += dice.choice((600, 86400))
+        for _ in range(dice.randint(0, 3)):
             self.user()
-        if dice.random() < 0.3:
+        if dice.random() < 0.35:
             self.mend()
-        while dice.random() < 0.35:
-            self.fail(dice.choice((node, *HYPERVISORS)), dice.choice(FAILURES))
+        if dice.random() < 0.06:
+            self.tell("the control nodes are lost, and installed again")
+            world.lose_control()
+        (line,) = dice.choices(list(COMMANDS), list(COMMANDS.values()))
+        # Most of what goes wrong needs two things that concern the same node.
+        host = "node1" if "hall-a" in line else dice.choice(("node1", "node1", *HYPERVISORS))
+        node = dice.choice((host, host, *world.shape.control))
+        if re.search("--(lost|dead|without)", line) and dice.random() < 0.9:
+            self.break_node("node1" if "node1" in line else host, sure=True)
+        while dice.random() < 0.15:
+            self.break_node(dice.choice((host, *world.nodes)))
+        if dice.random() < 0.05 and not world.nodes[host].silence:
+            self.tell(f"somebody starts a guest on {host} with virsh")
+            world.nodes[host].guests.add("by-hand")
         if line.startswith("update"):
-            world.bench.put(node, "pending", "libc6\n")
-            world.bench.put(node, "var/lib/dpkg/status", str(len(self.story)))
-        world.no_route = dice.random() < 0.06
-        self.story += ["the workstation has no route for a while"] * world.no_route
-        other = dice.choice(HYPERVISORS)
-        mishap = dice.choice((None, self.kill, lambda: self.fail(other, "dies")))
-        self.b2ct(line.replace("NODE", node), mishap, dice.randint(5, 30))
+            world.nodes[node].updates = True
+        if line.startswith("upgrade"):
+            self.set_line(dice.choice((NEW, NEW, NEW, OLD)))
+        world.no_route = dice.random() < 0.03
+        if world.no_route:
+            self.tell("the workstation has no route")
+        backup = dice.choice(whole_backups(world.repository, "unit")).name
+        line = line.replace("HOST", host).replace("NODE", node).replace("BACKUP", backup)
+        if not self.is_a_lie(line):
+            self.b2ct(line, mishaps=0.65)
         world.no_route = False
+        if dice.random() < 0.4:
+            self.b2ct("backup SITE", mishaps=0.2)
+        if dice.random() < 0.3:
+            self.b2ct("status SITE")
+
+    def is_a_lie(self, line):
+        """Whether the admin calls a node off that runs, and b2ct has no way to notice."""
+        if not (said := re.search(r"--(?:lost|without) (node\d)|--dead|--hosts-are-off", line)):
+            return False
+        node, world = self.world.nodes[said[1] or "node1"], self.world
+        can_ask = world.shape.has_boards and any(it.line and not it.silence for it in world.control)
+        return node.on and (world.no_route or (node.fault == "cut off" and not can_ask))
+
+    def set_line(self, line):
+        text = self.file.read_text()
+        if (new := re.sub(r"version: '.*'", f"version: '{line}'", text)) != text:
+            self.tell(f"site.yml gets the version {line}")
+            self.file.write_text(new)
 
     def user(self):
-        world, word = self.world, self.dice.choice(("resume", "poweroff"))
-        one = self.dice.choice(world.oned.world.machines())
-        hosts = ("control1", one["history"][-1]["HOSTNAME"])
-        if world.oned.world.data.get("closed") or any(map(world.silence, hosts)):
+        """Users stay away from a cloud that was deployed by mistake."""
+        cloud, dice = self.world.cloud, self.dice
+        if not self.world.serves or cloud.data.get("closed") or cloud.data["birth"] != 1:
             return
+        cloud.settle()
+        word = dice.choice(("create", "create", "resume", "resume", "poweroff", "terminate"))
+        machines = [it for it in cloud.oned.world.machines() if (it["state"] == 8) == (word == "resume")]
+        if word == "create":
+            if (number := cloud.create(host := dice.choice(HYPERVISORS))) is not None:
+                self.tell(f"a user makes machine {number} on {host}")
+        elif machines:
+            one = dice.choice(machines)
+            is_reached = not self.world.nodes[one["history"][-1]["HOSTNAME"]].fault
+            if is_reached and not one.get("move") and cloud.call("one.vm.action", word, one["id"])[0]:
+                self.tell(f"a user: onevm {word} {one['id']}")
+                cloud.settle()
+
+    def break_node(self, name, *, sure=False):
+        world, how = self.world, self.dice.choice(FAULTS[: -1 if sure else None])
+        node = world.nodes[name]
+        if not node.on or node.fault or (node in world.control and how == "without libvirt"):
+            return
+        self.tell(f"{name} is {how}")
+        if how in ("dead", "burnt", "restarted"):
+            world.switch_off(node)
+        node.fault = how
+        if how == "restarted":
+            world.switch_on(node)
+
+    def mend(self, *, only_off=False):
+        for node in (self.world.nodes[name] for name in self.world.listed):
+            if not node.on and not node.fault if only_off else node.fault:
+                self.tell(f"{node.name} is back")
+                self.world.switch_on(node)
+
+    # What b2ct does comes through these.
+
+    def hear(self, text):
+        if step := re.match(r"\[(\d+)/(\d+)\]", text):
+            self.world.surprised, self.step = False, text
+            if self.mishap and self.countdown is None and int(step[1]) > self.at * int(step[2]):
+                self.countdown = self.dice.choice((0, 0, 1, 2, 3, 4, 6, 9, 14, 20))
+        if self.loud:
+            print(text, file=self.loud)
+
+    def contact(self, *_):
+        self.world.now += 0.25
+        if self.mishap and self.countdown is not None:
+            self.countdown -= 1
+            if self.countdown < 0:
+                self._strike()
+        if self.killed:
+            raise Killed
+
+    def pause(self, seconds):
+        self.world.now += seconds
+        if self.line.startswith("startup"):
+            left_out = self.line.split()[-1]
+            for node in (self.world.nodes[it] for it in self.world.listed if it != left_out):
+                if not node.on and not node.fault:
+                    self.world.switch_on(node)
+        self.contact()
+
+    def sabotage(self):
+        """Whether the program that is about to run fails."""
+        doomed, self.doomed = self.doomed, False
+        return doomed
+
+    def _strike(self):
+        what, self.mishap, self.world.surprised = self.mishap, None, True
+        self.tell(f"  in {self.step}: {what}")
+        self.killed, self.doomed = what == "a kill", what == "a program fails"
+        self.world.no_route |= what == "the route is lost"
+        if what == "a node fails":
+            self.break_node(self.dice.choice(self.world.listed))
+        elif what == "a user acts":
+            self.user()
+
+    def _in_migration(self, node):
+        if self.mishap and self.dice.random() < 0.6:
+            self.tell(f"  in the migration, {node.name} restarts")
+            self.mishap, self.world.surprised = None, True
+            self.world.switch_off(node)
+            self.world.switch_on(node)
+
+    def b2ct(self, line, mishaps=0.0):
+        """Run a command, judge the site, and return exit code and output."""
+        world, dice, folder = self.world, self.dice, str(self.file.parent)
+        kinds = ("a kill", "a node fails", "a program fails", "the route is lost", "a user acts")
+        self.mishap = dice.random() < mishaps and dice.choices(kinds, (5, 4, 1, 1, 1))[0]
+        self.line, self.at, self.countdown, self.killed = line, dice.random(), None, False
+        world.surprised = self.doomed = False
+        world.cloud.settle()
+        self.tell(f"b2ct {line}")
+        place = len(self.story) - 1
         try:
-            lifecycle.vm_action(world.oned, world.bench.stage.admin, word, one["id"])
-        except RefusalError:
-            return
-        self.story.append(f"a user: onevm {word} {one['id']}")
-
-    def fail(self, node, how):
-        if self.world.has(node, "down"):
-            return
-        self.story.append(f"{node} {how}")
-        if how == "dies":
-            self.world.die(node)
-        elif "guest" in how:
-            self.world.guests[node].add(f"by-hand-{node}")
-        else:
-            self.world.bench.put(node, "no-sshd" if "sshd" in how else "hangs")
-
-    def mend(self):
-        for name in self.world.nodes:
-            if any(self.world.has(name, file) for file in ("down", "no-sshd", "hangs")):
-                self.story.append(f"{name} is back")
-                self.world.boot(name)
-
-    def kill(self):
-        self.story.append("b2ct is killed")
-        self.killed = True
-
-    def b2ct(self, line, mishap=None, after=0):
-        """Run a command; the mishap comes before its contact with that number."""
-        world, contacts, self.killed = self.world, iter(range(1 << 30)), False
-        folder = str(world.bench.folder)
-
-        def contact():
-            # Only here: the order of threads is not the seed's.
-            is_main = threading.current_thread() is threading.main_thread()
-            if is_main and next(contacts) == after - 5 and mishap:
-                mishap()
-            if self.killed:
-                raise Killed
-
-        world.settle()
-        world.contact, place = contact, len(self.story)
-        self.story.append(f"b2ct {line}")
-        try:
-            words = [folder if word == "SITE" else word for word in shlex.split(line)]
+            words = line.replace("SITE", folder).split()
             done = CliRunner().invoke(main, words, catch_exceptions=False)
             code, output = done.exit_code, done.output.replace(folder, "SITE")
-            self.story[place] += f"  -> {code}"
         except Killed:
-            code, output = None, ""
-        world.settle()
+            code, output = "killed", ""
+        except Exception as error:
+            error.add_note("\n  ".join(self.story))
+            raise
+        if self.loud:
+            print(output, file=self.loud)
+        self.story[place] += f"  -> {code}"
+        self.counts[line.partition(" SITE")[0], code] += 1
+        self.mishap, self.killed = None, False
+        world.listed = [name for name in world.nodes if f"  {name}:" in self.file.read_text()]
+        world.now += 60
+        world.cloud.settle()
         if code == 0 and len(self.story) == place + 1:
             name = line.partition(" SITE")[0]
             world.broken += [f"{name} exits with 0, and {one}" for one in self.untrue(line)]
-        if world.broken:
-            raise BrokenError("\n  ".join([world.broken[0], *self.story]))
+        self.judge()
         return code, output
 
     def untrue(self, line):
         """Return what contradicts the success of a command."""
-        world, last = self.world, line.split()[-1]
-        if line.startswith(("status", "startup")):
+        world, words = self.world, line.split()
+        nodes = [world.nodes[name] for name in world.listed]
+        named = [one for one in nodes if one.name in words or ("hall-a" in words and one.name == "node1")]
+        if words[0] == "status":
             return world.ailments()
-        if line.startswith("shutdown"):
-            return [f"{name} runs" for name in world.nodes if not world.has(name, "down")]
-        if line.startswith("node drain") or line == "evacuate SITE hall-a":
-            return [
-                f"{one} still runs there" for one in world.guests.get(last, world.guests["node1"])
-            ]
-        if line.startswith("update") and last in HYPERVISORS:
-            return [f"{last} lacks updates"] * bool(
-                (world.bench.nodes / last / "pending").read_text()
-            )
+        if words[0] == "startup":
+            return world.failing_checks(one.name for one in nodes if one not in named)
+        if words[0] == "shutdown":
+            return [f"{one.name} runs" for one in nodes if one.on]
+        if words[0] == "update":
+            return [f"{one.name} lacks updates" for one in named if one.updates]
+        if words[0] == "restore":
+            return ["the cloud does not run"] * (not world.serves)
+        if words[1] == "remove":
+            return ["guests still run there"] * bool(world.nodes["node1"].guests)
+        if words[1] == "drain" or line == "evacuate SITE hall-a":
+            return [f"guests still run on {one.name}" for one in named if one.guests]
         return []
 
-    def heal(self):
-        """Mend the hardware, and run what status and refusals say, until status is content."""
-        self.mend()
-        for guests in self.world.guests.values():
-            guests -= {one for one in guests if one.startswith("by-hand")}
-        for _ in range(_ROUNDS):
-            code, output = self.b2ct("status SITE")
-            if code == 0:
-                return
-            tried = set()
-            while advice := [one for one in _ADVICE.findall(_problems(output)) if one not in tried]:
-                tried.add(advice[0])
-                output = self.b2ct(advice[0])[1]
-            self.mend()
-            if not tried:
-                break
-        raise BrokenError(
-            "\n  ".join(["b2ct's advice does not heal the site", *self.story, output])
-        )
+    def judge(self):
+        repository = self.world.repository
+        if self._judged != (now := (repository.made, len(repository.stored))):
+            self._judged, self.good = now, [*self._good_backups()]
+            self.world.broken += ["no restorable backup is left"] * (not self.good)
+        if self.world.broken:
+            self.fail(self.world.broken[0])
 
-
-def _problems(output):
-    return "\n".join(line for line in output.splitlines() if not line.startswith("note:"))
-
-
-def live(seed):
-    """Live one life.
-
-    :raises BrokenError: with its story.
-    """
-    with tempfile.TemporaryDirectory() as name, pytest.MonkeyPatch.context() as patch:
-        folder = Path(name)
-        (folder / "one_auth").write_text("oneadmin:correct-horse\n")
-        patch.setenv("PATH", f"{folder / 'bin'}:{os.environ['PATH']}")
-        patch.setenv("NODES", str(folder / "nodes"))
-        patch.setenv("XDG_STATE_HOME", str(folder / "state"))
-        oned = Oned(folder / "one_auth")
-        with oned._http:  # never served: its thread would move the machines by the clock
-            Life(seed, folder, oned, patch).live()
-
-
-if __name__ == "__main__":
-    failed = False
-    for number in range(int(sys.argv[1]), int(sys.argv[-1]) + 1):
-        try:
-            live(number)
-            print(f"life {number} passes", flush=True)
-        except BrokenError as error:
-            failed = True
-            print(f"FAILS: {error}", flush=True)
-    sys.exit(failed)
+    def _good_backups(self):
+        """Iterate over the names of those with the database and the key of the site's own cloud."""
+        repository = self.world.repository
+        for one in whole_backups(repository, "unit"):
+            files = {}
+            for snapshot in one.snapshots.values():
+                files |= unpacked(b"".join(repository.read(snapshot, "")))
+            data = json.loads(files.get(DUMP, "{}"))
+            if data.get("line") not in (OLD, NEW):
+                self.world.broken.append(f"a listed backup cannot be restored: {one.name}")
+            elif data["birth"] == 1 and files.get(KEY) == self.key:
+                yield one.name

@@ -1,185 +1,201 @@
-"""The bench with guests, a quorum and nodes that fail; and what stands between it and b2ct."""
+"""The nodes as they really are, whatever b2ct believes: power, services, cluster and pair."""
 
 from __future__ import annotations
 
-import contextlib
-import shutil
-import sys
-import time
-from types import SimpleNamespace
+from dataclasses import dataclass, field
 
-from b2ct.cloud import drain
-from b2ct.cloud import oned as relay
-from b2ct.deploy import site_lock
-from b2ct.errors import B2ctError
-from b2ct.maintain import power_machines, site
-from b2ct.remote.connection import NodeBackend, NotReachableError
-from tests.oned import lifecycle
-from tests.oned.direct import Direct
-from tests.unit.maintain import conftest, test_power
-from tests.unit.maintain.conftest import HYPERVISORS, Bench
+from tests.life.cloud import Cloud
+from tests.life.repository import Repository
+from tests.life.sites import HYPERVISORS
 
-_START = '#!/bin/sh\nread HOST <$NODE/name\nsay() { echo "$HOST $*" >>$NODES/log; }\n'
-_PROGRAMS = test_power.PROGRAMS | {
-    "virsh": f"[ ! -e $NODE/hangs ] || exit 1\n{test_power.PROGRAMS['virsh']}",
-    "systemctl": "[ $1 != reboot ] || rm -f /run/reboot-required\n"
-    + test_power.PROGRAMS["systemctl"],
-}
-_RUNNING, _UNKNOWN, _OFF = (3, 3), (3, 16), (8, 0)
-_fleets: dict = {}
+HOLD = "/etc/systemd/system/{}.service.d/b2ct-hold.conf"
+MASKS = "/var/lib/b2ct/opennebula-stopped"
+AUTHORITY, ONE = "/etc/b2ct/ca/key.pem", "/var/lib/one"
+KEY, VERSION = f"{ONE}/.one/one_key", f"{ONE}/remotes/VERSION"
+
+
+@dataclass
+class Node:
+    """``fault`` is dead, burnt (with its board), cut off, without sshd, or without libvirt."""
+
+    name: str
+    #: The release line of OpenNebula's packages, and that of their repository.
+    line: str = ""
+    repository: str = ""
+    #: The units that start at boot, and those that run.
+    enabled: set[str] = field(default_factory=set)
+    active: set[str] = field(default_factory=set)
+    files: dict[str, str] = field(default_factory=dict)
+    guests: set[str] = field(default_factory=set)
+    on: bool = True
+    fault: str = ""
+    boots: int = 0
+    updates: bool = False
+
+    @property
+    def silence(self):
+        """What ssh says if it cannot log in."""
+        if not self.on or self.fault == "cut off":
+            return "No route to host"
+        return "Connection refused" if self.fault == "without sshd" else ""
 
 
 class World:
-    """What is true, whatever b2ct and oned believe. ``broken`` are the invariants that fail."""
+    """A site. ``broken`` are the invariants that have failed."""
 
-    def __init__(self, folder, oned, patch, *, cluster, shared):
-        self.bench = bench = Bench(folder, oned)
-        self.oned, self.cluster, self.broken = oned, cluster, []
-        self.nodes, self.guests = tuple(bench.data["nodes"]), {one: set() for one in HYPERVISORS}
-        self.no_route, self.contact, self.read, self.slept = False, lambda: None, 0, 0.0
-        for name, node in bench.data["nodes"].items():
-            node["building"] = "hall-a" if name == "node1" else "hall-b"
-            bench.put(name, "units/.keep")
-            bench.put(name, "etc/systemd/system/.keep")
-        if cluster:
-            bench.data["hardware"]["box"]["fence"] = [{"agent": "fence_b2ctlab"}]
-            bench.data["cluster"] = {"name": "test"}
-        if shared:
-            bench.stage.share_disks()
-        bench.save()
-        units = "mount -n --bind units /etc/systemd/system &&\n    PATH="
-        bench.program(folder / "bin/ssh", conftest.SSH.replace("PATH=", units))
-        for name, text in _PROGRAMS.items():
-            bench.program(bench.nodes / "bin" / name, f"{_START}{text}\n")
-        for name in self.nodes:
-            self.boot(name)
-        oned.entered = self._entered
-        self._connect(patch, cluster)
+    def __init__(self, shape, oned, empty):
+        self.shape, self.broken, self.now, self.no_route = shape, [], 1.8e9, False
+        self.nodes = {name: Node(name) for name in (*shape.control, *HYPERVISORS)}
+        #: The nodes that site.yml has, and those that Corosync counts.
+        self.listed, self.members = list(self.nodes), list(HYPERVISORS) * shape.cluster
+        #: In a pair: who has the services, and whose copy of the volume is outdated.
+        self.holder, self.outdated = None, set()
+        #: Whether something has happened since the step began, too late for its condition.
+        self.surprised = False
+        self.cloud, self.repository, self.keys = Cloud(self, oned, empty), Repository(self), 0
 
-    def _connect(self, patch, shape):
-        real_run, real_fleet = NodeBackend.run, site.fleet
+    @property
+    def control(self):
+        return [self.nodes[name] for name in self.shape.control]
 
-        def run(backend, *words, **options):
-            name = (self.bench.nodes / backend.hostname).resolve().name
-            self.contact()
-            if why := self.silence(name):
-                raise NotReachableError(f"ssh: connect to host {name} port 22: {why}")
-            try:
-                return real_run(backend, *words, **options)
-            finally:
-                self._observe(name)
+    @property
+    def front(self):
+        """The node that has the database now, if any."""
+        return self.holder if self.shape.pair else self.control[0]
 
-        def call(_, method, *arguments):
-            if ".info" not in method:
-                self.contact()
-            if self.silence("control1") or not self.has("control1", "on.opennebula"):
-                raise B2ctError("control1: oned cannot be reached")
-            self.settle()
-            return Direct.call(SimpleNamespace(_relay=self.oned), method, *arguments)
+    @property
+    def serves(self):
+        return bool(self.front and "opennebula" in self.front.active)
 
-        def fleet(*words):
-            if shape not in _fleets:
-                _fleets[shape] = real_fleet(*words)
-            return _fleets[shape]
+    def blame(self, what):
+        if not self.surprised:
+            self.broken.append(what)
 
-        def sleep(seconds):
-            self.slept += seconds
+    def start(self, node, unit):
+        """Return False if it fails. One that is held is skipped without an error."""
+        if unit in node.active or HOLD.format(unit) in node.files:
+            return True
+        if unit == "opennebula" and (MASKS in node.files or not self.cloud.start(node)):
+            return False
+        node.active.add(unit)
+        self._fail_over()
+        return True
 
-        def check(_, names):
-            return [one for one in self.ailing_nodes() if one.split(":")[0] in names]
+    def stop(self, node, unit):
+        """Stop a unit for b2ct."""
+        before = self.has_quorum(), self.serves
+        node.active.discard(unit)
+        self._fail_over()
+        if any(one.guests for one in self.nodes.values()):
+            if before[0] and not self.has_quorum():
+                self.blame(f"b2ct has broken the quorum: {node.name} has left, and guests run")
+            if unit == "heartbeat" and before[1] and not self.serves:
+                self.blame(f"b2ct has stopped the pair: nobody has taken over from {node.name}")
 
-        clock = SimpleNamespace(sleep=sleep, monotonic=lambda: self.slept, time=time.time)
-        for module in (site, drain, power_machines):
-            patch.setattr(module, "time", clock)
-        patch.setattr(NodeBackend, "run", run)
-        patch.setattr(relay.Oned, "call", call)
-        patch.setattr(relay, "LineProgram", lambda *_: SimpleNamespace(close=lambda: None))
-        patch.setattr(site, "fleet", fleet)
-        patch.setattr(site.RunningSite, "check", check)
-        patch.setattr(site_lock, "hold", lambda *_: contextlib.nullcontext(""))
-        patch.setattr(sys, "argv", ["b2ct"])
+    def has_quorum(self):
+        votes = sum("corosync" in self.nodes[name].active for name in self.members)
+        return 2 * votes > len(self.members) or (votes, len(self.members)) == (1, 2)
 
-    def has(self, name, file):
-        return (self.bench.nodes / name / file).exists()
+    def _fail_over(self):
+        """Heartbeat: after a start it waits for the other node, and an old copy never serves."""
+        up = [one for one in self.control if "heartbeat" in one.active]
+        had = self.holder
+        if len(up) == 2:
+            self.outdated.clear()
+        if had and had not in up:
+            had.active.discard("opennebula")
+            self.holder = None
+        if not self.holder and (had or len(up) == 2):
+            self.hand_over(next((one for one in up if one.name not in self.outdated), None))
+        if self.holder:
+            self.outdated = {one.name for one in self.control if one not in up}
 
-    def silence(self, name):
-        if self.no_route or self.has(name, "down"):
-            return "No route to host"
-        return "Connection refused" if self.has(name, "no-sshd") else ""
+    def hand_over(self, node):
+        if self.holder:
+            self.holder.active.discard("opennebula")
+        self.holder = node
+        if node:
+            self.start(node, "opennebula")
+
+    def switch_off(self, node):
+        node.on = False
+        node.guests.clear()
+        node.active.clear()
+        node.files.pop("/run/reboot-required", None)
+        self._fail_over()
+
+    def switch_on(self, node):
+        """Also mend it."""
+        node.fault = ""
+        if not node.on:
+            node.on, node.boots = True, node.boots + 1
+            for unit in sorted(node.enabled):
+                self.start(node, unit)
+
+    def lose_control(self):
+        """The control nodes lose their disks, and are installed again."""
+        for node in self.control:
+            self.switch_off(node)
+            self.nodes[node.name] = Node(node.name, boots=node.boots + 1)
+        self.cloud.lose()
 
     def units(self, name):
-        return ["opennebula"] if name == "control1" else ["corosync", "pacemaker"] * self.cluster
+        if name in self.shape.control:
+            return ["heartbeat" if self.shape.pair else "opennebula"]
+        return ["corosync", "pacemaker"] * self.shape.cluster
 
-    def boot(self, name):
-        """Switch a node on, or mend it."""
-        for file in ("down", "no-sshd", "hangs"):
-            (self.bench.nodes / name / file).unlink(missing_ok=True)
-        for unit in self.units(name):
-            if not self.has(name, f"units/{unit}.service.d/b2ct-hold.conf"):
-                self.bench.put(name, f"on.{unit}")
+    def install(self, node, line):
+        """Do what the role opennebula_frontend or opennebula_node does before it starts a unit."""
+        node.repository, node.line = line, node.line or line
+        if node in self.control:
+            node.files.setdefault(VERSION, f"{node.line}.0")
+            for file in ("/etc/one/oned.conf", f"{ONE}/.ssh/id_rsa.pub"):
+                node.files.setdefault(file, "")
 
-    def die(self, name):
-        self.bench.put(name, "down")
-        self.guests.get(name, set()).clear()
-        shutil.rmtree(self.bench.nodes / name / "run")
-        (self.bench.nodes / name / "run").mkdir()
-        for file in (self.bench.nodes / name).glob("on.*"):
-            file.unlink()
+    def new_key(self):
+        self.keys += 1
+        return f"key {self.keys}"
 
-    def _observe(self, name):
-        """Judge what commands on nodes have just done."""
-        log = self.bench.log()
-        new, self.read = log[self.read :], len(log)
-        for host, _, what in (line.partition(" ") for line in new):
-            if what in ("reboot", "poweroff") and self.guests.get(host):
-                self.broken.append(f"b2ct has stopped guests: {host} is switched off under them")
-            members = sum(self.has(one, "on.corosync") for one in HYPERVISORS)
-            if what == "stops corosync" and members == 1 and any(self.guests.values()):
-                self.broken.append(f"b2ct has broken the quorum: {host} leaves, and guests run")
-        if self.has(".", "pressed"):
-            test_power.press(self.bench, (self.bench.nodes / "pressed").read_text().split())
+    def deploy(self, stages, names, line):
+        """Do what the roles do to nodes that answer, and return the failures."""
+        nodes = [self.nodes[name] for name in names]
+        if "base" in stages and self.control[0] in nodes:
+            self.control[0].files.setdefault(AUTHORITY, self.new_key())
+        if "storage" in stages:
+            self.members = [name for name in self.members if name in self.listed]
+        for stage, units in (("storage", ("corosync", "pacemaker")), ("ha", ("heartbeat",))):
+            for node in nodes if stage in stages else ():
+                for unit in (one for one in units if one in self.units(node.name)):
+                    node.enabled.add(unit)
+                    if not self.start(node, unit) or unit not in node.active:
+                        return [f"{node.name}: {unit} does not start"]
+        if "opennebula" not in stages:
+            return []
+        for node in nodes:
+            self.install(node, line)
+        if self.front in nodes:
+            self.front.enabled.update(self.units(self.front.name))
+            if not self.start(self.front, "opennebula") or not self.serves:
+                return [f"{self.front.name}: oned does not start"]
+            for node in (one for one in self.control if one in nodes):
+                node.files |= {it: text for it, text in self.front.files.items() if "/.one/" in it}
+            return self.cloud.add_hosts([one for one in HYPERVISORS if one in self.listed])
+        return ["no control node is active"] if any(one in nodes for one in self.control) else []
 
-    def _entered(self, one):
-        if not one["history"]:
-            return
-        guest, hosts = f"one-{one['id']}", [it["HOSTNAME"] for it in one["history"]]
-        state = lifecycle.state_name(one)
-        if state in ("RUNNING", "POWEROFF", "SUSPENDED", "DONE"):
-            for host in hosts[-2:]:
-                if not self.has(host, "no-sshd"):
-                    self.guests[host].discard(guest)
-            if state == "RUNNING" and not self.has(hosts[-1], "down"):
-                self.guests[hosts[-1]].add(guest)
-            (self.bench.nodes / "pressed").unlink(missing_ok=True)
-        if len(places := [name for name, own in self.guests.items() if guest in own]) > 1:
-            self.broken.append(f"a machine runs twice: {guest} on {' and '.join(places)}")
-
-    def settle(self):
-        """Let the machines go on, and oned monitor its hosts."""
-        self.oned.tick()
-        for name, guests in self.guests.items():
-            host = self.bench.stage.host(name)
-            host["lost"] = self.has(name, "down") or self.has(name, "no-sshd")
-            for one in self.oned.world.machines(host["id"]):
-                if (one["state"], one["lcm"]) in (_RUNNING, _UNKNOWN) and not one.get("move"):
-                    seen = _RUNNING if f"one-{one['id']}" in guests else _OFF
-                    one["state"], one["lcm"] = _UNKNOWN if host["lost"] else seen
-            self.bench.put(name, "guests.new", "".join(f"{one}\n" for one in sorted(guests)))
-            (self.bench.nodes / name / "guests.new").replace(self.bench.nodes / name / "guests")
-
-    def ailing_nodes(self):
-        return [
-            *(f"{name}: {why}" for name in self.nodes if (why := self.silence(name))),
-            *(
-                f"{name}: {unit} does not run"
-                for name in self.nodes
-                for unit in self.units(name)
-                if not self.has(name, f"on.{unit}")
-            ),
-        ]
+    def failing_checks(self, names):
+        """Return what `b2ct verify` would find on some nodes."""
+        found = []
+        for node in (self.nodes[name] for name in names):
+            lacks = [unit for unit in self.units(node.name) if unit not in node.active]
+            why = node.silence or node.fault or (lacks and f"{lacks[0]} does not run")
+            if node in self.control and not self.serves:
+                why = why or "oned does not run"
+            found += [f"{node.name}: {why}"] if why else []
+        return found
 
     def ailments(self):
         """Return why the site is not well."""
-        return self.ailing_nodes() + ["the zone is disabled"] * bool(
-            self.oned.world.data.get("closed")
-        )
+        found = self.failing_checks(self.listed) + self.cloud.ailments()
+        for node in (self.nodes[name] for name in self.listed):
+            found += [f"{node.name} has {it}" for it in node.files if it == MASKS or "-hold" in it]
+        return found

@@ -1,0 +1,42 @@
+"""Live some lives, print the stories of those that fail, and a summary."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections import Counter
+
+from tests.life.life import BrokenError, Life
+from tests.life.wiring import wired
+
+
+def main():
+    parser = argparse.ArgumentParser("python -m tests.life", description=__doc__)
+    parser.add_argument("first", type=int, help="the first seed")
+    parser.add_argument("last", type=int, nargs="?", help="the last; without it, all output shows")
+    seeds = parser.parse_args()
+    numbers = range(seeds.first, (seeds.last or seeds.first) + 1)
+    counts, failed = Counter(), []
+    with wired() as wiring:
+        for seed in numbers:
+            life = Life(seed, wiring, loud=not seeds.last and sys.stdout)
+            try:
+                life.live()
+            except BrokenError as error:
+                failed.append(seed)
+                print(f"FAILS: {error}", flush=True)
+            counts += life.counts
+    ends = (0, 1, 2, "killed")
+    print(f"{'command':12}", *(f"{it if it == 'killed' else f'exit {it}':>7}" for it in ends))
+    for name in sorted({name for name, _ in counts}):
+        print(f"{name:12}", *(f"{counts[name, end]:7}" for end in ends))
+    print(
+        f"{len(numbers) - len(failed)} of {len(numbers)} lives pass, with {counts.total()} commands,"
+        f" in {time.process_time():.0f} s of a processor",
+        *(["; these fail:", *failed] if failed else ()),
+    )
+    return bool(failed)
+
+
+sys.exit(main())

@@ -1,0 +1,80 @@
+"""An admin who mends the hardware, and then does what b2ct or its handbook says."""
+
+from __future__ import annotations
+
+import re
+
+from tests.life.world import KEY
+
+_COMMAND = re.compile(
+    r"b2ct ((?:[a-z-]+ ){1,2}SITE"
+    r"(?: (?:--[a-z-]+|node\d?|control\d|hall-\w|update|upgrade|restore|startup|drain|resume|remove|evacuate)\b)*)"
+)
+#: She has looked at what they allow.
+_CONSENTS = re.compile(r"(?:add|with) (--replace|--interrupt)")
+_TRIES = 14
+
+
+def heal(life):
+    """Fail unless `b2ct status` is content in the end, and the cloud is the site's own."""
+    world, said = life.world, []
+    life.tell("the admin sets to work")
+    life.mend()
+    for node in world.nodes.values():
+        node.guests.discard("by-hand")
+    for _ in range(_TRIES):
+        code, output = life.b2ct("status SITE")
+        is_own = world.cloud.data.get("birth") == 1 and world.control[0].files.get(KEY) == life.key
+        if code == 0 and is_own:
+            return
+        told = "\n".join(line for line in output.splitlines() if line.startswith("problem:"))
+        lines, tried, before = [*_advice(life, told)], set(), len(life.story)
+        if not is_own and "b2ct restore" not in told:
+            # docs/how-to/back-up-and-restore.md
+            lines.insert(0, f"restore SITE --backup {life.good[-1]}")
+        state = told, tuple(lines)
+        while lines := [one for one in lines if one not in tried]:
+            tried.add(line := lines[0])
+            code, output = life.b2ct(line)
+            if code == 0 and said.count(state) == 0:
+                break
+            last = output.rpartition("Stopped at")[2]
+            lines = [*_advice(life, last, line), *lines] if code else lines
+        said.append(state)
+        if said.count(state) > 2:
+            break
+    life.fail(f"b2ct's advice does not heal the site: {told.splitlines()[0] if told else ''}")
+
+
+def _advice(life, text, line=""):
+    """Do what a text asks for apart from b2ct's commands, and iterate over those."""
+    world, cloud = life.world, life.world.cloud
+    text = "\n".join(one for one in text.splitlines() if not one.startswith("note:"))
+    if "No route to host" in text and "b2ct startup" not in text:
+        life.mend(only_off=True)
+    for host, guests in re.findall(r"(node\d) (?:still )?runs ((?:one-\d+(?:, )?)+)", text):
+        life.tell(f"on {host}: virsh shutdown {guests}")
+        world.nodes[host].guests -= set(guests.split(", "))
+    for host, guest in re.findall(r"(node\d) runs it, .*?virsh shutdown (one-\d+)", text):
+        life.tell(f"on {host}: virsh shutdown {guest}")
+        world.nodes[host].guests.discard(guest)
+    if "in the state failed" in text:
+        for one in cloud.oned.world.machines():
+            if one.get("move"):
+                life.tell(f"onevm recover --delete {one['id']}")
+                one["move"], one["lock"] = None, 0
+                cloud.call("one.vm.recover", one["id"], 3)
+    if found := re.search(r'set opennebula.version to "(\S+)"', text):
+        life.set_line(found[1])
+        yield line
+    elif found := re.search(r"has OpenNebula (\d\.\d)\.0, and site.yml has (\d\.\d)", text):
+        if line or found[1] > found[2]:
+            life.set_line(found[1])
+        yield line or "upgrade SITE"
+    if line and (found := _CONSENTS.search(text)) and found[1] not in line:
+        yield f"{line} {found[1]}"
+    if "choose one with --backup" in text:
+        yield f"{line} --backup {life.good[-1]}"
+    yield from (one.removesuffix(" --dry-run") for one in _COMMAND.findall(text))
+    if "run b2ct backup" in text:
+        yield "backup SITE"

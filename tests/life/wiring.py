@@ -1,0 +1,222 @@
+"""Connects b2ct's commands to a world: in place of ssh, Ansible, restic, threads and the clock."""
+
+from __future__ import annotations
+
+import contextlib
+import secrets
+import sys
+import tempfile
+import time
+from concurrent.futures import Future
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+from pkgutil import iter_modules
+from types import SimpleNamespace
+
+import pytest
+
+import b2ct.maintain
+from b2ct import data, load
+from b2ct.cloud import oned as relay
+from b2ct.commands import deploy as deploy_command
+from b2ct.console import say
+from b2ct.deploy import lock, session, site_lock
+from b2ct.errors import B2ctError
+from b2ct.load import without
+from b2ct.maintain import archive, known_hosts, remove, restic, restore_files, site, work
+from b2ct.node import packing
+from b2ct.remote import connection
+from b2ct.remote.hosts import RemoteHosts
+from tests.life import shell
+from tests.life.cloud import empty_database
+from tests.life.repository import packed
+from tests.oned import Oned
+
+#: Waits pass so many times as fast, so that a time limit is reached after a few looks.
+_HASTE = 12
+_FOLDERS = {"authority": ("/etc/b2ct/ca/",), "opennebula": ("/var/lib/one/", "/etc/one/")}
+
+
+class _AtOnce(contextlib.nullcontext):
+    """A pool of threads without threads, whose order would not be the seed's."""
+
+    map = staticmethod(map)
+
+    def __init__(self, *_):
+        super().__init__(self)
+
+    def submit(self, function, *words, **options):
+        future = Future()
+        try:
+            future.set_result(function(*words, **options))
+        except B2ctError as error:
+            future.set_exception(error)
+        return future
+
+
+class Wiring:
+    """``life`` is the one that is lived now. It hears of each step, contact and pause."""
+
+    def __init__(self, folder):
+        self.file, self.life = folder / "site/site.yml", None
+        self.file.parent.mkdir()
+        (folder / "one_auth").write_text("oneadmin:correct-horse\n")
+        self.oned = Oned(folder / "one_auth")
+        self.empty = empty_database(self.oned)
+
+    @property
+    def world(self):
+        return self.life.world
+
+    def connect(self, patch):
+        for module in iter_modules(b2ct.maintain.__path__):
+            import_module(f"b2ct.maintain.{module.name}")
+
+        def everywhere(real, stand_in):
+            for name, module in list(sys.modules.items()):
+                if name.startswith("b2ct") and vars(module).get(real.__name__) is real:
+                    patch.setattr(module, real.__name__, stand_in)
+
+        for real in (load.read_site, site.fleet, without.without_node):
+            everywhere(real, self._for_each_text(real))
+        for real, stand_in in {
+            data.role_program: lambda role, _: f"+{role}",
+            packing.script: lambda name: name,
+            archive.from_node: self._from_node,
+            restore_files.feed: self._feed,
+            restic.open_restic: lambda *_: self.world.repository,
+            load.load_secrets: lambda *_: SimpleNamespace(oneadmin_password=None),
+            known_hosts.lookup: lambda _: known_hosts.Lookup(),
+            site.contained: contextlib.nullcontext,
+            connection.socket_folder: lambda: contextlib.nullcontext(Path()),
+            import_module("concurrent.futures").ThreadPoolExecutor: _AtOnce,
+        }.items():
+            everywhere(real, stand_in)
+        for where, name, stand_in in (
+            (connection.NodeBackend, "run", lambda *words, **options: self._ssh(*words, **options)),
+            (relay, "LineProgram", lambda *_: SimpleNamespace(close=lambda: None)),
+            (relay.Oned, "call", lambda *words: self._call(*words)),
+            (site.RunningSite, "check", lambda _, names: self._check(names)),
+            (site.RunningSite, "deploy", lambda *words, **_: self._deploy(*words)),
+            (site.RunningSite, "play", lambda *words: self._play(*words)),
+            (deploy_command, "deploy", self._deploy_command),
+            (remove, "_prune", lambda *_: []),
+            (lock, "hold", lambda *_: contextlib.nullcontext()),
+            (site_lock, "hold", lambda *_: contextlib.nullcontext("")),
+            (work, "say", lambda text: self.life.hear(text)),
+            (time, "sleep", lambda seconds: self.life.pause(seconds * _HASTE)),
+            (time, "time", lambda: self.world.now),
+            (time, "monotonic", lambda: self.world.now),
+            (time, "time_ns", lambda: int(self.world.now * 1e9)),
+            (secrets, "token_hex", lambda size: self.life.dice.randbytes(size).hex()),
+            (sys, "argv", ["b2ct"]),
+        ):
+            patch.setattr(where, name, stand_in)
+
+    def _for_each_text(self, real):
+        """Reading a site takes longer than a whole life."""
+        cached = cache(lambda _, *words: real(*words))
+        return lambda *words: cached(self.file.read_text(), *words)
+
+    def _run(self, name, script, feed=""):
+        """Return exit code and output; 255 is that of ssh."""
+        world = self.world
+        self.life.contact(script, world.nodes[name])
+        node = world.nodes[name]
+        if why := "No route to host" if world.no_route else node.silence:
+            return 255, f"ssh: connect to host {name} port 22: {why}"
+        if "+" in script and "@@" not in script and self.life.sabotage():
+            return 1, "No space left on device"
+        code, text = shell.answer(world, node, script, feed)
+        return code, "Timeout, server not responding." if code == 255 else text
+
+    def _ssh(self, backend, script, feed=""):
+        names = (*self.world.shape.control, "node1", "node2", "node3")
+        code, text = self._run(names[int(backend.hostname[-1])], script, feed)
+        if code == 255:
+            raise connection.NotReachableError(text)
+        return SimpleNamespace(rc=code, stdout=text, stderr="")
+
+    def _feed(self, _running, name, what, script, chunks):
+        code, text = self._run(name, script, b"".join(chunks))
+        if code:
+            raise B2ctError(f"{name}: cannot {what}: {text}")
+        return text
+
+    def _from_node(self, _hosts, name, what, script):
+        part = script.split()[-1]
+        code, text = self._run(name, "true" if part in _FOLDERS else script)
+        files, wanted = self.world.nodes[name].files, _FOLDERS.get(part, text)
+        found = {file: files[file] for file in files if file.startswith(wanted)}
+        if code or not found:
+            raise archive.TarError(name, what, code or 2, text or "No such file or directory")
+        yield packed(found)
+
+    def _call(self, oned, method, *arguments):
+        world = self.world
+        self.life.contact(method, world.nodes[oned.name])
+        node = world.nodes[oned.name]
+        if world.no_route or node.silence:
+            oned._reach()
+        if "opennebula" not in node.active:
+            raise B2ctError(f"{oned.name}: Connection refused", "look there: systemctl status")
+        good, value = world.cloud.call(method, *arguments)
+        if not good:
+            raise relay.RefusedError(value)
+        return value
+
+    def _silent(self, names):
+        answers = {name: self._run(name, "true") for name in names}
+        return {name: f"{name}: {text}" for name, (code, text) in answers.items() if code}
+
+    def _check(self, names):
+        return [*self._silent(names).values()] or self.world.failing_checks(names)
+
+    def _deploy(self, running, stages=(), names=(), *, held=True):
+        loaded = site.read_site(self.file)
+        self.world.listed = list(loaded.site.nodes)
+        silent = self._silent(names := names or tuple(loaded.site.nodes))
+        names = [name for name in names if name not in silent]
+        known = running.hosts.connections
+        hosts = RemoteHosts(loaded.site, {name: known[name] for name in loaded.site.nodes}, Path())
+        this = SimpleNamespace(loaded=loaded, held=held)
+        session.Session._refuse_unfinished(this, hosts, names)
+        if silent.keys() & set(self.world.shape.control):
+            return [*silent.values()]
+        for stage in stages or session.STAGES:
+            if stage in ("base", "storage", "ha", "opennebula"):
+                silent |= self._silent(names)
+                names = [name for name in names if name not in silent]
+                if self.life.sabotage():
+                    return [f"{stage}: a mirror is down"]
+                if failed := self.world.deploy([stage], names, loaded.site.opennebula.version):
+                    return failed
+        return [*silent.values()]
+
+    def _deploy_command(self, vault, login, **_):
+        with site.open_site(site.read_site(self.file), vault, login) as running:
+            self.life.hear("[1/1] Deploy")
+            failed = self._deploy(running, held=False)
+        say("\n".join(failed))
+        return not failed
+
+    def _play(self, running, _playbook, names, _option, tags, *_):
+        silent, line = self._silent(names), running.site.opennebula.version
+        for node in (self.world.nodes[name] for name in names if name not in silent):
+            if tags == "upgrade_repository":
+                node.repository = line
+            elif tags.startswith("opennebula_frontend") and node in self.world.control:
+                self.world.install(node, line)
+        return [*silent.values(), *["a mirror is down"] * self.life.sabotage()]
+
+
+@contextlib.contextmanager
+def wired():
+    """Patch b2ct until the block ends. Any number of lives can be lived in it."""
+    with tempfile.TemporaryDirectory() as name, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_STATE_HOME", f"{name}/state")
+        wiring = Wiring(Path(name))
+        with wiring.oned._http:  # never served: its thread would move the machines by itself
+            wiring.connect(patch)
+            yield wiring
