@@ -20,8 +20,6 @@ def heal(life):
     world, said = life.world, []
     life.tell("the admin sets to work")
     life.mend()
-    for node in world.nodes.values():
-        node.guests.discard("by-hand")
     for _ in range(_TRIES):
         code, output = life.b2ct("status SITE")
         is_own = world.cloud.data.get("birth") == 1 and world.control[0].files.get(KEY) == life.key
@@ -46,6 +44,11 @@ def heal(life):
     life.fail(f"b2ct's advice does not heal the site: {told.splitlines()[0] if told else ''}")
 
 
+def advised(output):
+    """Return the commands that the problems in an output name."""
+    return [it for one in output.splitlines() if "problem:" in one for it in _COMMAND.findall(one)]
+
+
 def _advice(life, text, line=""):
     """Do what a text asks for apart from b2ct's commands, and iterate over those."""
     world, cloud = life.world, life.world.cloud
@@ -58,6 +61,9 @@ def _advice(life, text, line=""):
     for host, guest in re.findall(r"(node\d) runs it, .*?virsh shutdown (one-\d+)", text):
         life.tell(f"on {host}: virsh shutdown {guest}")
         world.nodes[host].guests.discard(guest)
+    for number in re.findall(r"onevm unlock (\d+)", text):
+        life.tell(f"onevm unlock {number}")
+        cloud.oned.world.get("vm", int(number))["lock"] = 0
     if "in the state failed" in text:
         for one in cloud.oned.world.machines():
             if one.get("move"):

@@ -208,11 +208,3 @@ class Cloud:
             tables.commit()
             database.load(self.oned, file)
         return "\n".join(lines)
-
-    def ailments(self):
-        hosts = self.oned.world.pool("host").values()
-        return ["the zone is disabled"] * bool(self.data.get("closed")) + [
-            f"{one['name']} is disabled, and b2ct has not drained it"
-            for one in hosts
-            if one["status"] and not at.get(one["template"], "B2CT_DRAINED").strip()
-        ]

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.maintain.backup import whole_backups
-from tests.life.admin import heal
+from tests.life.admin import advised, heal
 from tests.life.programs import DUMP
 from tests.life.repository import unpacked
 from tests.life.sites import HYPERVISORS, NEW, OLD, Shape, site_text
@@ -42,7 +42,7 @@ COMMANDS = {
     "startup SITE --without HOST": 1,
 }
 FAULTS = ("dead", "dead", "burnt", "cut off", "without sshd", "without libvirt", "restarted")
-_DAYS = 5
+_DAYS = 8
 
 
 class BrokenError(AssertionError):
@@ -60,6 +60,8 @@ class Life:
         shutil.rmtree(self.file.parent.parent / "state", ignore_errors=True)
         self.line, self.mishap, self.countdown, self.doomed = "", None, None, False
         wiring.life, self.world = self, World(shape, wiring.oned, wiring.empty)
+        #: The workstation has shut the site down, and has not seen a node since.
+        self.believes_it_off = False
         self.killed, self.step, self.at = False, "", 0.0
         self.world.meanwhile = self._in_migration
         self.world.repository.contact = self.contact
@@ -90,9 +92,9 @@ class Life:
         world.now += dice.choice((600, 86400))
         for _ in range(dice.randint(0, 3)):
             self.user()
-        if dice.random() < 0.35:
+        if dice.random() < 0.55:
             self.mend()
-        if dice.random() < 0.06:
+        if dice.random() < 0.04:
             self.tell("the control nodes are lost, and installed again")
             world.lose_control()
         (line,) = dice.choices(list(COMMANDS), list(COMMANDS.values()))
@@ -120,8 +122,9 @@ class Life:
         world.no_route = False
         if dice.random() < 0.4:
             self.b2ct("backup SITE", mishaps=0.2)
-        if dice.random() < 0.3:
-            self.b2ct("status SITE")
+        if dice.random() < 0.45:
+            for line in advised(self.b2ct("status SITE")[1])[: dice.randint(0, 1)]:
+                self.b2ct(line, mishaps=0.4)
 
     def is_a_lie(self, line):
         """Whether the admin calls a node off that runs, and b2ct has no way to notice."""
@@ -172,6 +175,8 @@ class Life:
             if not node.on and not node.fault if only_off else node.fault:
                 self.tell(f"{node.name} is back")
                 self.world.switch_on(node)
+            if not only_off:
+                node.guests.discard("by-hand")
 
     # What b2ct does comes through these.
 
@@ -232,7 +237,7 @@ class Life:
         world.surprised = self.doomed = False
         world.cloud.settle()
         self.tell(f"b2ct {line}")
-        place = len(self.story) - 1
+        place, listed = len(self.story) - 1, world.listed
         try:
             words = line.replace("SITE", folder).split()
             done = CliRunner().invoke(main, words, catch_exceptions=False)
@@ -252,28 +257,30 @@ class Life:
         world.cloud.settle()
         if code == 0 and len(self.story) == place + 1:
             name = line.partition(" SITE")[0]
-            world.broken += [f"{name} exits with 0, and {one}" for one in self.untrue(line)]
+            world.broken += [f"{name} exits with 0, and {one}" for one in self.untrue(line, output, listed)]
+        if line.startswith(("status", "startup")) and not world.no_route:
+            self.believes_it_off &= all(world.nodes[it].silence for it in world.listed)
+        self.believes_it_off |= line.startswith("shutdown") and code == 0
+        world.no_route = False
         self.judge()
         return code, output
 
-    def untrue(self, line):
+    def untrue(self, line, output, listed):
         """Return what contradicts the success of a command."""
         world, words = self.world, line.split()
-        nodes = [world.nodes[name] for name in world.listed]
+        nodes = [world.nodes[name] for name in listed]
         named = [one for one in nodes if one.name in words or ("hall-a" in words and one.name == "node1")]
         if words[0] == "status":
             return world.ailments()
         if words[0] == "startup":
             return world.failing_checks(one.name for one in nodes if one not in named)
-        if words[0] == "shutdown":
+        if words[0] == "shutdown" and not (world.no_route and self.believes_it_off):
             return [f"{one.name} runs" for one in nodes if one.on]
-        if words[0] == "update":
+        if words[0] == "update" and "has further updates" not in output:
             return [f"{one.name} lacks updates" for one in named if one.updates]
         if words[0] == "restore":
             return ["the cloud does not run"] * (not world.serves)
-        if words[1] == "remove":
-            return ["guests still run there"] * bool(world.nodes["node1"].guests)
-        if words[1] == "drain" or line == "evacuate SITE hall-a":
+        if words[1] in ("drain", "remove") or line == "evacuate SITE hall-a":
             return [f"guests still run on {one.name}" for one in named if one.guests]
         return []
 

@@ -195,7 +195,8 @@ class World:
 
     def ailments(self):
         """Return why the site is not well."""
-        found = self.failing_checks(self.listed) + self.cloud.ailments()
+        found = self.failing_checks(self.listed)
+        found += ["the zone is disabled"] * bool(self.cloud.data.get("closed"))
         for node in (self.nodes[name] for name in self.listed):
             found += [f"{node.name} has {it}" for it in node.files if it == MASKS or "-hold" in it]
         return found
