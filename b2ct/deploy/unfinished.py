@@ -28,7 +28,8 @@ BESIDE: Final[Mapping[str, frozenset[str]]] = {
     "startup": _RESTORES | _HOSTS | {"backup"},
     "update": _DAILY,
     "rotate": _DAILY,
-    "node remove": _DAILY | {"update", "rotate"},
+    # Its deployment needs the nodes to have the release line of site.yml.
+    "node remove": _DAILY | {"update", "upgrade", "rotate"},
     "node drain": _EVERY,
     "node resume": _EVERY,
     "evacuate": _EVERY,

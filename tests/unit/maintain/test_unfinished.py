@@ -10,6 +10,7 @@ from dataclasses import replace
 import pytest
 
 from b2ct.deploy import lock, site_lock
+from b2ct.deploy.unfinished import in_the_way
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import FILE
@@ -61,7 +62,8 @@ def test_later_work_on_a_host_takes_it_out_of_the_earlier(bench, failing_checks)
 def test_a_removal_is_given_up_while_the_site_has_the_node(bench, failing_checks):
     with_own_folders(bench)
     stopped(bench, "node remove", "node1")
-    assert "node remove node1 is not finished" in bench.b2ct("upgrade", code=2).stdout
+    with bench.running() as running:
+        assert in_the_way(running.record, "ha drill") and not in_the_way(running.record, "upgrade")
     assert "b2ct node resume" in bench.b2ct("give-up", "node", "remove").stdout
     stopped(bench, "node remove", "node1")
     del bench.data["nodes"]["node1"]
