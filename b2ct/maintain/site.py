@@ -65,13 +65,13 @@ class RunningSite:
         """The record of unfinished work. Its ``read`` asks the nodes anew."""
         run = lock.this_process()
         record = Record(self.hosts, f"{run.user} on {run.host}", run.command).read()
-        if record.answering and not Job(record, "shutdown").is_begun:
+        if record.answering:
             self.shut_down_note.unlink(missing_ok=True)
         return record
 
     @property
     def shut_down_note(self) -> Path:
-        """A file that this workstation has from its shutdown until it sees the site run again."""
+        """A file that this workstation has from its shutdown until a node answers again."""
         return state.state_folder(self.loaded.path, self.site.site.name) / "shut-down"
 
     def job(self, command: str, subject: str = "", words: Sequence[str] | None = None) -> Job:

@@ -327,6 +327,11 @@ def test_the_workstation_goes_last_and_a_second_run_goes_on(site):
     assert "no node answers" in site.b2ct("shutdown", "--consent").stdout
     plan = site.b2ct("startup", "--without", "node2", "--dry-run").stdout
     assert "Start Corosync (node1 and node3)" in plan and "when node2 can start" in plan
+    # The power was back for a while, and then the route is gone.
+    (site.nodes / "control1/down").unlink()
+    site.b2ct("status", code=1)
+    site.put("control1", "down")
+    assert "unknown whether" in site.b2ct("shutdown", "--consent", code=1).stdout
 
 
 def test_no_second_database_cluster_is_made(site):
