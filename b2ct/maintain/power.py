@@ -17,6 +17,8 @@ from b2ct.model import Site
 from b2ct.model.pair import pair
 
 Variables = Mapping[str, Any]
+#: Prints something on a node whose services are held (hold.sh of the role base).
+HELD: Final = "ls /etc/systemd/system/*/b2ct-hold.conf 2>/dev/null"
 #: The step of Galera's servers that only one of them does.
 _BOOTSTRAP: Final = "bootstrap"
 

@@ -35,6 +35,11 @@ def noted(host: Host) -> tuple[str, set[int]]:
     return word, {int(one) for one in numbers if one.isdecimal()}
 
 
+def is_shut_down(host: Host) -> bool:
+    """Whether a shutdown has disabled it, and nobody has enabled it since."""
+    return noted(host)[0] == _ENABLE and host.state == "disabled"
+
+
 def _note(oned: Oned, host: Host, word: str, numbers: set[int]) -> None:
     if (word, numbers) != noted(host):
         text = " ".join([word, *map(str, sorted(numbers))])
@@ -236,8 +241,8 @@ class _Starter:
         machines = read_machines(self.oned, {number for one in ready for number in noted(one)[1]})
         left = [one for one in machines if one.state not in {State.RUNNING, State.GONE}]
         for host in ready:
-            word, numbers = noted(host)
-            if word == _ENABLE and host.state == "disabled":
+            numbers = noted(host)[1]
+            if is_shut_down(host):
                 self.oned.call("one.host.status", host.number, _ENABLED)
             # At once: a later run must not start a machine that its owner has switched off since.
             own = numbers & {one.number for one in left}

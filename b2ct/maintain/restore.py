@@ -18,6 +18,7 @@ from b2ct.deploy.session import stages_of
 from b2ct.load import load_secrets
 from b2ct.maintain import restore_choice, restore_database, restore_dump, restore_keys
 from b2ct.maintain.backup import whole_backups
+from b2ct.maintain.power_machines import is_shut_down, open_zone
 from b2ct.maintain.restic import Restic
 from b2ct.maintain.restore_choice import DATABASE, OPENNEBULA, Choice
 from b2ct.maintain.restore_files import Archives, feed
@@ -235,6 +236,12 @@ class _Restoring(Plan):
         saved = self.files.get(f"{ONEADMIN_HOME}/.one/one_auth", b"").decode().strip()
         logins = vault and f"oneadmin:{vault.get_secret_value()}", saved
         start_opennebula(running, logins=[one for one in logins if one])
+        # The backup may be of a site that was being shut down. The deployment must change things.
+        with running.oned() as oned:
+            open_zone(oned)
+            if any(map(is_shut_down, read_hosts(oned).values())):
+                startup = running.command("startup")
+                self.work.notes.append(f"the backup was made during a shutdown; run: {startup}")
 
     def _keep_notes(self) -> None:
         before = f"{FINDINGS}.before-{Path(self.archives.aside).name}"

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import shlex
 import ssl
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
+from b2ct.check.report import short_list
 from b2ct.cloud.guests import unmanaged
 from b2ct.cloud.state import Host, State, count_machines, read_hosts
 from b2ct.console import human_count, human_size, table
 from b2ct.deploy.unfinished import in_order
 from b2ct.errors import B2ctError
+from b2ct.maintain.power import HELD
+from b2ct.maintain.power_machines import is_closed, is_shut_down, noted
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.model import Role, Site
 from b2ct.model.backup import BACKUP_NOTE, overdue
@@ -26,6 +30,7 @@ from b2ct.remote.life import no_answer
 
 _DAY_S: Final = 86400
 _ASIDE: Final = ("drained", "disabled", "offline", "new")
+_STOPPING: Final = ("shutdown", "startup", "update")
 _QUESTIONS: Final = {
     "system": '. /etc/os-release; echo "$ID $VERSION_ID"',
     "opennebula": "if [ -e /etc/debian_version ]; then"
@@ -38,6 +43,7 @@ _QUESTIONS: Final = {
     "certificates": f"cd {TLS_FOLDER} && for file in ca.pem */cert.pem; do test -e $file &&"
     " echo ${file%/*} $(openssl x509 -noout -enddate -in $file); done",
     "backup": f"stat --format=%Y {BACKUP_NOTE}",
+    "held": HELD,
 }
 
 
@@ -135,6 +141,8 @@ def status(running: RunningSite) -> Status:
     report.nodes = {name: _node(answer) for name, answer in answers.items()}
     report.problems = [line for name in site.nodes for line in _judge(site, name, report)]
     report.problems += [line for part in parts for line in part.result()]
+    if held := [name for name, one in answers.items() if sections(one.text).get("held")]:
+        report.problems += _stopped(running, f"services are held on {short_list(held)}")
     _add_dates(site, report)
     if silent := next((name for name, answer in answers.items() if answer.error), ""):
         report.notes.append(f"for {silent}, {no_answer(running.hosts, silent, '').hint}")
@@ -206,6 +214,30 @@ def _unfinished(running: RunningSite, report: Status) -> list[str]:
     return [f"{one}; run: {one.ending(folder)}" for one in entries]
 
 
+def _stopped(running: RunningSite, what: str) -> list[str]:
+    """Name what b2ct has stopped and no unfinished work will start, as after a give-up."""
+    if any(command in _STOPPING for command, _ in running.record.entries):
+        return []
+    return [f"{what}; run: {running.command('startup')}"]
+
+
+def _closed(running: RunningSite, hosts: Iterable[Host], *, closed: bool) -> list[str]:
+    """A restored database may be one that was saved during a shutdown."""
+    if any(is_shut_down(one) or (closed and noted(one)[0]) for one in hosts):
+        return _stopped(running, "a shutdown has left hosts or the zone disabled")
+    if closed and not running.job("upgrade").is_begun:
+        return ["OpenNebula's zone is disabled; enable it: onezone enable 0"]
+    return []
+
+
+def _unusable(running: RunningSite, name: str, state: str) -> str:
+    line = f"OpenNebula cannot use the host {name} ({state})"
+    if name not in running.site.nodes:
+        remove = f"b2ct node remove {shlex.join([str(running.loaded.path.parent), name])}"
+        return f"{line}, which site.yml lacks; to forget it, run: {remove}"
+    return f"{line}; run: {running.command('deploy')}" if state == "missing" else line
+
+
 def _cloud(running: RunningSite, report: Status) -> list[str]:
     site = running.site
     if not site.with_role(Role.CONTROL):
@@ -213,7 +245,7 @@ def _cloud(running: RunningSite, report: Status) -> list[str]:
     try:
         with running.oned() as oned:
             hosts, datastores = read_hosts(oned).values(), oned.info("one.datastorepool.info")
-            counts = count_machines(oned)
+            counts, closed = count_machines(oned), is_closed(oned)
             lost, foreign, unasked = unmanaged(running.hosts, lambda: read_hosts(oned).values())
     except B2ctError as error:
         report.unknown += ["machines", "storage"]
@@ -232,7 +264,8 @@ def _cloud(running: RunningSite, report: Status) -> list[str]:
     return [
         *lost,
         *unasked,
-        *(f"OpenNebula cannot use the host {name} ({state})" for name, state in bad.items()),
+        *_closed(running, hosts, closed=closed),
+        *(_unusable(running, name, state) for name, state in bad.items()),
         *(
             f"{human_count(counts[state], 'machine')} in the state {state}; see: onevm list"
             for state in (State.FAILED, State.UNKNOWN)

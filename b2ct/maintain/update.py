@@ -14,7 +14,7 @@ from b2ct.console import human_count, say
 from b2ct.errors import B2ctError
 from b2ct.maintain import drain
 from b2ct.maintain.evacuate import leave_pair
-from b2ct.maintain.power import BELOW_MACHINES, Power
+from b2ct.maintain.power import BELOW_MACHINES, HELD, Power
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, step_of, until_none
 from b2ct.maintain.spare import can_spare
 from b2ct.maintain.staying import Staying, can_restart
@@ -131,7 +131,7 @@ def _ask(
     say("Looking for updates.")
     updates = partial(step_of, "base", "updates.sh")
     questions = {
-        "held": "ls /etc/systemd/system/*/b2ct-hold.conf 2>/dev/null",
+        "held": HELD,
         "boot": f"cat {BOOT_ID}",
     }
     of_packages = {

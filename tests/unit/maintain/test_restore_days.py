@@ -243,3 +243,12 @@ def test_the_restore_of_a_dump_is_unfinished_for_as_long_as_its_note_stays(bench
     bench.b2ct("give-up")
     assert "opennebula" in active(bench, "control1")
     assert "no work is unfinished" in bench.b2ct("give-up").output
+
+
+def test_a_backup_that_was_made_during_a_shutdown_does_not_keep_the_zone_disabled(day, take):
+    day.oned.world.data["closed"] = True
+    day.stage.host("node1")["template"].append(["B2CT_SHUTDOWN", "enable"])
+    day.stage.host("node1")["status"] = 1
+    take()
+    day.lose()
+    assert "b2ct startup" in run(day) and not day.oned.world.data["closed"]

@@ -65,3 +65,21 @@ def test_the_nodes_are_shown_while_opennebula_is_down(bench):
     bench.put("control1", "down")
     shown = bench.b2ct("status", code=1).stdout
     assert "OpenNebula does not answer" in shown and "NO ANSWER" in shown and "node3" in shown
+
+
+def test_what_stays_stopped_without_unfinished_work_is_named_with_its_remedy(bench):
+    def problems():
+        said = bench.b2ct("status", "--json", code=1).stdout
+        return json.loads(said.replace(str(bench.folder), "SITE"))["problems"]
+
+    bench.oned.world.data["closed"] = True
+    assert problems() == ["OpenNebula's zone is disabled; enable it: onezone enable 0"]
+    bench.stage.host("node1")["template"].append(["B2CT_SHUTDOWN", "enable"])
+    bench.put("node2", "etc/systemd/system/corosync.service.d/b2ct-hold.conf")
+    bench.stage.host("node3").update(name="node9", lost=True)
+    assert [one.partition("run: ")[2] for one in problems()] == [
+        "b2ct startup SITE",
+        "b2ct deploy SITE",
+        "b2ct node remove SITE node9",
+        "b2ct startup SITE",
+    ]
