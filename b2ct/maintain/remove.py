@@ -202,6 +202,9 @@ class _Removal:
         if host:
             moves, stuck = self.moving.step(running, cloud, partial(away_from, names))
             work.obstacles += stuck
+            if stuck and not (self._is_listed or self.dead):
+                # A restored database has it again, and b2ct no longer knows how to ask it.
+                work.remedy = f"if {self.name} is off, and stays off, add --dead"
             work.steps += [Step(f"Disable {host.name}", partial(drain.disable, running, names))]
             work.steps.append(moves)
         if self._is_reached and self.name in running.site.with_role(Role.HYPERVISOR):
