@@ -32,8 +32,8 @@ def main():
     for name in sorted({name for name, _ in counts}):
         print(f"{name:12}", *(f"{counts[name, end]:7}" for end in ends))
     print(
-        f"{len(numbers) - len(failed)} of {len(numbers)} lives pass, with {counts.total()} commands,"
-        f" in {time.process_time():.0f} s of a processor",
+        f"{len(numbers) - len(failed)} of {len(numbers)} lives pass,"
+        f" with {counts.total()} commands, in {time.process_time():.0f} s of a processor",
         *(["; these fail:", *failed] if failed else ()),
     )
     return bool(failed)

@@ -6,9 +6,9 @@ import re
 
 from tests.life.world import KEY
 
+_WORK = "update|upgrade|restore|startup|node|drain|resume|remove|evacuate"
 _COMMAND = re.compile(
-    r"b2ct ((?:[a-z-]+ ){1,2}SITE"
-    r"(?: (?:--[a-z-]+|node\d?|control\d|hall-\w|update|upgrade|restore|startup|drain|resume|remove|evacuate)\b)*)"
+    rf"b2ct ((?:[a-z-]+ ){{1,2}}SITE(?: (?:--[a-z-]+|node\d|control\d|hall-\w|{_WORK})\b)*)"
 )
 #: She has looked at what they allow.
 _CONSENTS = re.compile(r"(?:add|with) (--replace|--interrupt)")
@@ -26,7 +26,7 @@ def heal(life):
         if code == 0 and is_own:
             return
         told = "\n".join(line for line in output.splitlines() if line.startswith("problem:"))
-        lines, tried, before = [*_advice(life, told)], set(), len(life.story)
+        lines, tried = [*_advice(life, told)], set()
         if not is_own and "b2ct restore" not in told:
             # docs/how-to/back-up-and-restore.md
             lines.insert(0, f"restore SITE --backup {life.good[-1]}")
@@ -79,6 +79,9 @@ def _advice(life, text, line=""):
         yield line or "upgrade SITE"
     if line and (found := _CONSENTS.search(text)) and found[1] not in line:
         yield f"{line} {found[1]}"
+    if line and "add --dead" in text and "node1" not in world.listed:
+        world.switch_off(world.nodes["node1"])
+        yield f"{line} --dead"
     if "choose one with --backup" in text:
         yield f"{line} --backup {life.good[-1]}"
     yield from (one.removesuffix(" --dry-run") for one in _COMMAND.findall(text))

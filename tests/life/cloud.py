@@ -117,12 +117,16 @@ class Cloud:
         if self.oned.events or any(one["due"] for one in machines):
             self.oned.tick()
         for host in self.oned.world.pool("host").values():
-            host["lost"] = bool(nodes[host["name"]].silence) or host["name"] not in self.world.listed
+            host["lost"] = (
+                bool(nodes[host["name"]].silence) or host["name"] not in self.world.listed
+            )
         for one in machines:
             if (one["state"], one["lcm"]) in (_RUNNING, _UNKNOWN, _OFF) and not one.get("move"):
                 node = nodes[one["history"][-1]["HOSTNAME"]]
                 if not node.silence:
-                    one["state"], one["lcm"] = _RUNNING if f"one-{one['id']}" in node.guests else _OFF
+                    one["state"], one["lcm"] = (
+                        _RUNNING if f"one-{one['id']}" in node.guests else _OFF
+                    )
                 elif one["lcm"]:
                     one["state"], one["lcm"] = _UNKNOWN
 

@@ -1,4 +1,4 @@
-"""One life: days of commands, kills and failures by a seed; then b2ct's advice until all is well."""
+"""One life: days of commands, kills and failures; then b2ct's advice until all is well."""
 
 from __future__ import annotations
 
@@ -147,14 +147,20 @@ class Life:
             return
         cloud.settle()
         word = dice.choice(("create", "create", "resume", "resume", "poweroff", "terminate"))
-        machines = [it for it in cloud.oned.world.machines() if (it["state"] == 8) == (word == "resume")]
+        machines = [
+            it for it in cloud.oned.world.machines() if (it["state"] == 8) == (word == "resume")
+        ]
         if word == "create":
             if (number := cloud.create(host := dice.choice(HYPERVISORS))) is not None:
                 self.tell(f"a user makes machine {number} on {host}")
         elif machines:
             one = dice.choice(machines)
             is_reached = not self.world.nodes[one["history"][-1]["HOSTNAME"]].fault
-            if is_reached and not one.get("move") and cloud.call("one.vm.action", word, one["id"])[0]:
+            if (
+                is_reached
+                and not one.get("move")
+                and cloud.call("one.vm.action", word, one["id"])[0]
+            ):
                 self.tell(f"a user: onevm {word} {one['id']}")
                 cloud.settle()
 
@@ -257,7 +263,9 @@ class Life:
         world.cloud.settle()
         if code == 0 and len(self.story) == place + 1:
             name = line.partition(" SITE")[0]
-            world.broken += [f"{name} exits with 0, and {one}" for one in self.untrue(line, output, listed)]
+            world.broken += [
+                f"{name} exits with 0, and {one}" for one in self.untrue(line, output, listed)
+            ]
         if line.startswith(("status", "startup")) and not world.no_route:
             self.believes_it_off &= all(world.nodes[it].silence for it in world.listed)
         self.believes_it_off |= line.startswith("shutdown") and code == 0
@@ -269,7 +277,9 @@ class Life:
         """Return what contradicts the success of a command."""
         world, words = self.world, line.split()
         nodes = [world.nodes[name] for name in listed]
-        named = [one for one in nodes if one.name in words or ("hall-a" in words and one.name == "node1")]
+        named = [
+            one for one in nodes if one.name in words or ("hall-a" in words and one.name == "node1")
+        ]
         if words[0] == "status":
             return world.ailments()
         if words[0] == "startup":

@@ -196,7 +196,9 @@ class Shell:
         files = unpacked(self.feed)
         new = {it: text for it, text in files.items() if not it.startswith(tuple(left.split()))}
         # The packages' own files survive.
-        new = {it: text for it, text in new.items() if "/remotes/" not in it or it not in self.files}
+        new = {
+            it: text for it, text in new.items() if "/remotes/" not in it or it not in self.files
+        }
         replaced = {it: "aside" for it, text in new.items() if self.files.get(it, text) != text}
         self.files.update(new)
         done = {"first": next(iter(files)), "replaced": replaced, "differ": [], "blocked": []}

@@ -8,7 +8,7 @@ import sys
 import tempfile
 import time
 from concurrent.futures import Future
-from functools import cache
+from functools import cache, partial, partialmethod
 from importlib import import_module
 from pathlib import Path
 from pkgutil import iter_modules
@@ -94,17 +94,17 @@ class Wiring:
         }.items():
             everywhere(real, stand_in)
         for where, name, stand_in in (
-            (connection.NodeBackend, "run", lambda *words, **options: self._ssh(*words, **options)),
+            (connection.NodeBackend, "run", partialmethod(partial(self._ssh))),
             (relay, "LineProgram", lambda *_: SimpleNamespace(close=lambda: None)),
-            (relay.Oned, "call", lambda *words: self._call(*words)),
+            (relay.Oned, "call", partialmethod(partial(self._call))),
             (site.RunningSite, "check", lambda _, names: self._check(names)),
             (site.RunningSite, "deploy", lambda *words, **_: self._deploy(*words)),
-            (site.RunningSite, "play", lambda *words: self._play(*words)),
+            (site.RunningSite, "play", partialmethod(partial(self._play))),
             (deploy_command, "deploy", self._deploy_command),
             (remove, "_prune", lambda *_: []),
             (lock, "hold", lambda *_: contextlib.nullcontext()),
             (site_lock, "hold", lambda *_: contextlib.nullcontext("")),
-            (work, "say", lambda text: self.life.hear(text)),
+            (work, "say", self._hear),
             (time, "sleep", lambda seconds: self.life.pause(seconds * _HASTE)),
             (time, "time", lambda: self.world.now),
             (time, "monotonic", lambda: self.world.now),
@@ -113,6 +113,9 @@ class Wiring:
             (sys, "argv", ["b2ct"]),
         ):
             patch.setattr(where, name, stand_in)
+
+    def _hear(self, text):
+        self.life.hear(text)
 
     def _for_each_text(self, real):
         """Reading a site takes longer than a whole life."""
