@@ -27,6 +27,7 @@ from b2ct.maintain.services import release_opennebula, start_opennebula, stop_op
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.stores import SiteStore, site_stores
 from b2ct.maintain.work import Step, Work
+from b2ct.model import Role
 from b2ct.model.paths import ONEADMIN_HOME, RESTORE_NOTES
 from b2ct.operate.dumps import refuse_as_lost
 from b2ct.remote.life import against_off
@@ -55,6 +56,9 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     noted, *begun = facts.get("choice", "").split() or [""]
     backups = whole_backups(restic, site.site.name)
     saved = restore_choice.chosen(running, backups, choice.backup or noted, work)
+    control = [said.get(name) for name in site.with_role(Role.CONTROL)]
+    if "loaded" in facts and all(one and not one["release"] for one in control):
+        noted = ""  # they were installed again since, so what it has loaded is gone
     asked = {*choice.only} & saved.snapshots.keys() if choice.only else {*begun}
     goes_on = saved.name == noted and asked == {*begun}
     if noted and not goes_on and not choice.replace:

@@ -252,3 +252,18 @@ def test_a_backup_that_was_made_during_a_shutdown_does_not_keep_the_zone_disable
     take()
     day.lose()
     assert "b2ct startup" in run(day) and not day.oned.world.data["closed"]
+
+
+def test_it_begins_anew_if_the_control_node_is_lost_again(day, take, monkeypatch):
+    def fail(*_, **__):
+        raise B2ctError("oned does not start")
+
+    take()
+    day.lose()
+    with monkeypatch.context() as patch:
+        patch.setattr("b2ct.maintain.restore.start_opennebula", fail)
+        run(day, code=1)
+    day.lose()
+    day.bench.put("control1", "opennebula")
+    run(day)
+    assert day.file.exists() and texts(day, IMAGE) == [FILES[IMAGE]]
