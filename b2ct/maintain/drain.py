@@ -87,11 +87,11 @@ def hypervisors(running: RunningSite, names: Sequence[str]) -> tuple[str, ...]:
 
 def as_job(running: RunningSite, job: Job, names: Sequence[str], work: Work) -> Work:
     """Let some work on hosts be ``job``. It takes them over from earlier, unfinished work."""
+    job = replace(job, known={"hosts": " ".join(names)})
     first = next((one for one in work.steps if not one.looks), None)
     if first is not None:
 
         def begin() -> Iterable[str] | None:
-            job.note(hosts=" ".join(names))
             release(running, names, but=job)
             return first.do()
 

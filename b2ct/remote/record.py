@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import shlex
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
@@ -164,12 +164,14 @@ class Job:
     """The entry of one piece of work, which may not be begun yet.
 
     :param words: see :class:`Entry`; by default those of ``subject``.
+    :param known: facts that the entry has from the moment in which it is first written.
     """
 
     record: Record = field(compare=False, repr=False)
     command: str
     subject: str = ""
     words: Sequence[str] | None = field(default=None, compare=False)
+    known: Mapping[str, str] = field(default_factory=dict, compare=False)
 
     @property
     def entry(self) -> Entry | None:
@@ -208,4 +210,5 @@ class Job:
         new = Entry(self.command, self.subject, self.subject.split(), record.typed, record.who, now)
         entry = record.entries.setdefault((self.command, self.subject), new)
         entry.words = entry.words if self.words is None else list(self.words)
+        entry.facts |= self.known
         return entry

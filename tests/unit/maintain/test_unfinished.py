@@ -14,6 +14,7 @@ from b2ct.deploy.unfinished import in_the_way
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import FILE
+from tests.unit.maintain.conftest import killed_after
 from tests.unit.maintain.keys import with_own_folders
 
 
@@ -55,6 +56,14 @@ def test_later_work_on_a_host_takes_it_out_of_the_earlier(bench, failing_checks)
     stopped(bench, "node drain", "node1", "node2")
     bench.b2ct("node resume", "node2")
     assert reported(bench)[0]["ends_with"].endswith(f"{bench.folder} node1")
+    bench.b2ct("node resume", "node1")
+    assert not bench.unfinished()
+
+
+def test_also_if_the_earlier_was_killed_right_after_its_entry(bench, failing_checks):
+    with killed_after(1):
+        bench.b2ct("node drain", "node1")
+    assert bench.unfinished()
     bench.b2ct("node resume", "node1")
     assert not bench.unfinished()
 
