@@ -18,6 +18,7 @@ from b2ct.deploy.session import stages_of
 from b2ct.load import load_secrets
 from b2ct.maintain import restore_choice, restore_database, restore_dump, restore_keys
 from b2ct.maintain.backup import whole_backups
+from b2ct.maintain.power_machines import is_shut_down, open_zone
 from b2ct.maintain.restic import Restic
 from b2ct.maintain.restore_choice import DATABASE, OPENNEBULA, Choice
 from b2ct.maintain.restore_files import Archives, feed
@@ -26,6 +27,7 @@ from b2ct.maintain.services import release_opennebula, start_opennebula, stop_op
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.stores import SiteStore, site_stores
 from b2ct.maintain.work import Step, Work
+from b2ct.model import Role
 from b2ct.model.paths import ONEADMIN_HOME, RESTORE_NOTES
 from b2ct.operate.dumps import refuse_as_lost
 from b2ct.remote.life import against_off
@@ -54,6 +56,9 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     noted, *begun = facts.get("choice", "").split() or [""]
     backups = whole_backups(restic, site.site.name)
     saved = restore_choice.chosen(running, backups, choice.backup or noted, work)
+    control = [said.get(name) for name in site.with_role(Role.CONTROL)]
+    if "loaded" in facts and all(one and not one["release"] for one in control):
+        noted = ""  # they were installed again since, so what it has loaded is gone
     asked = {*choice.only} & saved.snapshots.keys() if choice.only else {*begun}
     goes_on = saved.name == noted and asked == {*begun}
     if noted and not goes_on and not choice.replace:
@@ -235,6 +240,12 @@ class _Restoring(Plan):
         saved = self.files.get(f"{ONEADMIN_HOME}/.one/one_auth", b"").decode().strip()
         logins = vault and f"oneadmin:{vault.get_secret_value()}", saved
         start_opennebula(running, logins=[one for one in logins if one])
+        # The backup may be of a site that was being shut down. The deployment must change things.
+        with running.oned() as oned:
+            open_zone(oned)
+            if any(map(is_shut_down, read_hosts(oned).values())):
+                startup = running.command("startup")
+                self.work.notes.append(f"the backup was made during a shutdown; run: {startup}")
 
     def _keep_notes(self) -> None:
         before = f"{FINDINGS}.before-{Path(self.archives.aside).name}"

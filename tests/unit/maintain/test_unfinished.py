@@ -10,9 +10,11 @@ from dataclasses import replace
 import pytest
 
 from b2ct.deploy import lock, site_lock
+from b2ct.deploy.unfinished import in_the_way
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import FILE
+from tests.unit.maintain.conftest import killed_after
 from tests.unit.maintain.keys import with_own_folders
 
 
@@ -58,10 +60,19 @@ def test_later_work_on_a_host_takes_it_out_of_the_earlier(bench, failing_checks)
     assert not bench.unfinished()
 
 
+def test_also_if_the_earlier_was_killed_right_after_its_entry(bench, failing_checks):
+    with killed_after(1):
+        bench.b2ct("node drain", "node1")
+    assert bench.unfinished()
+    bench.b2ct("node resume", "node1")
+    assert not bench.unfinished()
+
+
 def test_a_removal_is_given_up_while_the_site_has_the_node(bench, failing_checks):
     with_own_folders(bench)
     stopped(bench, "node remove", "node1")
-    assert "node remove node1 is not finished" in bench.b2ct("upgrade", code=2).stdout
+    with bench.running() as running:
+        assert in_the_way(running.record, "ha drill") and not in_the_way(running.record, "upgrade")
     assert "b2ct node resume" in bench.b2ct("give-up", "node", "remove").stdout
     stopped(bench, "node remove", "node1")
     del bench.data["nodes"]["node1"]
