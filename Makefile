@@ -29,7 +29,7 @@ QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load 
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check check-oldest oldest-tests fuzz test test-all real-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check check-oldest oldest-tests fuzz test test-all real-test real-year-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -131,6 +131,9 @@ test-all: check slow-test boot-test install-test lab-test molecule ## Run all te
 real-test: setup-test ## Take a new site to a running virtual machine, with OpenNebula's real packages
 	@tools/setup-system tools/apt-browser.txt
 	$(MOLECULE) first_cloud
+
+real-year-test: setup-test ## Follow "Your first year", and restore across its upgrade, with the same packages
+	$(MOLECULE) first_year
 
 install-test: setup-test ## Run the long tests in QEMU: all media, Debian's own installer, images, rehearsals
 	$(PYTEST) -s -m install

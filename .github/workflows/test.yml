@@ -52,7 +52,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # All but first_cloud, which needs OpenNebula's real packages: see weekly.yml.
+        # All but first_cloud and first_year, which need OpenNebula's real packages: see weekly.yml.
         scenario:
           - base
           - batch

@@ -31,10 +31,14 @@ jobs:
       - run: make ${{ matrix.target }}
 
   # It runs if the repository has these variables; tests/opennebula/README.md describes them.
-  first_cloud:
+  real:
     if: vars.OPENNEBULA_REPO != ''
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [real-test, real-year-test]
     container:
       image: debian:12
       options: --privileged --init
@@ -52,4 +56,4 @@ jobs:
         with:
           persist-credentials: false
       - run: curl --fail --silent --show-error --location --output "$B2CT_TEST_OPENNEBULA_IMAGE" "$IMAGE_URL"
-      - run: make real-test
+      - run: make ${{ matrix.target }}

@@ -28,8 +28,8 @@ from tests.opennebula import which
 
 _EL = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
 _LOGS = ROOT / "build" / "molecule"
-#: It needs the real OpenNebula, so it runs only when it is named: `make real-test`.
-REAL = "first_cloud"
+#: These need the real OpenNebula, so they run only when they are named: by these targets of make.
+REAL = {"first_cloud": "real-test", "first_year": "real-year-test"}
 
 
 @dataclass
@@ -171,7 +171,7 @@ def _row(outcome: Outcome) -> str:
 # --- the command line -------------------------------------------------------------------------
 
 _USAGE = """\
-tools/molecule test [SCENARIO …]        run scenarios from nothing to nothing (all but first_cloud)
+tools/molecule test [SCENARIO …]        run scenarios from nothing to nothing (all but first_*)
 tools/molecule up SCENARIO              make a session that stays, with the scenario's containers
 tools/molecule converge SCENARIO [ARG…] run any molecule command in it: converge, idempotence,
                                         side-effect (the check mode run), verify, …
@@ -200,9 +200,9 @@ def main(arguments: Sequence[str]) -> int:
     _check_machine()
     remove_dead()
     if options.command == "test":
-        every = [name for name in scenarios() if name != REAL]
+        every = [name for name in scenarios() if name not in REAL]
         names = [options.scenario, *options.rest] if options.scenario else every
-        if REAL in names:
+        if REAL.keys() & names:
             which.guest_image()  # says at once what is missing
         workers = int(os.environ.get("WORKERS") or os.cpu_count() or 1)
         return run(_known(names), workers)

@@ -56,9 +56,9 @@ def test_a_workflow_may_only_read_and_its_actions_are_pinned(name: str) -> None:
 
 def test_every_scenario_and_the_lab_have_a_job() -> None:
     matrix = jobs("test.yml")["molecule"]["strategy"]["matrix"]["scenario"]
-    assert sorted([*matrix, runner.REAL]) == runner.scenarios()
+    assert sorted([*matrix, *runner.REAL]) == runner.scenarios()
     weekly = jobs("weekly.yml")
-    assert weekly[runner.REAL]["steps"][-1] == {"run": "make real-test"}
+    assert weekly["real"]["strategy"]["matrix"]["target"] == list(runner.REAL.values())
     targets = weekly["long"]["strategy"]["matrix"]["target"]
     assert "lab-test" in targets
     assert set(targets) <= set(re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(), re.M))

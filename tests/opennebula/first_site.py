@@ -1,10 +1,15 @@
-"""The workstation and the site of the scenario first_cloud."""
+"""The workstation and the site of the scenarios first_cloud and first_year."""
 
 from __future__ import annotations
 
+import hashlib
 import os
+import secrets
 import subprocess
 from pathlib import Path
+
+from tests.containers.session import ADMIN, admin_public_key
+from tests.opennebula import which
 
 FOLDER = Path(os.environ["B2CT_SESSION_FOLDER"]) / "workstation"
 SITE = FOLDER / "inventories/first"
@@ -37,3 +42,29 @@ def run(*argv: str | Path, feed: str | None = None) -> str:
 
 def oneadmin(command: str) -> str:
     return run("podman", "exec", "control1", "runuser", "-l", "oneadmin", "-c", command)
+
+
+def new(vm_range: str, hypervisors: int = 1) -> None:
+    """Let `b2ct new` write the site, and give it the repository of the tests."""
+    FOLDER.mkdir()
+    (FOLDER / "vault-password").write_text(secrets.token_hex(16))
+    options = (
+        "--release debian-13 --controls 1 --disk only --card eth0 --yes"
+        " --domain scenario.example.org --subnet 10.89.0.0/24 --dns 10.89.0.1 --ntp 10.89.0.5"
+        f" --admin {ADMIN} --hypervisors {hypervisors} --vm-range {vm_range}"
+    )
+    run("b2ct", "new", "first", *options.split(), "--ssh-key", admin_public_key())
+    repository = (
+        f"\nopennebula:\n  repository: {which.answer('address')}\n"
+        f"  gpg_key: {which.answer('key')}\n  gpg_fingerprint: '{which.fingerprint()}'\n"
+    )
+    file = SITE / "site.yml"
+    file.write_text(file.read_text().replace("\nopennebula:\n", repository))
+
+
+def add_image() -> None:
+    """Put the guest of the tests in the place of Debian's image."""
+    image = which.guest_image()
+    with image.open("rb") as file:
+        sha256 = hashlib.file_digest(file, "sha256").hexdigest()
+    run("b2ct", "base", "add", image, "--id", "debian-13-cloud", "--sha256", sha256)

@@ -64,6 +64,15 @@ def guest_image() -> Path:
     return path.resolve()
 
 
+def oldest_line() -> str:
+    """Return the oldest line for Debian 13: of the folder, or else of the vendor's repository."""
+    from b2ct.model.lines import LINES
+
+    if packages := folder():
+        return next(name for name in LINES if (packages / name / "Debian/13").is_dir())
+    return next(name for name, line in LINES.items() if "debian13" in line.systems)
+
+
 def answer(question: str) -> str:
     """Answer an inventory of the scenarios."""
     named = os.environ.get(VARIABLE, "")

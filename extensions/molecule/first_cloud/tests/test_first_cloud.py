@@ -5,10 +5,8 @@ The tests run in their order. The site is as `b2ct new` writes it, except for it
 
 from __future__ import annotations
 
-import hashlib
 import json
 import os
-import secrets
 import shlex
 import subprocess
 from collections.abc import Iterator
@@ -19,9 +17,8 @@ import pytest
 import yaml
 
 from tests.browser import chromium
-from tests.containers.session import ADMIN, admin_public_key
-from tests.opennebula import which
-from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
+from tests.opennebula import first_site
+from tests.opennebula.first_site import FRONT, SITE, attempt, oneadmin, run
 from tests.waiting import until
 
 #: "none" tries the private network behind the control node.
@@ -77,28 +74,12 @@ def guest() -> Iterator[Guest]:
 
 
 def test_a_new_site_has_no_problems() -> None:
-    FOLDER.mkdir()
-    (FOLDER / "vault-password").write_text(secrets.token_hex(16))
-    options = (
-        "--release debian-13 --controls 1 --hypervisors 1 --disk only --card eth0 --yes"
-        " --domain scenario.example.org --subnet 10.89.0.0/24 --dns 10.89.0.1 --ntp 10.89.0.5"
-        f" --admin {ADMIN} --vm-range {VM_RANGE}"
-    )
-    run("b2ct", "new", "first", *options.split(), "--ssh-key", admin_public_key())
-    repository = (
-        f"\nopennebula:\n  repository: {which.answer('address')}\n"
-        f"  gpg_key: {which.answer('key')}\n  gpg_fingerprint: '{which.fingerprint()}'\n"
-    )
-    file = SITE / "site.yml"
-    file.write_text(file.read_text().replace("\nopennebula:\n", repository))
+    first_site.new(VM_RANGE)
     run("b2ct", "check", "first")
 
 
 def test_it_is_deployed() -> None:
-    image = which.guest_image()
-    with image.open("rb") as file:
-        sha256 = hashlib.file_digest(file, "sha256").hexdigest()
-    run("b2ct", "base", "add", image, "--id", "debian-13-cloud", "--sha256", sha256)
+    first_site.add_image()
     run("b2ct", "deploy", "first")
     version = yaml.safe_load((SITE / "site.yml").read_text())["opennebula"]["version"]
     assert f"OpenNebula {version}." in oneadmin("oned --version")

@@ -1,0 +1,11 @@
+---
+# "Your first year" with the real OpenNebula: see tests/opennebula/README.md. The inventory only describes the containers;
+# the site that is deployed is the one that `b2ct new` writes in tests/test_first_year.py.
+driver:
+  name: default
+scenario:
+  test_sequence:
+    - create
+    - prepare
+    - verify
+    - destroy
