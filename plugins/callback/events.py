@@ -35,7 +35,11 @@ from b2ct.aliases import with_old_keys
 _REPORTED_ARGUMENTS = ("dest", "path", "name", "unit", "state", "enabled", "src", "key", "regexp")
 _DIFF_LIMIT = 200_000
 #: Ansible warns of these on nodes that are as they should be.
-_EXPECTED = ("is using the discovered Python interpreter", "Module remote_tmp ")
+_EXPECTED = (
+    "is using the discovered Python interpreter",
+    "Module remote_tmp ",
+    "Removed restricted key from module data: ansible_facts",  # after a delegated task
+)
 #: How much of a failed program's output is taken for its cause.
 _CAUSE_LINES = 8
 

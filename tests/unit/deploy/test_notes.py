@@ -43,6 +43,7 @@ PLAY = """\
     - {warner: {text: the image is old}, loop: [1, 2]}
     - {warner: {text: "ada is banned {{ vault_root_password }}"}, no_log: true, run_once: true}
     - {warner: {text: "Host 'x' is using the discovered Python interpreter at '/bin/python3'"}}
+    - {warner: {text: "Removed restricted key from module data: ansible_facts"}}
     - {ansible.builtin.debug: {msg: the watchdog is soft}, tags: [note], run_once: true}
 """
 NOTES = [
