@@ -6,6 +6,7 @@ import contextlib
 import os
 import re
 import select
+import shlex
 import subprocess
 import tempfile
 import threading
@@ -40,11 +41,18 @@ class TarError(B2ctError):
 
 
 def from_node(
-    hosts: RemoteHosts, node: str, what: str, script: str, names: Sequence[str] | None = None
+    hosts: RemoteHosts,
+    node: str,
+    what: str,
+    script: str,
+    names: Sequence[str] | None = None,
+    *,
+    user: str = "root",
 ) -> Iterator[bytes]:
     """Iterate over the bytes of an archive of the paths that a script prints, one on each line.
 
     :param names: the script gets these as arguments, in portions, and ends each path with a zero.
+    :param user: who reads them; a file server may refuse root.
     """
     paths = f"files=$({script}) || exit 2; printf '%s\\n' \"$files\" | tr '\\n' '\\0'"
     given = b""
@@ -54,6 +62,8 @@ def from_node(
         given = "".join([f"{_NAMES}\n", *(f"{name}\0" for name in names)]).encode()
     # A restore compares the names.
     script = f"{paths} | tr -s / | sed -z s,^/,, | {_TAR}"
+    if user != "root":
+        script = f"cd / && runuser -u {user} -- sh -c {shlex.quote(script)}"
     argv, typed = NodeBackend(hosts.connections[node], hosts.sockets, 0).call(script)
     pipe = subprocess.PIPE
     with tempfile.TemporaryFile() as errors:

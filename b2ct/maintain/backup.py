@@ -52,6 +52,7 @@ class Part:
     script: str
     busy: bool = False
     others: Sequence[str] = ()
+    user: str = "root"
 
 
 def parts(running: RunningSite, notes: list[str]) -> Iterator[Part]:
@@ -67,8 +68,8 @@ def parts(running: RunningSite, notes: list[str]) -> Iterator[Part]:
                 if not listed.owners:
                     continue
         node, *others = one.sources(running) or [""]
-        store = one.store
-        yield Part(one.name, node, store.what, one.command(store.files), store.busy, others)
+        store, script = one.store, one.command(one.store.files)
+        yield Part(one.name, node, store.what, script, store.busy, others, store.user)
 
 
 def backup(
@@ -170,7 +171,8 @@ class Saving:
         return problems
 
     def _images(self, part: Part) -> Images:
-        read = partial(from_node, self.running.hosts, part.node, part.what, part.script)
+        hosts = self.running.hosts
+        read = partial(from_node, hosts, part.node, part.what, part.script, user=part.user)
         return Images(self.running, self.restic, self.before, read)
 
     def _save_images(self, part: Part) -> None:

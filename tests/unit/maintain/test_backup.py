@@ -41,6 +41,7 @@ def restic(bench, tmp_path, monkeypatch):
     for file, text in FILES.items():
         bench.put("control1", file, text)
     bench.program(bench.nodes / "bin/b2ct-database-backup", DUMP)
+    bench.program(bench.nodes / "bin/runuser", '#!/bin/sh\nshift 3; exec "$@"\n')
     return Restic(str(tmp_path / "repository"), PASSWORD)
 
 
@@ -163,7 +164,6 @@ def test_a_repository_on_a_node_or_with_a_password_is_refused(tmp_path, address,
 def test_the_counted_usage_is_saved(bench, restic):
     bench.data["usage"] = {}
     bench.save()
-    bench.program(bench.nodes / "bin/runuser", '#!/bin/sh\nshift 3; exec "$@"\n')
     store = bench.put("control1", "var/lib/one/b2ct/usage.db")
     with contextlib.closing(sqlite3.connect(store)) as db:
         db.execute("CREATE TABLE span(vm)")

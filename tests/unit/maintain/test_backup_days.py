@@ -305,3 +305,19 @@ def test_a_backup_that_took_from_earlier_ones_is_restored(bench, failing_checks,
     day.lose()
     assert "it is taken from the backup" in bench.b2ct("restore").output
     assert {file: (day.control / file).read_text() for file in lost} == lost
+
+
+def test_images_are_saved_from_a_file_server_that_refuses_root(nights, bench):
+    nights.image("os")
+    file = nights.control / STORES / "1/os"
+    os.chown(file, 9869, 9869)
+    file.chmod(0o660)
+    programs = {
+        "runuser": 'shift 3; exec setpriv --reuid 9869 --regid 9869 --clear-groups "$@"',
+        "tar": 'exec setpriv --bounding-set -dac_override,-dac_read_search /usr/bin/tar "$@"',
+    }
+    for name, text in programs.items():
+        bench.program(bench.nodes / "bin" / name, f"#!/bin/sh\n{text}\n")
+    (bench.nodes / "bin/tar").chmod(0o700)
+    nights.backup()
+    assert nights.files("images") == {"1/os": "data of os"}
