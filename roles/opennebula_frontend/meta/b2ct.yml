@@ -26,5 +26,8 @@ backup:
     files: for one; do test -e "$one" || continue; printf '%s\0' "$one"; test ! -e "$one.snap" || printf '%s\0' "$one.snap"; done
     user: oneadmin
     # On shared storage, running machines may write to them.
-    keep: find -L /var/lib/one/datastores/ -path '*/lost+found' -prune -o ! -type d -print0
+    # A datastore may be a link. The links in it are not followed: a qcow2 disk has one to its own folder.
+    keep: >-
+      for one in /var/lib/one/datastores/*; do test ! -e "$one"
+      || find -H "$one" -ignore_readdir_race -name lost+found -prune -o ! -type d -print0 || exit; done
     room: /var/lib/one/datastores

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from dataclasses import replace
 
 import pytest
@@ -13,7 +14,8 @@ from b2ct.maintain.backup import About, Saved
 from b2ct.maintain.restore_dump import recorded
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
-from tests.unit.maintain.control import active, give_units
+from tests.unit.maintain.control import active, give_units, make_pair
+from tests.unit.maintain.test_backup import DUMP
 from tests.unit.maintain.test_restore import FILES, IMAGE, STORES, Shelf, day  # noqa: F401
 
 # ruff: noqa: F811 - the fixture is imported
@@ -267,3 +269,15 @@ def test_it_begins_anew_if_the_control_node_is_lost_again(day, take, monkeypatch
     day.bench.put("control1", "opennebula")
     run(day)
     assert day.file.exists() and texts(day, IMAGE) == [FILES[IMAGE]]
+
+
+def test_the_links_of_a_qcow2_disk_are_no_obstacle(day, take):
+    folder = f"{STORES}/0/{day.machine('node1', 'undeployed')}"
+    disk = day.bench.put("control1", f"{folder}/disk.0.snap/0", "saved")
+    disk.with_name("disk.0.snap").symlink_to(".")  # src/tm_mad/tm_common.sh
+    take()
+    disk.write_text("its user's work")
+    (day.control / STORES / "0").rename(day.control / "srv/shared")
+    (day.control / STORES / "0").symlink_to("/srv/shared")
+    assert f"differ from the backup's: /{folder}/disk.0.snap/0" in run(day, "--replace")
+    assert texts(day, "srv/shared/*/disk.0.snap/0*") == ["its user's work"]
