@@ -39,7 +39,7 @@ _ROOM: Final = """place=$0; until [ -e "$place" ]; do place=$(dirname "$place");
 stat -f -c '%i %a %S' "$place"
 [ "$place" = "$0" ] || exit 0
 for one in "$0"/*/; do [ ! -d "$one" ] || stat -f -c '%i %a %S' "$one"; done
-[ -z "$1" ] || eval "$1" du -csDB1 '"$0"/*' 2>/dev/null | tail -n 1 | cut -f 1"""
+[ -z "$1" ] || $1 sh -c 'du -csDB1 "$0"/*' "$0" 2>/dev/null | tail -n 1 | cut -f 1"""
 
 
 def program(name: str, *words: str) -> str:

@@ -281,3 +281,22 @@ def test_the_links_of_a_qcow2_disk_are_no_obstacle(day, take):
     (day.control / STORES / "0").symlink_to("/srv/shared")
     assert f"differ from the backup's: /{folder}/disk.0.snap/0" in run(day, "--replace")
     assert texts(day, "srv/shared/*/disk.0.snap/0*") == ["its user's work"]
+
+
+def test_survivors_need_no_room_on_a_file_server_that_refuses_root(day, take):
+    shelf = take()
+    stores = day.control / STORES
+    for one in (stores, *stores.rglob("*")):
+        os.chown(one, 9869, 9869)
+    stores.chmod(0o750)
+    programs = {
+        "sh": 'exec setpriv --bounding-set -dac_override,-dac_read_search /bin/sh "$@"',
+        "runuser": 'shift 3; exec setpriv --reuid 9869 --regid 9869 --clear-groups "$@"',
+        "stat": 'case $4 in */datastores) echo 1 0 4096 ;; *) /usr/bin/stat "$@" ;; esac',
+    }
+    for name, text in programs.items():
+        day.bench.program(day.control / "bin" / name, f"#!/bin/sh\n{text}\n")
+    shelf.sizes["images"] = len(FILES[IMAGE])
+    run(day, "--only", "images", "--dry-run")
+    shelf.sizes["images"] *= 100
+    assert "needs room" in run(day, "--only", "images", "--dry-run", code=1)
