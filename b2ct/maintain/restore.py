@@ -66,7 +66,7 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
         work.remedy = "leave out --backup and --only to finish it, or add --replace"
         return work
     wanted = begun if goes_on else choice.only
-    stores = [one for one in every if not wanted or one.name in wanted]
+    stores = [one.without(choice.lost) for one in every if not wanted or one.name in wanted]
     stores = restore_choice.held(saved, stores, choice, work)
     archives = Archives(running, restic, progress, saved, work.notes)
     it = _Restoring(running, job, work, choice, archives, stores, nodes, said, goes_on)

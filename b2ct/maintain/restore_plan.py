@@ -114,7 +114,7 @@ class Plan:
         """Whether a node has its room already; a deployment may bring it further volumes."""
         site, own = self.running.site, self.running.targets[name].variables
         more = site.ha or site.nfs or own.get("opennebula_frontend_datastore_volume")
-        return not more or bool(not site.ha and self.said[name].get(OPENNEBULA))
+        return not more or bool(not site.ha and self.said.get(name, {}).get(OPENNEBULA))
 
     def _judge_keys(self) -> None:
         is_asked_for = self.choice.replace and {*self.choice.only} == {"authority"}

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import shlex
-from dataclasses import dataclass
+from collections.abc import Collection
+from dataclasses import dataclass, replace
 from typing import Final
 
 from b2ct.collection.roles import Store, arguments, declaration
@@ -22,6 +23,10 @@ class SiteStore:
     role: str
     store: Store
     nodes: tuple[str, ...]
+
+    def without(self, lost: Collection[str]) -> SiteStore:
+        """Return it without some nodes, unless it has no others."""
+        return replace(self, nodes=tuple(it for it in self.nodes if it not in lost) or self.nodes)
 
     def nodes_now(self, running: RunningSite) -> list[str]:
         """Return the node to save it from, and then the others that get it back, too."""

@@ -300,3 +300,16 @@ def test_survivors_need_no_room_on_a_file_server_that_refuses_root(day, take):
     run(day, "--only", "images", "--dry-run")
     shelf.sizes["images"] *= 100
     assert "needs room" in run(day, "--only", "images", "--dry-run", code=1)
+
+
+def test_a_lost_hypervisor_may_be_a_member_of_the_database(day, take):
+    del day.bench.data["opennebula"]["database"]
+    day.bench.data["mariadb"] = {"mode": "galera", "nodes": ["control1", "node2", "node3"]}
+    day.bench.save()
+    day.bench.program(day.bench.nodes / "bin/b2ct-database-backup", DUMP)
+    load = day.bench.nodes / "bin/b2ct-database-restore"
+    day.bench.program(load, "#!/bin/sh\necho loaded on $(cat $NODE/name) >&2; exit 1\n")
+    take()
+    day.lose()
+    day.bench.put("node2", "down")
+    assert "loaded on control1" in run(day, "--lost", "node2", code=1)
