@@ -3,8 +3,8 @@
 #   ansible-playbook -i inventories/SITE/site.yml b2ct.cloud.database_restore \
 #     -e mariadb_restore_consent=true -e mariadb_restore_file=opennebula-daily-….sql.gz
 # `b2ct database restore` runs it under the lock of the site.
-- name: Refuse to go on without a hypervisor
-  hosts: hypervisor
+- name: Refuse to go on without a hypervisor or a control node
+  hosts: hypervisor:control
   become: true
   gather_facts: false
   any_errors_fatal: true

@@ -313,3 +313,12 @@ def test_a_lost_hypervisor_may_be_a_member_of_the_database(day, take):
     day.lose()
     day.bench.put("node2", "down")
     assert "loaded on control1" in run(day, "--lost", "node2", code=1)
+
+
+def test_the_restore_of_a_dump_does_not_begin_without_a_control_node(bench):
+    make_pair(bench, "pacemaker")
+    bench.put("control2", "down")
+    with bench.running() as running:
+        with pytest.raises(B2ctError, match="control2"), recorded(running, "a", ()):
+            pass
+    assert not bench.unfinished()
