@@ -101,7 +101,9 @@ class Plan:
         if DATABASE in self._parts and not work.obstacles and not self._is_loaded:
             work.obstacles += restore_database.survey(running, self.choice.lost)[1]
         for part in restore_keys.KEYS:
-            self.files |= self.archives.files(part)
+            # It also tells the release, and oneadmin's password.
+            if part in self._parts or (part == OPENNEBULA and self._of("stopped")):
+                self.files |= self.archives.files(part)
         release = self.files.get(f"{ONEADMIN_HOME}/remotes/VERSION", b"").decode().strip()
         release = (release or self.archives.saved.about.release or "") * bool(self._of("stopped"))
         self.others = restore_choice.of_other_lines(running, self.said, release, work)

@@ -322,3 +322,11 @@ def test_the_restore_of_a_dump_does_not_begin_without_a_control_node(bench):
         with pytest.raises(B2ctError, match="control2"), recorded(running, "a", ()):
             pass
     assert not bench.unfinished()
+
+
+def test_a_damaged_part_keeps_no_other_from_being_restored(day, take):
+    take().cut = "opennebula"
+    day.lose()
+    run(day, "--only", "authority")
+    assert texts(day, "etc/b2ct/ca/key.pem") == [FILES["etc/b2ct/ca/key.pem"]]
+    assert "has broken" in day.bench.b2ct("restore", "--replace", code=2).output
