@@ -84,3 +84,14 @@ def test_a_user_keeps_what_it_replaces_beside_it():
             "image": ("saved", "nobody"),
             "image.before-aside": ("other", "root"),
         }
+
+
+def test_one_users_odd_files_do_not_keep_the_others_away(homes):
+    (homes / "anna/work/.b2ct-restore.part").mkdir()
+    (homes / "anna/work/first").write_text("saved")
+    os.link(homes / "anna/work/first", homes / "anna/zlink")
+    (homes / "bert").write_text("saved")
+    archive = subprocess.check_output(["tar", "-cSC/", "--sort=name", str(homes)[1:]])
+    shutil.rmtree(homes)
+    done = unpack(homes, archive)
+    assert (homes / "bert").read_text() == "saved" and len(done["blocked"]) == 2

@@ -118,8 +118,11 @@ class Unpacker:
                 above, name = os.path.split(path)
                 with folder(above) as place:
                     self._file(member, path, place, name)
-        except BlockedError:
+        # A user may have a folder named like PART, or remove one meanwhile.
+        except (BlockedError, IsADirectoryError, FileNotFoundError):
             self.done["blocked"].append(path)
+        except OSError as error:
+            raise OSError(error.errno, error.strerror, path) from None
 
     def _file(self, member: tarfile.TarInfo, path: str, place: int, name: str) -> None:
         try:
