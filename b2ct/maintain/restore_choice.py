@@ -77,6 +77,8 @@ def chosen(running: RunningSite, backups: list[Saved], name: str, work: Work) ->
             why = "another cloud than"
         elif last.about.machines == 0 and one.about.machines != 0:
             why = "a cloud without machines, perhaps unlike"
+        elif last.is_doubtful and not one.is_doubtful:
+            why = "a cloud whose oned did not answer, unlike"
         else:
             continue
         work.obstacles.append(f"the last backup, {last.name}, is one of {why} {one.name}")

@@ -27,7 +27,10 @@ _AT_ONCE: Final = 1000
 def kept(backups: Sequence[Saved], keep: Retention, about: Callable[[Saved], About]) -> set[str]:
     """Return the names of the backups that stay. ``about`` may be slow, and is asked rarely."""
     with_database = [one for one in backups if DATABASE not in dict(one.lenders)]
-    names = {one.name for one in (*backups[-1:], *with_database[-keep.last :])}
+    sound = [one for one in with_database if not one.is_doubtful]
+    names = {
+        one.name for one in (*backups[-1:], *with_database[-keep.last :], *sound[-keep.last :])
+    }
     for kind, form in _PERIODS.items():
         last = {datetime.fromisoformat(one.time).strftime(form): one.name for one in backups}
         names.update([*last.values()][::-1][: getattr(keep, kind)])

@@ -75,6 +75,11 @@ class Saved:
         """Its time, for people."""
         return self.time[:16].replace("T", " ")
 
+    @property
+    def is_doubtful(self) -> bool:
+        """Whether oned did not answer when it was made: the database may be empty or damaged."""
+        return bool(self.mark) and self.about.machines is None
+
     def __str__(self) -> str:
         return f"{self.name}  {self.date}  {', '.join(sorted(self.snapshots))}"
 

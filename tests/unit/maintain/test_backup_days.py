@@ -321,3 +321,15 @@ def test_images_are_saved_from_a_file_server_that_refuses_root(nights, bench):
     (bench.nodes / "bin/tar").chmod(0o700)
     nights.backup()
     assert nights.files("images") == {"1/os": "data of os"}
+
+
+def test_backups_made_without_oned_displace_no_sound_one(nights, bench):
+    """With its old keys and a new database, oned does not start (src/um/UserPool.cc)."""
+    nights.configure(keep={"last": 2, "daily": 0, "weekly": 0, "monthly": 0}, images=False)
+    bench.stage.machine("node1")
+    nights.backup()
+    bench.put("control1", "var/lib/one/.one/one_auth", "oneadmin:wrong\n")
+    nights.backup()
+    nights.backup()
+    assert [one.about.machines for one in nights.listed()][:1] == [1]
+    assert "oned did not answer" in bench.b2ct("restore", "--replace", "--dry-run", code=1).output
