@@ -318,9 +318,9 @@ def test_a_lost_hypervisor_may_be_a_member_of_the_database(day, take):
 def test_the_restore_of_a_dump_does_not_begin_without_a_control_node(bench):
     make_pair(bench, "pacemaker")
     bench.put("control2", "down")
-    with bench.running() as running:
-        with pytest.raises(B2ctError, match="control2"), recorded(running, "a", ()):
-            pass
+    refused = pytest.raises(B2ctError, match="control2")
+    with bench.running() as running, refused, recorded(running, "a", ()):
+        pass
     assert not bench.unfinished()
 
 
