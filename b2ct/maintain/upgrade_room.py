@@ -9,7 +9,7 @@ from typing import Final
 
 from b2ct.console import human_size
 from b2ct.maintain.site import RunningSite
-from b2ct.model import Role
+from b2ct.model import HaService, Role
 from b2ct.remote.life import not_asked
 
 #: For logs, marks and the packages' own database, on each file system.
@@ -47,7 +47,9 @@ def lacks_room(running: RunningSite, names: Sequence[str], front: str) -> Iterat
         scripts[front].append(_SQLITE)
     elif front in names:
         database = shlex.quote(variables["opennebula_frontend_db_name"])
-        for name in site.database_nodes:
+        # A pair that moves the database runs it on its active node only.
+        is_moved = site.ha and HaService.MARIADB in site.ha.services
+        for name in [front] if is_moved else site.database_nodes:
             dumps = running.targets[name].variables.get(
                 "mariadb_backup_folder", "/var/backups/b2ct"
             )

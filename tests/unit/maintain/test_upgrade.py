@@ -22,10 +22,12 @@ from b2ct.maintain import drain, upgrade_steps
 from b2ct.maintain.services import start_opennebula
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.upgrade import upgrade
+from b2ct.maintain.upgrade_room import lacks_room
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.unit.maintain import releases
 from tests.unit.maintain.conftest import Killed, finish
 from tests.unit.maintain.control import active, make_pair, masked
+from tests.unit.maintain.keys import FENCE
 from tests.unit.maintain.releases import PASSWORD, SOURCE, install, publish
 
 #: `make test` has one case of each kind.
@@ -215,6 +217,22 @@ def test_without_room_for_the_way_back_nothing_is_begun(site, sqlite):
     site.program(site.nodes / "control1/bin/du", "#!/bin/sh\necho 120000 database\n")
     said = site.b2ct("upgrade", code=2).stdout
     assert "control1 has 205 MB free for /var/" in said and not site.oned.changes()
+
+
+def test_the_standby_of_a_pair_has_no_database_to_measure(site):
+    make_pair(site, "pacemaker", "7.0")
+    box = site.data["hardware"]["box"]
+    del box["volumes"]["images"]
+    box["fence"] = FENCE
+    box["volumes"] |= {name: {"purpose": "drbd", "size": "50GiB"} for name in ("one", "mysql")}
+    volumes = {name: {"mount": f"/var/lib/{name}"} for name in ("one", "mysql")}
+    site.data["ha"] = {"address": "control", "volumes": volumes}
+    site.data["ha"]["services"] = ["mariadb", "opennebula"]
+    install(site, "7.0.2")
+    site.program(site.nodes / "control1/bin/mariadb", "#!/bin/sh\necho ERROR 2002 >&2; exit 1\n")
+    with site.running() as running:
+        assert not [*lacks_room(running, list(running.site.nodes), "control2")]
+        assert "ERROR 2002" in str([*lacks_room(running, list(running.site.nodes), "control1")])
 
 
 @pytest.mark.parametrize(
