@@ -123,6 +123,8 @@ class Upgrade:
         scripts = dict.fromkeys(self.nodes, _packages("keep")) | dict.fromkeys(self.control, whole)
         self._as_units("keep the old release", scripts)
         self._forget()
+        # The entry may be that of an earlier upgrade, of which only the deployment was left.
+        self.running.job("upgrade").note(**{HARMLESS: None})
         self._mark(Mark.PLAN, json.dumps(asdict(self.plan)))
 
     def fetch(self) -> list[str]:

@@ -197,6 +197,15 @@ def test_a_killed_upgrade_keeps_the_backup_out_and_can_be_given_up(site, monkeyp
         assert database.execute("SELECT * FROM versions").fetchall() == [("7.4", "7.4")]
 
 
+def test_the_next_upgrade_is_not_harmless_because_the_last_one_was(site, monkeypatch):
+    install(site, "7.0.2", sqlite=True)
+    set_version(site, "7.2")
+    killed_before(site, monkeypatch, "deploy")
+    set_version(site, "7.4")
+    killed_before(site, monkeypatch, "migrate")
+    assert "upgrade is not finished" in site.b2ct("update", code=2).output
+
+
 def test_there_is_no_way_back_once_somebody_has_enabled_the_zone(site, monkeypatch):
     install(site, "7.0.2", sqlite=True)
     killed_before(site, monkeypatch, "open")
