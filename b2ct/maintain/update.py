@@ -77,12 +77,19 @@ def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> 
             checked = () if is_out else tuple(name for name in site.nodes if name != node.name)
         if checked and checked not in checks:
             checks.add(checked)
-            work.steps.append(Step("Check the site", partial(running.check, checked), looks=True))
+            check = partial(_check_site, running, node, checked)
+            work.steps.append(Step("Check the site", check, looks=True))
         stays = staying.get(node.name, Staying(node.name))
         work.steps += _Update(running, node, moving, work, removals, stays).steps()
     if not site.ha and (alone := last & {node.name for node in due}):
         work.notes.append(f"while {min(alone)} restarts, nobody can start or stop machines")
     return work
+
+
+def _check_site(running: RunningSite, node: _Node, names: Sequence[str]) -> list[str]:
+    """A half-installed package may have stopped a service, which then the others miss."""
+    is_out = "installing" in node.job.facts and running.check([node.name])
+    return [] if is_out else running.check(names)
 
 
 def _plan_machines(

@@ -141,6 +141,19 @@ def test_an_old_update_does_not_spare_the_site_its_check(bench, failing_checks):
     assert "node3: a check fails" in bench.b2ct("update", code=1).stdout and not bench.log()
 
 
+def test_it_goes_on_if_its_packages_have_stopped_a_service(bench, failing_checks):
+    """The other servers of Galera miss this one until its package is configured."""
+    outdate(bench, "control1")
+    broken = bench.put("control1", "broken", "E: no room\n")
+    bench.b2ct("update", code=1)
+    broken.unlink()
+    failing_checks.add("node2")
+    assert "node2: a check fails" in bench.b2ct("update", code=1).stdout and not bench.log()
+    failing_checks.add("control1")
+    bench.b2ct("update", "--timeout", "0.001", code=1)
+    assert bench.log() == ["control1 updates", "control1 restarts"]
+
+
 def test_an_old_update_does_not_put_back_a_host_that_was_drained_since(bench, failing_checks):
     bench.stage.machine("node1")
     stopped_after_its_drain(bench)
