@@ -128,13 +128,18 @@ class Session:
         names = [
             name for name in site.with_role(Role.CONTROL, Role.HYPERVISOR) if name in answering
         ]
-        for name in {*site.with_role(Role.CONTROL)} - known.keys() if names else ():
+        outside = []
+        for name in {*site.with_role(Role.CONTROL)} - known.keys():
             with contextlib.suppress(B2ctError):
                 known[name] = self.selected.connection_to(name)
-                names.append(name)
+                outside.append(name)
+        names += outside if names else []
         hosts, folder = replace(remote, connections=known), self.loaded.path.parent
         if not self.held:
-            unfinished.refuse(Record(hosts).read({*answering, *names}), "deploy", folder)
+            record = Record(hosts).read({*answering, *names})
+            if unfinished.in_the_way(record, "deploy"):
+                # A node that was down has an old copy.
+                unfinished.refuse(record.read({*answering, *outside}), "deploy", folder)
         installed.refuse_other_line(hosts, names, site.opennebula.version, folder)
 
     @contextlib.contextmanager

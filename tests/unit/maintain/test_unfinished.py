@@ -10,11 +10,12 @@ from dataclasses import replace
 import pytest
 
 from b2ct.deploy import lock, site_lock
+from b2ct.deploy.receipts import Receipts
 from b2ct.deploy.unfinished import in_the_way
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import FILE
-from tests.unit.maintain.conftest import killed_after
+from tests.unit.maintain.conftest import Killed, killed_after
 from tests.unit.maintain.keys import with_own_folders
 
 
@@ -112,6 +113,19 @@ def test_the_marks_of_the_last_release_are_entries(bench, node, mark, text, name
         before = dict(running.record.entries)
         running.record.write()
         assert running.record.read().entries == before
+
+
+def test_a_node_that_was_down_does_not_refuse_its_own_deployment(bench, monkeypatch):
+    bench.data["nodes"]["node3"]["roles"] = ["cache"]
+    bench.save()
+    with bench.running() as running:
+        running.job("restore").at("a step")
+        down = bench.put("node3", "down")
+        running.job("restore").end()
+    down.unlink()
+    monkeypatch.setattr(Receipts, "every", lambda *_: (_ for _ in ()).throw(Killed))
+    with pytest.raises(Killed):
+        bench.b2ct("deploy", "--limit", "node3", "--stage", "base")
 
 
 def test_an_update_of_the_last_release_is_finished(bench, failing_checks):
