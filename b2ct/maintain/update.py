@@ -212,7 +212,8 @@ class _Update:
         yield from self._power.starting(BELOW_MACHINES)
         if checked:
             yield Step(f"{self.node.name}: wait until its checks pass", self._verify, looks=True)
-        yield Step(f"{self.node.name}: back into service", self._resume)
+        resume = partial(self._resume, insist=checked)
+        yield Step(f"{self.node.name}: back into service", resume)
 
     def _drain(self) -> list[str]:
         name, job = self.node.name, self.node.job
@@ -256,7 +257,7 @@ class _Update:
     def _verify(self) -> list[str]:
         return until_none(partial(self.running.check, [self.node.name]), self.moving.limit_s)
 
-    def _resume(self) -> list[str]:
+    def _resume(self, *, insist: bool) -> list[str]:
         names, resumes = [self.node.name], "resume" in self.node.job.facts
         if not self._is_hypervisor:
             return []
@@ -268,4 +269,7 @@ class _Update:
             away = self.moving.move(self.running, partial(back_to, names))
             self.work.notes += [f"it stays away: {line}" for line in away]
             drain.enable(self.running, names)
-        return failed
+        if insist:
+            return failed
+        self.work.notes += failed
+        return []
