@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.maintain import remove, restore, restore_dump, update, upgrade
+from b2ct.maintain import remove, restore, restore_dump, rotate, update, upgrade
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import Job
@@ -34,7 +34,7 @@ _WAYS: Final[Mapping[str, GiveUp]] = {
     "database restore": restore_dump.give_up,
     "shutdown": _never("only a startup starts what it has stopped"),
     "startup": _leaving("services and machines that it has not started stay off until a startup"),
-    "rotate": _never("some nodes may use the new key already"),
+    "rotate": rotate.give_up,
 }
 
 

@@ -21,6 +21,7 @@ from b2ct.model.batch import batch_node
 from b2ct.operate import pair
 from b2ct.operate.cluster import CRM_MON, read_cluster
 from b2ct.operate.pair_nodes import PairNodes
+from b2ct.remote.record import Job
 
 #: Has a file for each role, which the role looks for.
 _NEXT: Final = "/var/lib/b2ct/next-key"
@@ -199,6 +200,25 @@ def pair_keys(running: RunningSite) -> Work:
         work.obstacles += pair.status(members).problems
     work.obstacles = list(dict.fromkeys(work.obstacles))
     return _checked(running, nodes, work)
+
+
+def give_up(running: RunningSite, job: Job) -> Work:
+    """Plan to leave ssh keys as they are, or to forget the key of what the site no longer has."""
+    site = running.site
+    if job.subject in {"oneadmin", "host-keys"}:
+        again = f"{running.command('rotate')} {job.subject}"
+        return Work(notes=[f"the old keys may still be accepted, until you run: {again}"])
+    has, roles = {
+        "cluster": (site.cluster, ["cluster"]),
+        "pair": (site.ha, ["pair_heartbeat", "drbd"]),
+        "batch": (batch_node(site), ["batch"]),
+    }.get(job.subject, (True, []))
+    if has:
+        return Work(obstacles=["some nodes may use the new key already"])
+    # A pair with Pacemaker has a key of its own for Corosync.
+    nodes = [name for name in running.record.answering if name not in site.ha_nodes]
+    remove = "rm -f " + " ".join(f"{_NEXT}/{role}" for role in roles)
+    return Work([step_on(running, nodes, "Remove the new key", remove)])
 
 
 def batch_key(running: RunningSite) -> Work:

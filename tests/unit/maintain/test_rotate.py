@@ -84,6 +84,24 @@ def test_the_roles_look_first_for_the_file_of_an_unfinished_change(role, file):
     assert rotate._Key(None, (), role, "", 0)._file == first["ansible.builtin.stat"]["path"]
 
 
+@pytest.mark.parametrize("what", ["oneadmin", "cluster"])
+def test_a_change_of_keys_that_cannot_end_is_given_up(bench, what):
+    """A server outside of the site refuses the new key; the site has no cluster any more."""
+    if what == "cluster":
+        bench.put("node1", "var/lib/b2ct/next-key/cluster", "key")
+        bench.b2ct("rotate", what, code=2)
+    with bench.running() as running:
+        running.job("rotate", what).at("a step")
+    bench.b2ct("give-up")
+    assert not bench.unfinished()
+
+
+def test_but_not_while_members_may_have_different_keys(bench):
+    with_cluster(bench)
+    bench.put("node1", "var/lib/b2ct/next-key/cluster", "key")
+    assert "may use the new key already" in bench.b2ct("give-up", code=2).stdout
+
+
 def change(running, role: str, digits: int = 40) -> Work:
     work, key = Work(), rotate._Key(running, ["node1"], role, role, digits)
     key.look(work)
