@@ -13,6 +13,7 @@ from functools import partial
 from typing import Final
 
 from b2ct.cloud.drain import away_from
+from b2ct.cloud.guests import GUESTS
 from b2ct.cloud.state import read_hosts
 from b2ct.discover.write import replace_file
 from b2ct.errors import B2ctError
@@ -35,6 +36,8 @@ from b2ct.suggest import did_you_mean
 
 #: Pacemaker stops the node's resources first, and MariaDB writes out its memory.
 _STOP_S: Final = 1800.0
+#: The shell's exit code for a program that is not installed.
+_NOT_FOUND: Final = 127
 #: The variables of a node that has nothing of the site. Admins and packages are not mentioned.
 _NOTHING: Final = {"monitoring_enabled": False, "tls_certificates": (), "base_repositories": ()}
 
@@ -70,6 +73,8 @@ class _Removal:
     names: set[str] = field(default_factory=set)
     #: A member of the cluster that the node is, or was, in.
     member: str = ""
+    #: The node, if it may run guests.
+    with_guests: Sequence[str] = ()
 
     @property
     def _is_listed(self) -> bool:
@@ -208,7 +213,10 @@ class _Removal:
             work.steps += [Step(f"Disable {host.name}", partial(drain.disable, running, names))]
             work.steps.append(moves)
         if self._is_reached and self.name in running.site.with_role(Role.HYPERVISOR):
-            check = partial(drain.check_empty, running, names)
+            # One that was never deployed has no libvirt to ask.
+            is_bare = not host and running.hosts.run(self.name, GUESTS).code == _NOT_FOUND
+            self.with_guests = [] if is_bare else names
+            check = partial(drain.check_empty, running, self.with_guests)
             work.steps.append(Step("Check that no machine is left", check))
         if host:
             # Before it loses oneadmin's key: a host in error is fenced.
@@ -237,8 +245,7 @@ class _Removal:
         self.work.notes += [f"it stays on {self.name}: {one}" for one in stay + shared.splitlines()]
 
     def _may_stop(self) -> list[str]:
-        is_hypervisor = self.name in self.running.site.with_role(Role.HYPERVISOR)
-        guests = drain.check_empty(self.running, [self.name] if is_hypervisor else [])
+        guests = drain.check_empty(self.running, self.with_guests)
         return guests or can_spare(self.running, self.name)
 
     def _note(self) -> None:

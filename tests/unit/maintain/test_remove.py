@@ -123,6 +123,13 @@ def test_what_the_site_needs_is_in_the_way(site):
             refused(running, "../node3")
 
 
+def test_a_hypervisor_that_was_never_deployed_has_no_libvirt_to_ask(site):
+    site.program(site.nodes / "node3/bin/virsh", "#!/bin/sh\nexit 127\n")
+    assert "node3 cannot be asked" in site.b2ct("node remove", "node3", code=1).stdout
+    site.stage.host("node3")["name"] = "node9"
+    site.b2ct("node remove", "node3")
+
+
 def test_a_node_of_the_pair_stays(site):
     site.write(site.folder / "site.yml", PAIR)
     name = read_site(site.folder).site.ha_nodes[1]
