@@ -41,8 +41,8 @@ def in_the_way(record: Record, command: str) -> list[Entry]:
     """Return the unfinished work that a command must wait for, the most pressing first."""
     assert command in COMMANDS, command
     entries = [one for one in record.entries.values() if HARMLESS not in one.facts]
-    # Otherwise two pieces of work could wait for each other.
-    goes_on = any(one.command == command for one in entries)
+    # Otherwise two pieces of work could wait for each other. No restore or upgrade waits for hosts.
+    goes_on = command not in _HOSTS and any(one.command == command for one in entries)
 
     def keeps_out(one: Entry) -> bool:
         if command in ALWAYS or (goes_on and one.command != "shutdown"):

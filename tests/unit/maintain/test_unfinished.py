@@ -81,6 +81,14 @@ def test_a_removal_is_given_up_while_the_site_has_the_node(bench, failing_checks
     assert "it has left site.yml" in bench.b2ct("give-up", code=2).stdout
 
 
+@pytest.mark.parametrize("command", ["node drain", "node remove"])
+def test_work_on_hosts_waits_for_a_restore_even_if_some_is_unfinished(bench, command):
+    with bench.running() as running:
+        running.job(command, "node1").at("a step")
+        running.job("restore").at("a step")
+    assert "run: b2ct restore" in bench.b2ct(command, "node2", code=2).output
+
+
 def test_it_outlasts_a_node_and_one_that_was_down_brings_nothing_back(bench, failing_checks):
     stopped(bench, "node drain", "node1")
     (bench.nodes / f"control1{FILE}").unlink()
