@@ -83,7 +83,8 @@ class Session:
             if set(names) != {PRECHECK} and not (full and self.call.check):
                 checks = self._read_receipts(runner, names, sockets, full=full)
             outcome = runner.run(names)
-            if not checks or outcome.stopped or self.call.check:
+            # Other work has steps left after its deployment, and ends with checks of its own.
+            if not checks or outcome.stopped or self.call.check or self.held:
                 return outcome
             behind = {one.host for one in outcome.unfinished}
             failed, later = checks.again(runner.due, behind, all_stages=set(names) >= set(STAGES))

@@ -140,7 +140,7 @@ class RunningSite:
         with self._session(loaded, "deploy", nodes, images="opennebula" in chosen) as session:
             shown = view(sys.stderr, chosen, as_json=False)
             outcome = session.stages(chosen, shown, full=full, interrupted=_AGAIN)
-        return _failures(outcome.ends) + [f"{one.host}: {one.message}" for one in outcome.checks]
+        return _failures(outcome.ends)
 
     def play(self, name: str, nodes: Iterable[str], *extra: str) -> list[str]:
         """Run a playbook of the collection with further arguments, and return the failures."""

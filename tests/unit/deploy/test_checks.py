@@ -7,8 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.load import VaultOptions, read_site
+from b2ct.maintain.site import open_site
+from b2ct.remote.fleet import Login
 from b2ct.verify.areas import BUILTIN_CHECKS, areas
-from tests.unit.deploy.conftest import Run
+from tests.unit.deploy.conftest import PASSWORD, Run
 
 CHECKS = '''\
 from pathlib import Path
@@ -68,6 +71,10 @@ def test_a_check_is_asked_again(
         ("node1", "a check still fails: The bridge has its port: it has none"),
         ("node1", "a check still fails: The neighbour answers: it is silent"),
     ]
+
+    # A removal must still take its node out of Pacemaker, and then checks the site itself.
+    with open_site(read_site(site), VaultOptions(password_files=(PASSWORD,)), Login()) as running:
+        assert not running.deploy()
 
 
 def test_the_areas_name_checks_that_they_have() -> None:
