@@ -41,7 +41,7 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
         return work
     # What is left after SERVING is also the end of the next upgrade.
     fit = all(numbers(one) == numbers(site.opennebula.version) for one in versions.values())
-    if Mark.PLAN in marks and (fit or Mark.SERVING not in marks):
+    if Mark.PLAN in marks and (fit or back or Mark.SERVING not in marks):
         plan = Plan.of(marks[Mark.PLAN])
     elif back:
         return work

@@ -202,6 +202,7 @@ def test_the_next_upgrade_is_not_harmless_because_the_last_one_was(site, monkeyp
     set_version(site, "7.2")
     killed_before(site, monkeypatch, "deploy")
     set_version(site, "7.4")
+    assert "cannot be undone" in site.b2ct("give-up", code=2).stdout
     killed_before(site, monkeypatch, "migrate")
     assert "upgrade is not finished" in site.b2ct("update", code=2).output
 
