@@ -81,7 +81,7 @@ def test_a_kill_after_each_step_leaves_no_trace_in_the_end(site):
                 break
             new = next(one for one in work.steps if one.title.split()[0] not in seen)
             seen.add(new.title.split()[0])
-            work.steps.insert(work.steps.index(new) + 1, Step("", killed))
+            work.steps.insert(work.steps.index(new) + 1, Step("", killed, looks=True))
             with pytest.raises(Killed):
                 work.perform()
     assert len(seen) == 9
