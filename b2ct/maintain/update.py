@@ -77,12 +77,19 @@ def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> 
             checked = () if is_out else tuple(name for name in site.nodes if name != node.name)
         if checked and checked not in checks:
             checks.add(checked)
-            work.steps.append(Step("Check the site", partial(running.check, checked), looks=True))
+            check = partial(_check_site, running, node, checked)
+            work.steps.append(Step("Check the site", check, looks=True))
         stays = staying.get(node.name, Staying(node.name))
         work.steps += _Update(running, node, moving, work, removals, stays).steps()
     if not site.ha and (alone := last & {node.name for node in due}):
         work.notes.append(f"while {min(alone)} restarts, nobody can start or stop machines")
     return work
+
+
+def _check_site(running: RunningSite, node: _Node, names: Sequence[str]) -> list[str]:
+    """A half-installed package may have stopped a service, which then the others miss."""
+    is_out = "installing" in node.job.facts and running.check([node.name])
+    return [] if is_out else running.check(names)
 
 
 def _plan_machines(
@@ -205,7 +212,8 @@ class _Update:
         yield from self._power.starting(BELOW_MACHINES)
         if checked:
             yield Step(f"{self.node.name}: wait until its checks pass", self._verify, looks=True)
-        yield Step(f"{self.node.name}: back into service", self._resume)
+        resume = partial(self._resume, insist=checked)
+        yield Step(f"{self.node.name}: back into service", resume)
 
     def _drain(self) -> list[str]:
         name, job = self.node.name, self.node.job
@@ -249,7 +257,7 @@ class _Update:
     def _verify(self) -> list[str]:
         return until_none(partial(self.running.check, [self.node.name]), self.moving.limit_s)
 
-    def _resume(self) -> list[str]:
+    def _resume(self, *, insist: bool) -> list[str]:
         names, resumes = [self.node.name], "resume" in self.node.job.facts
         if not self._is_hypervisor:
             return []
@@ -261,4 +269,7 @@ class _Update:
             away = self.moving.move(self.running, partial(back_to, names))
             self.work.notes += [f"it stays away: {line}" for line in away]
             drain.enable(self.running, names)
-        return failed
+        if insist:
+            return failed
+        self.work.notes += failed
+        return []

@@ -81,7 +81,7 @@ def test_a_kill_after_each_step_leaves_no_trace_in_the_end(site):
                 break
             new = next(one for one in work.steps if one.title.split()[0] not in seen)
             seen.add(new.title.split()[0])
-            work.steps.insert(work.steps.index(new) + 1, Step("", killed))
+            work.steps.insert(work.steps.index(new) + 1, Step("", killed, looks=True))
             with pytest.raises(Killed):
                 work.perform()
     assert len(seen) == 9
@@ -121,6 +121,13 @@ def test_what_the_site_needs_is_in_the_way(site):
         assert "node2 does not answer" in refused(running, "node3")
         with pytest.raises(B2ctError, match="unknown node"):
             refused(running, "../node3")
+
+
+def test_a_hypervisor_that_was_never_deployed_has_no_libvirt_to_ask(site):
+    site.program(site.nodes / "node3/bin/virsh", "#!/bin/sh\nexit 127\n")
+    assert "node3 cannot be asked" in site.b2ct("node remove", "node3", code=1).stdout
+    site.stage.host("node3")["name"] = "node9"
+    site.b2ct("node remove", "node3")
 
 
 def test_a_node_of_the_pair_stays(site):

@@ -10,11 +10,12 @@ from dataclasses import replace
 import pytest
 
 from b2ct.deploy import lock, site_lock
+from b2ct.deploy.receipts import Receipts
 from b2ct.deploy.unfinished import in_the_way
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import FILE
-from tests.unit.maintain.conftest import killed_after
+from tests.unit.maintain.conftest import Killed, killed_after
 from tests.unit.maintain.keys import with_own_folders
 
 
@@ -80,6 +81,14 @@ def test_a_removal_is_given_up_while_the_site_has_the_node(bench, failing_checks
     assert "it has left site.yml" in bench.b2ct("give-up", code=2).stdout
 
 
+@pytest.mark.parametrize("command", ["node drain", "node remove"])
+def test_work_on_hosts_waits_for_a_restore_even_if_some_is_unfinished(bench, command):
+    with bench.running() as running:
+        running.job(command, "node1").at("a step")
+        running.job("restore").at("a step")
+    assert "run: b2ct restore" in bench.b2ct(command, "node2", code=2).output
+
+
 def test_it_outlasts_a_node_and_one_that_was_down_brings_nothing_back(bench, failing_checks):
     stopped(bench, "node drain", "node1")
     (bench.nodes / f"control1{FILE}").unlink()
@@ -112,6 +121,19 @@ def test_the_marks_of_the_last_release_are_entries(bench, node, mark, text, name
         before = dict(running.record.entries)
         running.record.write()
         assert running.record.read().entries == before
+
+
+def test_a_node_that_was_down_does_not_refuse_its_own_deployment(bench, monkeypatch):
+    bench.data["nodes"]["node3"]["roles"] = ["cache"]
+    bench.save()
+    with bench.running() as running:
+        running.job("restore").at("a step")
+        down = bench.put("node3", "down")
+        running.job("restore").end()
+    down.unlink()
+    monkeypatch.setattr(Receipts, "every", lambda *_: (_ for _ in ()).throw(Killed))
+    with pytest.raises(Killed):
+        bench.b2ct("deploy", "--limit", "node3", "--stage", "base")
 
 
 def test_an_update_of_the_last_release_is_finished(bench, failing_checks):
