@@ -64,12 +64,12 @@ def _advice(life, text, line=""):
     for number in re.findall(r"onevm unlock (\d+)", text):
         life.tell(f"onevm unlock {number}")
         cloud.oned.world.get("vm", int(number))["lock"] = 0
-    if "in the state failed" in text:
-        for one in cloud.oned.world.machines():
-            if one.get("move"):
-                life.tell(f"onevm recover --delete {one['id']}")
-                one["move"], one["lock"] = None, 0
-                cloud.call("one.vm.recover", one["id"], 3)
+    hopeless = re.findall(r"machine (\d+) .*: its disks are on its host, which is off", text)
+    for one in cloud.oned.world.machines():
+        if ("in the state failed" in text and one.get("move")) or str(one["id"]) in hopeless:
+            life.tell(f"onevm recover --delete {one['id']}")
+            one["move"], one["lock"] = None, 0
+            cloud.call("one.vm.recover", one["id"], 3)
     if found := re.search(r'set opennebula.version to "(\S+)"', text):
         life.set_line(found[1])
         yield line

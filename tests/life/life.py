@@ -105,7 +105,7 @@ class Life:
             self.break_node("node1" if "node1" in line else host, sure=True)
         while dice.random() < 0.15:
             self.break_node(dice.choice((host, *world.nodes)))
-        if dice.random() < 0.05 and not world.nodes[host].silence:
+        if dice.random() < 0.05 and host in world.listed and not world.nodes[host].silence:
             self.tell(f"somebody starts a guest on {host} with virsh")
             world.nodes[host].guests.add("by-hand")
         if line.startswith("update"):

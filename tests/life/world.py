@@ -167,6 +167,7 @@ class World:
             for node in nodes if stage in stages else ():
                 for unit in (one for one in units if one in self.units(node.name)):
                     node.enabled.add(unit)
+                    node.files[f"/etc/{unit}/{unit}.conf"] = ""
                     if not self.start(node, unit) or unit not in node.active:
                         return [f"{node.name}: {unit} does not start"]
         if "opennebula" not in stages:
