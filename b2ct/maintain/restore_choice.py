@@ -17,6 +17,7 @@ from b2ct.maintain.stores import SiteStore
 from b2ct.maintain.work import Work
 from b2ct.model import Role
 from b2ct.model.lines import numbers
+from b2ct.operate.dumps import may_be_lost
 from b2ct.remote.hosts import in_sections, sections
 from b2ct.suggest import did_you_mean
 
@@ -95,6 +96,13 @@ def held(saved: Saved, stores: list[SiteStore], choice: Choice, work: Work) -> l
             lacks = f"the backup {saved.name} has no part {one.name}: {one.store.what}"
             (work.obstacles if is_needed else work.notes).append(lacks)
     return [one for one in stores if one.name in saved.snapshots]
+
+
+def in_update(running: RunningSite, work: Work) -> list[str]:
+    """Return the hypervisors that may be held out of their cluster until OpenNebula is back."""
+    names = [name for name in may_be_lost(running.site) if running.job("update", name).is_begun]
+    work.notes += [f"{name} is not deployed, because its update is not finished" for name in names]
+    return names
 
 
 def of_other_lines(running: RunningSite, said: Answers, release: str, work: Work) -> list[str]:

@@ -49,7 +49,7 @@ class Plan:
     #: The files of the parts with keys; and the release of the backup, if it is of an older line.
     files: dict[str, bytes] = field(default_factory=dict)
     older: str = ""
-    #: Hypervisors with another release line.
+    #: Hypervisors with another release line, or in an update.
     others: list[str] = field(default_factory=list)
     withdrawn: set[str] = field(default_factory=set)
 
@@ -105,6 +105,7 @@ class Plan:
         release = self.files.get(f"{ONEADMIN_HOME}/remotes/VERSION", b"").decode().strip()
         release = (release or self.archives.saved.about.release or "") * bool(self._of("stopped"))
         self.others = restore_choice.of_other_lines(running, self.said, release, work)
+        self.others += [it for it in restore_choice.in_update(running, work) if it in self.nodes]
         self.older = release if numbers(release) < numbers(running.site.opennebula.version) else ""
         self._judge_keys()
         for one in () if work.obstacles else left:

@@ -267,3 +267,17 @@ def test_it_begins_anew_if_the_control_node_is_lost_again(day, take, monkeypatch
     day.bench.put("control1", "opennebula")
     run(day)
     assert day.file.exists() and texts(day, IMAGE) == [FILES[IMAGE]]
+
+
+def test_a_hypervisor_in_an_update_is_left_alone(day, take, monkeypatch):
+    day.bench.put("control1", f"{SSH}/id_rsa.pub", "ssh-rsa AAAAold")
+    take()
+    day.lose()
+    day.bench.put("node2", "var/lib/b2ct/update", "resume")
+    day.bench.put("node2", f"{SSH}/authorized_keys")
+    deployed = set()
+    monkeypatch.setattr(
+        RunningSite, "deploy", lambda _, __, nodes, full: deployed.update(nodes) or []
+    )
+    assert "its update is not finished" in run(day)
+    assert deployed == {"control1", "node1", "node3"}
