@@ -55,13 +55,18 @@ def shutdown(
     here = [name for name, said in answers.items() if is_this_machine(said["boot"])]
     # Control nodes last: the others may be reached through them.
     control = [name for name in site.with_role(Role.CONTROL) if name in answers]
+    # One that is out of reach must not keep the others on.
+    missed: list[str] = []
     for names in ([name for name in answers if name not in control], control):
         if names := [name for name in names if name not in here]:
-            work.steps.append(Step(f"Switch off {short_list(names)}", partial(_off, power, names)))
+            work.steps.append(
+                Step(f"Switch off {short_list(names)}", partial(_off, power, names, missed))
+            )
     if here:
         soon = partial(power.run, "base", dict.fromkeys(here, ("off-soon",)))
         work.steps.append(Step(f"Switch off {here[0]}, this workstation, in a minute", soon))
-    work.steps.append(Step("Note here that the site is off", running.shut_down_note.touch))
+    is_off = running.shut_down_note.touch
+    work.steps.append(Step("Note here that the site is off", is_off, only_if=lambda: missed))
     work.notes.append("wait until the nodes' lights are off; then switch off storage and network")
     return work
 
@@ -137,8 +142,13 @@ def _close(power: Power, patience: Patience, workers: Collection[int]) -> list[s
         return Closer(oned, power.press, patience, workers).run(power.limit_s)
 
 
-def _off(power: Power, names: Sequence[str]) -> list[str]:
+def _off(power: Power, names: Sequence[str], missed: list[str]) -> list[str]:
     hosts = power.running.hosts
+    missed += [
+        f"{name} may still be on, although its services have stopped: {answer.error}"
+        for name, answer in hosts.run_each(dict.fromkeys(names, "true")).items()
+        if answer.error
+    ]
     done = hosts.run_each(dict.fromkeys(names, script("base", "off")))
     # The connection may end before the command does.
     if refused := [f"{name}: {it.text}" for name, it in done.items() if it.code and not it.error]:

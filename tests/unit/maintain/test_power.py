@@ -339,6 +339,15 @@ def test_the_workstation_goes_last_and_a_second_run_goes_on(site):
     assert "unknown whether" in site.b2ct("shutdown", "--consent", code=1).stdout
 
 
+def test_a_node_that_is_silent_before_its_turn_does_not_count_as_switched_off(site):
+    with site.running() as running:
+        work = shutdown(running, (), PATIENT, 60)
+        work.steps = [one for one in work.steps if one.title.startswith(("Switch", "Note here"))]
+        site.put("node2", "down")
+        work.perform()
+    assert "node2 may still be on" in work.problems[0] and "control1 poweroff" in site.log()
+
+
 def test_no_second_database_cluster_is_made(site):
     with site.running() as running:
         bootstrap = next(Power(running, ["control1", "control2"], 9).starting(BELOW_MACHINES))
