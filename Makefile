@@ -148,8 +148,8 @@ lab-test: setup-test ## Test all clusters on virtual machines: power cuts, pulle
 molecule: setup-test ## Run all scenarios of the roles in containers, or one with SCENARIO=squid
 	$(MOLECULE) $(SCENARIO)
 
-fuzz: setup-test ## Run the property tests with new random input
-	B2CT_HYPOTHESIS=fuzz $(PYTEST) -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit)
+fuzz: setup-test ## Run the property tests and the simulated lives with new random input
+	B2CT_HYPOTHESIS=fuzz $(PYTEST) -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit) tests/life
 
 bench: setup-test ## Measure the speed of loading, the inventory, rendering and making media
 	$(BIN)/python benchmarks/load.py

@@ -7,6 +7,7 @@ import sys
 import time
 from collections import Counter
 
+from tests.life.guards import GUARDS
 from tests.life.life import BrokenError, Life
 from tests.life.wiring import wired
 
@@ -15,10 +16,13 @@ def main():
     parser = argparse.ArgumentParser("python -m tests.life", description=__doc__)
     parser.add_argument("first", type=int, help="the first seed")
     parser.add_argument("last", type=int, nargs="?", help="the last; without it, all output shows")
+    parser.add_argument("--without", choices=GUARDS, help="take a guard out; stop at a failure")
     seeds = parser.parse_args()
     numbers = range(seeds.first, (seeds.last or seeds.first) + 1)
     counts, failed = Counter(), []
-    with wired() as wiring:
+    with wired() as (wiring, patch):
+        if seeds.without:
+            GUARDS[seeds.without](patch)
         for seed in numbers:
             life = Life(seed, wiring, loud=not seeds.last and sys.stdout)
             try:
@@ -26,6 +30,8 @@ def main():
             except BrokenError as error:
                 failed.append(seed)
                 print(f"FAILS: {error}", flush=True)
+                if seeds.without:
+                    return 1
             counts += life.counts
     ends = (0, 1, 2, "killed")
     print(f"{'command':12}", *(f"{it if it == 'killed' else f'exit {it}':>7}" for it in ends))

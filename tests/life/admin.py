@@ -7,8 +7,9 @@ import re
 from tests.life.world import KEY
 
 _WORK = "update|upgrade|restore|startup|node|drain|resume|remove|evacuate"
+#: verify only looks, and its checks need real services.
 _COMMAND = re.compile(
-    rf"b2ct ((?:[a-z-]+ ){{1,2}}SITE(?: (?:--[a-z-]+|node\d|control\d|hall-\w|{_WORK})\b)*)"
+    rf"b2ct (?!verify)((?:[a-z-]+ ){{1,2}}SITE(?: (?:--[a-z-]+|node\d|control\d|hall-\w|{_WORK})\b)*)"
 )
 #: She has looked at what they allow.
 _CONSENTS = re.compile(r"(?:add|with) (--replace|--interrupt)")

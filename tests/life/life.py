@@ -285,7 +285,9 @@ class Life:
         if words[0] == "startup":
             return world.failing_checks(one.name for one in nodes if one not in named)
         if words[0] == "shutdown" and not (world.no_route and self.believes_it_off):
-            return [f"{one.name} runs" for one in nodes if one.on]
+            # A second run takes silent nodes for off, if the first has stopped their services.
+            on = [it for it in nodes if it.on and (it.active or it.guests or it.fault != "cut off")]
+            return [f"{one.name} runs" for one in on]
         if words[0] == "update" and "has further updates" not in output:
             return [f"{one.name} lacks updates" for one in named if one.updates]
         if words[0] == "restore":

@@ -116,8 +116,8 @@ class Shell:
             said = function(self.world, self.node, *words)
         return said
 
-    def marks(self, folder, patterns):
-        self.here = folder
+    def marks(self, patterns):
+        self.here = folder = "/var/lib/b2ct"
         found = [it for it in self.matching(*patterns.split()) if it.startswith(f"{folder}/")]
         return "\n".join(f"{it.removeprefix(f'{folder}/')}:{self.files[it]}" for it in found)
 
@@ -212,7 +212,7 @@ class Shell:
 
 
 _SCRIPTS = {
-    r"^\(cd (\S+) && for file in (.*?); do": Shell.marks,
+    r"for file in (update .*?); do": Shell.marks,
     r"^virsh \S+ \S+ list": Shell.guests,
     r"^systemctl reboot$": Shell.restart,
     r"^\S+/b2ct-fence (\S+) (off|status)$": Shell.fence,

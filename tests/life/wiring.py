@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import secrets
+import subprocess
 import sys
 import tempfile
 import time
@@ -31,11 +33,24 @@ from b2ct.remote.hosts import RemoteHosts
 from tests.life import shell
 from tests.life.cloud import empty_database
 from tests.life.repository import packed
+from tests.life.sites import NEW, Shape, site_text
 from tests.oned import Oned
 
 #: Waits pass so many times as fast, so that a time limit is reached after a few looks.
 _HASTE = 12
 _FOLDERS = {"authority": ("/etc/b2ct/ca/",), "opennebula": ("/var/lib/one/", "/etc/one/")}
+
+
+def everywhere(patch, real, stand_in):
+    """Replace a function in all modules of b2ct that have imported it."""
+    for name, module in list(sys.modules.items()):
+        if name.startswith("b2ct") and vars(module).get(real.__name__) is real:
+            patch.setattr(module, real.__name__, stand_in)
+
+
+def _refuse(*words, **_):
+    """The sites' addresses are made up: no real ssh may try them."""
+    raise shell.UnknownCommandError(f"a simulated life starts no process: {words[1:2]}")
 
 
 class _AtOnce(contextlib.nullcontext):
@@ -70,16 +85,13 @@ class Wiring:
         return self.life.world
 
     def connect(self, patch):
+        self.file.write_text(site_text(Shape(False, False, False, NEW)))
+        site.fleet(self.file, (), load.VaultOptions())  # Ansible's first start runs ldconfig
         for module in iter_modules(b2ct.maintain.__path__):
             import_module(f"b2ct.maintain.{module.name}")
 
-        def everywhere(real, stand_in):
-            for name, module in list(sys.modules.items()):
-                if name.startswith("b2ct") and vars(module).get(real.__name__) is real:
-                    patch.setattr(module, real.__name__, stand_in)
-
         for real in (load.read_site, site.fleet, without.without_node):
-            everywhere(real, self._for_each_text(real))
+            everywhere(patch, real, self._for_each_text(real))
         for real, stand_in in {
             data.role_program: lambda role, _: f"+{role}",
             packing.script: lambda name: name,
@@ -92,7 +104,7 @@ class Wiring:
             connection.socket_folder: lambda: contextlib.nullcontext(Path()),
             import_module("concurrent.futures").ThreadPoolExecutor: _AtOnce,
         }.items():
-            everywhere(real, stand_in)
+            everywhere(patch, real, stand_in)
         for where, name, stand_in in (
             (connection.NodeBackend, "run", partialmethod(partial(self._ssh))),
             (relay, "LineProgram", lambda *_: SimpleNamespace(close=lambda: None)),
@@ -110,6 +122,8 @@ class Wiring:
             (time, "monotonic", lambda: self.world.now),
             (time, "time_ns", lambda: int(self.world.now * 1e9)),
             (secrets, "token_hex", lambda size: self.life.dice.randbytes(size).hex()),
+            (subprocess.Popen, "__init__", _refuse),
+            (os, "fork", _refuse),
             (sys, "argv", ["b2ct"]),
         ):
             patch.setattr(where, name, stand_in)
@@ -216,10 +230,10 @@ class Wiring:
 
 @contextlib.contextmanager
 def wired():
-    """Patch b2ct until the block ends. Any number of lives can be lived in it."""
+    """Patch b2ct and the clock, for any number of lives. It needs a process of its own."""
     with tempfile.TemporaryDirectory() as name, pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_STATE_HOME", f"{name}/state")
         wiring = Wiring(Path(name))
         with wiring.oned._http:  # never served: its thread would move the machines by itself
             wiring.connect(patch)
-            yield wiring
+            yield wiring, patch

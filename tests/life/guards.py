@@ -1,0 +1,38 @@
+"""Ways to take one guard out of b2ct. If the lives still pass, they no longer test it."""
+
+from __future__ import annotations
+
+import re
+
+from b2ct.deploy import unfinished
+from b2ct.maintain import backup_cloud, retention, spare, status
+from b2ct.node.programs.reconcile.compare import Reconciler
+from b2ct.remote import life
+from tests.life.wiring import everywhere
+
+
+def _blind(owner, *names):
+    def take_out(patch):
+        for name in names:
+            patch.setattr(owner, name, lambda *_, **__: [])
+
+    return take_out
+
+
+def _only_the_last_backup(patch):
+    everywhere(patch, backup_cloud.strangeness, lambda *_: "")
+    patch.setattr(retention, "kept", lambda backups, *_: {backups[-1].name})
+
+
+GUARDS = {
+    "quorum": _blind(spare, "_cluster"),
+    "pair": _blind(spare, "_pair"),
+    "signs-of-life": lambda patch: patch.setattr(life, "_SIGNS_OF_LIFE", re.compile("(?!)")),
+    "unfinished-in-status": _blind(status, "_unfinished"),
+    "backup-waits": lambda patch: patch.setitem(unfinished.BESIDE, "upgrade", {"backup"}),
+    "retention": _only_the_last_backup,
+    "new-ids": _blind(Reconciler, "counters"),
+    "held-addresses": _blind(Reconciler, "addresses"),
+    "locked-images": _blind(Reconciler, "images"),
+    "locked-machines": _blind(Reconciler, "known_machines"),
+}
