@@ -41,7 +41,7 @@ COMMANDS = {
     "startup SITE": 2,
     "startup SITE --without HOST": 1,
 }
-FAULTS = ("dead", "dead", "burnt", "cut off", "without sshd", "without libvirt", "restarted")
+FAULTS = ("dead", "burnt", "cut off", "without sshd") * 2 + ("without libvirt", "restarted")
 _DAYS = 8
 
 
@@ -100,7 +100,7 @@ class Life:
         (line,) = dice.choices(list(COMMANDS), list(COMMANDS.values()))
         # Most of what goes wrong needs two things that concern the same node.
         host = "node1" if "hall-a" in line else dice.choice(("node1", "node1", *HYPERVISORS))
-        node = dice.choice((host, host, *world.shape.control))
+        node = dice.choice((host, host, *world.shape.control * len(world.control)))
         if re.search("--(lost|dead|without)", line) and dice.random() < 0.9:
             self.break_node("node1" if "node1" in line else host, sure=True)
         while dice.random() < 0.15:
@@ -223,7 +223,10 @@ class Life:
         self.killed, self.doomed = what == "a kill", what == "a program fails"
         self.world.no_route |= what == "the route is lost"
         if what == "a node fails":
-            self.break_node(self.dice.choice(self.world.listed))
+            # Mostly one of the same kind as that which is worked on.
+            kind = "control" if "control" in self.line else "node"
+            alike = [name for name in self.world.listed if name.startswith(kind)]
+            self.break_node(self.dice.choice(self.world.listed + alike))
         elif what == "a user acts":
             self.user()
 

@@ -21,6 +21,7 @@ import pytest
 import b2ct.maintain
 from b2ct import data, load
 from b2ct.cloud import oned as relay
+from b2ct.collection.stages import STAGES
 from b2ct.commands import deploy as deploy_command
 from b2ct.console import say
 from b2ct.deploy import lock, session, site_lock
@@ -201,7 +202,7 @@ class Wiring:
         session.Session._refuse_unfinished(this, hosts, names)
         if silent.keys() & set(self.world.shape.control):
             return [*silent.values()]
-        for stage in stages or session.STAGES:
+        for stage in stages or STAGES:
             if stage in ("base", "storage", "ha", "opennebula"):
                 silent |= self._silent(names)
                 names = [name for name in names if name not in silent]
