@@ -23,9 +23,12 @@ def _cluster(running: RunningSite, name: str) -> Iterator[str]:
         return
     answer = running.hosts.run(others[0], CRM_MON)
     try:
-        yield from read_cluster("" if answer.code else answer.text).missing({}, others)
+        state = read_cluster("" if answer.code else answer.text)
     except ValueError:
         yield f"Pacemaker does not answer on {others[0]}"
+        return
+    # A member that has just left site.yml still counts for the quorum.
+    yield from state.missing({}, sorted({*others, *state.offline} - {name}))
 
 
 def _galera(running: RunningSite, name: str) -> Iterator[str]:

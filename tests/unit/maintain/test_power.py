@@ -18,6 +18,7 @@ from b2ct.maintain.power import BELOW_MACHINES, Power
 from b2ct.maintain.power_machines import Closer, Patience
 from b2ct.maintain.shutdown import shutdown
 from b2ct.maintain.site import BOOT_ID
+from b2ct.maintain.spare import can_spare
 from b2ct.maintain.startup import startup
 from b2ct.maintain.update import update
 from b2ct.maintain.work import Step, Work
@@ -378,6 +379,13 @@ def test_a_member_stays_if_another_has_died_during_its_drain(site):
         in site.b2ct("update", "node1", code=1).stdout
     )
     assert not site.log()
+
+
+def test_a_member_that_only_site_yml_has_lost_still_counts(site):
+    program = site.nodes / "bin/crm_mon"
+    program.write_text(program.read_text().replace("node3;", "node3 node4;"))
+    with site.running() as running:
+        assert can_spare(running, "node1") == ["node1 is needed: node4 is not in the cluster"]
 
 
 def test_the_arbitrator_stays_while_a_database_server_is_not_in_step(site):
