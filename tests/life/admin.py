@@ -9,7 +9,8 @@ from tests.life.world import KEY
 _WORK = "update|upgrade|restore|startup|node|drain|resume|remove|evacuate"
 #: verify only looks, and its checks need real services.
 _COMMAND = re.compile(
-    rf"b2ct (?!verify)((?:[a-z-]+ ){{1,2}}SITE(?: (?:--[a-z-]+|node\d|control\d|hall-\w|{_WORK})\b)*)"
+    r"b2ct (?!verify)((?:[a-z-]+ ){1,2}SITE"
+    rf"(?: (?:--[a-z-]+|node\d|control\d|hall-\w|{_WORK})\b)*)"
 )
 #: She has looked at what they allow.
 _CONSENTS = re.compile(r"(?:add|with) (--replace|--interrupt)")

@@ -1,0 +1,47 @@
+"""Simulated lives. They run in a process of their own, because they replace the clock."""
+
+from __future__ import annotations
+
+import secrets
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+#: What a life must report if a guard is taken out of b2ct.
+FOUND = {
+    "new-ids": "an ID is given twice",
+    "held-addresses": "an address is given twice",
+    "locked-images": "a disk is given twice",
+    "locked-machines": "a machine runs twice",
+    "quorum": "has broken the quorum",
+    "backup-waits": "a listed backup cannot be restored",
+    "retention": "no restorable backup is left",
+    "unfinished-in-status": "FAILS",
+}
+
+
+def live(*words):
+    argv = [sys.executable, "-m", "tests.life", *map(str, words)]
+    root = Path(__file__).parents[2]
+    done = subprocess.run(argv, cwd=root, capture_output=True, text=True, check=False)
+    return done.stdout + done.stderr
+
+
+@pytest.mark.slow
+def test_the_first_lives_pass():
+    assert "400 of 400 lives pass" in (said := live(1, 400)), said
+
+
+@pytest.mark.fuzz
+@pytest.mark.parametrize("_part", range(2))
+def test_new_lives_pass(_part):  # noqa: PT019 - no fixture
+    first = secrets.randbelow(10**9)
+    assert "1000 of 1000 lives pass" in (said := live(first, first + 999)), said
+
+
+@pytest.mark.fuzz
+@pytest.mark.parametrize("guard", FOUND)
+def test_a_life_fails_without_a_guard(guard):
+    assert FOUND[guard] in live(1, 2000, "--without", guard)
