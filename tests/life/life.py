@@ -41,7 +41,7 @@ COMMANDS = {
     "startup SITE": 2,
     "startup SITE --without HOST": 1,
 }
-FAULTS = ("dead", "dead", "burnt", "cut off", "without sshd", "without libvirt", "restarted")
+FAULTS = ("dead", "burnt", "cut off", "without sshd") * 2 + ("without libvirt", "restarted")
 _DAYS = 8
 
 
@@ -100,12 +100,12 @@ class Life:
         (line,) = dice.choices(list(COMMANDS), list(COMMANDS.values()))
         # Most of what goes wrong needs two things that concern the same node.
         host = "node1" if "hall-a" in line else dice.choice(("node1", "node1", *HYPERVISORS))
-        node = dice.choice((host, host, *world.shape.control))
+        node = dice.choice((host, host, *world.shape.control * len(world.control)))
         if re.search("--(lost|dead|without)", line) and dice.random() < 0.9:
             self.break_node("node1" if "node1" in line else host, sure=True)
         while dice.random() < 0.15:
             self.break_node(dice.choice((host, *world.nodes)))
-        if dice.random() < 0.05 and not world.nodes[host].silence:
+        if dice.random() < 0.05 and host in world.listed and not world.nodes[host].silence:
             self.tell(f"somebody starts a guest on {host} with virsh")
             world.nodes[host].guests.add("by-hand")
         if line.startswith("update"):
@@ -223,7 +223,10 @@ class Life:
         self.killed, self.doomed = what == "a kill", what == "a program fails"
         self.world.no_route |= what == "the route is lost"
         if what == "a node fails":
-            self.break_node(self.dice.choice(self.world.listed))
+            # Mostly one of the same kind as that which is worked on.
+            kind = "control" if "control" in self.line else "node"
+            alike = [name for name in self.world.listed if name.startswith(kind)]
+            self.break_node(self.dice.choice(self.world.listed + alike))
         elif what == "a user acts":
             self.user()
 
@@ -285,7 +288,9 @@ class Life:
         if words[0] == "startup":
             return world.failing_checks(one.name for one in nodes if one not in named)
         if words[0] == "shutdown" and not (world.no_route and self.believes_it_off):
-            return [f"{one.name} runs" for one in nodes if one.on]
+            # A second run takes silent nodes for off, if the first has stopped their services.
+            on = [it for it in nodes if it.on and (it.active or it.guests or it.fault != "cut off")]
+            return [f"{one.name} runs" for one in on]
         if words[0] == "update" and "has further updates" not in output:
             return [f"{one.name} lacks updates" for one in named if one.updates]
         if words[0] == "restore":

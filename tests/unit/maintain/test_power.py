@@ -18,6 +18,7 @@ from b2ct.maintain.power import BELOW_MACHINES, Power
 from b2ct.maintain.power_machines import Closer, Patience
 from b2ct.maintain.shutdown import shutdown
 from b2ct.maintain.site import BOOT_ID
+from b2ct.maintain.spare import can_spare
 from b2ct.maintain.startup import startup
 from b2ct.maintain.update import update
 from b2ct.maintain.work import Step, Work
@@ -339,6 +340,15 @@ def test_the_workstation_goes_last_and_a_second_run_goes_on(site):
     assert "unknown whether" in site.b2ct("shutdown", "--consent", code=1).stdout
 
 
+def test_a_node_that_is_silent_before_its_turn_does_not_count_as_switched_off(site):
+    with site.running() as running:
+        work = shutdown(running, (), PATIENT, 60)
+        work.steps = [one for one in work.steps if one.title.startswith(("Switch", "Note here"))]
+        site.put("node2", "down")
+        work.perform()
+    assert "node2 may still be on" in work.problems[0] and "control1 poweroff" in site.log()
+
+
 def test_no_second_database_cluster_is_made(site):
     with site.running() as running:
         bootstrap = next(Power(running, ["control1", "control2"], 9).starting(BELOW_MACHINES))
@@ -369,6 +379,13 @@ def test_a_member_stays_if_another_has_died_during_its_drain(site):
         in site.b2ct("update", "node1", code=1).stdout
     )
     assert not site.log()
+
+
+def test_a_member_that_only_site_yml_has_lost_still_counts(site):
+    program = site.nodes / "bin/crm_mon"
+    program.write_text(program.read_text().replace("node3;", "node3 node4;"))
+    with site.running() as running:
+        assert can_spare(running, "node1") == ["node1 is needed: node4 is not in the cluster"]
 
 
 def test_the_arbitrator_stays_while_a_database_server_is_not_in_step(site):

@@ -330,3 +330,17 @@ def test_a_damaged_part_keeps_no_other_from_being_restored(day, take):
     run(day, "--only", "authority")
     assert texts(day, "etc/b2ct/ca/key.pem") == [FILES["etc/b2ct/ca/key.pem"]]
     assert "has broken" in day.bench.b2ct("restore", "--replace", code=2).output
+
+
+def test_a_hypervisor_in_an_update_is_left_alone(day, take, monkeypatch):
+    day.bench.put("control1", f"{SSH}/id_rsa.pub", "ssh-rsa AAAAold")
+    take()
+    day.lose()
+    day.bench.put("node2", "var/lib/b2ct/update", "resume")
+    day.bench.put("node2", f"{SSH}/authorized_keys")
+    deployed = set()
+    monkeypatch.setattr(
+        RunningSite, "deploy", lambda _, __, nodes, full: deployed.update(nodes) or []
+    )
+    assert "its update is not finished" in run(day)
+    assert deployed == {"control1", "node1", "node3"}
