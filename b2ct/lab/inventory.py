@@ -86,6 +86,8 @@ def _of_guest(lab: Path, running: Running, guest: RunningGuest) -> dict[str, obj
         "cluster_fence_passwords": {},
         # They reach no time server: a check of `b2ct verify` is skipped.
         "b2ct_lab": True,
+        # The lab's image has masked apt's timers. The servers of a rehearsal have their own system.
+        **({} if running.gateway else {"base_updates": False}),
     }
 
 

@@ -68,6 +68,13 @@ def test_guests_know_no_real_management_board(example: Path, rehearsal: bool) ->
     assert "bmc-" not in str([host.variables for host in found.values()])
 
 
+@pytest.mark.parametrize("rehearsal", [True, False])
+def test_only_a_rehearsal_has_automatic_updates(example: Path, rehearsal: bool) -> None:
+    """The role base cannot start the timers that the lab's image has masked."""
+    found = hosts(example, (*PAIR, "node1", "node2"), rehearsal=rehearsal)
+    assert found["control1"].variables.get("base_updates", True) is rehearsal
+
+
 def test_sbd_stays_beside_the_power_switch(tmp_path: Path) -> None:
     sbd = "      - agent: fence_sbd\n"
     board = '      - {agent: fence_ipmilan, options: {ip: "bmc-{node}"}}\n'
