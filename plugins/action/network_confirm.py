@@ -13,6 +13,9 @@ PROGRAM = "/usr/libexec/b2ct/network-transaction"
 #: A connection that breaks while the network changes must fail soon.
 _SSH = "-o ControlPath=none -o ServerAliveInterval=3 -o ServerAliveCountMax=2"
 _CONNECT_SECONDS = 5
+#: Ansible has the same limit for sudo. A host that misses it is reached, and only busy.
+_SLOW_SUDO = "waiting for privilege escalation"
+_BUSY_SECONDS = 25
 
 
 class ActionModule(ActionBase):
@@ -54,6 +57,8 @@ class ActionModule(ActionBase):
                     answer = self._ask("confirm", id) or f"confirmed {id}"
             except AnsibleConnectionFailure as failure:
                 answer = " ".join(str(failure).split())
+                if _SLOW_SUDO in answer:
+                    self._connection.set_option("timeout", _BUSY_SECONDS)
             if answer == f"{expect} {id}":
                 return result
             error = answer
