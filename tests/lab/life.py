@@ -22,7 +22,7 @@ from tests.oned import Oned
 from tests.oned.direct import Direct
 from tests.oned.stage import Stage
 
-#: Installs a package, and offers a newer one in place of the mirror, which is slow in emulation.
+#: Installs a package, and offers a newer one.
 _OFFER = r"""
 set -eu
 mkdir -p /srv/offer/tree/DEBIAN && cd /srv/offer
@@ -34,9 +34,15 @@ build() {
 build 1 && dpkg -i offer.deb && build 2
 { cat tree/DEBIAN/control; echo Filename: ./offer.deb; echo Size: $(stat -c %s offer.deb)
   echo SHA256: $(sha256sum <offer.deb | cut -c-64); } >Packages
-rm -rf /etc/apt/sources.list.d/*
-echo 'deb [trusted=yes] file:/srv/offer ./' >/etc/apt/sources.list
+echo 'deb [trusted=yes] file:/srv/offer ./' >/etc/apt/sources.list.d/offer.list
 """
+
+
+def offer_update(lab: Lab, name: str, *, alone: bool = True) -> None:
+    """Give a node an update; ``alone`` takes away the mirror, which is slow in emulation."""
+    away = "rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/*" if alone else ""
+    done = lab.run(name, away + _OFFER)
+    assert done.returncode == 0, done.stderr
 
 
 @dataclass(frozen=True)
@@ -68,8 +74,7 @@ class Life:
     def update(self, *names: str) -> None:
         """Update and restart some nodes; nobody may be fenced."""
         for name in names:
-            done = self.lab.run(name, _OFFER)
-            assert done.returncode == 0, done.stderr
+            offer_update(self.lab, name)
         before, boots = self.switched(), self.said(BOOT_ID, names)
         self.b2ct("update", *names, "--timeout", "15")
         assert set(self.said("dpkg-query -W -f '${Version}' offer", names)) == {"2"}

@@ -1,0 +1,140 @@
+"""A lab of Debian 13 for the real packages of OpenNebula; see tests/opennebula/README.md."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import re
+import ssl
+import subprocess
+import tempfile
+import threading
+import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+from b2ct.image.archive import read_archive
+from b2ct.image.bootstrap import bootstrap, mmdebstrap, workplace
+from b2ct.image.service_packages import service_packages
+from b2ct.lab import image, make
+from b2ct.lab.accel import accelerator
+from b2ct.lab.lab import Lab
+from b2ct.lab.plan import plan
+from b2ct.lab.running import HOST
+from b2ct.lab.settings import read_settings
+from b2ct.load import read_site
+from b2ct.model import RELEASES, ReleaseId, Role, Site
+from iso_builder.progress import silent
+from tests.lab.runs import told
+from tests.opennebula import which
+
+RELEASE = RELEASES[ReleaseId.DEBIAN_13]
+#: What the lab's own image has for other sites. MariaDB's server would make a database, which the
+#: pair's volume must not hide.
+_UNUSED = re.compile(
+    r"corosync|crmsh|dlm-.*|fence-agents|gfs2-.*|lvm2-lockd|multipath-.*|open-iscsi|pacemaker|sbd"
+    r"|sg3-utils|tgt|ipvsadm|keepalived|libvirt-.*|qemu-system-.*|nginx-light|mariadb-server"
+)
+_OF_MARIADB = ("mariadb-server-core", "galera-4", "gawk", "libdbi-perl", "lsof")
+
+
+def _dependencies(site: Site) -> set[str]:
+    """Return the packages of Debian that the front-end's packages depend on."""
+    folder = which.folder()
+    index = (
+        f"{folder.as_uri() if folder else which.answer('address')}/{site.opennebula.version}"
+        f"/Debian/{RELEASE.major}/dists/stable/opennebula/binary-amd64/Packages"
+    )
+    with urllib.request.urlopen(index, timeout=60) as answer:
+        text = answer.read().decode()
+    depends = dict(re.findall(r"^Package: (\S+)\n(?:.+\n)*?Depends: (.+)", text, re.M))
+    names = ["opennebula", "opennebula-fireedge", "opennebula-flow", "opennebula-gate"]
+    for name in names:
+        names += set(re.findall(r"(?:^|, )([\w.+-]+)", depends.get(name, ""))) - set(names)
+    return {name for name in names if not name.startswith("opennebula")}
+
+
+def _image(site: Site) -> image.Image:
+    """Return a disk with Debian's packages for the site, because apt is slow in emulation.
+
+    It has nothing of OpenNebula: each node must make its own keys, as a server does.
+    """
+    wanted = {*image.packages(), *service_packages(site, RELEASE)[Role.CONTROL], *_OF_MARIADB}
+    packages = sorted(one for one in wanted | _dependencies(site) if not _UNUSED.fullmatch(one))
+    digest = hashlib.sha256(f"{image.recipe_hash()} {packages}".encode()).hexdigest()
+    folder = image.cache_folder() / f"image-{RELEASE.suite}-{digest[:16]}"
+    if not folder.is_dir():
+        folder.parent.mkdir(parents=True, exist_ok=True)
+        with (
+            tempfile.TemporaryDirectory(dir=folder.parent) as temporary,
+            workplace(image.RECIPE) as place,
+        ):
+            result = Path(temporary, "image")
+            result.mkdir()
+            hooks = (
+                f'--essential-hook=sh "{place}/hooks/early.sh" "$1"',
+                '--customize-hook=mkdir -p "$1/etc/iscsi" "$1/etc/libvirt"',
+                f'--customize-hook=sh "{place}/hooks/setup.sh" "$1"',
+            )
+            argv = mmdebstrap(str(RELEASE.suite), "apt", packages, *hooks)
+            packing, archive = image.pack_argv(result), read_archive(RELEASE)
+            bootstrap("the lab", argv, packing, archive, place=place, progress=silent)
+            result.rename(folder)
+    return image.Image(folder)
+
+
+def new_lab(site: Path, folder: Path) -> Lab:
+    """Return a lab whose machines are as after their installation, and still off."""
+    loaded = read_site(site)
+    planned = plan(loaded.site, read_settings(loaded.path), [RELEASE.id])
+    make.require_memory(planned)
+    disk = _image(loaded.site)
+    accel = accelerator(disk.kernel, told)
+    return Lab(
+        folder,
+        make.make(
+            loaded.site, loaded.path, planned, image=disk, folder=folder, accel=accel, saved={}
+        ),
+    )
+
+
+class _Files(SimpleHTTPRequestHandler):
+    # With HTTP/1.0, Python ends the connection without the message of TLS, and apt 3 refuses that.
+    protocol_version = "HTTP/1.1"
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+@contextmanager
+def repository(folder: Path) -> Iterator[tuple[str, list[str]]]:
+    """Give the address of the packages for the guests, and the authorities that they need for it.
+
+    :param folder: gets the key of the server.
+    """
+    packages = which.folder()
+    if packages is None:
+        yield which.answer("address"), []
+        return
+    key, certificate = folder / "server.key", folder / "server.pem"
+    argv = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=packages"]
+    argv += ["-addext", f"subjectAltName=IP:{HOST}", "-keyout", str(key), "-out", str(certificate)]
+    # A lab that is kept must find the same server again.
+    if not certificate.exists():
+        subprocess.run(argv, check=True, capture_output=True)
+    port = folder / "server.port"
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate, key)
+    handler = functools.partial(_Files, directory=str(packages))
+    with ThreadingHTTPServer(
+        ("127.0.0.1", int(port.read_text()) if port.exists() else 0), handler
+    ) as server:
+        port.write_text(str(server.server_port))
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"https://{HOST}:{server.server_port}", [certificate.read_text()]
+        finally:
+            server.shutdown()
