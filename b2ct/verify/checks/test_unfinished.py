@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from testinfra.host import Host
 
-from b2ct.deploy.unfinished import in_order
 from b2ct.model import Role
 from b2ct.remote import record
 from b2ct.remote.hosts import RemoteHosts
@@ -25,4 +24,4 @@ def test_no_work_is_unfinished(host: Host, job: Job) -> None:
     with job.open(RemoteHosts, {name, *control}) as hosts:
         entries = list(record.Record(hosts).read().entries.values())
     own = [one for one in entries if name in (*control, *one.words) or not control]
-    assert not own, "\n".join(f"{one}; run: {one.ending('SITE')}" for one in in_order(own))
+    assert not own, "\n".join(f"{one}\n  run: {one.ending('SITE')}" for one in own)
