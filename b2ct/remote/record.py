@@ -99,7 +99,13 @@ class Record:
         answers = self.hosts.run_each(dict.fromkeys(order, QUESTION))
         said = {name: sections(one.text) for name, one in answers.items() if one.code == 0}
         said = {name: one for name, one in said.items() if {"record", "marks"} <= one.keys()}
-        copies = [_parse(name, one["record"]) for name, one in said.items()]
+        parsed = {name: _parse(name, one["record"]) for name, one in said.items() if one["record"]}
+        copies = [one for one in parsed.values() if one]
+        if parsed and not copies:
+            raise B2ctError(
+                f"{min(parsed)}: {FILE} is damaged, and no other node has a copy",
+                "make sure that no work is unfinished, and remove it",
+            )
         self._serial, entries = max(copies, key=lambda copy: copy[0], default=(0, []))
         self.answering, self._slow = list(said), set()
         self._with_old_marks = {name for name, one in said.items() if one["marks"]}
@@ -142,20 +148,18 @@ class Record:
 def names_work(site: Site, node: str, answer: str) -> bool:
     """Whether a node's own answer to :data:`QUESTION` has any entry."""
     said = sections(answer)
-    return bool(_parse(node, said["record"])[1] or [*old_marks.read(site, node, said["marks"])])
+    _, entries = _parse(node, said["record"]) or (0, [])
+    return bool(entries or [*old_marks.read(site, node, said["marks"])])
 
 
-def _parse(node: str, text: str) -> tuple[int, list[Entry]]:
-    if not text:
-        return 0, []
+def _parse(node: str, text: str) -> tuple[int, list[Entry]] | None:
+    """Return serial and entries; None for a damaged copy, which the next writing replaces."""
     try:
         data: dict[str, Any] = json.loads(text)
         if data["format"] == _FORMAT:
             return int(data["serial"]), [Entry(**one) for one in data["work"]]
     except (ValueError, KeyError, TypeError):
-        raise B2ctError(
-            f"{node}: {FILE} is damaged", "remove it: the other nodes have copies"
-        ) from None
+        return None
     raise B2ctError(f"{node}: a newer b2ct has written {FILE}", "use that release of b2ct")
 
 

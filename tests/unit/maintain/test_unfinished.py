@@ -175,3 +175,12 @@ def test_a_backup_does_not_keep_an_emergency_out(bench, monkeypatch, other, code
         patch.undo()
         bench.b2ct("node drain", "node1", code=code)
         bench.b2ct("node resume", "node1", code=2)
+
+
+def test_a_damaged_copy_stops_nothing_while_another_is_sound(bench):
+    stopped(bench, "node drain", "node1")
+    bench.put("control1", FILE[1:], '{"format": 1, "ser')
+    assert bench.unfinished() == ["node drain node1"]
+    for name in ("node1", "node2", "node3"):
+        bench.put(name, FILE[1:], "\0")
+    assert "no other node has a copy" in bench.b2ct("node resume", "node1", code=2).stderr
