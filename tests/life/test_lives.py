@@ -36,7 +36,7 @@ def test_the_first_lives_pass():
 
 @pytest.mark.fuzz
 @pytest.mark.parametrize("_part", range(2))
-def test_new_lives_pass(_part):  # noqa: PT019 - no fixture
+def test_new_lives_pass(_part):
     first = secrets.randbelow(10**9)
     assert "1000 of 1000 lives pass" in (said := live(first, first + 999)), said
 
