@@ -182,7 +182,7 @@ class _Update:
     def _leaving(self) -> Iterator[Step]:
         name, may_stop = self.node.name, self._may_stop
         if name in self.running.site.ha_nodes:
-            yield Step(f"{name}: stand by", partial(leave_pair, self.running, [name]))
+            yield Step(f"{name}: stand by", self._stand_by)
         if self._is_hypervisor:
             own = [one for one in self.removals if one.source.name == name]
             yield Step(f"{name}: move its machines away", self._drain, [*own, *self.staying.lines])
@@ -206,6 +206,14 @@ class _Update:
         if checked:
             yield Step(f"{self.node.name}: wait until its checks pass", self._verify, looks=True)
         yield Step(f"{self.node.name}: back into service", self._resume)
+
+    def _stand_by(self) -> None:
+        running, name = self.running, self.node.name
+        if self.node.held and not pair.status(running.seen_as(PairNodes)).active:
+            # After a restart, the other node does not start the services without this one.
+            why = f"no node has the services of the pair, and {name} is held out of it"
+            raise B2ctError(why, f"first run: {running.command('startup')}")
+        leave_pair(running, [name])
 
     def _drain(self) -> list[str]:
         name, job = self.node.name, self.node.job
