@@ -100,8 +100,13 @@ def assert_it_counts() -> None:
 def assert_it_is_upgraded() -> None:
     assert f"OpenNebula {NEWEST.name}." in oneadmin("oned --version")
     assert OWN_SETTING in on("control1", "cat /etc/one/oned.conf").splitlines()
-    hosts = ElementTree.fromstring(oneadmin("onehost list --xml"))
-    assert [one.findtext("TEMPLATE/VERSION", "")[:3] for one in hosts] == [NEWEST.name] * 2
+
+    def drivers() -> list[str]:
+        hosts = ElementTree.fromstring(oneadmin("onehost list --xml"))
+        return [one.findtext("TEMPLATE/VERSION", "")[:3] for one in hosts]
+
+    # A host that has got new drivers shows no version until it reports again.
+    until("the hosts have the new drivers", lambda: drivers() == [NEWEST.name] * 2, pause_s=3)
 
 
 def lose_the_control_node() -> None:
