@@ -86,4 +86,4 @@ def test_commands_in_pages_and_messages_need_no_checkout() -> None:
 
 def test_the_overview_has_every_command() -> None:
     text = (ROOT / "docs" / "reference" / "commands.md").read_text()
-    assert re.findall(r"\| `b2ct ([a-z]+)` \|", text) == list(COMMANDS)
+    assert re.findall(r"\| `b2ct ([a-z-]+)` \|", text) == list(COMMANDS)

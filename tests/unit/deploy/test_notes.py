@@ -110,6 +110,7 @@ def test_other_work_has_the_notes_of_its_playbooks(site: Path, stages: Path) -> 
         deploy = Step("Deploy", lambda: running.deploy(["base"], full=True))
         return Work([deploy, Step("Play", lambda: [*running.play("base", ()), "it fails"])])
 
-    done = CliRunner().invoke(command, [str(site), "--vault-password-file", PASSWORD, "--json"])
+    words = ["update", str(site), "--vault-password-file", PASSWORD, "--json"]
+    done = CliRunner().invoke(click.Group(commands={"update": command}), words)
     assert done.exit_code == 1, done.output
     assert json.loads(done.stdout)["notes"] == NOTES and "the image is old" not in done.stderr

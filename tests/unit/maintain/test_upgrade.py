@@ -214,7 +214,7 @@ def test_there_is_no_way_back_once_somebody_has_enabled_the_zone(site, monkeypat
     set_version(site, "7.0")
     for command in ("upgrade", "give-up"):
         assert "cannot be undone" in site.b2ct(command, code=2).stdout
-    assert "'7.4','7.4'" in str(state(site))
+    assert "'7.4','7.4'" in "".join(state(site)["database"])
 
 
 @pytest.mark.parametrize("sqlite", [True, False])
