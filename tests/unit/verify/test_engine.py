@@ -166,18 +166,18 @@ def test_the_text_names_host_check_and_verdict(report: Report) -> None:
     assert shown.startswith("node1 (localhost; el, el9, hardware_box, hypervisor)\n")
     assert "  FAILED  own: A unit that does not exist runs\n" in shown
     assert "  skipped  own: A check that does not apply: nothing here\n" in shown
-    assert shown.splitlines()[-1].startswith("unit: NOT accepted: 13 checks on 1 host in ")
-    assert "4 passed, 8 failed, 1 skipped" in shown
+    assert shown.splitlines()[-1].startswith("unit: NOT accepted: 14 checks on 1 host in ")
+    assert "4 passed, 9 failed, 1 skipped" in shown
 
 
 def test_json_and_junit_count_alike(report: Report) -> None:
     data = json.loads(json_text(report))
-    assert data["counts"] == {"passed": 4, "failed": 8, "skipped": 1}
+    assert data["counts"] == {"passed": 4, "failed": 9, "skipped": 1}
     assert data["accepted"] is False
     suite = ElementTree.fromstring(junit(report)).find("testsuite")
     assert suite is not None
-    assert (suite.get("tests"), suite.get("failures"), suite.get("skipped")) == ("13", "8", "1")
-    assert len(suite.findall("testcase/failure")) == 8
+    assert (suite.get("tests"), suite.get("failures"), suite.get("skipped")) == ("14", "9", "1")
+    assert len(suite.findall("testcase/failure")) == 9
 
 
 def test_a_host_without_checks_is_not_accepted(site: Path) -> None:
