@@ -7,6 +7,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from b2ct.errors import B2ctError
 from b2ct.maintain.backup_cloud import described
 from b2ct.maintain.restic import Restic
 from b2ct.maintain.saved import (
@@ -45,11 +46,14 @@ def kept(backups: Sequence[Saved], keep: Retention, about: Callable[[Saved], Abo
 
 def _ends_an_era(one: Saved, later: Sequence[Saved], about: Callable[[Saved], About]) -> bool:
     """Whether it is the last one before an upgrade, or the last one of its cloud."""
-    for key in ("release", "cloud"):
-        if own := getattr(about(one), key):
-            known = filter(None, (getattr(about(other), key) for other in later))
-            if next(known, None) != own:
-                return True
+    try:
+        for key in ("release", "cloud"):
+            if own := getattr(about(one), key):
+                known = filter(None, (getattr(about(other), key) for other in later))
+                if next(known, None) != own:
+                    return True
+    except B2ctError:  # one of them cannot be read, so it may be
+        return True
     return later[0].anew
 
 

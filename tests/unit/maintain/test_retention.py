@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from b2ct.errors import B2ctError
 from b2ct.maintain.retention import kept
 from b2ct.maintain.saved import About, Saved
 from b2ct.model.backup import Retention
@@ -44,3 +45,13 @@ def test_what_a_kept_backup_needs_stays():
 
 def test_backups_without_a_database_of_their_own_displace_none():
     assert made({}, {}, {}, *[{"lenders": (("database", "2"),)}] * 3) == "125"
+
+
+def test_a_backup_that_cannot_be_read_stays_with_the_one_before_and_others_go():
+    def about(one):
+        if one.name == "2":
+            raise B2ctError("a pack is damaged")
+        return About("a", "7.4.0")
+
+    every = [Saved(str(place), snapshots={}, time="2026-12-01T01:30:00Z") for place in range(6)]
+    assert kept(every, FEW, about) == {"1", "2", "4", "5"}
