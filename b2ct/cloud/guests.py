@@ -9,13 +9,12 @@ from typing import Final
 
 from b2ct.check.report import short_list
 from b2ct.cloud.oned import Oned
-from b2ct.cloud.state import Cloud, Host, Machine, State, is_moving
+from b2ct.cloud.state import AT_REST, Cloud, Host, Machine, State, is_moving
 from b2ct.node.user_text import number_of, printable
 from b2ct.remote import life
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 
 GUESTS: Final = "virsh --connect qemu:///system list --name"
-_AT_REST: Final = (State.OFF, State.SUSPENDED)
 
 
 def ask_guests(hosts: RemoteHosts, names: Iterable[str]) -> dict[str, CommandResult]:
@@ -80,7 +79,7 @@ class Witnesses:
         unasked = {name: it for name, it in answers.items() if name not in guests}
         doubts = {}
         for one in machines:
-            home = "" if one.state in _AT_REST else cloud.hosts[one.host].name
+            home = "" if one.state in AT_REST else cloud.hosts[one.host].name
             guest = f"one-{one.number}"
             self.found.discard(one.number)
             if places := [name for name, own in guests.items() if guest in own and name != home]:

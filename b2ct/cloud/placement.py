@@ -15,7 +15,7 @@ from typing import Final
 from b2ct.check.report import short_list
 from b2ct.cloud.groups import Affinities
 from b2ct.cloud.requirements import requirement
-from b2ct.cloud.state import Cloud, Host, Machine, State, is_moving
+from b2ct.cloud.state import AT_REST, Cloud, Host, Machine, State, is_moving
 from b2ct.node.user_text import printable
 
 #: By machine, the hosts to which it may go.
@@ -305,7 +305,7 @@ class _Planner:
 
 
 def _how(one: Machine) -> How:
-    if one.state in {State.OFF, State.SUSPENDED}:
+    if one.state in AT_REST:
         return How.OFF
     if one.devices or one.has_folders or one.state is State.UNKNOWN:
         return How.RESTARTED

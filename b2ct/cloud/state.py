@@ -132,6 +132,10 @@ class Cloud:
         return self.datastores[machine.datastore].findtext("TEMPLATE/SHARED", "").upper() == "YES"
 
 
+#: A machine in these states has its place on a host, and no guest there.
+AT_REST: Final = (State.OFF, State.SUSPENDED)
+
+
 def is_moving(machine: Machine, hosts: Iterable[Host]) -> bool:
     """Whether a machine is between two states, or two hosts.
 

@@ -10,7 +10,7 @@ from b2ct.check.buildings import lost_with
 from b2ct.check.report import short_list
 from b2ct.cloud.drain import away_from
 from b2ct.cloud.placement import Consents, Goal
-from b2ct.cloud.state import Cloud, State
+from b2ct.cloud.state import AT_REST, Cloud
 from b2ct.errors import B2ctError
 from b2ct.maintain import drain
 from b2ct.maintain.site import RunningSite
@@ -96,8 +96,7 @@ def _tagged(names: Collection[str], cloud: Cloud) -> Goal:
     return {
         number: hosts
         for number, hosts in away_from(names, cloud).items()
-        if (one := cloud.machines[number]).relaunch
-        and one.state not in {State.OFF, State.SUSPENDED}
+        if (one := cloud.machines[number]).relaunch and one.state not in AT_REST
     }
 
 

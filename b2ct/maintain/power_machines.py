@@ -15,7 +15,7 @@ from typing import Final
 from b2ct.cloud import locks
 from b2ct.cloud.measured import MEASURED_S, Measurements
 from b2ct.cloud.oned import Oned, RefusedError
-from b2ct.cloud.state import Host, Machine, State, read_hosts, read_machines
+from b2ct.cloud.state import AT_REST, Host, Machine, State, read_hosts, read_machines
 from b2ct.console import human_count, human_time, say
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import until_none
@@ -257,7 +257,7 @@ class _Starter:
 
     def _start(self, one: Machine, host: Host) -> bool:
         """Start a machine, unless that was tried; return whether it is on its way."""
-        is_off = one.state in {State.OFF, State.SUSPENDED}
+        is_off = one.state in AT_REST
         if is_off and one.number not in self._begun and host.name not in self.without:
             self._begun[one.number] = ""
             try:

@@ -10,11 +10,9 @@ from dataclasses import dataclass
 
 from b2ct.cloud.drain import away_from
 from b2ct.cloud.placement import Consents, plan
-from b2ct.cloud.state import Cloud, Machine, State, read_hosts
+from b2ct.cloud.state import AT_REST, Cloud, Machine, State, read_hosts
 from b2ct.maintain.power import Power
 from b2ct.maintain.power_machines import Closer, Patience, start_machines
-
-_AT_REST = (State.OFF, State.SUSPENDED)
 
 
 @dataclass(frozen=True)
@@ -33,7 +31,7 @@ class Staying:
             [
                 one
                 for one in stuck
-                if one.state in _AT_REST or (consents.interrupt and can_restart(one))
+                if one.state in AT_REST or (consents.interrupt and can_restart(one))
             ],
         )
 
@@ -53,7 +51,7 @@ class Staying:
 
     def allows(self, machine: Machine) -> bool:
         """Whether a machine may stay."""
-        return machine.state in _AT_REST or machine.number in self.running
+        return machine.state in AT_REST or machine.number in self.running
 
     def shut_down(self, power: Power) -> list[str]:
         """Press the power buttons. No guest is forced."""

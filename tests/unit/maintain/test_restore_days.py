@@ -16,7 +16,7 @@ from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from tests.unit.maintain.control import active, give_units, make_pair
 from tests.unit.maintain.test_backup import DUMP
-from tests.unit.maintain.test_restore import FILES, IMAGE, STORES, Shelf, day  # noqa: F401
+from tests.unit.maintain.test_restore import FILES, IMAGE, STORES, Shelf, day  # noqa: F401 - a fixture
 
 # ruff: noqa: F811 - the fixture is imported
 
