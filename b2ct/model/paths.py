@@ -21,5 +21,3 @@ RECORDS: Final = "/b2ct/servers"
 RESTORE_NOTES: Final = "/var/lib/b2ct/restore"
 #: How far the playbook database_restore has got, which also runs without b2ct.
 DUMP_NOTE: Final = "/var/lib/b2ct-database-restore.stopped"
-#: Nodes have this file from `b2ct shutdown` until `b2ct startup`; the role base writes it.
-SHUTDOWN_NOTE: Final = "/var/lib/b2ct/shutdown"
