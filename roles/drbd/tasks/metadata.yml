@@ -39,6 +39,15 @@
   loop_control:
     label: "{{ item.item.item.name }}"
 
+- name: Check which mount points exist
+  ansible.builtin.stat:
+    path: "{{ item.mount }}"
+    follow: true
+  loop: "{{ drbd_resources }}"
+  loop_control:
+    label: "{{ item.name }}"
+  register: __drbd_mount_points
+
 # For instance the data of an existing database: the mounted volume would hide them, and the pair would start an empty database.
 - name: Find files that a new volume would hide
   ansible.builtin.find:
@@ -49,7 +58,8 @@
   loop: "{{ __drbd_held.results }}"
   loop_control:
     label: "{{ item.item.name }}"
-  when: "'drbd' not in item.stdout.split()"
+    index_var: __drbd_index
+  when: "'drbd' not in item.stdout.split() and __drbd_mount_points.results[__drbd_index].stat.exists"
   register: __drbd_hidden
 
 - name: Refuse to hide existing files
