@@ -47,6 +47,15 @@ vault_oneadmin_password: {ADMIN.partition(":")[2]}
 vault_backup_password: of-the-backups-12345
 """
 CURL = "curl --silent --show-error --fail-with-body --max-time 120 --cacert /etc/b2ct/tls/ca.pem"
+#: oned gives its monitor 10 s to start (include/Driver.h), and the monitor first starts a driver
+#: for each kind of hypervisor. Emulated, that takes longer; this site has no hypervisor.
+FEWER_DRIVERS = """\
+mkdir -p /etc/systemd/system/opennebula.service.d
+cat >/etc/systemd/system/opennebula.service.d/lab.conf <<'END'
+[Service]
+ExecStartPre=+/usr/bin/sed -i "/^IM_MAD/,/]/d" /etc/one/monitord.conf
+END
+"""
 #: The user's objects: their method of XML-RPC, and its arguments.
 POOLS = {
     "one.imagepool.info": (-3, -1, -1),
@@ -167,6 +176,8 @@ def installed(folder: Path) -> Lab:
     lab = real.new_lab(folder / "site", folder / "lab")
     lab.start_keeper(with_me="B2CT_TEST_KEEP" not in os.environ)
     lab.begin(lambda *_: None)
+    for node in NODES:
+        assert lab.run(node, FEWER_DRIVERS).returncode == 0
     return lab
 
 
