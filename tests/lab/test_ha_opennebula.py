@@ -47,12 +47,13 @@ vault_oneadmin_password: {ADMIN.partition(":")[2]}
 vault_backup_password: of-the-backups-12345
 """
 CURL = "curl --silent --show-error --fail-with-body --max-time 120 --cacert /etc/b2ct/tls/ca.pem"
-#: oned gives its monitor 10 s to start (include/Driver.h), and the monitor first starts a driver
-#: for each kind of hypervisor. Emulated, that takes longer; this site has no hypervisor.
-FEWER_DRIVERS = """\
+#: oned gives each driver 10 s to start (include/Driver.h), of which an emulated one needs half if
+#: it has the processor. The monitor first starts drivers for hypervisors, and this site has none.
+QUICKER_START = """\
 mkdir -p /etc/systemd/system/opennebula.service.d
 cat >/etc/systemd/system/opennebula.service.d/lab.conf <<'END'
 [Service]
+CPUWeight=10000
 ExecStartPre=+/usr/bin/sed -i "/^IM_MAD/,/]/d" /etc/one/monitord.conf
 END
 """
@@ -177,7 +178,7 @@ def installed(folder: Path) -> Lab:
     lab.start_keeper(with_me="B2CT_TEST_KEEP" not in os.environ)
     lab.begin(lambda *_: None)
     for node in NODES:
-        assert lab.run(node, FEWER_DRIVERS).returncode == 0
+        assert lab.run(node, QUICKER_START).returncode == 0
     return lab
 
 

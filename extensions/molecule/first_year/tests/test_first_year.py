@@ -117,8 +117,8 @@ def lose_the_control_node() -> None:
 
 def assert_it_is_restored(said: str) -> None:
     newer = ElementTree.parse(NEWER)
-    guest = f"one-{newer.findtext('ID')}"
-    assert guest in guests() and guest in said
+    node = guests()[f"one-{newer.findtext('ID')}"]
+    assert f"machine {newer.findtext('ID')} is unknown to OpenNebula: it runs on {node}" in said
     assert_it_counts()
     assert shown("hello", "LCM_STATE") == "3"
     # It has the image, the key and the drivers to start a machine.
