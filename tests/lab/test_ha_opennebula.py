@@ -7,6 +7,7 @@ the next run goes on with it.
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import shlex
@@ -47,15 +48,20 @@ vault_oneadmin_password: {ADMIN.partition(":")[2]}
 vault_backup_password: of-the-backups-12345
 """
 CURL = "curl --silent --show-error --fail-with-body --max-time 120 --cacert /etc/b2ct/tls/ca.pem"
-#: oned gives each driver 10 s to start (include/Driver.h), of which an emulated one needs half if
-#: it has the processor. The monitor first starts drivers for hypervisors, and this site has none.
-QUICKER_START = """\
-mkdir -p /etc/systemd/system/opennebula.service.d
-cat >/etc/systemd/system/opennebula.service.d/lab.conf <<'END'
-[Service]
-CPUWeight=10000
-ExecStartPre=+/usr/bin/sed -i "/^IM_MAD/,/]/d" /etc/one/monitord.conf
-END
+#: oned gives each driver 10 s to start (include/Driver.h). An emulated one often needs more.
+PATIENCE = """
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <sys/select.h>
+int select(int count, fd_set *in, fd_set *out, fd_set *other, struct timeval *limit) {
+    if (limit && limit->tv_sec == 10 && !limit->tv_usec) limit->tv_sec = 120;
+    return ((typeof(select) *) dlsym(RTLD_NEXT, "select"))(count, in, out, other, limit);
+}
+"""
+BE_PATIENT = """
+base64 -d >/usr/lib/patience.so
+mkdir -p /etc/systemd/system/opennebula.service.d && cd /etc/systemd/system/opennebula.service.d
+printf '[Service]\\nEnvironment=LD_PRELOAD=/usr/lib/patience.so\\nTimeoutStartSec=600\\n' >lab.conf
 """
 #: The user's objects: their method of XML-RPC, and its arguments.
 POOLS = {
@@ -177,9 +183,17 @@ def installed(folder: Path) -> Lab:
     lab = real.new_lab(folder / "site", folder / "lab")
     lab.start_keeper(with_me="B2CT_TEST_KEEP" not in os.environ)
     lab.begin(lambda *_: None)
-    for node in NODES:
-        assert lab.run(node, QUICKER_START).returncode == 0
+    make_oned_patient(lab)
     return lab
+
+
+def make_oned_patient(lab: Lab) -> None:
+    library = lab.folder / "patience.so"
+    argv = ["gcc", "-shared", "-fPIC", "-x", "c", "-", "-o", str(library)]
+    subprocess.run(argv, input=PATIENCE, text=True, check=True)
+    for node in NODES:
+        done = lab.run(node, BE_PATIENT, stdin=base64.b64encode(library.read_bytes()).decode())
+        assert done.returncode == 0, done.stderr
 
 
 def add_repositories(cloud: Cloud, packages: str, authorities: list[str]) -> None:

@@ -91,4 +91,6 @@ def install(node: str) -> None:
     scenario = SCENARIOS / "first_year"
     play = ("ansible-playbook", "--inventory", scenario / "inventory", "--limit")
     run(*play, node, SCENARIOS / "shared/create.yml")
+    # The new container has another MAC address.
+    run("ip", "neighbour", "flush", "all")
     run(*play, f"{node},localhost", scenario / "prepare.yml")
