@@ -105,8 +105,8 @@ def assert_it_is_upgraded() -> None:
         hosts = ElementTree.fromstring(oneadmin("onehost list --xml"))
         return [one.findtext("TEMPLATE/VERSION", "")[:3] for one in hosts]
 
-    # A host that has got new drivers shows no version until it reports again.
-    until("the hosts have the new drivers", lambda: drivers() == [NEWEST.name] * 2, pause_s=3)
+    # A host reports its drivers' version every ten minutes (SYSTEM_HOST in monitord.conf).
+    until("the hosts have the new drivers", lambda: drivers() == [NEWEST.name] * 2, 1200, pause_s=3)
 
 
 def lose_the_control_node() -> None:
