@@ -123,7 +123,11 @@ def of_other_lines(running: RunningSite, said: Answers, release: str, work: Work
         differs = f"{name} has OpenNebula {version}, and site.yml has {line}"
         if name in running.site.with_role(Role.CONTROL):
             work.obstacles.append(differs)
-            work.remedy = "set opennebula.version to the installed line; older backups are migrated"
+            installed = ".".join(version.split(".")[:2])
+            work.remedy = (
+                f'set opennebula.version to "{installed}", and run the command again;'
+                " older backups are migrated"
+            )
         else:
             others.append(name)
             work.notes.append(

@@ -139,7 +139,7 @@ def status(running: RunningSite) -> Status:
         parts = [pool.submit(ask, running, report) for ask in (_unfinished, _cloud, _pair, _san)]
         answers = running.hosts.run_each(dict.fromkeys(site.nodes, in_sections(questions)))
     report.nodes = {name: _node(answer) for name, answer in answers.items()}
-    report.problems = [line for name in site.nodes for line in _judge(site, name, report)]
+    report.problems = [line for name in site.nodes for line in _judge(running, name, report)]
     report.problems += [line for part in parts for line in part.result()]
     if held := [name for name, one in answers.items() if sections(one.text).get("held")]:
         report.problems += _stopped(running, f"services are held on {short_list(held)}")
@@ -172,15 +172,21 @@ def _node(answer: CommandResult) -> NodeState:
     )
 
 
-def _judge(site: Site, name: str, report: Status) -> Iterator[str]:
+def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
+    site, line = running.site, running.site.opennebula.version
     node, release = report.nodes[name], site.resolved[name].release
     if node.error:
         yield f"{name} does not answer: {node.error}"
         return
     if node.system.rpartition(" ")[2].partition(".")[0] != str(release.major):
         yield f"{name} runs {node.system}, and site.yml has {release.title}"
-    if node.opennebula and node.opennebula.split(".")[:2] != site.opennebula.version.split("."):
-        yield f"{name} has OpenNebula {node.opennebula}, and site.yml has {site.opennebula.version}"
+    if node.opennebula and node.opennebula.split(".")[:2] != line.split("."):
+        said = f"{name} has OpenNebula {node.opennebula}, and site.yml has {line}"
+        # A restore leaves such a hypervisor alone, and cannot go on with another line in site.yml.
+        if running.job("restore").is_begun:
+            report.notes.append(f"{said}; finish the restore first")
+        else:
+            yield said
     for unit in node.failed_units:
         yield (
             f"{name}: its failed units are unknown" if unit == "?" else f"{name}: {unit} has failed"

@@ -20,6 +20,8 @@ FOUND = {
     "retention": "no restorable backup is left",
     "unfinished-in-status": "FAILS",
 }
+#: Lives beyond the first that have found a fault. They tell another story once the steps change.
+RARE = [66625669]
 
 
 def live(*words):
@@ -32,6 +34,12 @@ def live(*words):
 @pytest.mark.slow
 def test_the_first_lives_pass():
     assert "400 of 400 lives pass" in (said := live(1, 400)), said
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", RARE)
+def test_a_rare_life_passes(seed):
+    assert "1 of 1 lives pass" in (said := live(seed, seed)), said
 
 
 @pytest.mark.fuzz

@@ -171,7 +171,9 @@ def test_hypervisors_of_a_newer_line_are_left_alone(day, take, monkeypatch):
     take()
     day.bench.data["opennebula"]["version"] = "7.0"
     day.bench.save()
-    assert "control1 has OpenNebula 7.4.0, and site.yml has 7.0" in run(day, "--replace", code=2)
+    said = day.bench.b2ct("restore", "--replace", "--yes", code=2).output
+    assert "control1 has OpenNebula 7.4.0, and site.yml has 7.0" in said
+    assert 'set opennebula.version to "7.4", and run the command again' in said
     day.lose()
     day.bench.put("control1", "opennebula")
     deployed = set()

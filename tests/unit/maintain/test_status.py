@@ -83,3 +83,14 @@ def test_what_stays_stopped_without_unfinished_work_is_named_with_its_remedy(ben
         "b2ct node remove SITE node9",
         "b2ct startup SITE",
     ]
+
+
+def test_another_line_is_no_call_to_change_site_yml_in_the_middle_of_a_restore(bench):
+    bench.put("node1", "opennebula", "7.6.0-1\n")
+    bench.put("control1", "var/lib/b2ct/restore/choice", "latest\n")
+    said = json.loads(bench.b2ct("status", "--json", code=1).stdout)
+    assert [one.split()[0] for one in said["problems"]] == ["restore"]
+    assert (
+        "node1 has OpenNebula 7.6.0, and site.yml has 7.4; finish the restore first"
+        in said["notes"]
+    )
