@@ -9,14 +9,18 @@ from __future__ import annotations
 import json
 import lzma
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 from click.testing import CliRunner, Result
+from jinja2 import Template
 
 from b2ct.cli import main
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import fleet
+from tests.node_programs import installed
 from tests.releases.interface import HERE, RELEASES, interface, stored
 
 CORRECTED = stored(HERE / "corrections.txt")
@@ -103,3 +107,57 @@ def test_its_own_checks_run(release: Path, tmp_path: Path) -> None:
     assert done.exit_code == 0, done.output
     checks = json.loads(report.read_text())["hosts"][0]["checks"]
     assert {"mine", "pair"} <= {one["area"] for one in checks if one["outcome"] == "passed"}
+
+
+#: The programs that 0.3.0 has installed as single files: today's module, and verbs with options.
+PROGRAMS = {
+    "/usr/libexec/b2ct/b2ct-passthrough": "passthrough --bind --card --offered",
+    "/usr/local/sbin/b2ct-apel": "apel",
+    "/usr/local/sbin/b2ct-batch": "batch",
+    "/usr/local/sbin/b2ct-batch-shares": "batch_shares",
+    "/usr/local/sbin/b2ct-database-dumps": "database_dumps",
+    "/usr/local/sbin/b2ct-database-receipts": "database_receipts",
+    "/usr/local/sbin/b2ct-fence": "fence",
+    "/usr/local/sbin/b2ct-idle": "idle --act --check-mail",
+    "/usr/local/sbin/b2ct-metrics": "metrics --nagios",
+    "/usr/local/sbin/b2ct-status": "status page --folder --title --url",
+    "/usr/local/sbin/b2ct-tls": (
+        "tls --check authority --days --key-type --permit --subject approve --names --renew-days"
+    ),
+    "/usr/local/sbin/b2ct-usage": "usage --days",
+    "/usr/local/sbin/b2ct-x509": "x509 --settings",
+    "/var/lib/one/remotes/hooks/b2ct/finished_workers": "finished_workers",
+    "/var/lib/one/remotes/hooks/b2ct/host_failure": "host_failure --cycles --no-relaunch",
+}
+
+
+@pytest.fixture(scope="module")
+def at_path() -> dict[str, str]:
+    """Return the program of the nodes' package that a role installs at each path."""
+    found = {}
+    for file in HERE.parents[1].glob("roles/*/tasks/*.yml"):
+        if "b2ct.cloud.node_program:" not in (text := file.read_text()):
+            continue
+        own = file.parents[1] / "vars/main.yml"
+        variables = yaml.safe_load(own.read_text()) if own.exists() else {}
+        for task in yaml.safe_load(text):
+            if given := task.get("b2ct.cloud.node_program"):
+                for item in task.get("loop", [None]):
+                    path, name = (
+                        Template(given[key]).render(variables, item=item)
+                        for key in ("dest", "name")
+                    )
+                    found[path] = name
+    return found
+
+
+@pytest.mark.parametrize("path", PROGRAMS)
+def test_a_program_on_the_nodes_keeps_its_path_and_options(path, at_path, tmp_path) -> None:
+    name, *words = PROGRAMS[path].split()
+    assert at_path.get(path) == name
+    script, verb = installed(name, tmp_path / "program"), []
+    for word in words:
+        if word.startswith("--"):
+            assert word in subprocess.check_output([script, *verb, "--help"], text=True).split()
+        else:
+            verb = [word]
