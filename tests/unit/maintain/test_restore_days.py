@@ -171,7 +171,7 @@ def test_hypervisors_of_a_newer_line_are_left_alone(day, take, monkeypatch):
     take()
     day.bench.data["opennebula"]["version"] = "7.0"
     day.bench.save()
-    said = day.bench.b2ct("restore", "--replace", "--yes", code=2).output
+    said = day.bench.b2ct("restore", "--replace", code=2).output
     assert "control1 has OpenNebula 7.4.0, and site.yml has 7.0" in said
     assert 'set opennebula.version to "7.4", and run the command again' in said
     day.lose()
