@@ -66,15 +66,16 @@ def refusal(other: Holder | None, hint: str) -> B2ctError:
 
 
 @contextlib.contextmanager
-def hold(folder: Path, fallback: Path) -> Iterator[None]:
+def hold(folder: Path, fallback: Path, suffix: str = "") -> Iterator[None]:
     """Hold the lock of a site until the block ends.
 
     :param folder: the site's folder.
     :param fallback: the folder for the lock of a user who may not write into the site's.
+    :param suffix: of the file's name, for a second lock of the same site.
     :raises B2ctError: another run holds the lock, or the file system has none.
     """
     while True:
-        path, handle = _opened(folder, fallback)
+        path, handle = _opened(folder, fallback, _FILE + suffix)
         with contextlib.ExitStack() as stack:
             stack.callback(os.close, handle)
             _lock(path, handle)
@@ -121,9 +122,9 @@ def _lock(path: Path, handle: int) -> None:
         ) from None
 
 
-def _opened(folder: Path, fallback: Path) -> tuple[Path, int]:
+def _opened(folder: Path, fallback: Path, name: str) -> tuple[Path, int]:
     for place in (folder, fallback):
-        path = place / _FILE
+        path = place / name
         try:
             handle = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:

@@ -243,9 +243,15 @@ def locked(
         return
     folder = state.state_folder(loaded.path, loaded.site.site.name)
     with contextlib.ExitStack() as stack:
+
+        def take(suffix: str = "") -> str:
+            stack.enter_context(lock.hold(loaded.path.parent, folder, suffix))
+            return stack.enter_context(site_lock.hold(loaded.site, connection_to, folder, suffix))
+
+        if command in _URGENT:
+            take("-urgent")  # an emergency that runs without the site's lock keeps the next one out
         try:
-            stack.enter_context(lock.hold(loaded.path.parent, folder))
-            why = stack.enter_context(site_lock.hold(loaded.site, connection_to, folder))
+            why = take()
         except lock.TakenError as error:
             if command not in _URGENT or not (
                 error.holder and _PATIENT.match(error.holder.command)

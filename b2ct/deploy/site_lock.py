@@ -40,17 +40,18 @@ ConnectionTo = Callable[[str], Connection]
 
 
 @contextlib.contextmanager
-def hold(site: Site, connection_to: ConnectionTo, state: Path) -> Iterator[str]:
+def hold(site: Site, connection_to: ConnectionTo, state: Path, suffix: str = "") -> Iterator[str]:
     """Hold the lock on the nodes until the block ends; only in the main thread.
 
     If the lock is lost, the block is interrupted as by Ctrl-C.
 
     :param state: this user's folder for this copy of the site. The caller holds the copy's
         :func:`b2ct.deploy.lock.hold`, so a lock that was taken from it belongs to no living run.
+    :param suffix: of the file's name, for a second lock of the same site.
     :return: why no node keeps the lock, if none does.
     :raises B2ctError: another run holds the lock, or it was lost.
     """
-    nodes, why_not = _nodes(site, connection_to)
+    nodes, why_not = _nodes(site, connection_to, suffix=suffix)
     if not nodes:
         yield why_not
         return
@@ -78,7 +79,7 @@ def holder(site: Site, connection_to: ConnectionTo) -> lock.Holder | None:
 
 
 def _nodes(
-    site: Site, connection_to: ConnectionTo, count: int | None = None
+    site: Site, connection_to: ConnectionTo, count: int | None = None, suffix: str = ""
 ) -> tuple[list[lock_keeper.Node], str]:
     """Return the nodes that b2ct can reach itself, control nodes first, and why one is missing.
 
@@ -86,7 +87,7 @@ def _nodes(
     """
     control = site.with_role(Role.CONTROL)
     file = os.environ.get("B2CT_LOCK_FILE") or FILE
-    command = f"set -- {shlex.quote(file)}\n{lock_keeper.ON_NODE}"
+    command = f"set -- {shlex.quote(file + suffix)}\n{lock_keeper.ON_NODE}"
     nodes: list[lock_keeper.Node] = []
     why_not = "the site has no nodes"
     for name in sorted(site.nodes, key=lambda name: (name not in control, name)):
@@ -163,11 +164,14 @@ def _interrupted_by(keeper: subprocess.Popen[bytes]) -> Iterator[None]:
 
     def interrupt(*_: object) -> None:
         nonlocal lost
+        if callable(former):  # that of a lock that was taken before
+            former(signal.SIGIO, None)
         if not lost and select.select([pipe], [], [], 0)[0]:
             lost = True
             raise KeyboardInterrupt
 
-    former, flags = signal.signal(signal.SIGIO, interrupt), fcntl.fcntl(pipe, fcntl.F_GETFL)
+    former, flags = signal.getsignal(signal.SIGIO), fcntl.fcntl(pipe, fcntl.F_GETFL)
+    signal.signal(signal.SIGIO, interrupt)
     try:
         fcntl.fcntl(pipe, fcntl.F_SETOWN, os.getpid())
         fcntl.fcntl(pipe, fcntl.F_SETFL, flags | os.O_ASYNC)

@@ -11,6 +11,7 @@ import pytest
 
 from b2ct.deploy import lock, site_lock
 from b2ct.deploy.receipts import Receipts
+from b2ct.deploy.session import locked
 from b2ct.deploy.unfinished import in_the_way
 from b2ct.errors import B2ctError
 from b2ct.maintain.work import Step, Work
@@ -175,6 +176,22 @@ def test_a_backup_does_not_keep_an_emergency_out(bench, monkeypatch, other, code
         patch.undo()
         bench.b2ct("node drain", "node1", code=code)
         bench.b2ct("node resume", "node1", code=2)
+
+
+@pytest.mark.parametrize("backup_has_ended", [False, True])
+def test_an_emergency_beside_a_backup_keeps_a_second_one_out(bench, monkeypatch, backup_has_ended):
+    with monkeypatch.context() as patch, contextlib.ExitStack() as backup:
+        holder = replace(lock.this_process(), command="b2ct backup torino")
+        patch.setattr(lock, "this_process", lambda: holder)
+        backup.enter_context(lock.hold(bench.folder, bench.folder))
+        patch.undo()
+        with bench.running() as it:
+            ways = it.loaded, it.vault, it.login, it.hosts.connections.__getitem__
+            with locked(*ways, command="evacuate"):
+                if backup_has_ended:
+                    backup.close()
+                assert "another run is changing" in bench.b2ct("node drain", "node1", code=2).output
+    bench.b2ct("node drain", "node1")
 
 
 def test_a_damaged_copy_stops_nothing_while_another_is_sound(bench):
