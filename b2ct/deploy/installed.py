@@ -33,8 +33,7 @@ def refuse_other_line(hosts: RemoteHosts, names: Iterable[str], line: str, folde
         if answer.code == _REFUSED:
             found[answer.text].append(name)
     if found:
-        other = "" if "not finished" in str(found) else "; or set opennebula.version back"
         raise B2ctError(
             "; ".join(f"{short_list(nodes)}: {why}" for why, nodes in found.items()),
-            f"run: {shlex.join(['b2ct', 'upgrade', str(folder)])}{other}",
+            f"run: {shlex.join(['b2ct', 'upgrade', str(folder)])}; or set opennebula.version back",
         )

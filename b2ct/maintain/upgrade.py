@@ -11,7 +11,7 @@ from b2ct.console import say
 from b2ct.deploy.installed import question
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.upgrade_room import lacks_room
-from b2ct.maintain.upgrade_steps import LONG_S, READ_MARKS, Mark, Plan, Upgrade, marks_in
+from b2ct.maintain.upgrade_steps import ASK_MIGRATION, LONG_S, Fact, Plan, Upgrade
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.model.lines import numbers
@@ -23,39 +23,41 @@ from b2ct.remote.record import Job
 
 def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work:
     """Plan an upgrade, or the rest of one. This may refresh the nodes' lists of packages."""
-    site, work = running.site, Work(job=running.job("upgrade"))
-    ask = in_sections({"version": question(), "marks": READ_MARKS})
+    site, job = running.site, running.job("upgrade")
+    work, facts = Work(job=job), job.facts
+    ask = in_sections({"version": question(), "migration": ASK_MIGRATION})
     names, control = site.with_role(Role.CONTROL, Role.HYPERVISOR), site.with_role(Role.CONTROL)
     versions: dict[str, str] = {}
-    marks: dict[str, str] = {}
-    silent = {}
+    silent, begun_on = {}, set()
     for name, answer in running.hosts.run_each(dict.fromkeys(names, ask)).items():
         if answer.code != 0:
             silent[name] = f"{name} cannot be asked: {answer.reason.splitlines()[-1]}"
             continue
         said = sections(answer.text)
         versions |= {name: said["version"]} if said["version"] else {}
-        marks |= marks_in(said["marks"])
+        begun_on |= {name} if said["migration"] else set()
     work.obstacles = [silent[name] for name in control if name in silent]
     if work.obstacles:
         return work
     # What is left after SERVING is also the end of the next upgrade.
     fit = all(numbers(one) == numbers(site.opennebula.version) for one in versions.values())
-    if Mark.PLAN in marks and (fit or back or Mark.SERVING not in marks):
-        plan = Plan.of(marks[Mark.PLAN])
+    # With its control node, the upgrade has lost both its database and its way back.
+    goes_on = Fact.PLAN in facts and Plan.of(facts[Fact.PLAN]).front in begun_on
+    if goes_on and (fit or back or Fact.SERVING not in facts):
+        plan = Plan.of(facts[Fact.PLAN])
     elif back:
         return work
     else:
         found = _begin(running, versions, silent, work)
         if found is None:
             return work
-        plan, marks = found, {}
+        plan, facts = found, {}
     work.notes += [f"{why}; run the command again when it is back" for why in silent.values()]
-    one = Upgrade(running, plan, marks, frozenset(versions), frozenset(silent), limit_s, work.notes)
+    one = Upgrade(running, plan, facts, frozenset(versions), frozenset(silent), limit_s, work.notes)
     wants_back = back or plan.line != site.opennebula.version
-    if wants_back and Mark.OPENED not in marks and one.was_opened():
-        marks[Mark.OPENED] = "yes"
-    if Mark.BACK in marks or (wants_back and Mark.OPENED not in marks):
+    if wants_back and Fact.OPENED not in facts and one.was_opened():
+        facts[Fact.OPENED] = "yes"
+    if Fact.BACK in facts or (wants_back and Fact.OPENED not in facts):
         work.steps = [*_to_its_node(one), Step(f"Go back to OpenNebula {plan.old}", one.go_back)]
     elif wants_back:
         work.obstacles.append(f"the upgrade to {plan.line} is not finished, and cannot be undone")
@@ -122,13 +124,13 @@ def _begin(
 
 def _to_its_node(one: Upgrade) -> Iterator[Step]:
     """The dump is on the node that was active, and a restart of both may have changed that."""
-    if one.marks and Mark.OPENED not in one.marks and not one.is_on_its_node():
+    if one.facts and Fact.OPENED not in one.facts and not one.is_on_its_node():
         yield Step(f"Move the services of the pair back to {one.plan.front}", one.move_back)
 
 
 def _steps(one: Upgrade) -> Iterator[Step]:
-    plan, marks = one.plan, one.marks
-    if Mark.PLAN not in marks:
+    plan, facts = one.plan, one.facts
+    if Fact.PLAN not in facts:
         if one.control:
             yield Step("Check the database", one.check_database, looks=True)
         yield Step(
@@ -136,10 +138,10 @@ def _steps(one: Upgrade) -> Iterator[Step]:
             one.keep,
             only_if=partial(lacks_room, one.running, one.nodes, plan.front),
         )
-    if Mark.OPENED not in marks:
+    if Fact.OPENED not in facts:
         for step in _undoable(one):
             yield Step(step.title, partial(one.or_go_back, step.do), step.details)
-    if Mark.SERVING not in marks:
+    if Fact.SERVING not in facts:
         yield Step("Accept changes again", one.open)
         if one.hypervisors:
             listed = [short_list(one.hypervisors)]
@@ -151,16 +153,16 @@ def _steps(one: Upgrade) -> Iterator[Step]:
 
 
 def _undoable(one: Upgrade) -> Iterator[Step]:
-    marks = one.marks
-    if Mark.STOPPED not in marks:
+    facts = one.facts
+    if Fact.STOPPED not in facts:
         listed = [short_list(one.nodes)]
         yield Step(f"Download the newest packages of {one.plan.line}", one.fetch, listed)
         if not one.control:
             return
         yield Step("Disable the hosts, refuse changes, and wait for busy machines", one.close)
-    if Mark.READY not in marks:
+    if Fact.READY not in facts:
         yield Step("Stop OpenNebula; virtual machines keep running", one.stop)
-        if not marks.keys() & {Mark.MIGRATING, Mark.MIGRATED}:
+        if not one.has_migrated():
             yield Step("Dump the database", one.dump)
             yield Step("Install the packages", one.install, [short_list(one.control)])
             yield Step("Migrate the configuration", one.configure)

@@ -1,7 +1,7 @@
 """The steps of an upgrade of OpenNebula, and the way back.
 
-How far it has got is in marks on the control node that was active at its beginning. From before the
-dump until the new oned runs, the zone refuses changes: so a roll-back loses nobody's work.
+How far it has got is in the facts of its job. From before the dump until the new oned runs, the
+zone refuses changes: so a roll-back loses nobody's work.
 """
 
 from __future__ import annotations
@@ -30,8 +30,11 @@ from b2ct.remote.old_marks import HARMLESS
 
 #: The time limit of a step. The migration of a large database takes hours.
 LONG_S: Final = 6 * 3600.0
-_MARKS: Final = "/var/lib/b2ct/upgrade"
-READ_MARKS: Final = f"! test -e {_MARKS}/plan || grep -H '' {_MARKS}/*"
+#: A migration outlives the connection, so the role's upgrade.sh notes its state here: the file
+#: `migrating`, and then `migrated` with the number of errors that fsck finds.
+_MIGRATION: Final = "/var/lib/b2ct/upgrade"
+#: Prints nothing on a node that was installed again since the upgrade began.
+ASK_MIGRATION: Final = f"ls -a {_MIGRATION} 2>/dev/null; true"
 _LOG: Final = "/var/log/b2ct-upgrade.log"
 #: The exit code of a migration that finds the remains of a killed one.
 _KILLED: Final = 75
@@ -39,25 +42,17 @@ _KILLED: Final = 75
 _ENABLED, _DISABLED = 0, 1
 
 
-class Mark(StrEnum):
-    """The marks in their order. The roles' scripts know some of them, too."""
+class Fact(StrEnum):
+    """The facts in their order. installed.sh of the role opennebula_repository reads two."""
 
     PLAN = "plan"
     HOSTS = "hosts"  #: the IDs of those that were enabled
     STOPPED = "stopped"
     DUMP = "dump"  #: its file
-    MIGRATING = "migrating"
-    MIGRATED = "migrated"  #: the number of errors that fsck finds
     READY = "ready"  #: packages, configuration and database fit together
     OPENED = "opened"  #: users may have changed something, so there is no way back
-    SERVING = "serving"  #: other commands may work on the site again
+    SERVING = HARMLESS  #: other commands may work on the site again
     BACK = "back"  #: it is being undone
-
-
-def marks_in(text: str) -> dict[str, str]:
-    """Return the marks in the output of :data:`READ_MARKS`."""
-    lines = (line.removeprefix(f"{_MARKS}/").partition(":") for line in text.splitlines())
-    return {name: value for name, _, value in lines}
 
 
 @dataclass(frozen=True)
@@ -71,7 +66,7 @@ class Plan:
 
     @classmethod
     def of(cls, text: str) -> Plan:
-        """Read it from its mark."""
+        """Read it from its fact."""
         return cls(**json.loads(text))
 
 
@@ -85,7 +80,7 @@ class Upgrade:
 
     running: RunningSite
     plan: Plan
-    marks: dict[str, str]
+    facts: dict[str, str]
     present: frozenset[str]
     silent: frozenset[str]
     limit_s: float
@@ -122,10 +117,10 @@ class Upgrade:
         whole = f"{_packages('keep', 'files')} && {_frontend('keep')}"
         scripts = dict.fromkeys(self.nodes, _packages("keep")) | dict.fromkeys(self.control, whole)
         self._as_units("keep the old release", scripts)
-        self._forget()
         # The entry may be that of an earlier upgrade, of which only the deployment was left.
-        self.running.job("upgrade").note(**{HARMLESS: None})
-        self._mark(Mark.PLAN, json.dumps(asdict(self.plan)))
+        self.running.job("upgrade").note(**dict.fromkeys(Fact))
+        self._on_front(f"rm -rf {_MIGRATION} && mkdir -p {_MIGRATION} && sync -f {_MIGRATION}")
+        self._note(Fact.PLAN, json.dumps(asdict(self.plan)))
 
     def fetch(self) -> list[str]:
         """Change the repository, and download."""
@@ -139,8 +134,8 @@ class Upgrade:
         with self.running.oned() as oned:
             hosts = read_hosts(oned).values()
             used = [one.number for one in hosts if one.state not in {"disabled", "offline"}]
-            if Mark.HOSTS not in self.marks:
-                self._mark(Mark.HOSTS, " ".join(map(str, used)))
+            if Fact.HOSTS not in self.facts:
+                self._note(Fact.HOSTS, " ".join(map(str, used)))
             for number in used:
                 oned.call("one.host.status", number, _DISABLED)
             oned.call("one.zone.enable", 0, False)
@@ -153,14 +148,14 @@ class Upgrade:
 
     def stop(self) -> None:
         """Stop OpenNebula on all control nodes."""
-        self._mark(Mark.STOPPED)
+        self._note(Fact.STOPPED)
         stop_opennebula(self.running)
 
     def dump(self) -> None:
         """Dump the database, which no migration has touched yet."""
         name, script = self._database("dump")
-        self._mark(Mark.DUMP, self.running.run(name, "dump the database", script, LONG_S))
-        say(f"  {name}: {self.marks[Mark.DUMP]}")
+        self._note(Fact.DUMP, self.running.run(name, "dump the database", script, LONG_S))
+        say(f"  {name}: {self.facts[Fact.DUMP]}")
 
     def install(self) -> None:
         """Install the packages on all control nodes."""
@@ -181,12 +176,12 @@ class Upgrade:
             self._load_dump()
             answer = self.running.hosts.run(front, _as_unit(_frontend("migrate")), timeout_s=LONG_S)
         _raise_failures("migrate the database", {front: answer})
-        self._note_errors(self.running.run(front, "be asked", f"cat {_MARKS}/{Mark.MIGRATED}"))
+        self._note_errors(self.running.run(front, "be asked", f"cat {_MIGRATION}/migrated"))
 
     def apply_settings(self) -> list[str]:
         """Close what onecfg has opened, before anything listens."""
         if not (failed := self.play("upgrade_settings", self.control)):
-            self._mark(Mark.READY)
+            self._note(Fact.READY)
         return failed
 
     def start(self) -> None:
@@ -195,7 +190,7 @@ class Upgrade:
 
     def open(self) -> None:
         """Let users change things."""
-        self._mark(Mark.OPENED)
+        self._note(Fact.OPENED)
         self._enable_zone()
 
     def upgrade_hypervisors(self) -> None:
@@ -221,8 +216,7 @@ class Upgrade:
     def serve(self) -> None:
         """Enable the hosts, except for those that have missed the upgrade."""
         self._enable_hosts(self.silent)
-        self._mark(Mark.SERVING)
-        self.running.job("upgrade").note(**{HARMLESS: "yes"})
+        self._note(Fact.SERVING)
 
     def deploy(self) -> list[str]:
         """Run the roles. They also copy new accounts to the standby node."""
@@ -230,9 +224,7 @@ class Upgrade:
         other_units = site.ha and line_of(self.plan.old).units != site.opennebula.line.units
         stages = ["ha", "opennebula"] if other_units else ["opennebula"]
         every = self.running.known({*self.present, *site.ha_nodes})
-        if not (failed := self.running.deploy(stages, every, full=True)):
-            self._forget()
-        return failed
+        return self.running.deploy(stages, every, full=True)
 
     def check(self) -> list[str]:
         """Check the nodes; OpenNebula needs some time to monitor its hosts."""
@@ -259,30 +251,34 @@ class Upgrade:
     def go_back(self) -> None:
         """Put back repositories, packages, configuration, database and hosts."""
         if self.was_opened():
-            self._mark(Mark.OPENED)
+            self._note(Fact.OPENED)
             raise B2ctError("somebody has enabled the zone, so users' work would be lost")
-        if Mark.BACK not in self.marks:
-            self._unmark(Mark.READY)
-            self._mark(Mark.BACK)
+        if Fact.BACK not in self.facts:
+            self.running.job("upgrade").note(**{Fact.READY: None, Fact.BACK: "yes"})
+            self.facts.pop(Fact.READY, None)
+            self.facts[Fact.BACK] = "yes"
         self._as_units("restore", dict.fromkeys(self.nodes, _packages("old-repository")))
-        if Mark.STOPPED in self.marks:
-            if Mark.READY not in self.marks:
+        if Fact.STOPPED in self.facts:
+            if Fact.READY not in self.facts:
                 stop_opennebula(self.running)
                 old = f"{_packages('old-packages')} && {_frontend('old-configuration')}"
                 self._as_units("restore the old release", dict.fromkeys(self.control, old))
-                if Mark.MIGRATING in marks_in(self._on_front(READ_MARKS)):
+                if self.has_migrated():
                     self._load_dump()
-                self._mark(Mark.READY)
+                self._note(Fact.READY)
             start_opennebula(self.running, line_of(self.plan.old))
         self._enable_zone()
         self._enable_hosts(frozenset())
-        self._forget()
         self.running.job("upgrade").end()
         self.notes.append(f"the upgrade is undone: OpenNebula {self.plan.old} runs as before")
 
+    def has_migrated(self) -> bool:
+        """Whether this upgrade has begun to migrate the database."""
+        return Fact.DUMP in self.facts and "migrating" in self._on_front(ASK_MIGRATION).split()
+
     def was_opened(self) -> bool:
         """Whether the new oned runs, and somebody has let it accept changes."""
-        if Mark.READY in self.marks and Mark.BACK not in self.marks:
+        if Fact.READY in self.facts and Fact.BACK not in self.facts:
             with contextlib.suppress(B2ctError), self.running.oned() as oned:
                 return not is_closed(oned)
         return False
@@ -335,19 +331,19 @@ class Upgrade:
         return name, step_of("mariadb", "upgrade.sh", verb, *words)
 
     def _load_dump(self) -> None:
-        self._unmark(Mark.MIGRATED)
-        name, script = self._database("load", self.marks[Mark.DUMP])
+        self._on_front(f"rm -f {_MIGRATION}/migrated && sync {_MIGRATION}")
+        name, script = self._database("load", self.facts[Fact.DUMP])
         self._as_units("load the dump", {name: script})
-        self._unmark(Mark.MIGRATING)
+        self._on_front(f"rm -f {_MIGRATION}/migrating && sync {_MIGRATION}")
         self.notes.append(f"the replaced database stays on {name}, with before-restore in its name")
 
     def _enable_zone(self) -> None:
-        if Mark.HOSTS in self.marks:
+        if Fact.HOSTS in self.facts:
             with self.running.oned() as oned:
                 oned.call("one.zone.enable", 0, True)
 
     def _enable_hosts(self, without: frozenset[str]) -> None:
-        before = self.marks.get(Mark.HOSTS, "").split()
+        before = self.facts.get(Fact.HOSTS, "").split()
         with self.running.oned() as oned:
             for one in read_hosts(oned).values():
                 if str(one.number) not in before or one.state != "disabled" or one.drained:
@@ -362,20 +358,11 @@ class Upgrade:
         _raise_failures(what, self.running.hosts.run_each(units, LONG_S))
 
     def _on_front(self, script: str) -> str:
-        return self.running.run(self.plan.front, "note how far the upgrade is", script)
+        return self.running.run(self.plan.front, "keep the state of the migration", script)
 
-    def _mark(self, mark: Mark, text: str = "yes") -> None:
-        write = f"echo {shlex.quote(text)} >.new && sync .new && mv .new {mark} && sync ."
-        self._on_front(f"mkdir -p {_MARKS} && cd {_MARKS} && {write}")
-        self.marks[mark] = text
-
-    def _unmark(self, mark: Mark) -> None:
-        self._on_front(f"rm -f {_MARKS}/{mark} && sync {_MARKS}")
-        self.marks.pop(mark, None)
-
-    def _forget(self) -> None:
-        """Remove the marks. Without the first one, the others mean nothing."""
-        self._on_front(f"rm -f {_MARKS}/{Mark.PLAN} && rm -rf {_MARKS}")
+    def _note(self, fact: Fact, text: str = "yes") -> None:
+        self.running.job("upgrade").note(**{fact: text})
+        self.facts[fact] = text
 
 
 def _packages(*words: str) -> str:

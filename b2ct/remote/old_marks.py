@@ -1,8 +1,8 @@
 """Files on a node that mean unfinished work, beside the record.
 
 Earlier releases kept a mark of its own for each command. These are read as entries, and removed
-when the record is written. What the roles' own programs need, such as a new key or the state of a
-migration, stays until its work ends; it counts as an entry even if no record has one.
+when the record is written. What the roles' own programs need, a new key or the note of a dump that
+is being loaded, stays until its work ends; it counts as an entry even if no record has one.
 """
 
 from __future__ import annotations
@@ -14,9 +14,12 @@ from b2ct.model import Role, Site
 from b2ct.model.paths import DUMP_NOTE
 
 _FOLDER: Final = "/var/lib/b2ct"
+_OF_UPGRADE: Final = ("plan", "hosts", "stopped", "dump", "ready", "opened", "serving", "back")
 #: Their lines are facts.
-_TEXTS: Final = "update restore/choice restore/loaded removed/*"
-_OF_ROLES: Final = "upgrade/plan upgrade/serving next-key/*"
+_TEXTS: Final = " ".join(
+    ["update restore/choice restore/loaded removed/*", *(f"upgrade/{one}" for one in _OF_UPGRADE)]
+)
+_OF_ROLES: Final = "next-key/*"
 QUESTION: Final = (
     f"! test -e {DUMP_NOTE} || echo {DUMP_NOTE}:\n"
     f"(cd {_FOLDER} && for file in {_TEXTS} shutdown {_OF_ROLES}; do"
@@ -41,7 +44,8 @@ def read(site: Site, node: str, answer: str) -> Iterator[tuple[str, str, dict[st
     if DUMP_NOTE in files:
         yield "database restore", "", {}
     if "upgrade/plan" in files:
-        yield "upgrade", "", {HARMLESS: "yes"} if "upgrade/serving" in files else {}
+        facts = {one: files[f"upgrade/{one}"] for one in _OF_UPGRADE if f"upgrade/{one}" in files}
+        yield "upgrade", "", facts | ({HARMLESS: "yes"} if "serving" in facts else {})
     if "shutdown" in files and node in site.with_role(Role.CONTROL):
         yield "shutdown", "", {"stopped": "yes"}
     elif "shutdown" in files:

@@ -101,8 +101,6 @@ def opennebula_frontend_services(world, node, verb, part, *_):
         node.files[MASKS] = ""
         node.active.discard("opennebula")
         return
-    has = {mark for mark in ("plan", "stopped", "ready") if f"{MARKS}/{mark}" in node.files}
-    need(has != {"plan", "stopped"}, "an upgrade of OpenNebula is not finished; run b2ct upgrade")
     node.files.pop(MASKS, None)
     if part == "active":
         need(node is world.front and world.start(node, "opennebula"), "Failed to start opennebula")
@@ -172,8 +170,6 @@ def opennebula_repository_packages(world, node, verb, line="", *_):
 def opennebula_repository_installed(_, node, line=None):
     if line is None:
         return node.line and f"{node.line}.0"
-    is_begun = f"{MARKS}/plan" in node.files and f"{MARKS}/serving" not in node.files
-    need(not is_begun, "an upgrade of OpenNebula is not finished", 3)
     other = f"OpenNebula {node.line}.0 is installed, and site.yml has {line}"
     need(not line or node.line in ("", line), other, 3)
     return ""

@@ -79,6 +79,10 @@ class Shell:
 
     def simple(self, *words):
         match words:
+            case ["mkdir", "-p", programs.MARKS as folder]:
+                self.files[f"{folder}/."] = ""
+            case ["ls", "-a", folder]:
+                return "\n".join(it.rpartition("/")[2] for it in self.matching(folder))
             case ["true" | ":" | "mkdir" | "umask" | "sync" | "date", *_]:
                 pass
             case ["cd", folder]:

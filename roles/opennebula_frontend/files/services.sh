@@ -8,7 +8,6 @@ shift 2
 # It lists the masks that are b2ct's, and not the admin's.
 note=/var/lib/b2ct/opennebula-stopped
 resource="crm_resource --resource b2ct-unit-opennebula"
-upgrade=/var/lib/b2ct/upgrade
 gateway=b2ct-vm-gateway
 
 in_pacemaker() { crm_resource --resource "b2ct-unit-$1" --query-xml >/dev/null 2>&1; }
@@ -36,10 +35,6 @@ stop)
     rm -f /var/lock/one/one /run/one/oned.pid
     ;;
 start)
-    if [ -e $upgrade/plan ] && [ -e $upgrade/stopped ] && [ ! -e $upgrade/ready ]; then
-        echo 'an upgrade of OpenNebula is not finished; run b2ct upgrade' >&2
-        exit 1
-    fi
     [ ! -e "$note" ] || xargs -r systemctl unmask --quiet <"$note"
     if [ "$part" = standby ]; then
         if in_pacemaker $gateway; then systemctl stop $gateway; fi

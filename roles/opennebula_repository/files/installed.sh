@@ -1,6 +1,13 @@
 #!/bin/sh
 # Usage: installed.sh         prints the installed version of OpenNebula, if there is one
 #        installed.sh LINE    exits with 3 if this node must not be set up for that release line; with "" any line fits
+#        installed.sh LINE alone    for a playbook without b2ct, which has not read the record of unfinished work
+upgrading() {
+    cd /var/lib/b2ct 2>/dev/null && [ -d upgrade ] || return
+    # The first test is for the marks of release 0.3.0.
+    { [ -e upgrade/plan ] && [ ! -e upgrade/serving ]; } ||
+        { grep -qs '"plan": ' unfinished.json && ! grep -qs '"harmless": ' unfinished.json; }
+}
 if [ -e /etc/debian_version ]; then
     version=$(dpkg-query --show --showformat='${Version} ${db:Status-Status}\n' opennebula-common 2>/dev/null |
         grep -v -e config-files -e not-installed)
@@ -12,7 +19,7 @@ fi
 version=${version%%[!0-9.]*}
 if [ $# = 0 ]; then
     echo "$version"
-elif [ -e /var/lib/b2ct/upgrade/plan ] && [ ! -e /var/lib/b2ct/upgrade/serving ]; then
+elif [ $# = 2 ] && upgrading; then
     echo 'an upgrade of OpenNebula is not finished'
     exit 3
 elif [ -n "$1" ] && [ -n "$version" ] && [ "$(echo "$version" | cut -d . -f 1,2)" != "$1" ]; then

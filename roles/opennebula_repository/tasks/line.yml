@@ -11,7 +11,7 @@
     # A new node has no packages, and must get those of the control nodes.
     - name: Ask this node and the control nodes
       ansible.builtin.command:
-        argv: [sh, -c, "{{ lookup('ansible.builtin.file', 'installed.sh') }}", installed.sh, "{{ __opennebula_repository_line }}"]
+        argv: [sh, -c, "{{ lookup('ansible.builtin.file', 'installed.sh') }}", installed.sh, "{{ __opennebula_repository_line }}", alone]
       loop: >-
         {{ ([inventory_hostname] + opennebula_node_frontends | default([]) + opennebula_frontend_failover_hosts | default([])) | unique }}
       delegate_to: "{{ item }}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
+import shutil
 import signal
 import sqlite3
 import subprocess
@@ -16,14 +17,16 @@ from pathlib import Path
 import pytest
 
 from b2ct.cloud.oned import Oned as Relay
-from b2ct.deploy.installed import refuse_other_line
+from b2ct.deploy.installed import question, refuse_other_line
 from b2ct.errors import B2ctError
 from b2ct.maintain import drain, upgrade_steps
 from b2ct.maintain.services import start_opennebula
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.upgrade import upgrade
 from b2ct.maintain.upgrade_room import lacks_room
+from b2ct.maintain.upgrade_steps import Upgrade
 from b2ct.remote.hosts import CommandResult, RemoteHosts
+from b2ct.remote.record import FILE
 from tests.unit.maintain import releases
 from tests.unit.maintain.conftest import Killed, finish
 from tests.unit.maintain.control import active, make_pair, masked
@@ -66,7 +69,8 @@ def state(bench):
             if (path := bench.nodes / name / file).exists():
                 found[name, file] = sorted(path.read_text().splitlines())
         found[name] = active(bench, name), masked(bench, name)
-        found[name, "marks"] = (bench.nodes / name / "var/lib/b2ct/upgrade/plan").exists()
+        record = bench.nodes / name / FILE.lstrip("/")
+        found[name, "marks"] = record.exists() and '"plan"' in record.read_text()
     zone = bench.oned.world.data.get("closed", False)
     return found | {"cloud": (bench.stage.statuses(), bench.stage.places(), zone)}
 
@@ -107,13 +111,14 @@ def killed_again_and_again(running, monkeypatch):
 
         return call
 
-    changing = ("systemd-run", "mkdir -p /var/lib/b2ct", "rm -f /var/lib/b2ct", "services.sh")
+    changing = ("systemd-run", "rm -rf /var/lib/b2ct", "rm -f /var/lib/b2ct", "services.sh")
     changing += ("upgrade.sh dump", "sqlite.sh dump", "upgrade.sh drivers")
     # Of the nodes that run the same script, the first one kills.
     run = killing(RemoteHosts.run, 2, lambda it: any(one in it for one in changing))
     call = killing(Relay.call, 1, lambda it: "status" in it or "enable" in it)
     monkeypatch.setattr(RemoteHosts, "run", run)
     monkeypatch.setattr(Relay, "call", call)
+    monkeypatch.setattr(Upgrade, "_note", killing(Upgrade._note, 1, bool))
     while True:
         try:
             work = upgrade(running, 1)
@@ -195,6 +200,47 @@ def test_a_killed_upgrade_keeps_the_backup_out_and_can_be_given_up(site, monkeyp
     (kept,) = site.nodes.glob("control1/var/lib/one/one.db.before-restore-*Z")
     with contextlib.closing(sqlite3.connect(kept)) as database:
         assert database.execute("SELECT * FROM versions").fetchall() == [("7.4", "7.4")]
+
+
+@pytest.mark.parametrize("command", ["upgrade", "give-up"])
+def test_an_upgrade_that_the_last_release_began_is_ended(site, monkeypatch, command):
+    install(site, "7.0.2", sqlite=True)
+    before = state(site)
+    killed_before(site, monkeypatch, "apply_settings")
+    with site.running() as running:
+        facts = running.job("upgrade").facts
+    assert facts.keys() == {"plan", "hosts", "stopped", "dump"}
+    for name, text in facts.items():
+        site.put("control1", f"var/lib/b2ct/upgrade/{name}", f"{text}\n")
+    for record in site.nodes.glob(f"*{FILE}"):
+        record.unlink()
+    assert refuses_a_bare_playbook(site)
+    site.b2ct(command)
+    if command == "upgrade":
+        assert_upgraded(site)
+    else:
+        assert state(site) == before
+    assert not site.unfinished() and not refuses_a_bare_playbook(site)
+
+
+def refuses_a_bare_playbook(site):
+    with site.running() as running:
+        return running.hosts.run("control1", question("", "alone")).code == 3
+
+
+@pytest.mark.parametrize(("step", "refused"), [("fetch", True), ("deploy", False)])
+def test_a_bare_playbook_waits_until_the_hosts_are_enabled_again(site, monkeypatch, step, refused):
+    install(site, "7.0.2", sqlite=True)
+    killed_before(site, monkeypatch, step)
+    assert refuses_a_bare_playbook(site) == refused
+
+
+def test_an_upgrade_whose_control_node_is_lost_keeps_no_restore_out(site, monkeypatch):
+    install(site, "7.0.2", sqlite=True)
+    killed_before(site, monkeypatch, "copy_drivers")
+    shutil.rmtree(site.nodes / "control1/var/lib/b2ct")
+    site.b2ct("give-up")
+    assert not site.unfinished()
 
 
 def test_the_next_upgrade_is_not_harmless_because_the_last_one_was(site, monkeypatch):
