@@ -72,19 +72,19 @@ def shutdown(
 
 
 def _ask(running: RunningSite, names: Sequence[str], work: Work) -> dict[str, dict[str, str]]:
-    """Return what the nodes say that answer. Others count as off only after an earlier run."""
+    """Return what the nodes say that answer. Others count as off if a run has told them to."""
     questions = {
         "boot": f"cat {BOOT_ID}",
         "guests": f"{GUESTS} 2>/dev/null",
     }
     every = running.hosts.run_each(dict.fromkeys(names, in_sections(questions)))
     answers = {name: sections(one.text) for name, one in every.items() if one.code == 0}
-    going_off = not answers or "stopped" in running.job("shutdown").facts
+    going_off = running.job("shutdown").facts.get("off", "").split() if answers else names
     work.obstacles += [
         not_asked(name, one, f"--without {name}")
         for name, one in every.items()
         if name not in answers
-        and (not going_off or life_of(one) is Life.ALIVE or "resolve" in one.error)
+        and (name not in going_off or life_of(one) is Life.ALIVE or "resolve" in one.error)
     ]
     return answers
 
@@ -143,12 +143,15 @@ def _close(power: Power, patience: Patience, workers: Collection[int]) -> list[s
 
 
 def _off(power: Power, names: Sequence[str], missed: list[str]) -> list[str]:
-    hosts = power.running.hosts
+    hosts, job = power.running.hosts, power.running.job("shutdown")
+    errors = {name: it.error for name, it in hosts.run_each(dict.fromkeys(names, "true")).items()}
     missed += [
-        f"{name} may still be on, although its services have stopped: {answer.error}"
-        for name, answer in hosts.run_each(dict.fromkeys(names, "true")).items()
-        if answer.error
+        f"{name} may still be on, although its services have stopped: {error}"
+        for name, error in errors.items()
+        if error
     ]
+    if reached := [name for name in names if not errors[name]]:
+        job.note(off=" ".join(sorted({*reached, *job.facts.get("off", "").split()})))
     done = hosts.run_each(dict.fromkeys(names, script("base", "off")))
     # The connection may end before the command does.
     if refused := [f"{name}: {it.text}" for name, it in done.items() if it.code and not it.error]:
@@ -156,6 +159,6 @@ def _off(power: Power, names: Sequence[str], missed: list[str]) -> list[str]:
 
     def answering() -> list[str]:
         answers = hosts.run_each(dict.fromkeys(names, "true"))
-        return [f"{name} still answers" for name, answer in answers.items() if not answer.error]
+        return [f"{name} still answers" for name in names if life_of(answers[name]) is Life.ALIVE]
 
     return until_none(answering, power.limit_s)

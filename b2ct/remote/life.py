@@ -21,11 +21,13 @@ FENCE: Final = "/usr/local/sbin/b2ct-fence"
 #: b2ct-fence gives each agent a minute and a half.
 _FENCE_S: Final = 600.0
 #: Errors of ssh and sudo that only a running system causes. Behind a jump host, ssh names the
-#: peer of any lost connection UNKNOWN, so that proves nothing.
+#: peer of any lost connection UNKNOWN, so that proves nothing. Nor does a refusal on loopback,
+#: where a tunnel or a lab forwards the port: it is the workstation's own.
 _SIGNS_OF_LIFE: Final = re.compile(
-    r"denied|sudo|host key|authentication|connection (refused|reset)|unable to negotiate"
+    r"denied|sudo|host key|authentication|connection reset|unable to negotiate"
+    r"|^(?!.*host (127\.|::1 |localhost )).*connection refused"
     r"|disconnect(ed)? from|connection closed by (?!UNKNOWN)|connection to (?!UNKNOWN)\S+ port",
-    re.IGNORECASE,
+    re.IGNORECASE | re.MULTILINE,
 )
 
 

@@ -15,6 +15,7 @@ JUMP = "\nstdio forwarding failed\nConnection closed by UNKNOWN port 65535"
     ("said", "alive"),
     [
         ("ssh: connect to host node2 port 22: Connection refused", True),
+        ("ssh: connect to host 127.0.0.1 port 40022: Connection refused", False),
         ("node2: Permission denied (publickey).", True),
         ("Host key verification failed.", True),
         ("Connection reset by 10.20.0.22 port 22", True),

@@ -349,6 +349,28 @@ def test_a_node_that_is_silent_before_its_turn_does_not_count_as_switched_off(si
     assert "node2 may still be on" in work.problems[0] and "control1 poweroff" in site.log()
 
 
+def test_a_node_that_refuses_after_its_poweroff_is_not_off(site):
+    file = site.nodes / "bin/systemctl"
+    file.write_text(file.read_text().replace(": >$NODE/down;", ": >$NODE/refuses;"))
+    with site.running() as running:
+        work = shutdown(running, (), PATIENT, 0)
+        work.steps = [one for one in work.steps if one.title.startswith("Switch")]
+        work.perform()
+    assert "node1 still answers" in work.problems
+
+
+def test_a_second_run_takes_silence_for_off_only_where_the_first_has_switched_off(site):
+    with site.running() as running:
+        work = shutdown(running, (), PATIENT, 60)
+        work.steps = [
+            one for one in work.steps if one.title.startswith(("Note on", "Switch off n"))
+        ]
+        site.put("node2", "down")
+        work.perform()
+    (found,) = json.loads(site.b2ct("shutdown", "--consent", "--json", code=2).stdout)["obstacles"]
+    assert found.endswith("add --without node2") and "node1 poweroff" in site.log()
+
+
 def test_no_second_database_cluster_is_made(site):
     with site.running() as running:
         bootstrap = next(Power(running, ["control1", "control2"], 9).starting(BELOW_MACHINES))
