@@ -123,11 +123,7 @@ def of_other_lines(running: RunningSite, said: Answers, release: str, work: Work
         differs = f"{name} has OpenNebula {version}, and site.yml has {line}"
         if name in running.site.with_role(Role.CONTROL):
             work.obstacles.append(differs)
-            installed = ".".join(version.split(".")[:2])
-            work.remedy = (
-                f'set opennebula.version to "{installed}", and run the command again;'
-                " older backups are migrated"
-            )
+            work.remedy = _for_control_node(running, name, version, release)
         else:
             others.append(name)
             work.notes.append(
@@ -135,3 +131,12 @@ def of_other_lines(running: RunningSite, said: Answers, release: str, work: Work
                 f" {running.command('upgrade')}"
             )
     return others
+
+
+def _for_control_node(running: RunningSite, name: str, installed: str, release: str) -> str:
+    """Return the remedy for a control node with another line than that of site.yml."""
+    if numbers(release) > numbers(installed):
+        upgrade = running.command("upgrade")
+        return f"the backup needs OpenNebula {release}; install {name} again, or run: {upgrade}"
+    line = ".".join(installed.split(".")[:2])
+    return f'set opennebula.version to "{line}", and run the command again; older backups migrate'

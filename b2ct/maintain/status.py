@@ -183,7 +183,7 @@ def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
     if node.opennebula and node.opennebula.split(".")[:2] != line.split("."):
         said = f"{name} has OpenNebula {node.opennebula}, and site.yml has {line}"
         # A restore leaves such a hypervisor alone, and cannot go on with another line in site.yml.
-        if running.job("restore").is_begun:
+        if running.job("restore").is_begun and name not in site.with_role(Role.CONTROL):
             report.notes.append(f"{said}; finish the restore first")
         else:
             yield said

@@ -124,7 +124,11 @@ def _check_place(nodes: Nodes) -> Iterator[str]:
             " see docs/how-to/repair-the-failover-pair.md, Split brain"
         )
     elif not any(node.active for node in nodes):
-        yield "the services run on no node" + " that answers" * any(node.error for node in nodes)
+        yield "the services run on no node" + (
+            " that answers"
+            if any(node.error for node in nodes)
+            else ": see docs/how-to/repair-the-failover-pair.md"
+        )
 
 
 def _check_answers(nodes: Nodes) -> Iterator[str]:

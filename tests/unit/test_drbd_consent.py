@@ -74,3 +74,13 @@ def test_contents_without_a_uuid_are_told_apart(tmp_path: Path) -> None:
         (tmp_path / "disk").write_bytes(table + bytes(4 << 20))
         consents |= set(re.findall(r'\["(database dos \w+)"\]', deploy(tmp_path)[1]))
     assert len(consents) == 2
+
+
+def test_a_new_volume_hides_no_files_and_needs_no_mount_point(tmp_path):
+    (tmp_path / "disk").write_bytes(bytes(1 << 20))
+    code, said = deploy(tmp_path)
+    assert code == 0 and "Skipped '" not in said, said
+    (tmp_path / "m").mkdir()
+    (tmp_path / "m/ibdata1").touch()
+    code, said = deploy(tmp_path)
+    assert code == 2 and "would hide" in said

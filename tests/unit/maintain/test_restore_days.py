@@ -187,6 +187,13 @@ def test_hypervisors_of_a_newer_line_are_left_alone(day, take, monkeypatch):
     assert (day.bench.nodes / "node3" / SSH / "authorized_keys").read_text() == "ssh-rsa AAAAold\n"
 
 
+def test_no_line_is_advised_that_is_too_old_for_the_backup(day, take):
+    take()
+    day.bench.put("control1", "opennebula", "7.0.2-1\n")
+    said = day.bench.b2ct("restore", "--replace", code=2).output
+    assert "needs OpenNebula 7.4.0; install control1 again, or run: b2ct upgrade" in said
+
+
 def test_without_room_it_does_not_begin(day, take):
     take().sizes["images"] = 1 << 50
     day.lose()

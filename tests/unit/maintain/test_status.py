@@ -85,6 +85,12 @@ def test_what_stays_stopped_without_unfinished_work_is_named_with_its_remedy(ben
     ]
 
 
+def test_a_control_node_of_another_line_is_a_problem_also_in_a_restore(bench):
+    bench.put("control1", "opennebula", "7.6.0-1\n")
+    bench.put("control1", "var/lib/b2ct/restore/choice", "latest\n")
+    assert "problem: control1 has OpenNebula 7.6.0" in bench.b2ct("status", code=1).stdout
+
+
 def test_another_line_is_no_call_to_change_site_yml_in_the_middle_of_a_restore(bench):
     bench.put("node1", "opennebula", "7.6.0-1\n")
     bench.put("control1", "var/lib/b2ct/restore/choice", "latest\n")
