@@ -14,6 +14,7 @@ from b2ct.maintain.backup import About, Saved
 from b2ct.maintain.restore_dump import recorded
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
+from tests.lab.runs import with_vault
 from tests.unit.maintain.control import active, give_units, make_pair
 from tests.unit.maintain.test_backup import DUMP
 from tests.unit.maintain.test_restore import FILES, IMAGE, STORES, Shelf, day  # noqa: F401 - a fixture
@@ -142,6 +143,19 @@ def test_the_password_that_oned_accepts_is_found(bench):
     with bench.running() as running:
         services.start_opennebula(running, logins=["oneadmin:wrong", right.strip()])
     assert [one.read_text().strip() for one in file.parent.iterdir()] == [right.strip()]
+
+
+def test_a_database_that_has_survived_gets_the_vaults_password(day, take, monkeypatch, tmp_path):
+    parts = take().parts
+    assert b"correct-horse" in parts["opennebula"]
+    parts["opennebula"] = parts["opennebula"].replace(b"correct-horse", b"of-the-backup")
+    give_units(day.bench, "control1")
+    monkeypatch.setattr(RunningSite, "deploy", lambda *_, **__: [])
+    monkeypatch.setattr("b2ct.maintain.restore.start_opennebula", services.start_opennebula)
+    monkeypatch.setattr(services, "_ANSWER_S", 0)
+    with with_vault(day.bench.folder, tmp_path, "vault_oneadmin_password: correct-horse\n"):
+        run(day, "--replace", "--only", "authority", "--only", "opennebula", "--only", "images")
+    assert texts(day, "var/lib/one/.one/one_auth")[0].strip() == "oneadmin:correct-horse"
 
 
 def test_a_backup_from_before_an_upgrade_is_migrated(day, take):

@@ -123,6 +123,20 @@ def test_the_marks_of_the_last_release_are_entries(bench, node, mark, text, name
         assert running.record.read().entries == before
 
 
+@pytest.mark.parametrize("command", ["deploy", "backup"])
+def test_a_half_loaded_dump_is_neither_started_nor_saved(bench, monkeypatch, command):
+    def goes_ahead(*_):
+        pytest.fail(f"{command} goes ahead")
+
+    bench.data["backup"] = {"repository": str(bench.nodes / "backups"), "images": False}
+    bench.save()
+    bench.put("control1", "var/lib/b2ct-database-restore.stopped")
+    monkeypatch.setattr(Receipts, "every", goes_ahead)
+    monkeypatch.setattr("b2ct.maintain.restic.open_restic", goes_ahead)
+    words = ("--stage", "base") if command == "deploy" else ()
+    assert "database restore is not finished" in bench.b2ct(command, *words, code=2).output
+
+
 def test_a_node_that_was_down_does_not_refuse_its_own_deployment(bench, monkeypatch):
     bench.data["nodes"]["node3"]["roles"] = ["cache"]
     bench.save()
@@ -166,15 +180,30 @@ def test_a_lost_lock_is_a_failure_with_a_report(bench, monkeypatch):
     assert report["steps"][0]["done"] and report["problems"] == ["the lock of the site is lost"]
 
 
-@pytest.mark.parametrize(("other", "code"), [("b2ct backup torino", 0), ("b2ct deploy torino", 2)])
+@pytest.mark.parametrize(("other", "code"), [("backup", 0), ("disk replace", 0), ("deploy", 2)])
 def test_a_backup_does_not_keep_an_emergency_out(bench, monkeypatch, other, code):
     with monkeypatch.context() as patch, contextlib.ExitStack() as stack:
-        holder = replace(lock.this_process(), command=other)
+        holder = replace(lock.this_process(), command=f"b2ct {other} torino")
         patch.setattr(lock, "this_process", lambda: holder)
         stack.enter_context(lock.hold(bench.folder, bench.folder))
         patch.undo()
         bench.b2ct("node drain", "node1", code=code)
         bench.b2ct("node resume", "node1", code=2)
+
+
+@pytest.mark.parametrize("words", ["evacuate a --lost", "shutdown --consent"])
+def test_a_lost_building_and_a_power_cut_are_emergencies(bench, monkeypatch, words):
+    for name, node in bench.data["nodes"].items():
+        node["building"] = "a" if name == "node1" else "b"
+    bench.save()
+    command, *rest = words.split()
+    holder = replace(lock.this_process(), command="b2ct backup torino")
+    with monkeypatch.context() as patch, contextlib.ExitStack() as stack:
+        patch.setattr(lock, "this_process", lambda: holder)
+        stack.enter_context(lock.hold(bench.folder, bench.folder))
+        for plan in ("evacuate.after_loss", "shutdown.shutdown"):
+            patch.setattr(f"b2ct.maintain.{plan}", lambda *_, **__: Work())
+        bench.b2ct(command, *rest)
 
 
 def test_a_damaged_copy_stops_nothing_while_another_is_sound(bench):

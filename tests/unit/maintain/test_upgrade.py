@@ -24,6 +24,7 @@ from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.upgrade import upgrade
 from b2ct.maintain.upgrade_room import lacks_room
 from b2ct.remote.hosts import CommandResult, RemoteHosts
+from tests.lab.runs import with_vault
 from tests.unit.maintain import releases
 from tests.unit.maintain.conftest import Killed, finish
 from tests.unit.maintain.control import active, make_pair, masked
@@ -182,13 +183,18 @@ def killed_before(site, monkeypatch, step):
         upgrade(running, 1).perform()
 
 
-def test_a_killed_upgrade_keeps_the_backup_out_and_can_be_given_up(site, monkeypatch):
+def test_a_killed_upgrade_keeps_the_backup_out_and_can_be_given_up(site, monkeypatch, tmp_path):
     install(site, "7.0.2", sqlite=True)
     site.data["backup"] = {"repository": str(site.nodes / "backups"), "images": False}
     site.save()
     before = state(site)
     killed_before(site, monkeypatch, "open")
-    assert "upgrade is not finished" in site.b2ct("backup", code=2).output
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    for file in ("etc/b2ct/ca/key.pem", "var/lib/one/.ssh/id_rsa"):
+        site.put("control1", file)
+    with with_vault(site.folder, tmp_path, "vault_backup_password: that-of-the-backups\n"):
+        assert "upgrade is not finished" in site.b2ct("backup", "--init", code=2).output
+    (site.folder / "vault.yml").unlink()
     assert not (site.nodes / "backups").exists()
     assert "the replaced database stays" in site.b2ct("give-up").stdout
     assert state(site) == before and not site.unfinished()
