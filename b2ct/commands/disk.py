@@ -66,7 +66,7 @@ def replace(
     with (
         open_hosts(RemoteHosts, loaded, [node], vault, login) as hosts,
         ProgressPrinter(as_json=as_json) as progress,
-        locked(loaded, vault, login, check=dry_run),
+        locked(loaded, vault, login, check=dry_run, command="disk replace"),
     ):
         running = RunningNode(
             loaded.site, nodes[node], lambda script: hosts.run(node, script, timeout_s=_STEP_S)

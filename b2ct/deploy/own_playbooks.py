@@ -18,7 +18,7 @@ from typing import Any, Final
 
 #: The variable of the environment with the site's folder, which lets Ansible watch its reading.
 WATCH: Final = "B2CT_WATCH_FOLDER"
-_IGNORED: Final = frozenset({".git", ".hg", ".svn", "__pycache__", ".b2ct-lock"})
+_IGNORED: Final = frozenset({".git", ".hg", ".svn", "__pycache__", ".b2ct-lock", ".b2ct-lock-work"})
 #: Of a larger file, such as a medium, the time of change stands for the content.
 _LARGE: Final = 8 << 20
 #: Lookups whose result follows from their arguments, from variables, or from files that are seen.

@@ -38,7 +38,8 @@ from b2ct.remote.record import Record
 
 #: The commands of an emergency, and those that keep none of them out: they read or wait for hours.
 _URGENT = frozenset({"evacuate", "node drain", "ha switch", "shutdown", "startup"})
-_PATIENT = re.compile(r"\S+ (backup|disk replace)( |$)")
+_PATIENT = ("backup", "disk replace")
+_OF_PATIENT = re.compile(rf"\S+ ({'|'.join(_PATIENT)})( |$)")
 
 
 @dataclass(frozen=True)
@@ -248,13 +249,13 @@ def locked(
             stack.enter_context(lock.hold(loaded.path.parent, folder, suffix))
             return stack.enter_context(site_lock.hold(loaded.site, connection_to, folder, suffix))
 
-        if command in _URGENT:
-            take("-urgent")  # an emergency that runs without the site's lock keeps the next one out
+        if command not in _PATIENT:
+            take("-work")  # all that an emergency beside a backup has
         try:
             why = take()
         except lock.TakenError as error:
             if command not in _URGENT or not (
-                error.holder and _PATIENT.match(error.holder.command)
+                error.holder and _OF_PATIENT.match(error.holder.command)
             ):
                 raise
             say(f"note: this cannot wait, so it runs beside: {error.holder}")

@@ -137,6 +137,6 @@ def _for_control_node(running: RunningSite, name: str, installed: str, release: 
     """Return the remedy for a control node with another line than that of site.yml."""
     if numbers(release) > numbers(installed):
         upgrade = running.command("upgrade")
-        return f"the backup needs OpenNebula {release}; install {name} again, or run: {upgrade}"
+        return f"with the line of {release} in site.yml, install {name} again, or run: {upgrade}"
     line = ".".join(installed.split(".")[:2])
     return f'set opennebula.version to "{line}", and run the command again; older backups migrate'

@@ -41,8 +41,13 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
         return work
     # What is left after SERVING is also the end of the next upgrade.
     fit = all(numbers(one) == numbers(site.opennebula.version) for one in versions.values())
-    # With its control node, the upgrade has lost both its database and its way back.
-    goes_on = Fact.PLAN in facts and Plan.of(facts[Fact.PLAN]).front in begun_on
+    front = Plan.of(facts[Fact.PLAN]).front if Fact.PLAN in facts else ""
+    goes_on = front in begun_on
+    if front and not goes_on and Fact.SERVING not in facts:
+        work.notes.append(
+            f"{front} was installed again, so the upgrade can neither go on nor back; give it up,"
+            f" and restore a backup from before it: {running.command('restore')} --replace"
+        )
     if goes_on and (fit or back or Fact.SERVING not in facts):
         plan = Plan.of(facts[Fact.PLAN])
     elif back:

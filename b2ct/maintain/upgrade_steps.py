@@ -10,7 +10,7 @@ import contextlib
 import json
 import shlex
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from typing import Final
 
@@ -27,6 +27,7 @@ from b2ct.operate import switch
 from b2ct.operate.pair_nodes import PairNodes
 from b2ct.remote.hosts import CommandResult
 from b2ct.remote.old_marks import HARMLESS
+from b2ct.remote.record import Job
 
 #: The time limit of a step. The migration of a large database takes hours.
 LONG_S: Final = 6 * 3600.0
@@ -102,6 +103,10 @@ class Upgrade:
         """The hypervisors among them."""
         return [name for name in self.nodes if name in self.running.site.with_role(Role.HYPERVISOR)]
 
+    @property
+    def _job(self) -> Job:
+        return replace(self.running.job("upgrade"), node=self.plan.front)
+
     def check_database(self) -> list[str]:
         """Only the old fsck can read the old database."""
         name, script = self._database("tables")
@@ -118,7 +123,7 @@ class Upgrade:
         scripts = dict.fromkeys(self.nodes, _packages("keep")) | dict.fromkeys(self.control, whole)
         self._as_units("keep the old release", scripts)
         # The entry may be that of an earlier upgrade, of which only the deployment was left.
-        self.running.job("upgrade").note(**dict.fromkeys(Fact))
+        self._job.note(**dict.fromkeys(Fact))
         self._on_front(f"rm -rf {_MIGRATION} && mkdir -p {_MIGRATION} && sync -f {_MIGRATION}")
         self._note(Fact.PLAN, json.dumps(asdict(self.plan)))
 
@@ -254,7 +259,7 @@ class Upgrade:
             self._note(Fact.OPENED)
             raise B2ctError("somebody has enabled the zone, so users' work would be lost")
         if Fact.BACK not in self.facts:
-            self.running.job("upgrade").note(**{Fact.READY: None, Fact.BACK: "yes"})
+            self._job.note(**{Fact.READY: None, Fact.BACK: "yes"})
             self.facts.pop(Fact.READY, None)
             self.facts[Fact.BACK] = "yes"
         self._as_units("restore", dict.fromkeys(self.nodes, _packages("old-repository")))
@@ -269,7 +274,7 @@ class Upgrade:
             start_opennebula(self.running, line_of(self.plan.old))
         self._enable_zone()
         self._enable_hosts(frozenset())
-        self.running.job("upgrade").end()
+        self._job.end()
         self.notes.append(f"the upgrade is undone: OpenNebula {self.plan.old} runs as before")
 
     def has_migrated(self) -> bool:
@@ -361,7 +366,7 @@ class Upgrade:
         return self.running.run(self.plan.front, "keep the state of the migration", script)
 
     def _note(self, fact: Fact, text: str = "yes") -> None:
-        self.running.job("upgrade").note(**{fact: text})
+        self._job.note(**{fact: text})
         self.facts[fact] = text
 
 

@@ -21,13 +21,15 @@ FENCE: Final = "/usr/local/sbin/b2ct-fence"
 #: b2ct-fence gives each agent a minute and a half.
 _FENCE_S: Final = 600.0
 #: Errors of ssh and sudo that only a running system causes. Behind a jump host, ssh names the
-#: peer of any lost connection UNKNOWN, so that proves nothing. Nor does a refusal on loopback,
-#: where a tunnel or a lab forwards the port: it is the workstation's own.
+#: peer of any lost connection UNKNOWN, so that proves nothing.
 _SIGNS_OF_LIFE: Final = re.compile(
-    r"denied|sudo|host key|authentication|connection reset|unable to negotiate"
-    r"|^(?!.*host (127\.|::1 |localhost )).*connection refused"
+    r"denied|sudo|host key|authentication|connection (refused|reset)|unable to negotiate"
     r"|disconnect(ed)? from|connection closed by (?!UNKNOWN)|connection to (?!UNKNOWN)\S+ port",
-    re.IGNORECASE | re.MULTILINE,
+    re.IGNORECASE,
+)
+#: A tunnel or a lab forwards a port of the workstation, which ends the connection by itself.
+_OF_FORWARDER: Final = re.compile(
+    r"(host|(closed|reset) by) (127\.[\d.]+|::1|localhost) port \d+(: Connection refused|$)"
 )
 
 
@@ -42,6 +44,8 @@ class Life(Enum):
 
 def life_of(answer: CommandResult) -> Life:
     """Return what the answer to any command proves. Even a refusal is a sign of life."""
+    if _OF_FORWARDER.search(answer.error):
+        return Life.UNKNOWN
     return Life.ALIVE if not answer.error or _SIGNS_OF_LIFE.search(answer.error) else Life.UNKNOWN
 
 

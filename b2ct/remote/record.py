@@ -114,19 +114,21 @@ class Record:
             for command, subject, facts in old_marks.read(site, name, one["marks"]):
                 words = [] if command == "startup" else subject.split()
                 entry = self.entries.setdefault((command, subject), Entry(command, subject, words))
-                entry.facts = facts | entry.facts
+                if not facts.keys() & entry.facts.keys():  # else the record is newer
+                    entry.facts |= facts
         return self
 
-    def write(self) -> None:
+    def write(self, needed: str = "") -> None:
         """Give it to all nodes that have answered.
 
-        :raises B2ctError: none has taken it.
+        :raises B2ctError: none has taken it, or the node ``needed`` has not.
         """
         scripts = {
             name: f"{_WRITE} && {old_marks.REMOVE}" if name in self._with_old_marks else _WRITE
             for name in self.answering
         }
         answers = self.hosts.run_each(scripts, feed=self._next())
+        answers = {name: one for name, one in answers.items() if needed in ("", name)}
         if all(one.code for one in answers.values()):
             why = [f"{name}: {one.reason}" for name, one in answers.items()] or ["no node answers"]
             raise B2ctError(f"cannot write the record of unfinished work: {why[0]}")
@@ -169,6 +171,7 @@ class Job:
 
     :param words: see :class:`Entry`; by default those of ``subject``.
     :param known: facts that the entry has from the moment in which it is first written.
+    :param node: it must have each fact, because the work goes on with this node alone.
     """
 
     record: Record = field(compare=False, repr=False)
@@ -176,6 +179,7 @@ class Job:
     subject: str = ""
     words: Sequence[str] | None = field(default=None, compare=False)
     known: Mapping[str, str] = field(default_factory=dict, compare=False)
+    node: str = field(default="", compare=False)
 
     @property
     def entry(self) -> Entry | None:
@@ -202,7 +206,7 @@ class Job:
         """Keep facts for later runs, which begins the job; None removes one."""
         entry = self._begin()
         entry.facts = {key: one for key, one in (entry.facts | facts).items() if one is not None}
-        self.record.write()
+        self.record.write(self.node)
 
     def end(self) -> None:
         """Take it out of the record."""

@@ -137,6 +137,7 @@ def test_the_hash_covers_each_file_but_not_the_place(tmp_path: Path) -> None:
     one, other = tmp_path / "one", tmp_path / "other"
     for folder in (one, other):
         write(folder, {"files/.hidden": "a", ".git/HEAD": folder.name, ".b2ct-lock": folder.name})
+        write(folder, {".b2ct-lock-work": folder.name})
         write(tmp_path, {f"{folder.name}-roles/x": "a"})
         (folder / "roles").symlink_to(f"../{folder.name}-roles")
         (folder / "loop").symlink_to(".")

@@ -16,6 +16,8 @@ JUMP = "\nstdio forwarding failed\nConnection closed by UNKNOWN port 65535"
     [
         ("ssh: connect to host node2 port 22: Connection refused", True),
         ("ssh: connect to host 127.0.0.1 port 40022: Connection refused", False),
+        ("Connection closed by 127.0.0.1 port 40022", False),
+        ("read: Connection reset by peer\nConnection reset by ::1 port 40022", False),
         ("node2: Permission denied (publickey).", True),
         ("Host key verification failed.", True),
         ("Connection reset by 10.20.0.22 port 22", True),

@@ -205,7 +205,7 @@ def test_no_line_is_advised_that_is_too_old_for_the_backup(day, take):
     take()
     day.bench.put("control1", "opennebula", "7.0.2-1\n")
     said = day.bench.b2ct("restore", "--replace", code=2).output
-    assert "needs OpenNebula 7.4.0; install control1 again, or run: b2ct upgrade" in said
+    assert "line of 7.4.0 in site.yml, install control1 again, or run: b2ct upgrade" in said
 
 
 def test_without_room_it_does_not_begin(day, take):

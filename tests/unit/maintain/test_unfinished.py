@@ -138,6 +138,17 @@ def test_a_half_loaded_dump_is_neither_started_nor_saved(bench, monkeypatch, com
     assert "database restore is not finished" in bench.b2ct(command, *words, code=2).output
 
 
+def test_a_mark_that_outlasts_its_removal_brings_no_fact_back(bench):
+    for name in ("plan", "ready"):
+        bench.put("control1", f"var/lib/b2ct/upgrade/{name}", "yes\n")
+    with bench.running() as running:
+        running.job("upgrade").note(ready=None)
+        for name in ("plan", "ready"):
+            bench.put("control1", f"var/lib/b2ct/upgrade/{name}", "yes\n")
+        running.record.read()
+        assert running.job("upgrade").facts == {"plan": "yes"}
+
+
 def test_a_node_that_was_down_does_not_refuse_its_own_deployment(bench, monkeypatch):
     bench.data["nodes"]["node3"]["roles"] = ["cache"]
     bench.save()
@@ -193,7 +204,7 @@ def test_a_backup_does_not_keep_an_emergency_out(bench, monkeypatch, other, code
 
 
 @pytest.mark.parametrize("backup_has_ended", [False, True])
-def test_an_emergency_beside_a_backup_keeps_a_second_one_out(bench, monkeypatch, backup_has_ended):
+def test_an_emergency_beside_a_backup_keeps_other_work_out(bench, monkeypatch, backup_has_ended):
     with monkeypatch.context() as patch, contextlib.ExitStack() as backup:
         holder = replace(lock.this_process(), command="b2ct backup torino")
         patch.setattr(lock, "this_process", lambda: holder)
@@ -205,6 +216,7 @@ def test_an_emergency_beside_a_backup_keeps_a_second_one_out(bench, monkeypatch,
                 if backup_has_ended:
                     backup.close()
                 assert "another run is changing" in bench.b2ct("node drain", "node1", code=2).output
+                assert "another run is changing" in bench.b2ct("upgrade", code=2).output
     bench.b2ct("node drain", "node1")
 
 

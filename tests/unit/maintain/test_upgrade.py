@@ -245,8 +245,18 @@ def test_an_upgrade_whose_control_node_is_lost_keeps_no_restore_out(site, monkey
     install(site, "7.0.2", sqlite=True)
     killed_before(site, monkeypatch, "copy_drivers")
     shutil.rmtree(site.nodes / "control1/var/lib/b2ct")
-    site.b2ct("give-up")
+    assert "restore a backup from before it" in site.b2ct("give-up").stdout
     assert not site.unfinished()
+
+
+def test_an_upgrade_stops_if_its_control_node_cannot_keep_the_record(site, monkeypatch):
+    """Later its old copy could be the only one, and let a finished upgrade be undone."""
+    install(site, "7.0.2", sqlite=True)
+    killed_before(site, monkeypatch, "apply_settings")
+    (site.nodes / f"control1{FILE}.part").mkdir()
+    with site.running() as running:
+        (work := upgrade(running, 1)).perform()
+    assert "cannot write the record" in work.problems[0] and site.oned.world.data["closed"]
 
 
 def test_the_next_upgrade_is_not_harmless_because_the_last_one_was(site, monkeypatch):
