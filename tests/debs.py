@@ -17,7 +17,10 @@ def unpack(folder: Path, *packages: str) -> Path:
 
 
 def unpack_with_needs(folder: Path, *packages: str) -> Path:
-    """Unpack packages, and those that they need and this machine lacks; return the folder."""
+    """Unpack packages, and those that they need and this machine lacks; return the folder.
+
+    Name each package whose files are read from the folder: the machine may have it already.
+    """
     argv = ["apt-get", "--simulate", "--no-install-recommends", "install", *packages]
     plan = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
     return unpack(folder, *{*packages, *re.findall(r"^Inst (\S+) \(", plan, re.MULTILINE)})

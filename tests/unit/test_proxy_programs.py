@@ -335,7 +335,7 @@ def test_the_curl_of_oned_has_the_proxy(world: World, tmp_path: Path) -> None:
 def test_squid_asks_its_parent_only_for_the_outside(programs: Path, tmp_path: Path) -> None:
     """In a network of its own, because the cache refuses servers on loopback."""
     (tmp_path / "debs").mkdir()
-    debs = unpack_with_needs(tmp_path / "debs", "squid")
+    debs = unpack_with_needs(tmp_path / "debs", "squid", "squid-common", "squid-langpack")
     site = load(tmp_path, text("proxy: {url: 'http://192.0.2.8:8888', direct: [a.test, b.a.test]}"))
     variables = {k: v for k, v in inventory(site).site_variables.items() if "squid_parent" in k}
     variables |= {
