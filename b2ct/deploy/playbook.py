@@ -148,7 +148,11 @@ class Ansible:
 
     def close(self) -> None:
         """End it."""
-        self._stack.close()
+        with self._stack, contextlib.suppress(subprocess.TimeoutExpired):
+            if self._open:
+                # It ends at an empty playbook. A signal meanwhile would cut its clean-up short.
+                self._open.close()
+                self._process.wait(_PATIENCE_S)
 
 
 def _argv(call: Call, secrets: Sequence[tuple[str, int]], become: int | None) -> list[str]:

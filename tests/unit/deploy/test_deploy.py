@@ -241,7 +241,10 @@ def test_the_ansible_that_waits_for_another_stage_ends_and_leaves_nothing(
 ) -> None:
     temporary = tmp_path / "temporary"
     monkeypatch.setenv("ANSIBLE_LOCAL_TEMP", str(temporary))
+    signals, killpg = [], os.killpg
+    monkeypatch.setattr(os, "killpg", lambda *words: signals.append(words) or killpg(*words))
     assert b2ct("deploy", "--stage", "base").exit_code == 0
+    assert not signals, "one that comes while Ansible ends leaves its folder behind"
     assert not ansibles(tmp_path)
     assert not list(temporary.iterdir())
 
