@@ -115,7 +115,7 @@ def of_other_lines(running: RunningSite, said: Answers, release: str, work: Work
     line, others = running.site.opennebula.version, []
     if numbers(release) > numbers(line):
         work.obstacles.append(f"the backup is one of OpenNebula {release}, and site.yml has {line}")
-        work.remedy = "OpenNebula has no downgrade; correct opennebula.version in site.yml"
+        work.remedy = f"OpenNebula has no downgrade; {_set_line(release)}"
     for name in running.site.with_role(Role.CONTROL, Role.HYPERVISOR):
         version = said.get(name, {}).get("release")
         if not version or numbers(version) == numbers(line):
@@ -138,5 +138,9 @@ def _for_control_node(running: RunningSite, name: str, installed: str, release: 
     if numbers(release) > numbers(installed):
         upgrade = running.command("upgrade")
         return f"with the line of {release} in site.yml, install {name} again, or run: {upgrade}"
-    line = ".".join(installed.split(".")[:2])
-    return f'set opennebula.version to "{line}", and run the command again; older backups migrate'
+    return f"{_set_line(installed)}; older backups migrate"
+
+
+def _set_line(release: str) -> str:
+    line = ".".join(release.split(".")[:2])
+    return f'set opennebula.version to "{line}", and run the command again'

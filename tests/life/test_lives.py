@@ -21,7 +21,7 @@ FOUND = {
     "unfinished-in-status": "FAILS",
 }
 #: Lives beyond the first that have found a fault. They tell another story once the steps change.
-RARE = [66625669]
+RARE = [527, 825, 66625669]
 
 
 def live(*words):
