@@ -12,9 +12,12 @@ require 'yaml'
 # One server, with its part of ldap_auth.conf.
 class Server
   Filter = Net::LDAP::Filter
+  # So many members of a group are tried.
+  SAMPLE = 3
 
   def initialize(settings)
     @settings = settings
+    @login = settings[:user_field]
     @ldap = Net::LDAP.new(settings.slice(:host, :port, :encryption))
     @ldap.auth(settings[:user], settings[:password]) if settings[:user]
   end
@@ -23,33 +26,49 @@ class Server
     if @settings[:user] && !@ldap.bind
       raise "refuses #{@settings[:user]} (#{@ldap.get_operation_result.message}); check bind_dn and vault_ldap_password"
     end
-    return if person(Filter.present('objectClass'))
+    return if people(Filter.present('objectClass')).any?
 
-    raise "shows nobody with #{@settings[:user_field]} below #{@settings[:base]}; check base, login_attribute and bind_dn"
+    raise "shows nobody with #{@login} below #{@settings[:base]}; check base, login_attribute and bind_dn"
   end
 
-  # Whether the group has a member who can log in.
-  def members?(group)
-    found = entry(group, @settings[:group_field] || 'objectClass')
-    raise "has no group #{group}; correct identity.ldap.groups" unless found
-    raise "spells the group #{group} as #{found.dn}; write it so" unless found.dn.downcase == group.downcase
-    return person(Filter.equals('memberOf', group)) if @settings[:rfc2307bis]
+  # Look some members of a group up by name, as the driver does: it takes the first entry. Return warnings.
+  def check_group(group)
+    tried = members(group).to_h { |one| [one, people(Filter.equals(@login, one.first(@login))).map(&:dn)] }
+    return ["shows no member of #{group}; if it has some, check identity.ldap.membership"] if tried.empty?
 
-    key, login = @settings.values_at(:user_group_field, :user_field)
-    found[@settings[:group_field]].any? do |member|
-      key == 'dn' ? entry(member, login)&.first(login) : person(Filter.equals(key, member))
+    tried.reject! { |_, found| found.empty? }
+    return ["has members of #{group} outside of identity.ldap.base, who cannot log in"] if tried.empty?
+
+    warnings = tried.select { |_, found| found.size > 1 }.map do |one, found|
+      "has several entries for #{one.first(@login).inspect}, and OpenNebula takes the first: " \
+        "#{found.map(&:inspect).join(', ')}; choose an identity.ldap.base with only one (FreeIPA: cn=accounts,...)"
     end
+    return warnings if warnings.empty? || tried.any? { |one, found| one.dn.casecmp?(found.first) }
+
+    raise "lets no tried member of #{group} log in: it #{warnings.first}"
   end
 
   private
+
+  def members(group)
+    found = entry(group, @settings[:group_field] || 'objectClass')
+    raise "has no group #{group}; correct identity.ldap.groups" unless found
+    raise "spells the group #{group} as #{found.dn}; write it so" unless found.dn.downcase == group.downcase
+    return people(Filter.equals('memberOf', group)) if @settings[:rfc2307bis]
+
+    key = @settings[:user_group_field]
+    listed = found[@settings[:group_field]].lazy.map do |member|
+      key == 'dn' ? entry(member, @login) : people(Filter.equals(key, member)).first
+    end
+    listed.select { |one| one&.first(@login) }.first(SAMPLE)
+  end
 
   def entry(name, attribute)
     @ldap.search(base: name, scope: Net::LDAP::SearchScope_BaseObject, attributes: [attribute])&.first
   end
 
-  def person(filter)
-    login = @settings[:user_field]
-    @ldap.search(base: @settings[:base], filter: filter & Filter.present(login), attributes: [login], size: 1)&.first
+  def people(filter)
+    @ldap.search(base: @settings[:base], filter: filter & Filter.present(@login), attributes: [@login], size: SAMPLE) || []
   end
 end
 
@@ -66,9 +85,7 @@ good = all.values_at(*(all[:order] || all[:match_user_regex].values).flatten).ma
   server = Server.new(settings)
   Timeout.timeout(settings[:timeout]) { server.check_access }
   (YAML.load_file(File.join(ARGV[1] || '/var/lib/one', settings[:mapping_filename])) || {}).each_key do |group|
-    next if Timeout.timeout(settings[:timeout]) { server.members?(group) }
-
-    puts "#{name}: shows no member of #{group}; if it has some, check identity.ldap.membership"
+    Timeout.timeout(settings[:timeout]) { server.check_group(group) }.each { |warning| puts "#{name}: #{warning}" }
   end
 rescue StandardError => e
   hint = e.message.match?(/certificate verify|does not match/) ? "; check identity.ldap.authority and the server's name" : ''

@@ -21,6 +21,22 @@ from tests.waiting import until
 ROLE, FILES = ROOT / "roles/identity", ROOT / "extensions/molecule/opennebula_cloud/files"
 BASE = "dc=example,dc=org"
 PASSWORD = 'not: "a" real #one\\'
+ACCOUNTS = f"cn=accounts,{BASE}"
+#: As in FreeIPA, people have a copy without groups below cn=compat. Ada's comes first, Kim's last.
+FREEIPA = "\n".join(
+    f"dn: {dn}\nobjectClass: {kind}\n{dn.partition(',')[0].replace('=', ': ')}\n{more}"
+    for dn, kind, more in (
+        (f"cn=compat,{BASE}", "applicationProcess", ""),
+        (f"uid=ada,cn=compat,{BASE}", "account", ""),
+        (ACCOUNTS, "applicationProcess", ""),
+        (f"uid=ada,{ACCOUNTS}", "account", f"memberOf: cn=ipa,{ACCOUNTS}\n"),
+        (f"cn=ipa,{ACCOUNTS}", "groupOfNames", f"member: uid=ada,{ACCOUNTS}\n"),
+        (f"uid=kim,{ACCOUNTS}", "account", ""),
+        (f"uid=kim,cn=compat,{BASE}", "account", ""),
+        (f"cn=lucky,{ACCOUNTS}", "groupOfNames", f"member: uid=kim,{ACCOUNTS}\n"),
+        (f"cn=outside,{ACCOUNTS}", "groupOfNames", f"member: uid=grace,{BASE}\n"),
+    )
+)
 
 
 @pytest.fixture(scope="module")
@@ -35,6 +51,7 @@ def servers(tmp_path_factory):
     config = ("-f", FILES / "slapd.conf")
     add = ["/usr/sbin/slapadd", *config, "-l", FILES / "directory.ldif"]
     subprocess.run(add, cwd=folder, check=True)
+    subprocess.run(add[:-2], input=FREEIPA, text=True, cwd=folder, check=True)
     # They keep the ports from other tests, and do not listen.
     with socket.socket() as tls, socket.socket() as plain, socket.socket() as down:
         for one in (tls, plain, down):
@@ -111,6 +128,20 @@ def ask(tmp_path, servers):
 def test_members_are_found(ask, membership, group, other):
     assert ask(group, membership=membership) == ("", "")
     assert "shows no member of" in ask(other, membership=membership)[1]
+
+
+@pytest.mark.parametrize("membership", ["member", "memberOf"])
+def test_a_copy_that_hides_a_member_is_found(ask, membership):
+    problems, _ = ask("ipa,cn=accounts", membership=membership)
+    assert f'for "ada", and OpenNebula takes the first: "uid=ada,cn=compat,{BASE}"' in problems
+    assert ask("ipa,cn=accounts", membership=membership, base=ACCOUNTS) == ("", "")
+
+
+def test_a_later_copy_and_a_member_outside_of_the_base_are_warnings(ask):
+    problems, warnings = ask("lucky,cn=accounts")
+    assert not problems and 'several entries for "kim"' in warnings
+    problems, warnings = ask("outside,cn=accounts", base=ACCOUNTS)
+    assert not problems and "outside of identity.ldap.base" in warnings
 
 
 def test_the_certificate_is_verified(ask, servers, tmp_path, monkeypatch):
