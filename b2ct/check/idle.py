@@ -34,7 +34,7 @@ def mail(report: Report) -> None:
         )
     if not (idle and idle.mail and idle.mail.user):
         return
-    if not idle.mail.tls:
+    if not idle.mail.encrypted:
         report.problem(
             ("idle", "mail", "tls"),
             "without TLS, the password would be sent in the clear",

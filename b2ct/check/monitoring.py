@@ -86,7 +86,7 @@ def without_use(report: Report) -> None:
 def mail(report: Report) -> None:
     """The password of the mail server is not sent in the clear."""
     section = report.site.monitoring.mail
-    if section is not None and section.user and not section.tls:
+    if section is not None and section.user and not section.encrypted:
         report.problem(
             ("monitoring", "mail", "tls"),
             "without TLS, Alertmanager refuses to log in",

@@ -23,7 +23,14 @@ class MailServer(Model):
     user: Annotated[str, matching(r"^[!-~]+$", "a name without blanks")] | None = Field(
         None, description="The login, if the server wants one; its password is vault_mail_password"
     )
-    tls: bool = Field(True, description="Whether the server must offer STARTTLS")
+    tls: bool = Field(
+        True, description="Whether the server must offer STARTTLS; port 465 always has TLS"
+    )
+
+    @property
+    def encrypted(self) -> bool:
+        """Whether nothing is sent in the clear."""
+        return self.tls or self.server.endswith(":465")
 
 
 class Mail(MailServer):

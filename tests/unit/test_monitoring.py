@@ -14,6 +14,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
+import yaml
 
 from b2ct.inventory import inventory
 from b2ct.load import load_site
@@ -23,6 +24,7 @@ from b2ct.node.programs.metrics import cloud, samples, system
 from b2ct.node.programs.status.layout import COLUMNS
 from b2ct.node.user_text import read_xml
 from tests.node_programs import installed
+from tests.templates import evaluate, load
 from tests.unit.site_texts import BASE, Apple, altered, notes, told
 
 ON = "monitoring: {enabled: true}\ninstall:\n"
@@ -93,6 +95,33 @@ def test_the_roles_are_told(tmp_path: Path) -> None:
     assert described.site_variables["tls_publish"] is True
     opened = described.host_variables["control1"]["base_firewall_rules"]
     assert ["4481"] in [rule["ports"] for rule in opened]
+
+
+@pytest.mark.parametrize(
+    ("port", "more", "starttls"),
+    [
+        (587, ", user: b2ct", True),
+        (4465, "", True),
+        (25, ", tls: false", False),
+        (465, ", user: b2ct", False),
+        (465, ", user: b2ct, tls: false", False),
+    ],
+)
+def test_alertmanager_demands_starttls_only_where_a_server_offers_it(
+    tmp_path: Path, port: int, more: str, starttls: bool
+) -> None:
+    mail = f"mail: {{to: [a@example.org], server: 'smtp.example.org:{port}'{more}}}"
+    file = tmp_path / "site.yml"
+    file.write_text(BASE.replace("install:\n", ON.replace("true", f"true, {mail}")))
+    role = Path(__file__).parents[2] / "roles/monitoring"
+    variables = load(role / "defaults/main.yml") | {
+        "monitoring_mail": inventory(load_site(file)).host_variables["control1"]["monitoring_mail"],
+        "ansible_managed": "",
+        "ansible_facts": {"fqdn": "control1.example.org"},
+    }
+    template = (role / "templates/etc/b2ct/prometheus/alertmanager.yml.j2").read_text()
+    (receiver,) = yaml.safe_load(evaluate(template, variables))["receivers"]
+    assert receiver["email_configs"][0]["require_tls"] is starttls
 
 
 def test_a_site_without_monitoring_is_told_so_only(tmp_path: Path) -> None:

@@ -12,6 +12,8 @@ from typing import Any
 from .user_text import printable
 
 _PLAIN = re.compile(r"[\w+='-]+(\.[\w+='-]+)*@[\w-]+(\.[\w-]+)*", re.ASCII)
+#: Here TLS begins at once, without STARTTLS (RFC 8314).
+TLS_PORT = 465
 
 
 def is_plain(address: str) -> bool:
@@ -31,8 +33,13 @@ class Mailer:
     @contextlib.contextmanager
     def _server(self) -> "Iterator[smtplib.SMTP]":
         host, _, port = self._settings["server"].rpartition(":")
-        with smtplib.SMTP(host.strip("[]"), int(port), timeout=30) as server:
-            if self._settings["tls"]:
+        host, at_once = host.strip("[]"), int(port) == TLS_PORT
+        with (
+            smtplib.SMTP_SSL(host, int(port), timeout=30, context=ssl.create_default_context())
+            if at_once
+            else smtplib.SMTP(host, int(port), timeout=30)
+        ) as server:
+            if self._settings["tls"] and not at_once:
                 server.starttls(context=ssl.create_default_context())
             server.ehlo_or_helo_if_needed()
             if self._settings.get("user"):

@@ -118,7 +118,7 @@ argument_specs:
         type: dict
         description: >-
           Sends the alerts by mail, with the keys C(to) (a list), C(sender), C(server) (with its port), and optionally C(user) and
-          C(tls) (whether STARTTLS is required; true by default). When empty, no mail is sent.
+          C(tls) (whether STARTTLS is required; true by default; port 465 always has TLS). When empty, no mail is sent.
       monitoring_mail_password:
         type: str
         description: Password of the user of O(monitoring_mail).

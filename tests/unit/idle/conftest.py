@@ -35,6 +35,8 @@ class Smtp(socketserver.BaseRequestHandler):
     def handle(self):
         server, peer = self.server, self.request
         with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+            if server.tls_at_once:
+                peer = stack.enter_context(server.tls.wrap_socket(peer, server_side=True))
             lines = stack.enter_context(peer.makefile("rb"))
             peer.sendall(b"220 test\r\n")
             while line := lines.readline().decode():
@@ -143,7 +145,7 @@ def site(tmp_path, monkeypatch, defaults):
             "PRAGMA synchronous = OFF; CREATE TABLE activity(vm INTEGER, hour INTEGER,"
             " measured_s REAL, cpu_s REAL, net_bytes INTEGER, PRIMARY KEY(vm, hour))"
         )
-        smtp.mails, smtp.commands, smtp.answers = [], [], {}
+        smtp.mails, smtp.commands, smtp.answers, smtp.tls_at_once = [], [], {}, False
         mail = {"server": f"127.0.0.1:{smtp.server_address[1]}", "sender": "b2ct@example.org"}
         settings = defaults | {
             "endpoint": oned.endpoint,

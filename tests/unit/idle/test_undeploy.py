@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import trustme
 
+from b2ct.node.mail import TLS_PORT
 from b2ct.cloud.idle import IdleReport
 from tests.oned import Fault
 from tests.oned.lifecycle import Fate
@@ -158,6 +159,22 @@ def test_the_password_goes_only_to_a_trusted_server(site, tmp_path, monkeypatch)
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
     assert site.main("--check-mail") == 0
     assert "AUTH" in str(site.smtp.commands)
+
+
+@pytest.mark.parametrize("tls", [True, False])
+def test_on_port_465_tls_begins_at_once(site, tmp_path, monkeypatch, tls):
+    assert TLS_PORT == 465
+    monkeypatch.setattr("b2ct.node.mail.TLS_PORT", site.smtp.server_address[1])
+    site.settings["mail"] |= {"tls": tls, "user": "b2ct"}
+    site.smtp.answers["EHLO"], site.smtp.tls_at_once = "250-test\r\n250 AUTH PLAIN", True
+    authority, site.smtp.tls = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(site.smtp.tls)
+    assert site.main("--check-mail") == 1 and not site.smtp.commands
+    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+    site.machine()
+    site.run(25.1)
+    assert len(site.smtp.mails) == 1 and "AUTH" in str(site.smtp.commands)
 
 
 def test_the_front_end_keeps_its_room_while_disks_are_on_their_way(site):
