@@ -12,6 +12,8 @@ from b2ct.yaml_path import YamlPath
 
 _PAGE: Final = "docs/how-to/pass-a-card-through.md"
 _NO_IOMMU: Final = re.compile(r"(intel_|amd_)?iommu=(.*,)?off(,.*)?")
+#: With it the kernel opens no IPv6 socket (Documentation/networking/ipv6.rst of Linux).
+_NO_IPV6: Final = re.compile(r"ipv6\.disable=0*[1-9][0-9]*")
 
 
 def _path(report: Report, name: str, key: str) -> YamlPath:
@@ -58,6 +60,22 @@ def bound_by_arguments(report: Report) -> None:
             "the kernel takes every device with these IDs, also one that the node needs",
             f"list the IDs under passthrough instead, which checks that (see {_PAGE})",
         )
+
+
+def ipv6(report: Report) -> None:
+    """IPv6 stays in the kernel of a node with nginx, or with an IPv6 address."""
+    found: dict[YamlPath, tuple[str, str]] = {}
+    for name, node in report.site.resolved.items():
+        for off in filter(_NO_IPV6.fullmatch, node.kernel.own_arguments):
+            path = _path(report, name, "kernel_arguments")
+            if any(link.ipv6 for link in node.links):
+                found[path] = (f"with {off}, {name} cannot have its IPv6 address", "remove it")
+            elif Role.CONTROL in node.roles:
+                message = f"with {off}, nginx on {name} cannot listen on [::] and does not start"
+                hint = "remove it, or write ipv6.disable_ipv6=1, which only keeps addresses away"
+                found.setdefault(path, (message, hint))
+    for path, (message, hint) in found.items():
+        report.fault(path, message, hint)
 
 
 def templates(report: Report) -> None:

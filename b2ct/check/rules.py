@@ -193,6 +193,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     hypervisors.backups,
     kernel.passthrough,
     kernel.bound_by_arguments,
+    kernel.ipv6,
     kernel.templates,
     kernel.filters,
     cloud.people,

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from b2ct.errors import Fault
 from b2ct.inventory import inventory
 from b2ct.lab.site import lab_site
 from b2ct.load import check_text, read_site
@@ -17,6 +18,7 @@ from b2ct.model import RELEASES, ReleaseId, Site
 from b2ct.render import NoHashes, render_all
 from iso_builder.bootconfig.model import BootChange
 from iso_builder.plan import MediaPlan
+from tests.unit.cloud_sites import write_site
 from tests.unit.site_texts import BASE, notes, told
 
 ROOT = Path(__file__).parents[2]
@@ -66,6 +68,28 @@ def variable(of: Site, name: str) -> dict[str, object]:
 def test_what_cannot_work_is_refused(tmp_path: Path, key: str, said: str) -> None:
     (problem,) = told(tmp_path, text(key))
     assert said in problem and "hardware.box" in problem
+
+
+@pytest.mark.parametrize(
+    ("roles", "argument", "ipv6", "said"),
+    [
+        ("control, hypervisor", "ipv6.disable=1", False, "nginx on node1 cannot listen"),
+        ("hypervisor", "ipv6.disable=1", True, "node1 cannot have its IPv6 address"),
+        ("hypervisor", "ipv6.disable=1", False, ""),
+        ("control", "ipv6.disable=0", False, ""),
+        ("control", "ipv6.disable_ipv6=1", False, ""),
+    ],
+)
+def test_only_check_refuses_a_kernel_without_ipv6_where_it_is_needed(
+    tmp_path: Path, roles: str, argument: str, ipv6: bool, said: str
+) -> None:
+    node = f"roles: [{roles}], kernel_arguments: [{argument}]"
+    address = ", addresses: {service: {ipv4: 10.20.0.21, ipv6: 'fd00::21'}}" * ipv6
+    network = "service: {ipv6: {subnet: 'fd00::/64'}}" if ipv6 else "{}"
+    file = write_site(tmp_path, nodes=f"node1: {{{node}{address}}}", networks=network)
+    faults = [str(one) for one in read_site(file).notes if isinstance(one, Fault)]
+    faults = [one for one in faults if "nodes.node1.kernel_arguments" in one]
+    assert [said in one for one in faults] == [True] * bool(said)
 
 
 def test_hints_lead_from_a_kickstart_s_habits_to_the_keys(tmp_path: Path) -> None:
