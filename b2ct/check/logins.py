@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
+from urllib.parse import urlsplit
 
 from b2ct.check.report import Report
 from b2ct.model import Role
@@ -16,6 +17,9 @@ from b2ct.yaml_path import YamlPath
 if TYPE_CHECKING:
     from cryptography.x509 import Certificate
 
+#: The scheme that a port expects; 3268 and 3269 are those of Active Directory's global catalog.
+_SCHEME_OF_PORT: Final = {389: "ldap", 3268: "ldap", 636: "ldaps", 3269: "ldaps"}
+
 
 def front_end(report: Report) -> None:
     """There is an OpenNebula to log in to."""
@@ -26,6 +30,21 @@ def front_end(report: Report) -> None:
             "give a node the role control, or remove the section",
             depends_on=[("nodes",)],
         )
+
+
+def ports(report: Report) -> None:
+    """TLS begins at once on the directory's ports that expect it, and only there."""
+    if not report.site.identity or not (ldap := report.site.identity.ldap):
+        return
+    for index, server in enumerate(map(urlsplit, ldap.servers)):
+        scheme = _SCHEME_OF_PORT.get(server.port or 0, server.scheme)
+        if scheme != server.scheme:
+            begins = "with TLS" if scheme == "ldaps" else "in plain text, before StartTLS"
+            report.fault(
+                ("identity", "ldap", "servers", index),
+                f"on port {server.port} a connection begins {begins}, so nobody could log in",
+                f"write {scheme}://{server.netloc}",
+            )
 
 
 def directory(report: Report) -> None:

@@ -148,6 +148,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     frontend.gate,
     frontend.logins,
     logins.front_end,
+    logins.ports,
     logins.directory,
     logins.authorities,
     logins.subjects,

@@ -6,8 +6,9 @@ import json
 
 import pytest
 
+from b2ct.errors import Fault
 from b2ct.inventory import inventory
-from b2ct.load import load_site
+from b2ct.load import load_site, read_site
 from plugins.module_utils.oned_conf import only
 from tests.oned import Oned
 from tests.unit.cloud_sites import checked, write_site
@@ -49,6 +50,23 @@ def problem(folder, *cloud, **changes):
 )
 def test_a_wrong_directory_is_refused(tmp_path, change, expected):
     assert expected in problem(tmp_path, **change)
+
+
+@pytest.mark.parametrize(
+    ("server", "remedy"),
+    [
+        ("ldap://ds.example.org:636", "write ldaps://ds.example.org:636"),
+        ("ldap://[2001:db8::1]:3269/", "write ldaps://[2001:db8::1]:3269"),
+        ("ldaps://ds.example.org:389", "write ldap://ds.example.org:389"),
+        ("ldaps://ds.example.org:636", ""),
+        ("ldap://ds.example.org:1636", ""),
+    ],
+)
+def test_only_check_refuses_a_scheme_that_its_port_does_not_speak(tmp_path, server, remedy):
+    file = write_site(tmp_path, identity=section(servers=[*LDAP["servers"], server]))
+    faults = [str(one) for one in read_site(file).notes if isinstance(one, Fault)]
+    faults = [one for one in faults if "identity.ldap.servers" in one]
+    assert [one.endswith(remedy) for one in faults] == [True] * bool(remedy)
 
 
 def test_wrong_certificates_are_refused(tmp_path):
