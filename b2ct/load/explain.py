@@ -197,6 +197,11 @@ def _meant(word: str, known: list[str]) -> str:
         return release_hint(word)
     if word.startswith("nfs") and "xfs" in known:
         return "a volume is on the node's own disk: list NFS mounts in the section nfs"
+    if "condor" in word.lower() and "slurm" in known:
+        return (
+            f"b2ct has no workers for HTCondor: write {' or '.join(known)}"
+            " (see docs/reference/not-supported.md, Other services)"
+        )
     return did_you_mean(word, known, at_most=14)
 
 

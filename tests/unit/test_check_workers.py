@@ -50,6 +50,13 @@ PROBLEMS = [
         " its jobs need: repositories: [...]",
     ),
     Apple(
+        "workers_for_htcondor",
+        HERE,
+        workers("started_by: htcondor #!"),
+        "workers.belle.started_by: 'htcondor' is not a valid value; b2ct has no workers for"
+        " HTCondor: write dirac or slurm (see docs/reference/not-supported.md, Other services)",
+    ),
+    Apple(
         "group_of_the_administrators",
         HERE,
         workers("organisation: oneadmin #!"),
