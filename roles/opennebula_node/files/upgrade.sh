@@ -1,3 +1,8 @@
 #!/bin/sh
 # After new packages, libvirt reads their settings. Virtual machines run on while it restarts.
-exec systemctl try-restart libvirtd
+set -eu
+# On EL, the node's package may switch to the modular daemons (minione, libvirt_modular). If they run, they serve until the
+# deployment switches back. If the role's masks have kept them from starting, libvirtd must come back now.
+! systemctl is-active --quiet virtqemud.socket || exit 0
+systemctl unmask libvirtd.service
+exec systemctl restart libvirtd.service

@@ -79,9 +79,11 @@
   when: __opennebula_node_arguments_file | length > 0
   notify: Restart libvirt
 
+# A package of OpenNebula that has switched to the modular daemons may have masked it.
 - name: Start libvirt and enable it at boot
   ansible.builtin.systemd_service:
     name: "{{ item }}"
+    masked: false
     enabled: true
     state: started
     daemon_reload: "{{ __opennebula_node_drop_in is changed }}"

@@ -12,7 +12,8 @@ SYSTEMCTL = """#!/bin/sh
 verb=$1 code=0; shift
 for unit; do
     case $unit in
-        --state=*) exit ;; -*) continue ;; *.service | *.timer | *\\*) ;; *) unit=$unit.service ;;
+        --state=*) exit ;; -*) continue ;;
+        *.service | *.timer | *.socket | *\\*) ;; *) unit=$unit.service ;;
     esac
     mask=$NODE/etc/systemd/system/$unit
     case $verb in
@@ -20,7 +21,8 @@ for unit; do
         mask) ln -sf /dev/null $mask ;;
         unmask) rm -f $mask ;;
         stop) rm -f $NODE/active/$unit ;;
-        try-restart) echo $(cat $NODE/name) restarts $unit >>$NODES/log ;;
+        try-restart | restart) if [ -L $mask ]; then code=1; else
+            echo $(cat $NODE/name) restarts $unit >>$NODES/log; fi ;;
         is-active) [ -e $NODE/active/$unit ] || code=3 ;;
         start) if [ -L $mask ] || [ ! -e $NODE/units/$unit ] || ! sh $NODE/units/$unit; then
             echo "Failed to start $unit" >&2; code=1; else : >$NODE/active/$unit; fi ;;

@@ -92,6 +92,16 @@ def assert_upgraded(bench, version="7.4.0", front="control1", migrations=1):
     assert log.index("node1 restarts libvirtd.service") < log.index("sync 0,1 --force")
 
 
+@pytest.mark.parametrize("modular_runs", [False, True])
+def test_a_package_that_masks_libvirtd_leaves_a_daemon(bench, modular_runs):
+    install(bench, "7.4.0")
+    (bench.nodes / "node1/etc/systemd/system/libvirtd.service").symlink_to("/dev/null")
+    if modular_runs:
+        bench.put("node1", "active/virtqemud.socket")
+    subprocess.run(["ssh", "node1", step_of("opennebula_node", "upgrade.sh")], check=True)
+    assert ("node1 restarts libvirtd.service" in bench.log()) is not modular_runs
+
+
 def set_version(bench, line):
     bench.data["opennebula"]["version"] = line
     bench.save()

@@ -34,7 +34,9 @@ case $1 in
         case $1 in
             stop) grep -q '^virtqemud.socket masked' units || rm -f run/libvirt/virtqemud-sock* ;;
             mask) shift; for unit; do sed -i "s/^$unit .*/$unit masked enabled/" units; done ;;
-            enable) sed -i "s/^$2.service .*/$2.service enabled disabled/" units ;;
+            unmask) sed -i "s/^$2.service masked/$2.service disabled/" units ;;
+            enable) ! grep -q "^$2.service masked" units &&
+                sed -i "s/^$2.service .*/$2.service enabled disabled/" units ;;
             start) echo active >active ;;
         esac ;;
 esac
@@ -144,6 +146,15 @@ def test_libvirt_s_modular_daemons_give_way_to_libvirtd(machine: Path) -> None:
     assert "\n[Service]\nEnvironment=LIBVIRTD_ARGS=\n" in drop_in
     assert (machine / "etc/sysconfig/libvirtd").read_text() == "OTHER=1\n"
     assert played(machine, "libvirt") == []
+
+
+def test_libvirtd_comes_back_after_a_package_has_masked_it(machine: Path) -> None:
+    (machine / "units").write_text(
+        EL_9.replace("libvirtd.service disabled", "libvirtd.service masked")
+    )
+    assert played(machine, "libvirt")[3:6] == [
+        f"{verb} libvirtd" for verb in ("unmask", "enable", "start")
+    ]
 
 
 def test_sockets_of_daemons_that_were_masked_while_they_ran_are_removed(machine: Path) -> None:
