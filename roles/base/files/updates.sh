@@ -24,6 +24,12 @@ pending() {
     fi
 }
 
+# The rule and the packages of `dnf needs-restarting -r`, which is a plugin and takes seconds. A time in the future is from a wrong clock.
+changed_since_boot() {
+    rpm -q --queryformat '%{INSTALLTIME}\n' glibc linux-firmware systemd dbus dbus-broker dbus-daemon microcode_ctl |
+        awk -v boot="$(sed -n 's/^btime //p' /proc/stat)" -v now="$(date +%s)" '$1 + 0 > boot && $1 + 0 <= now { found = 1 } END { exit !found }'
+}
+
 case $1 in
 refresh)
     if [ -e /etc/debian_version ]; then apt-get update --quiet --error-on=any; else dnf makecache --assumeyes --quiet --refresh; fi
@@ -51,7 +57,7 @@ install)
 restart-needed)
     newest=$(find /boot -maxdepth 1 -name 'vmlinuz-[1-9]*' -printf '%f\n' | sed 's/\.el[0-9].*//' | sort --version-sort | tail -n 1)
     case vmlinuz-$(uname -r) in "$newest" | "$newest".el*) ;; *) [ -z "$newest" ] || echo 'a new kernel' ;; esac
-    [ ! -e /run/reboot-required ] || echo 'updated packages'
+    if [ -e /run/reboot-required ] || { [ ! -e /etc/debian_version ] && changed_since_boot; }; then echo 'updated packages'; fi
     ;;
 *) exit 64 ;;
 esac

@@ -38,6 +38,7 @@ if [ -e /etc/debian_version ]; then
         for name in $gone; do set -- "$@" "$name-"; done
         apt_install "$@"
     }
+    in_the_way() { :; }
     only_fetch=--download-only
     put_old() { put --allow-downgrades --reinstall ./*.deb; }
 else
@@ -67,8 +68,23 @@ else
             mv "$file.rpmsave" "$file"
         done
     }
+    # From 7.2 on the vendor brings NodeSource's Node.js. It has folders where EL 9's npm has links, which rpm cannot
+    # exchange in one transaction, even with --allowerasing (OpenNebula's issue 7620).
+    in_the_way() {
+        rpm -qa nodejs | grep -q '^nodejs-16\.' || return 0
+        rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}\n' nodejs nodejs-docs nodejs-full-i18n nodejs-libs npm
+    }
+    make_way() {
+        version=$(offered nodejs)
+        case $version in '' | 16.*) return ;; esac
+        while read -r name version; do
+            ! rpm --quiet -q "$name-$version" || rpm --erase --nodeps "$name-$version"
+        done <$kept/in-the-way
+        wanted="$wanted nodejs"
+    }
     only_fetch=--downloadonly
     put_old() {
+        [ ! -s $kept/in-the-way ] || rpm -qa nodejs | grep -v '^nodejs-16\.' | xargs -r rpm --erase --nodeps
         # A rebuilt package has no signature.
         set -- --setopt=localpkg_gpgcheck=0 ./*.rpm
         put "$@"
@@ -94,9 +110,10 @@ keep)
     cd $kept/packages
     # The vendor's repository of a line drops a release when the next one appears. Then the installed files are packed.
     if [ $# != 0 ]; then
-        while read -r name version; do
+        in_the_way >$kept/in-the-way
+        cat $kept/installed $kept/in-the-way | while read -r name version; do
             get "$name" "$version" </dev/null || fail "cannot get $name $version, which a roll-back would need"
-        done <$kept/installed
+        done
     fi
     sync -f $kept
     ;;
@@ -113,6 +130,7 @@ fetch | install)
     done
     [ "$verb" = install ] || wanted="$only_fetch $wanted"
     [ "$verb" = fetch ] || { touch $kept/changed; sync -f $kept; }
+    [ "$verb" = fetch ] || [ ! -s $kept/in-the-way ] || make_way
     # shellcheck disable=SC2086 # a list of words
     put $wanted
     ;;

@@ -32,6 +32,8 @@ BACK = f"{packages('old-repository')} && {packages('old-packages')}"
 KEY = "/etc/pki/rpm-gpg/RPM-GPG-KEY-opennebula"
 OLD = [f"opennebula{end}-6.10.5" for end in ("", "-common", "-sunstone")]
 NEW = [f"opennebula{end}-7.4.0" for end in ("", "-common", "-migration")]
+#: A link to a folder in EL's npm (nodejs.spec), and a folder in NodeSource's nodejs.
+NPM_MAN = "/opt/npm/man"
 ENTER = """mount -n -t overlay -o "lowerdir=$1/usr:/usr" usr usr && mount -n -t proc proc proc &&
 for one in null urandom; do touch dev/$one && mount -n --bind /dev/$one dev/$one || exit; done &&
 exec chroot . env -i PATH=/opt/bin:/usr/bin:/usr/sbin PYTHONPYCACHEPREFIX=/pyc sh -c "$0"
@@ -55,10 +57,12 @@ def build(top: Path, version: str, needs: dict[str, str], files: dict[str, str])
         spec += f"%package -n {name}\nSummary: a\nAutoReqProv: no\n" if number else ""
         spec += f"{head}\n%description -n {name}\n%files -n {name}\n{files.get(name, '')}\n"
     spec += "%install\n"
-    for path in (line.split()[-1] for lines in files.values() for line in lines.splitlines()):
+    lines = [line for text in files.values() for line in text.splitlines()]
+    for path in (line.split()[-1] for line in lines if not line.startswith("%dir")):
         own = top.parent / Path(path).name
         copy = own if own.exists() else "/dev/stdin"
         spec += f"echo {version} | install -D {copy} %{{buildroot}}{path}\n"
+        spec += f"ln -sf /opt %{{buildroot}}{path}\n" if path == NPM_MAN else ""
     top.mkdir(exist_ok=True)
     (top / "spec").write_text(spec)
     macros = (f"_topdir {top}", f"_rpmdir {top}", f"_dbpath {top}/db", "__os_install_post %nil")
@@ -120,6 +124,14 @@ def model(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
             f"opennebula-{other}": f"%config /etc/one/{other}.conf",
         }
         build(srv / version, version, needs, files)
+    exact = "Requires: nodejs = %{version}"
+    needs = {"nodejs": "Requires: nodejs-libs\nRecommends: npm", "nodejs-libs": "", "npm": exact}
+    build(srv / "appstream", "16.20.2", needs, {"npm": NPM_MAN})
+    build(srv / "6.10.5", "6.10.5", {"opennebula-fireedge": "Requires: nodejs"}, {})
+    build(srv / "7.2.0", "20.20.0", {"nodejs": ""}, {"nodejs": f"%dir {NPM_MAN}/\n{NPM_MAN}/npm.1"})
+    needs = {"opennebula": "", "opennebula-common": ""}
+    build(srv / "7.2.0", "7.2.0", needs | {"opennebula-fireedge": "Requires: nodejs >= 20"}, {})
+    build(srv / "2", "2", {"glibc": ""}, {})
     for version in "12":
         kernel = {"kernel": "Provides: installonlypkg(kernel)", "openssl": ""}
         build(srv / version, version, kernel, {"kernel": f"/boot/vmlinuz-{version}-1.el9.x86_64"})
@@ -183,6 +195,23 @@ def test_an_upgrade_drops_what_has_ended_keeps_edits_and_goes_back(node):
     assert said.split() == ["mine", "mine", "6.10.5", "6.10.5"]
 
 
+def test_nodejs_of_the_distribution_gives_way_to_the_vendor_s_and_comes_back(node):
+    """OpenNebula's issue 7620."""
+    node.use("appstream", "appstream")
+    node.run(f"dnf install -y opennebula-fireedge && {packages('keep', 'files')}")
+    node.use("7.2.0")
+    before = ["nodejs-16.20.2", "nodejs-libs-16.20.2", "npm-16.20.2"]
+    node.run(packages("fetch", "7.2", "opennebula"))
+    assert f"file {NPM_MAN} from" in node.run("dnf upgrade -y --allowerasing nodejs", code=1)
+    assert node.has("n*") == before
+    for _ in range(2):
+        node.run(packages("install", "7.2", "opennebula"))
+        assert node.has("n*") == ["nodejs-20.20.0"]
+    node.use("empty", "appstream")
+    node.run(BACK)
+    assert node.has("n*") == before and node.run(f"readlink {NPM_MAN}") == "/opt"
+
+
 def test_a_release_that_the_repository_has_dropped_is_rebuilt(node):
     node.use("empty")
     # As on a standby node, if that is a volume of the pair.
@@ -222,5 +251,9 @@ def test_updates_leave_opennebula_out_and_take_a_new_kernel(node):
     assert node.has() == OLD and node.has("kernel") == ["kernel-1", "kernel-2"]
     assert not node.run(updates("list"))
     assert node.run(updates("restart-needed")) == "a new kernel"
+    node.run("rm /boot/vmlinuz-2*; dnf install -y glibc")
+    assert node.run(updates("restart-needed")) == "updated packages"
+    restarted = "echo btime $(date +%s) >/tmp/stat && mount -n --bind /tmp/stat /proc/stat"
+    assert not node.run(f"{restarted} && {updates('restart-needed')}")
     node.use("gone", "system")
     assert "system" in node.run(updates("refresh"), code=1)
