@@ -29,6 +29,18 @@ def legacy(report: Report) -> None:
             )
 
 
+def errata(report: Report) -> None:
+    """The nightly updates can tell which updates are for security."""
+    for path, release in _chosen(report).items():
+        if release.vendor == "centos-stream":
+            report.note(
+                path,
+                f"{release.title} marks no update as one for security, so none is installed at"
+                " night",
+                "run b2ct update regularly, or choose AlmaLinux or Rocky Linux",
+            )
+
+
 def _chosen(report: Report) -> dict[YamlPath, Release]:
     """Return the releases of the nodes, by each path that chooses one."""
     return {

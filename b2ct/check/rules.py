@@ -73,6 +73,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     nat.networks,
     nat.nodes,
     releases.legacy,
+    releases.errata,
     releases.roles,
     releases.control,
     releases.hardware,

@@ -20,6 +20,13 @@ NOTES = [
         " keep such machines off public networks",
     ),
     Apple(
+        "stream_has_no_errata",
+        "release: almalinux-9",
+        "release: centos-stream-9 #!",
+        "install.release: CentOS Stream 9 marks no update as one for security, so none is installed"
+        " at night; run b2ct update regularly, or choose AlmaLinux or Rocky Linux",
+    ),
+    Apple(
         "no_control",
         "roles: [control]",
         "roles: [hypervisor]",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import pytest
@@ -326,7 +326,7 @@ def test_kernel_parameters(host: Host, variables: Variables) -> None:
     assert not wrong, "; ".join(wrong)
 
 
-def test_security_updates(host: Host, variables: Variables) -> None:
+def test_security_updates(host: Host, variables: Variables, warn: Callable[[str], None]) -> None:
     """Security updates are installed automatically, in their time window"""
     if not variables.get("base_updates", True):
         pytest.skip("automatic updates are switched off")
@@ -343,6 +343,8 @@ def test_security_updates(host: Host, variables: Variables) -> None:
     calendars = re.findall(r"OnCalendar=([^;]*)", shown.stdout)
     assert len(calendars) == 1, f"{timer} starts at {len(calendars)} times"
     assert f" {start}:00" in calendars[0], f"{timer} starts at {calendars[0].strip()}"
+    if _is_el(host) and "CentOS Stream" in host.file("/etc/redhat-release").content_string:
+        warn("CentOS Stream marks no update as one for security: run b2ct update regularly")
 
 
 def test_selinux(host: Host) -> None:
