@@ -98,19 +98,28 @@ def addresses_of_cards(report: Report) -> None:
                     report.problem(
                         ("nodes", name, "macs", card),
                         f"unknown network card {card!r} on {name}",
-                        f"{did_you_mean(card, listed)} Else list it in nics:".strip(),
+                        _card_hint(card, listed, "list it in nics:"),
                         depends_on=[*setup.depends_on("nics"), *setup.depends_on("attach")],
                     )
 
 
+def _card_hint(card: str, known: set[str], remedy: str) -> str:
+    choice = did_you_mean(card, known) if known else ""
+    if choice.endswith("?"):
+        return f"{choice} Else {remedy}"
+    return f"{choice}; or {remedy}" if choice else remedy
+
+
 def _missing_card(report: Report, setup: Setup, device: str, names: list[str]) -> None:
-    known = {*setup.hardware.nics, *setup.hardware.bonds, *report.site.nodes[names[0]].macs}
+    node, bonds = report.site.nodes[names[0]], setup.hardware.bonds
+    known = {*setup.hardware.nics, *node.nics, *node.macs}
+    if not any(device in bond.members for bond in bonds.values()):
+        known |= set(bonds)
     path = _place_of(setup, device)
-    hint = did_you_mean(device, known) if known else ""
     report.problem(
         path,
         f"unknown network card {device!r} on {short_list(names)}",
-        f"{hint} Else list it in nics: or give its MAC address in macs:".strip(),
+        _card_hint(device, known, "list it in nics: or give its MAC address in macs:"),
         depends_on=[
             *setup.depends_on("nics"),
             *setup.depends_on("bonds"),

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.site_texts import SSH_KEY, Apple, altered, told
+from tests.unit.site_texts import BASE, SSH_KEY, Apple, altered, told
 
 RSA_1024 = (
     "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAAAgQDZ0sMg0qcdZ5gqJmjgFTeiFxFWkjBh0K9hM1v2mZ3gAbmKkvLxk2"
@@ -819,3 +819,16 @@ def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
         expected = apple.told
     assert expected in found
     assert len(found) == MORE.get(apple.name, 1), found
+
+
+@pytest.mark.parametrize(
+    ("cards", "hint"),
+    [("", "list it"), ("nics: [eno1]", "choose from: eno1; or list it")],
+)
+def test_only_cards_are_offered_as_members_of_a_bond(tmp_path: Path, cards: str, hint: str) -> None:
+    text = "".join(line for line in BASE.splitlines(keepends=True) if "macs:" not in line)
+    text = text.replace("[ens1f0, ens1f1]", "[p1, p2]").replace(
+        "  box:\n", f"  box:\n    {cards}\n"
+    )
+    (about,) = (one for one in told(tmp_path, text) if "'p1'" in one)
+    assert about.endswith(f"node1; {hint} in nics: or give its MAC address in macs:")
