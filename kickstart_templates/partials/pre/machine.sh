@@ -10,7 +10,9 @@ read_machine() {
     : >"$W/cards"
     for card_path in "$R"/sys/class/net/*; do
         [ -e "$card_path/device" ] || continue
-        read_value "$card_path/address"
+        # The members of a bond that is up show the bond's address.
+        read_value "$card_path/bonding_slave/perm_hwaddr"
+        [ -n "$value" ] || read_value "$card_path/address"
         printf '%s %s\n' "${card_path##*/}" "$(printf '%s' "$value" | sed 'y/ABCDEF/abcdef/')" >>"$W/cards"
     done
 }

@@ -8,7 +8,8 @@ prepare_known() {
     resolve_cards $NODE_CARDS
     select_disks
     guard_disks
-    [ -z "$DISK_ROWS" ] || { fill_in_disks && stop_arrays; }
+    [ -z "$DISK_ROWS" ] || fill_in_disks
+    stop_arrays
     fill_in_machine
     node_files "$NODE"
     check_fragments
@@ -19,6 +20,7 @@ prepare_unknown() {
     NODE=''
     record_machine
     run_dialog
+    chosen_disks=$chosen_disk stop_arrays
     NODE=$host_name
     fill_in_machine
     fill_in hostname "$host_name"

@@ -288,3 +288,28 @@ def test_no_warning_if_both_halves_of_an_old_mirror_are_erased(server):
         server.machine.partition(disk.name, 1, 1024, content=half_of(1))
     server.insert(raid=1, count=2, rule=(("type", "nvme"),), erase="anything")
     assert "WARNING" not in server.installs()
+
+
+@pytest.mark.parametrize("known", [True, False])
+@pytest.mark.parametrize("server", ["kickstart"], indirect=True)
+def test_old_arrays_on_a_single_disk_are_stopped(server, known):
+    machine = server.machine
+    two_disks(machine)
+    for number, array in ((3, "md126"), (4, "md127")):
+        machine.partition("nvme0n1", number, 100000, content=b"old")
+        machine.write(f"sys/block/nvme0n1/nvme0n1p{number}/holders/{array}", "")
+    machine.write("sys/block/nvme1n1/holders/md125", "")
+    machine.program("mdadm", "")
+    if known:
+        server.insert(by_path=FIRST, erase="anything")
+        server.installs()
+    else:
+        server.become_unknown()
+        server.start()
+        server.take_defaults(r"Disk to install on:.*\]: $")
+        for answer, question in (("1", "Type yes to ERASE"), ("yes", "Installing ")):
+            server.console.expect.send(f"{answer}\n")
+            server.take_defaults(question)
+        assert machine.finish() == 0, machine.log()
+    stops = [line.rpartition("/")[2] for line in machine.calls().splitlines() if "--stop" in line]
+    assert stops == ["md126", "md127"]

@@ -422,3 +422,15 @@ def test_a_bug_is_said_and_not_installed(machine, site_ks):
     assert broken != script(site_ks, "%pre")
     machine.start(broken)
     stopped(machine, console, "The script of b2ct ended unexpectedly.")
+
+
+def test_members_of_a_bond_that_is_up_are_known_by_their_own_address(machine, site_ks):
+    """They take the address of the bond: Documentation/networking/bonding.rst of Linux."""
+    control1(machine, serial=False)
+    for card, own in (("eno1", "11"), ("eno2", "12")):
+        machine.write(f"sys/class/net/{card}/address", "52:54:00:20:00:11\n")
+        machine.write(f"sys/class/net/{card}/bonding_slave/perm_hwaddr", f"52:54:00:20:00:{own}\n")
+    machine.disk("sda", 447, serial="S4EVNX0M1")
+    machine.start(script(site_ks, "%pre"))
+    assert machine.finish() == 0, machine.log()
+    assert "--bondslaves=eno1,eno2" in machine.written("network.ks")
