@@ -10,6 +10,7 @@ import socket
 import ssl
 import time
 from collections.abc import Iterator
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -20,6 +21,7 @@ from sushy import exceptions
 from sushy.auth import SessionOrBasicAuth
 from sushy.connector import Connector
 
+from b2ct.board import idrac
 from b2ct.board.serve import is_served_address
 from b2ct.errors import B2ctError
 from b2ct.model import ResolvedNode, Site
@@ -79,9 +81,14 @@ class _Connector(Connector):  # type: ignore[misc] # sushy is untyped
 class Server:
     """A node on its board. All methods raise :class:`B2ctError` if the board does not do it."""
 
-    def __init__(self, board: ResolvedBoard, system: Any) -> None:  # noqa: ANN401 - of sushy
+    def __init__(self, board: ResolvedBoard, system: Any, connector: Connector) -> None:  # noqa: ANN401 - of sushy
         self._board = board
         self._system = system
+        self._connector = connector
+        #: Set by :meth:`demand_virtual_cd`.
+        self._idrac: idrac.Idrac10 | None = None
+        #: Whether the CD was chosen for a start that has not been seen yet.
+        self._cd_chosen = False
         #: The drives that were asked to take the ISO.
         self._used: list[Any] = []
 
@@ -89,7 +96,9 @@ class Server:
         """Return whether the server has no power; not so if the board does not tell."""
         with _explained(self._board, "tell the state of the power"):
             self._system.refresh()
-            return bool(self._system.power_state is sushy.PowerState.OFF)
+            off = self._system.power_state is sushy.PowerState.OFF
+        self._cd_chosen &= off
+        return off
 
     def demand_virtual_cd(self) -> None:
         """Raise an error unless the server can start from a virtual CD that nobody else uses."""
@@ -100,7 +109,7 @@ class Server:
                     "its board offers no virtual CD to start from",
                     "some boards need a licence for it; or install from a key",
                 )
-            self._refuse_other_idrac()
+            self._idrac = idrac.idrac_10(self._system, self._connector)
         for drive in drives:
             if drive.inserted and not is_served_address(drive.image or ""):
                 # Its address may have a password in it.
@@ -108,19 +117,6 @@ class Server:
                 raise B2ctError(
                     f"its virtual drive {drive.identity} holds {name.rpartition('/')[2]}",
                     "eject it on the board, if nobody needs it",
-                )
-
-    def _refuse_other_idrac(self) -> None:
-        """With other firmware, an iDRAC takes Redfish's CD for the physical drive (see Ironic)."""
-        if "Dell" not in (self._system.manufacturer or "").split():
-            return
-        for manager in self._system.managers:
-            version = manager.firmware_version or ""
-            if manager.manager_type is sushy.ManagerType.BMC and version[:2] not in ("6.", "7."):
-                raise B2ctError(
-                    f"an iDRAC with firmware {version} cannot be told to start from its virtual CD",
-                    "update an iDRAC 9 to version 6 or 7, or insert the ISO of b2ct iso build"
-                    " yourself",
                 )
 
     def _drives(self) -> list[Any]:
@@ -144,15 +140,27 @@ class Server:
             for drive in drives:
                 if drive.inserted and is_served_address(drive.image or ""):
                     self._eject(drive)
+            if self._idrac:
+                drives = [drive for drive in drives if drive.identity == idrac.DRIVE] or drives
+            # Some drives are only for the board's own console, and say so in one of three ways.
+            refusal = None
             for drive in drives:
                 self._used.append(drive)
                 try:
                     drive.insert_media(address)
                     return
-                except (exceptions.MissingActionError, exceptions.BadRequestError):
-                    # Some drives are only for the board's own console.
-                    if drive is drives[-1]:
+                except exceptions.MissingActionError:
+                    pass
+                except (exceptions.HTTPError, TypeError) as raised:
+                    error = _http_error(raised)
+                    if isinstance(error, exceptions.BadRequestError):
+                        refusal = error  # or the drive could not load the ISO
+                    elif error is None or error.status_code != HTTPStatus.METHOD_NOT_ALLOWED:
                         raise
+            raise refusal or B2ctError(
+                "none of its virtual drives takes an ISO from an address",
+                "some boards need a licence for it; or insert the ISO of b2ct iso build yourself",
+            )
 
     def has_iso(self) -> bool:
         """Return whether the drive has the ISO; a board may do the insertion in the background."""
@@ -186,31 +194,69 @@ class Server:
             return False
         return True
 
-    def switch(self, *, on: bool) -> None:
-        """Switch the power."""
-        with _explained(self._board, f"switch the server {'on' if on else 'off'}"):
-            self._system.reset_system(sushy.ResetType.ON if on else sushy.ResetType.FORCE_OFF)
+    def switch_off(self) -> None:
+        """Cut the power."""
+        with _explained(self._board, "switch the server off"):
+            self._system.reset_system(sushy.ResetType.FORCE_OFF)
+
+    def switch_on(self) -> bool:
+        """Ask for power, unless the server has it; return False if the board is not ready yet."""
+        if self._idrac and not self.is_off():
+            return True
+        with _explained(self._board, "switch the server on"):
+            try:
+                self._system.reset_system(sushy.ResetType.ON)
+            except exceptions.HTTPError as error:
+                # An iDRAC 10 answers so for up to a minute after it has switched off (see Ironic).
+                conflict = error.status_code == HTTPStatus.CONFLICT
+                if conflict and "ActionParameterValueConflict" in str(error):
+                    return False
+                raise
+        return True
 
     def boot_once_from_cd(self) -> None:
         """Choose the CD for the next start. The firmware keeps its mode, BIOS or UEFI."""
         with _explained(self._board, "choose the CD for the next start"):
             self._system.refresh()
-            self._system.set_system_boot_options(
-                sushy.BootSource.CD, enabled=sushy.BootSourceOverrideEnabled.ONCE
-            )
+            self._cd_chosen = True
+            if self._idrac:
+                self._idrac.boot_once_from_cd()
+            else:
+                self._override(sushy.BootSource.CD, sushy.BootSourceOverrideEnabled.ONCE)
 
     def forget_cd(self) -> None:
         """Take back :meth:`boot_once_from_cd`, if no start has used it up."""
         enabled = sushy.BootSourceOverrideEnabled
         with _explained(self._board, "take back the start from the CD"):
+            if self._idrac:
+                if self._cd_chosen and self.is_off():
+                    self._idrac.forget_cd()
+                return
             self._system.refresh()
             boot = self._system.boot
             if boot.target not in _CD_SOURCES or boot.enabled is enabled.DISABLED:
                 return
             if sushy.BootSource.NONE in self._system.get_allowed_system_boot_source_values():
-                self._system.set_system_boot_options(sushy.BootSource.NONE, enabled.DISABLED)
+                self._override(sushy.BootSource.NONE, enabled.DISABLED)
             else:
-                self._system.set_system_boot_options(sushy.BootSource.HDD, enabled.ONCE)
+                self._override(sushy.BootSource.HDD, enabled.ONCE)
+
+    def _override(self, source: sushy.BootSource, enabled: sushy.BootSourceOverrideEnabled) -> None:
+        """Set the next start. Boards of AMI, ASRock Rack and Lenovo want the mode, too (Ironic)."""
+        try:
+            self._system.set_system_boot_options(source, enabled)
+        except exceptions.AccessError:
+            raise
+        except exceptions.HTTPError as first:
+            self._system.refresh()
+            shown = self._system.boot.mode
+            try:
+                mode = shown or sushy.BootSourceOverrideMode.UEFI
+                self._system.set_system_boot_options(source, enabled, mode)
+            except exceptions.HTTPError:
+                if shown:
+                    raise
+                raise first from None  # a board without modes would only complain about the mode
 
 
 @contextlib.contextmanager
@@ -228,7 +274,7 @@ def open_server(site: Site, node: ResolvedNode, password: str, folder: Path) -> 
             with _explained(board, "describe its server"):
                 root = sushy.Sushy(board.url, auth=login, connector=connector)
                 system = _own_system(site, node, root.get_system_collection().get_members())
-            yield Server(board, system)
+            yield Server(board, system, connector)
         finally:
             # Boards have only a few sessions.
             with contextlib.suppress(exceptions.SushyError):
@@ -291,12 +337,18 @@ def _explained(board: ResolvedBoard, what: str) -> Iterator[None]:
     except exceptions.SushyError as error:
         raise B2ctError(f"the board {board.url} cannot {what}: {error}") from None
     except (ValueError, AttributeError, TypeError, KeyError) as error:
-        if isinstance(error.__context__, exceptions.HTTPError):  # sushy expects a text in it
-            raise _refusal(board, what, error.__context__) from None
+        if refusal := _http_error(error):
+            raise _refusal(board, what, refusal) from None
         raise B2ctError(
             f"{board.url} was asked to {what}, but its answer is not Redfish",
             "check board.url, and that Redfish is enabled on the board",
         ) from None
+
+
+def _http_error(error: Exception) -> exceptions.HTTPError | None:
+    """Return the board's refusal, also if sushy has stumbled over one that has no text."""
+    found = (one for one in (error, error.__context__) if isinstance(one, exceptions.HTTPError))
+    return next(found, None)
 
 
 def _refusal(board: ResolvedBoard, what: str, error: exceptions.HTTPError) -> B2ctError:

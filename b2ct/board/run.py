@@ -116,15 +116,15 @@ class Installation:
         if not server.is_off():
             self._begin("switching off")
             self.touched = True
-            server.switch(on=False)
+            server.switch_off()
             if not self._until(server.is_off, BOARD_S):
                 raise B2ctError("its board has not switched it off")
         # Only now: some boards refuse it while the firmware starts, and that start could use it up.
         self._begin("switching on")
         self.touched = True
         server.boot_once_from_cd()
-        server.switch(on=True)
-        if not self._until(lambda: not server.is_off(), BOARD_S):
+        accepted = self._until(server.switch_on, BOARD_S)
+        if not accepted or not self._until(lambda: not server.is_off(), BOARD_S):
             raise B2ctError("its board has not switched it on")
 
     def _await_system(self) -> None:

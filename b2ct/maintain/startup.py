@@ -75,8 +75,7 @@ def _switch_on(power: Power, by_board: Sequence[str], secrets: Secrets | None) -
         try:
             password = board_password(node, secrets, folder / VAULT_FILE)
             with open_server(running.site, node, password, folder) as server:
-                if server.is_off():
-                    server.switch(on=True)
+                if server.is_off() and server.switch_on():
                     say(f"  {name} is switched on")
         except B2ctError as error:
             # Not again: boards lock an account after some wrong passwords.

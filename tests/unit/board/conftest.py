@@ -14,7 +14,7 @@ import pytest
 from ansible.parsing.vault import VaultLib, VaultSecret
 from click.testing import CliRunner, Result
 
-from b2ct.board import redfish, run
+from b2ct.board import idrac, redfish, run
 from b2ct.cli import main
 from b2ct.image.store import SYSTEM, Image, Manifest
 from b2ct.vendor.checksums import sha256_of
@@ -152,6 +152,7 @@ def room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Room]:
         monkeypatch.setenv(variable, str(tmp_path / name))
     monkeypatch.setattr(run, "PAUSE_S", 0.05)
     monkeypatch.setattr(redfish, "RETRY_PAUSE_S", 0.01)
+    monkeypatch.setattr(idrac, "PAUSE_S", 0.01)
     for name in (SYSTEM, *STARTERS):
         (tmp_path / "image" / name).write_text(name)
     hashes = {name: sha256_of(tmp_path / "image" / name) for name in (SYSTEM, *STARTERS)}

@@ -58,10 +58,10 @@ def edit_answers(room: Room, part: str, **values: object) -> None:
     """Let the board be of another make: change the resources of a collection."""
 
     def change(request, answer):
-        response = answer()
+        response = previous(request, answer)
         if request.method == "GET" and request.path.split("/")[-2] == part:
             response.set_data(json.dumps(response.json | values))
-        return previous(request, lambda: response)
+        return response
 
     previous, room.boards.change = room.boards.change, change
 
