@@ -12,6 +12,10 @@ from b2ct.yaml_path import YamlPath
 
 _PAGE: Final = "docs/how-to/pass-a-card-through.md"
 _NO_IOMMU: Final = re.compile(r"(intel_|amd_)?iommu=(.*,)?off(,.*)?")
+#: Of dracut.cmdline(7), and iscsi_* of Debian's open-iscsi.
+_NETWORK_DISK: Final = re.compile(
+    r"rd\.(iscsi|nvmf)\.|iscsi_[a-z_]+(=|$)|fcoe=|netroot=iscsi|ip=ibft"
+)
 
 
 def _path(report: Report, name: str, key: str) -> YamlPath:
@@ -57,6 +61,21 @@ def bound_by_arguments(report: Report) -> None:
             path,
             "the kernel takes every device with these IDs, also one that the node needs",
             f"list the IDs under passthrough instead, which checks that (see {_PAGE})",
+        )
+
+
+def network_disks(report: Report) -> None:
+    """Nobody takes arguments of the installed kernel for a way to a system disk in the network."""
+    for path in dict.fromkeys(
+        _path(report, name, "kernel_arguments")
+        for name, node in report.site.resolved.items()
+        if any(map(_NETWORK_DISK.match, node.kernel.own_arguments))
+    ):
+        report.note(
+            path,
+            "a system disk on iSCSI, FCoE or NVMe over Fabrics is not supported: the installer"
+            " does not get these arguments, and logs in to no target",
+            "install on a disk of the server (see docs/reference/not-supported.md)",
         )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from enum import StrEnum
 from typing import Annotated, Any, Final, Literal
 
@@ -44,6 +45,23 @@ _VaultName = Annotated[
 _PUBLIC_REPOSITORY: Final = "https://downloads.opennebula.io/repo"
 
 
+class UrlType(StrEnum):
+    """The options of dnf.conf(5) that take a repository's address."""
+
+    BASEURL = "baseurl"
+    METALINK = "metalink"
+    MIRRORLIST = "mirrorlist"
+
+    @classmethod
+    def of(cls, url: str) -> UrlType:
+        """Return what an address is by its words, as the distributions' lists are named."""
+        place = url.partition("?")[0]
+        if re.search(r"[/.]metalink(\.xml)?/?$", place):
+            return cls.METALINK
+        listed = re.search(r"/mirrorlist(\.\w+)?(/|$)|//mirrorlist\.[^/]+/?$", place)
+        return cls.MIRRORLIST if listed else cls.BASEURL
+
+
 class Repository(Model):
     """A package repository that is configured on installed machines, always verified.
 
@@ -53,6 +71,11 @@ class Repository(Model):
 
     name: SectionName = Field(description="Name of the repository's file on the machines")
     url: RepositoryUrl = Field(description="Address of the repository; TLS only")
+    url_type: UrlType | None = Field(
+        None,
+        description="EL only: what url is; if absent, a metalink or mirrorlist if its path says"
+        " so, else the folder with repodata (baseurl)",
+    )
     gpg_key: RepositoryUrl = Field(description="Address of its signing key; TLS only")
     family: Family | None = Field(
         None, description="The family of releases that it is for; both if absent"
@@ -66,6 +89,11 @@ class Repository(Model):
     )
     suite: _SuiteName = Field("stable", description="Debian only: the suite")
     components: tuple[_SuiteName, ...] = Field(("main",), description="Debian only: the components")
+
+    @property
+    def dnf_option(self) -> UrlType:
+        """The option of dnf that takes ``url``."""
+        return self.url_type or UrlType.of(self.url)
 
 
 _PackageName = Annotated[

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from string import Template
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
-from b2ct.model.install import Package
+from b2ct.model.install import Package, UrlType
 from b2ct.model.lines import repository_address
 from b2ct.model.once import once
 from b2ct.model.proxy import is_among
@@ -38,6 +39,7 @@ class Source:
     components: tuple[str, ...]
     signed_metadata: bool
     login: Secret | str
+    url_type: UrlType = UrlType.BASEURL
 
 
 def split_login(url: str) -> tuple[str, str]:
@@ -86,6 +88,7 @@ def own_sources(site: Site, release: Release) -> tuple[Source, ...]:
             components=one.components,
             signed_metadata=one.signed_metadata,
             login=Secret(one.login) if one.login else split_login(one.url)[1],
+            url_type=one.dnf_option,
         )
         for one in site.install.repositories
         if one.family in (None, release.family)
@@ -115,10 +118,22 @@ def indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str]:
     release = node.release
     debian = release.family is Family.DEBIAN
 
-    def index(url: str, suite: str = "") -> str:
-        return f"{url.rstrip('/')}/" + (
-            f"dists/{suite}/Release" if debian else "repodata/repomd.xml"
+    def index(url: str, suite: str = "", url_type: UrlType = UrlType.BASEURL) -> str:
+        if debian:
+            # A suite that ends in a slash is a folder of a flat repository: sources.list(5).
+            return f"{url.rstrip('/')}/{suite if suite.endswith('/') else f'dists/{suite}/'}Release"
+        major = str(release.major)
+        url = Template(url).safe_substitute(
+            basearch="x86_64",
+            arch="x86_64",
+            releasever=major,
+            releasever_major=major,
+            stream=f"{major}-stream",
         )
+        if url_type is not UrlType.BASEURL:
+            return url
+        folder, mark, query = url.partition("?")
+        return f"{folder.rstrip('/')}/repodata/repomd.xml{mark}{query}"
 
     if debian:
         security = index(security_mirror(site, release), f"{release.suite}-security")
@@ -128,7 +143,7 @@ def indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str]:
     cloud = [opennebula_source(site, release)] if needs_opennebula(node.roles) else []
     found: dict[str, Secret | str] = dict(map(split_login, mirrors))
     return found | {
-        index(source.url, source.suite): source.login
+        index(source.url, source.suite, source.url_type): source.login
         for source in (*cloud, *own_sources(site, release))
     }
 

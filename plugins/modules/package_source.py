@@ -22,6 +22,11 @@ options:
     description: Address of the repository; https only.
     type: str
     required: true
+  url_type:
+    description: The option of dnf that takes O(url). A list of mirrors cannot have a login.
+    type: str
+    choices: [baseurl, metalink, mirrorlist]
+    default: baseurl
   login:
     description: C(user:password), if the repository needs it. A login in O(url) works, too.
     type: str
@@ -128,7 +133,7 @@ def _dnf_files(params: dict[str, Any], dest: Path, url: str, login: str) -> File
     lines = (
         f"[{dest.stem}]",
         f"name={dest.stem}",
-        f"baseurl={url}",
+        f"{params.get('url_type', 'baseurl')}={url}",
         *_login_lines(dest, url, login),
         "enabled=1",
         "gpgcheck=1",
@@ -212,6 +217,11 @@ def main() -> None:
         argument_spec={
             "dest": {"type": "path"},
             "url": {"type": "str", "required": True},
+            "url_type": {
+                "type": "str",
+                "choices": ["baseurl", "metalink", "mirrorlist"],
+                "default": "baseurl",
+            },
             "login": {"type": "str", "default": "", "no_log": True},
             "gpg_key": {"type": "str", "default": "", "no_log": False},
             "suite": {"type": "str", "default": "stable"},
@@ -239,6 +249,8 @@ def main() -> None:
             module.fail_json(msg=f"{url} and its gpg_key must be https:// addresses")
         if re.search(r"\s", login):
             module.fail_json(msg=f"the login of {url} has a blank; give it as user:password")
+        if login and params["url_type"] != "baseurl":
+            module.fail_json(msg=f"dnf would send the login to every mirror that {url} lists")
         if dest.suffix == ".repo":
             files = _dnf_files(params, dest, url, login)
         else:

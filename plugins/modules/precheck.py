@@ -233,7 +233,9 @@ def fetch(url: str, timeout: float, login: str = "", access: Settings | None = N
     if status != 200 and url.endswith("/Release"):  # apt needs only one of the two
         return fetch(url.removesuffix("Release") + "InRelease", timeout, login, access)
     # A role's variable may still name a folder, which many servers refuse to list.
-    unlisted = status in (403, 405) and not url.endswith(("Release", "repomd.xml"))
+    unlisted = status in (403, 405) and not re.search(
+        r"(Release|repomd\.xml)$|\?|metalink|mirrorlist", url
+    )
     return "" if status == 200 or unlisted else f"it answers with HTTP {status}"
 
 

@@ -240,3 +240,13 @@ def test_reserved_room() -> None:
             assert reserved(release) >= (facts.boot_mib + facts.efi_mib) << 20, release.id
     assert reserved(RELEASES[ReleaseId.ALMALINUX_9]) == (1024 + 600 + 64) << 20
     assert reserved(RELEASES[ReleaseId.ROCKY_10]) == (2048 + 600 + 64) << 20
+
+
+@pytest.mark.parametrize(
+    ("arguments", "noted"),
+    [("rd.iscsi.firmware, rd.iscsi.ibft", 1), ("ip=ibft", 1), ("iscsi_tcp.max_lun=4", 0)],
+)
+def test_a_system_disk_in_the_network(tmp_path: Path, arguments: str, noted: int) -> None:
+    text = BASE.replace("    bonds:\n", f"    kernel_arguments: [{arguments}]\n    bonds:\n")
+    found = [one for one in notes(tmp_path, text) if "hardware.box.kernel_arguments" in one]
+    assert ["system disk on iSCSI" in one for one in found] == [True] * noted

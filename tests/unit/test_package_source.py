@@ -170,9 +170,10 @@ def test_the_precheck_demands_the_index(node: Node) -> None:
     with serve() as server:
         server.put("/dists/stable/InRelease", RELEASE)
         assert precheck.fetch(f"{server.url}/dists/stable/Release", 60) == ""
-        for path in ("/folder/", "/repodata/repomd.xml"):
+        for path in ("/folder/", "/repodata/repomd.xml", "/metalink"):
             server.put(path, b"", statuses=[403])
         assert precheck.fetch(f"{server.url}/folder/", 60) == ""
+        assert precheck.fetch(f"{server.url}/metalink", 60).endswith("HTTP 403")
         assert precheck.fetch(f"{server.url}/repodata/repomd.xml", 60).endswith("HTTP 403")
 
 
@@ -236,3 +237,12 @@ def test_base_repairs_the_sources_of_a_node(node: Node, tmp_path: Path) -> None:
     assert f"password={PASSWORD}\n" in (tmp_path / "cache/own.repo").read_text()
     steps = [str(task) for task in yaml.safe_load((ROLES / "base/tasks/main.yml").read_text())]
     assert "repositories.yml" in steps[2], "before anything calls apt or dnf"
+
+
+@pytest.mark.parametrize("url_type", ["metalink", "mirrorlist"])
+def test_a_list_of_mirrors_has_its_own_option_and_no_login(node: Node, url_type: str) -> None:
+    file, url = node.etc / "yum.repos.d/own.repo", f"{node.url}/list?repo=a&arch=x86_64"
+    source = {"dest": file, "url": url, "url_type": url_type, "gpg_key": "/etc/key"}
+    assert "every mirror" in node.run(**source, login=LOGIN)["msg"] and not file.exists()
+    assert node.run(**source)["changed"]
+    assert f"\n{url_type}={url}\n" in file.read_text() and "baseurl" not in file.read_text()

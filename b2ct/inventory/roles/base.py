@@ -74,6 +74,7 @@ def _repositories(site: Site, node: ResolvedNode) -> dict[str, Any]:
             {
                 "name": one.name,
                 "url": one.url,
+                "url_type": one.url_type.value,
                 "gpg_key": one.gpg_key,
                 "suite": one.suite,
                 "components": list(one.components),

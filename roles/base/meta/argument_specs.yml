@@ -65,6 +65,10 @@ argument_specs:
             type: str
             required: true
             description: Its address; https only.
+          url_type:
+            type: str
+            choices: [baseurl, metalink, mirrorlist]
+            description: The option of dnf that takes the address, on EL; baseurl if absent.
           gpg_key:
             type: str
             required: true

@@ -20,6 +20,7 @@
   b2ct.cloud.package_source:
     dest: "{{ __base_source_file | format(item.name) }}"
     url: "{{ item.url }}"
+    url_type: "{{ item.url_type | default(omit) }}"
     login: "{{ base_repository_logins[item.name] | default('') }}"
     gpg_key: "{{ item.gpg_key }}"
     suite: "{{ item.suite | default(omit) }}"

@@ -6,6 +6,7 @@ The packages are tiny; their needs and their %config are those of OpenNebula's s
 
 from __future__ import annotations
 
+import hashlib
 import os
 import shutil
 import subprocess
@@ -84,9 +85,9 @@ class Node:
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout.strip() if code == 0 else done.stdout + done.stderr
 
-    def use(self, folder: str, name: str = "opennebula") -> None:
+    def use(self, folder: str, name: str = "opennebula", url_type: str = "baseurl") -> None:
         file = self.root / f"etc/yum.repos.d/{name}.repo"
-        params = {"gpg_key": KEY, "signed_metadata": True}
+        params = {"gpg_key": KEY, "signed_metadata": True, "url_type": url_type}
         text, _ = package_source._dnf_files(params, file, f"{self.url}/{folder}", "")[file]
         self.put(f"etc/yum.repos.d/{name}.repo", text.decode())
 
@@ -224,3 +225,28 @@ def test_updates_leave_opennebula_out_and_take_a_new_kernel(node):
     assert node.run(updates("restart-needed")) == "a new kernel"
     node.use("gone", "system")
     assert "system" in node.run(updates("refresh"), code=1)
+
+
+@pytest.mark.parametrize("url_type", ["metalink", "mirrorlist"])
+def test_a_list_of_mirrors_is_read_only_under_its_own_option(model, node, url_type):
+    index = (model.root / "srv/2/repodata/repomd.xml").read_bytes()
+    metalink = f"""<metalink version="3.0" xmlns="http://www.metalinker.org/"><files>
+        <file name="repomd.xml"><size>{len(index)}</size>
+        <verification><hash type="sha256">{hashlib.sha256(index).hexdigest()}</hash></verification>
+        <resources><url protocol="http" type="http">{node.url}/2/repodata/repomd.xml</url>
+        </resources></file></files></metalink>"""
+    model.put(f"srv/{url_type}", metalink if url_type == "metalink" else f"{node.url}/2\n")
+    address = f"{url_type}?repo=a&arch=$basearch"
+    node.use(address, "listed")
+    assert "listed" in node.run("dnf upgrade -y openssl", code=1)
+    node.use(address, "listed", url_type)
+    node.run("dnf upgrade -y openssl")
+    assert node.has("openssl") == ["openssl-2"]
+
+
+def test_a_disabled_repository_hides_a_later_one_of_its_name(node):
+    """Why `b2ct check` has a note on the names of the distribution's repositories."""
+    node.use("2", "rt")
+    assert "\nrt " in node.run("dnf repolist")
+    node.put("etc/yum.repos.d/almalinux-rt.repo", f"[rt]\nbaseurl={node.url}/1\nenabled=0\n")
+    assert "\nrt " not in node.run("dnf repolist")
