@@ -14,6 +14,10 @@ _PAGE: Final = "docs/how-to/pass-a-card-through.md"
 _NO_IOMMU: Final = re.compile(r"(intel_|amd_)?iommu=(.*,)?off(,.*)?")
 #: With it the kernel opens no IPv6 socket (Documentation/networking/ipv6.rst of Linux).
 _NO_IPV6: Final = re.compile(r"ipv6\.disable=0*[1-9][0-9]*")
+#: Of dracut.cmdline(7), and iscsi_* of Debian's open-iscsi.
+_NETWORK_DISK: Final = re.compile(
+    r"rd\.(iscsi|nvmf)\.|iscsi_[a-z_]+(=|$)|fcoe=|netroot=iscsi|ip=ibft"
+)
 
 
 def _path(report: Report, name: str, key: str) -> YamlPath:
@@ -76,6 +80,21 @@ def ipv6(report: Report) -> None:
                 found.setdefault(path, (message, hint))
     for path, (message, hint) in found.items():
         report.fault(path, message, hint)
+
+
+def network_disks(report: Report) -> None:
+    """Nobody takes arguments of the installed kernel for a way to a system disk in the network."""
+    for path in dict.fromkeys(
+        _path(report, name, "kernel_arguments")
+        for name, node in report.site.resolved.items()
+        if any(map(_NETWORK_DISK.match, node.kernel.own_arguments))
+    ):
+        report.note(
+            path,
+            "a system disk on iSCSI, FCoE or NVMe over Fabrics is not supported: the installer"
+            " does not get these arguments, and logs in to no target",
+            "install on a disk of the server (see docs/reference/not-supported.md)",
+        )
 
 
 def templates(report: Report) -> None:
