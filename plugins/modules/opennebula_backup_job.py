@@ -91,9 +91,26 @@ class BackupJob(Owned):
     """A backup job."""
 
     noun = "backup job"
+    any_case = frozenset({"BACKUP_VOLATILE", "EXECUTION", "FS_FREEZE", "INCREMENT_MODE", "MODE"})
+
+    def settings(self, element: Element) -> dict[str, Any]:
+        return {**super().settings(element), "priority": number_of(element, "PRIORITY")}
+
+    def requested(self) -> dict[str, Any]:
+        priority = str(super().requested_template().get("PRIORITY", "")).strip()
+        if priority and not re.fullmatch("[0-9]{1,2}", priority):
+            raise OneError(f"{self.label} has the PRIORITY {priority!r}", "write 0 to 99")
+        return {**super().requested(), **({"priority": int(priority)} if priority else {})}
+
+    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
+        if key != "priority":
+            return super().change(key, before, after, number)
+        words = f"change the priority of {self.label} from {before} to {after}"
+        return [Step(words, f"{self.prefix}.priority", (number, after))]
 
     def requested_template(self) -> dict[str, Any]:
         requested = super().requested_template()
+        requested.pop("PRIORITY", None)  # oned drops it from an update
         if self.params["datastore"] is not None:
             number = self.directory.number("datastore", self.params["datastore"])
             requested["DATASTORE_ID"] = str(number)

@@ -50,6 +50,7 @@ class Cluster(Kind):
     """A cluster."""
 
     noun = "cluster"
+    any_case = frozenset({"ONE_DRS"})
 
     def allocation(self) -> tuple[Any, ...]:
         return (self.params["name"],)

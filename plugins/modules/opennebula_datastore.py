@@ -88,6 +88,10 @@ class Datastore(Clustered):
 
     noun = "datastore"
     member = "datastore"
+    any_case = frozenset(
+        {"SHARED", "ALLOW_ORPHANS", "PERSISTENT_SNAPSHOTS", "LN_TARGET", "CLONE_TARGET", "DRIVER"}
+        | {"DS_MIGRATE", "DS_LIVE_MIGRATE", "DS_MIGRATE_SNAP"}
+    )
     top_level = ("DS_MAD", "TM_MAD")
 
     def template(self, element: Element) -> dict[str, Any]:

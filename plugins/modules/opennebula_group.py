@@ -12,6 +12,8 @@ version_added: "0.1.0"
 description:
   - Creates, changes and removes groups. M(b2ct.cloud.opennebula_user) sets the groups of a user. A
     group's administrators must be members of it.
+  - A group with O(admins) gets the view C(groupadmin) of the web interface for them, unless it has
+    C(GROUP_ADMIN_VIEWS) or is C(oneadmin).
 author:
   - The b2ct maintainers
 extends_documentation_fragment:
@@ -29,7 +31,7 @@ EXAMPLES = r"""
   b2ct.cloud.opennebula_group:
     name: belle
     template:
-      SUNSTONE: {DEFAULT_VIEW: cloud}
+      FIREEDGE: {VIEWS: cloud, DEFAULT_VIEW: cloud}
 """
 
 RETURN = r"""
@@ -49,8 +51,12 @@ id:
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, Step, run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
+
+_VIEWS = "GROUP_ADMIN_VIEWS"
+_FOR_ADMINS = {_VIEWS: "groupadmin", "GROUP_ADMIN_DEFAULT_VIEW": "groupadmin"}
 
 
 class Group(Kind):
@@ -66,6 +72,18 @@ class Group(Kind):
         if self.params["admins"] is None:
             return {}
         return {"admins": sorted(set(self.params["admins"]))}
+
+    def requested_changes(self, element: Element) -> dict[str, Any]:
+        """Add the views that the vendor's ``onegroup create`` gives to administrators."""
+        requested, present = self.requested_template(), self.template(element)
+        # FireEdge shows these views instead of the others, so oneadmin's would lose the view admin.
+        if not self.params["admins"] or number_of(element, "ID") == 0:
+            return requested
+        for interface in ("FIREEDGE", "SUNSTONE") if self.is_before_7 else ("FIREEDGE",):
+            old, new = present.get(interface, {}), requested.get(interface, {})
+            if isinstance(old, dict) and isinstance(new, dict) and _VIEWS not in {**old, **new}:
+                requested[interface] = {**_FOR_ADMINS, **old, **new}
+        return requested
 
     def allocation(self) -> tuple[Any, ...]:
         return (self.params["name"],)

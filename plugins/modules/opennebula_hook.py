@@ -115,6 +115,7 @@ class Hook(Kind):
     """A hook."""
 
     noun = "hook"
+    any_case = frozenset({"REMOTE", "RESOURCE", "STATE", "LCM_STATE"})
 
     def requested_template(self) -> dict[str, Any]:
         attributes = {

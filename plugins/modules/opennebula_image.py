@@ -11,7 +11,7 @@ short_description: Manages an image in OpenNebula
 version_added: "0.1.0"
 description:
   - Creates, changes and removes images, and waits until their data are in the datastore.
-  - An image's datastore and source cannot be changed; the module then fails.
+  - An image's datastore, source and format cannot be changed; the module then fails.
 author:
   - The b2ct maintainers
 extends_documentation_fragment:
@@ -111,6 +111,17 @@ class Image(Owned):
                     f" {self.params[key]!r}",
                     "give the new one another name, or remove the old one first with state: absent",
                 )
+        if self.params["path"]:  # its file decides format and size
+            return
+        stored, size = text_of(element, "FORMAT"), number_of(element, "SIZE")
+        if self.params["format"] and stored.lower() != self.params["format"].lower():
+            raise OneError(
+                f"{self.label} has format {stored!r}, not {self.params['format']!r}: the driver of"
+                " its datastore can decide that, and it never changes",
+                "remove format, or give a new image another name or datastore",
+            )
+        if size < (self.params["size"] or 0):  # a machine may have enlarged a persistent one
+            self.directory.warn(f"{self.label} keeps its {size} MB: size is only for a new image")
 
     def allocation(self) -> tuple[Any, ...]:
         if not self.params["datastore"]:

@@ -115,13 +115,15 @@ class Network(Clustered):
 
     noun = "network"
     member = "vnet"
+    any_case = frozenset({"AUTOMATIC_VLAN_ID", "AUTOMATIC_OUTER_VLAN_ID"})
     error_state = _ERROR
     failure_hint = "correct the cause, remove the network with state: absent, and run this again"
 
     def template(self, element: Element) -> dict[str, Any]:
         found = super().template(element)
-        if number_of(element, "VLAN_ID_AUTOMATIC") == 1:
-            found["AUTOMATIC_VLAN_ID"] = "YES"
+        for key in ("VLAN_ID", "OUTER_VLAN_ID"):
+            is_automatic = number_of(element, f"{key}_AUTOMATIC") == 1
+            found[f"AUTOMATIC_{key}"] = "YES" if is_automatic else "NO"
         found["SECURITY_GROUPS"] = _in_order(str(found.get("SECURITY_GROUPS", "")).split(","))
         return found
 

@@ -13,6 +13,7 @@ description:
   - Sets limits, and keeps those that are not listed, which oned's own call would reset.
   - A limit is a number, C(unlimited), or C(default) for oned's default quota.
   - With C(state=absent) the listed limits, or all when none is listed, become C(default).
+    Those of a cluster change only if it is listed.
 author:
   - The b2ct maintainers
 extends_documentation_fragment:
@@ -36,6 +37,13 @@ options:
       - Limits for virtual machines, such as C(VMS), C(CPU), C(MEMORY) (in MB), C(RUNNING_VMS) and
         C(SYSTEM_DISK_SIZE) (in MB).
     type: dict
+  clusters:
+    description:
+      - Limits like those of O(vm) by cluster name, for the machines that run there. Needs
+        OpenNebula 7.
+      - There C(default) is the same as C(unlimited).
+    type: dict
+    version_added: "0.4.0"
   datastores:
     description: Limits by datastore name, C(SIZE) (in MB) and C(IMAGES).
     type: dict
@@ -72,13 +80,13 @@ id:
   sample: 100
 """
 
+from collections.abc import Iterable
 from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     OWNERS,
     Kind,
@@ -93,15 +101,14 @@ class Quota(Kind):
 
     options: ClassVar[dict[str, Any]] = {}  # neither a name nor a template
     absent_is_change = True
+    dropped_hint = (
+        "oned keeps only its own metrics and those of QUOTA_VM_ATTRIBUTE in oned.conf; correct the"
+        " name"
+    )
 
     @property
     def whose(self) -> str:
         return "user" if self.params["user"] else "group"
-
-    @property
-    def unset(self) -> str:
-        """The value of a limit that nobody has set."""
-        return quotas.unset("default" if self.params["all_users"] else self.whose)
 
     @property
     def label(self) -> str:
@@ -110,6 +117,9 @@ class Quota(Kind):
         return f"{self.whose} {self.params[self.whose]!r}"
 
     def find(self) -> Element | None:
+        # An older oned would take the limits of a cluster for those of the whole cloud.
+        if self.params["clusters"] and self.is_before_7:
+            raise OneError("quotas for a cluster need OpenNebula 7", "remove clusters")
         if self.params["all_users"]:
             return self.client.info("one.userquota.info")
         number = self.directory.number(self.whose, self.params[self.whose])
@@ -137,7 +147,7 @@ class Quota(Kind):
         gone = self.params["state"] == "absent"
         if limits_by_name is None:
             nothing_named = all(self.params[name] is None for name in quotas.SECTIONS)
-            if not (gone and nothing_named):
+            if not (gone and nothing_named) or kind == "cluster":
                 return {}
             return {ident: dict.fromkeys(limits, "-1") for ident, limits in present.items()}
         sections = {"": limits_by_name} if kind is None else limits_by_name
@@ -146,11 +156,27 @@ class Quota(Kind):
             ident = "" if kind is None else str(self.directory.number(kind, str(name)))
             if not isinstance(limits, dict):
                 raise OneError(f"{option} of {self.label} must map names to limits")
+            if chooser := {"ID", "CLUSTER_IDS"} & {str(key).upper() for key in limits}:
+                raise OneError(
+                    f"{option}: {min(chooser)} of {self.label} is not a limit",
+                    "write the limits below the name of their cluster, datastore, network or image",
+                )
+            if kind == "cluster":
+                self._refuse_shared(str(name), ident, present)
             requested[ident] = {
                 str(key).upper(): "-1" if gone else quotas.limit(value, f"{option}: {key}")
                 for key, value in limits.items()
             }
         return requested
+
+    def _refuse_shared(self, name: str, ident: str, present: Iterable[str]) -> None:
+        for ids in present:
+            if ids != ident and ident in ids.split(","):
+                raise OneError(
+                    f"{self.label} has one quota for the clusters {ids} together, and oned allows"
+                    f" no second one for {name!r}",
+                    f"remove that quota with one{self.whose} quota, or leave this cluster out",
+                )
 
     def _compare(
         self,
@@ -161,21 +187,21 @@ class Quota(Kind):
         present: dict[str, str],
     ) -> list[Step]:
         word, ident = what
-        requested = {k: self.unset if v == "-1" else v for k, v in requested.items()}
+        unset = quotas.unset("default" if self.params["all_users"] else self.whose, word)
+        requested = {k: unset if v == "-1" else v for k, v in requested.items()}
         differing = {
-            k: v for k, v in requested.items() if not quotas.equal(v, present.get(k, self.unset))
+            k: v for k, v in requested.items() if not quotas.equal(v, present.get(k, unset))
         }
         if not differing:
             return []
-        # oned resets every metric that a call does not contain to its default, so all are sent.
-        sent = {**({"ID": ident} if ident else {}), **present, **requested}
         shown = ", ".join(f"{k} to {quotas.NAMES.get(v, v)}" for k, v in sorted(differing.items()))
         where = f" ({word.lower()} {ident})" if ident else ""
         for key, value in differing.items():
             name = f"{word.lower()}{where}.{key}"
-            plan.before[name] = quotas.NAMES.get(present.get(key, self.unset), present.get(key))
+            plan.before[name] = quotas.NAMES.get(present.get(key, unset), present.get(key))
             plan.after[name] = quotas.NAMES.get(value, value)
-        words, text = f"limit {shown} for {self.label}{where}", texts.compose({word: sent})
+        words = f"limit {shown} for {self.label}{where}"
+        text = quotas.entry(word, ident, {**present, **requested})
         if self.params["all_users"]:
             return [Step(words, "one.userquota.update", (text,))]
         return [Step(words, f"one.{self.whose}.quota", (number_of(element, "ID"), text))]
@@ -190,7 +216,7 @@ def main() -> None:
         | {"all_users": {"type": "bool", "choices": [True]}}
         | {option: {"type": "dict"} for option in quotas.SECTIONS},
         required_one_of=[("user", "group", "all_users")],
-        mutually_exclusive=[("user", "group", "all_users")],
+        mutually_exclusive=[("user", "group", "all_users"), ("all_users", "clusters")],
     )
 
 

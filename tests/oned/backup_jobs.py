@@ -9,6 +9,9 @@ from .core import ACTION, INTERNAL, NO_EXISTS, RefusalError, World, check_name
 
 _DEFAULTS = {"KEEP_LAST": "0", "BACKUP_VOLATILE": "NO", "FS_FREEZE": "NONE", "MODE": "FULL",
              "EXECUTION": "SEQUENTIAL", "BACKUP_VMS": ""}  # fmt: skip
+#: oned replaces any other value with the default.
+_WORDS = {"BACKUP_VOLATILE": ["YES"], "FS_FREEZE": ["AGENT", "SUSPEND"], "MODE": ["INCREMENT"],
+          "EXECUTION": ["PARALLEL"]}  # fmt: skip
 _LISTS = ("UPDATED_VMS", "OUTDATED_VMS", "BACKING_UP_VMS", "ERROR_VMS")
 
 
@@ -18,8 +21,11 @@ def allocate(oned: Any, user: Any, text: str) -> int:
     name = at.get(template, "NAME")
     check_name(name)
     world.refuse_taken("backupjob", name, user["id"])
+    wanted = at.get(template, "PRIORITY")
     updated(world, {"id": -1, "template": template}, [])
-    return world.insert("backupjob", user, name, template=template, actions=[], last=0)
+    level = int(wanted) if wanted.isdecimal() and int(wanted) < 100 else 50
+    fields = {"template": template, "priority": level, "actions": [], "last": 0}
+    return world.insert("backupjob", user, name, **fields)
 
 
 def updated(world: World, one: Any, before: at.Template) -> None:
@@ -28,7 +34,8 @@ def updated(world: World, one: Any, before: at.Template) -> None:
     for key in ("NAME", "PRIORITY", "SCHED_ACTION"):
         at.take(template, key)
     for key, default in _DEFAULTS.items():
-        at.put(template, key, at.get(template, key).upper() or default)
+        value = at.get(template, key).upper()
+        at.put(template, key, value if value and value in _WORDS.get(key, [value]) else default)
     for other in world.pool("backupjob").values():
         for number in _machines(world, other) if other["id"] != one["id"] else ():
             if number in _machines(world, one):
@@ -43,6 +50,12 @@ def _machines(world: World, one: Any) -> list[str]:
     """Return its machines; one that is terminated has left it."""
     done = {ident for ident, vm in world.pool("vm").items() if vm["state"] == 6}
     return [it for it in at.get(one["template"], "BACKUP_VMS").split(",") if it and it not in done]
+
+
+def priority(oned: Any, user: Any, oid: int, level: int) -> int:
+    oned.world.may(user, "ADMIN" if level > 50 else "MANAGE", "backupjob", oid)
+    oned.world.get("backupjob", oid)["priority"] = level
+    return oid
 
 
 def schedadd(oned: Any, user: Any, oid: int, text: str) -> int:
@@ -77,7 +90,8 @@ def xml(world: World, one: Any, extended: bool = True) -> str:
     for action in one["actions"] if extended else ():
         template.append(["SCHED_ACTION", {key: str(value) for key, value in action.items()}])
     return (
-        f"<BACKUPJOB>{world.head(one)}{world.permissions(one)}<PRIORITY>50</PRIORITY>"
+        f"<BACKUPJOB>{world.head(one)}{world.permissions(one)}"
+        f"<PRIORITY>{one.get('priority', 50)}</PRIORITY>"
         f"<LAST_BACKUP_TIME>{one['last']}</LAST_BACKUP_TIME>"
         "<LAST_BACKUP_DURATION>0</LAST_BACKUP_DURATION>"
         f"{world.ids('SCHED_ACTIONS', (action['ID'] for action in one['actions']))}"

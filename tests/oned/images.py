@@ -28,7 +28,7 @@ _IMAGE_TYPES = ["OS", "CDROM", "DATABLOCK", "KERNEL", "RAMDISK", "CONTEXT", "BAC
 
 def image_allocate(oned: Any, user: Any, text: str, datastore: int, unchecked: bool = False) -> int:
     world: World = oned.world
-    template = oned.world.read_template(text)
+    template = [list(pair) for pair in dict(oned.world.read_template(text)).items()]
     store = world.get("datastore", datastore)
     if store["kind"] in (1, 3):
         raise RefusalError(
@@ -51,7 +51,7 @@ def image_allocate(oned: Any, user: Any, text: str, datastore: int, unchecked: b
     if kind < 3 and not at.get(template, "DEV_PREFIX"):
         at.put(template, "DEV_PREFIX", "hd" if kind == 1 else "sd")
     if not fields["PATH"]:
-        fields["FORMAT"] = fields["FORMAT"] or "raw"
+        fields["FORMAT"] = at.get(store["template"], "DRIVER") or fields["FORMAT"] or "raw"
     elif world.data.get("files"):
         fields["SOURCE"] = f"{world.data['files']}/{world.data['last'].get('image', -1) + 1}"
         content = Path(shutil.copyfile(fields["PATH"], fields["SOURCE"])).read_bytes()

@@ -190,6 +190,8 @@ def _update(kind: str) -> Callable[..., int]:
             one["template"] = newer
         else:
             at.merge(one["template"], newer)
+        if kind in ("backupjob", "image", "user"):  # their templates keep one value of a name
+            one["template"] = [list(pair) for pair in dict(one["template"]).items()]
         try:
             after = _AFTER_UPDATE.get(kind)
             if after is not None:
@@ -311,6 +313,7 @@ METHODS: dict[str, Method] = {
     "one.hook.delete": ("i?b", _delete("hook", "MANAGE")),
     "one.backupjob.allocate": ("s", backup_jobs.allocate),
     "one.backupjob.delete": ("i", _delete("backupjob", "MANAGE")),
+    "one.backupjob.priority": ("ii", backup_jobs.priority),
     "one.backupjob.schedadd": ("is", backup_jobs.schedadd),
     "one.backupjob.scheddelete": ("ii", backup_jobs.scheddelete),
     "one.document.allocate": ("si", texts.document_allocate),

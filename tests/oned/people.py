@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import secrets
+from array import array
 from typing import Any
 
 from . import attributes as at
@@ -325,12 +326,16 @@ def group_deladmin(oned: Any, user: Any, gid: int, oid: int) -> int:
 
 
 def _metrics(world: World, word: str) -> list[str]:
-    return _METRICS[word][0] + (_PCI_METRICS if word == "VM" and world.release >= (7, 2) else [])
+    if word != "VM":
+        return _METRICS[word][0]
+    own = at.every(CONFIGURED, "QUOTA_VM_ATTRIBUTE")
+    further = [f"{prefix}{name}" for name in own for prefix in ("", "RUNNING_")]
+    return _METRICS[word][0] + (_PCI_METRICS if world.release >= (7, 2) else []) + further
 
 
 def _limit(text: str) -> str:
     try:
-        number = float(text)
+        number = array("f", [float(text)])[0]
     except ValueError:
         number = 0.0
     return str(int(number)) if number == int(number) else f"{number:.2f}"
@@ -347,10 +352,25 @@ def quota(kind: str) -> Any:
         template = at.parse(text)
         for word in _METRICS:
             for wanted in at.every(template, word):
-                _set_one(one, word, _metrics(oned.world, word), wanted)
+                ids = _clusters(oned.world, one, wanted) if word == "VM" else ""
+                _set_one(one, word, _metrics(oned.world, word), wanted, ids)
         return oid
 
     return set_quota
+
+
+def _clusters(world: World, one: Any, wanted: dict[str, str]) -> str:
+    """Give the clusters of an entry, which no other has (QuotaVirtualMachine::set, since 7.0)."""
+    if world.release < (7, 0) or not wanted.get("CLUSTER_IDS"):
+        return ""
+    named = [str(number) for number in sorted(set(map(int, wanted["CLUSTER_IDS"].split(","))))]
+    others = one["quotas"].get("VM", {})
+    for number in named if ",".join(named) not in others else ():
+        if number not in world.pool("cluster"):
+            raise RefusalError(ACTION, f"Cluster {number} does not exist")
+        if any(number in ids.split(",") for ids in others):
+            raise RefusalError(ACTION, f"Quota for cluster id {number} already exists")
+    return ",".join(named)
 
 
 def _default_user(world: World) -> dict[str, Any]:
@@ -377,8 +397,10 @@ def userquota_update(oned: Any, user: Any, text: str) -> str:
     return userquota_info(oned, user)
 
 
-def _set_one(one: Any, word: str, metrics: list[str], wanted: dict[str, str]) -> None:
-    ident = "" if word == "VM" else wanted.get("ID", "")
+def _set_one(
+    one: Any, word: str, metrics: list[str], wanted: dict[str, str], ids: str = ""
+) -> None:
+    ident = ids if word == "VM" else wanted.get("ID", "")
     limits = {metric: _limit(wanted.get(metric) or "-1") for metric in metrics}
     if (word != "VM" and not ident) or any(
         float(value) < 0 and value not in ("-1", "-2") for value in limits.values()
@@ -386,7 +408,9 @@ def _set_one(one: Any, word: str, metrics: list[str], wanted: dict[str, str]) ->
         inner = ",".join(f"{k}={wanted[k]}" for k in sorted(wanted))
         raise RefusalError(ACTION, f"Negative limits or bad format in quota {word} = [ {inner} ]")
     kept = one["quotas"].setdefault(word, {})
-    if all(value == "-1" for value in limits.values()):
+    if ids:  # there is no default for clusters
+        limits = {metric: "-2" if value == "-1" else value for metric, value in limits.items()}
+    if all(value == ("-2" if ids else "-1") for value in limits.values()):
         kept.pop(ident, None)
         if not kept:
             del one["quotas"][word]
@@ -461,7 +485,7 @@ def quotas_xml(world: World, one: Any) -> str:
         for ident in sorted(kept.keys() | in_use):
             limits = kept.get(ident) or dict.fromkeys(metrics, "-1")
             used = usage.get(word, {}).get(ident, {})
-            values = {"ID": ident} if word != "VM" else {}
+            values = {"CLUSTER_IDS" if word == "VM" else "ID": ident} if ident else {}
             for metric in metrics:
                 values[metric] = limits.get(metric, "-1")
                 values[f"{metric}_USED"] = f"{used.get(metric, 0):g}"

@@ -36,7 +36,7 @@ _NUMBERED = re.compile(
 _ONE = 0x100000000
 #: Attributes that the double leaves out on purpose: no client of b2ct or DIRAC reads them.
 LEFT_OUT = re.compile(
-    "/(MONITORING|AUTOMATIC_|VMID|HISTORY/TM_MAD|BACKUP|SNAPSHOTS|SECURITY_GROUP_RULE|HOST_SHARE"
+    "/(MONITORING|AUTOMATIC_|VMID|HISTORY/TM_MAD|BACKUP(?!JOB/)|SNAPSHOTS|SECURITY_GROUP_RULE|HOST_SHARE"
     "|MODTIME|ACTION_ID|PLAN_ID|UUID|TM_MAD_SYSTEM|LOCK/)|/HOST/TEMPLATE/|/CONTEXT/ETH0_(?!IP$|MAC$|MASK$|GATEWAY$|DNS$)"
     "|/DISK/(ALLOW|CLONE_T|CLUSTER|DISK_|DRIVER|FORMAT|IMAGE_S|LN_T|PERSIST|READ|SAVE|SOURCE|TARG)"
 )
@@ -185,6 +185,17 @@ def _machines(call: Calls, login: str, numbers: tuple[int, ...]) -> None:
     call("one.vn.chmod", net, *[-1] * 6, 1, 0, 0)
     call(start, template, "VMDIRAC3_1", False, own, login=login)
     call("one.acl.addrule", f"{_ONE | user:x}", f"{0x1000000000000 | _ONE | guard:x}", "1")
+    for entry in ('"0,0",VMS="9",RAM="1"', '"0,99999",VMS="1"', '"99999",VMS="1"', '"0",VMS="-1"'):
+        call("one.group.quota", group, f"VM=[CLUSTER_IDS={entry}]")
+        call("one.group.info", group)
+    call("one.group.quota", group, 'VM=[CPU="8.125",MEMORY="123456789"]')
+    job = call("one.backupjob.allocate", f'NAME="{NAME}"\nPRIORITY="7"\nMODE="other"')
+    for kind, number in (("group", group), ("user", user), ("image", image), ("backupjob", job)):
+        call(f"one.{kind}.update", number, 'TWICE="1"\nTWICE="2"\nPRIORITY="8"', 1)
+        call(f"one.{kind}.info", number)
+    call("one.backupjob.priority", job, 9)
+    call("one.backupjob.info", job)
+    call("one.backupjob.delete", job)
     call("one.user.quota", user, 'VM=[VMS="1",CPU="1",MEMORY="-2"]')
     first = call(start, template, "VMDIRAC3_1", False, own, login=login)
     call(start, template, "VMDIRAC3_2", False, own, login=login)

@@ -1,8 +1,9 @@
 """Creates and changes OpenNebula objects of every kind.
 
 The engine reads the object, plans the steps that are missing, makes them unless it runs in check
-mode, and reads the object again. A new object is created first and then changed by the same steps
-as an existing one, so that the next run continues an interrupted one.
+mode, and reads the object again: it fails if oned has not kept a value. A new object is created
+first and then changed by the same steps as an existing one, so that the next run continues an
+interrupted one.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import stat
 import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any, ClassVar
 from urllib.parse import urlsplit
@@ -89,6 +91,8 @@ class Kind:
     decrypt: ClassVar[tuple[bool, ...]] = (True,)
     #: Keys of its template whose lists have no order.
     unordered: ClassVar[frozenset[str]] = frozenset()
+    #: Keys of its template whose values oned turns into capital or small letters.
+    any_case: ClassVar[frozenset[str]] = frozenset()
     #: Keys of the template that oned returns as elements beside it.
     top_level: ClassVar[tuple[str, ...]] = ()
     #: Whether oned itself tries again after a failure.
@@ -99,6 +103,10 @@ class Kind:
     error_state: ClassVar[int | None] = None
     #: What to do about a failed object.
     failure_hint: ClassVar[str] = ""
+    #: What to do about a value that oned accepts and does not keep.
+    dropped_hint: ClassVar[str] = (
+        "oned derives or replaces this value; remove it, or write it as oned shows it"
+    )
 
     def __init__(self, client: Client, params: Mapping[str, Any], directory: Directory) -> None:
         self.client = client
@@ -178,6 +186,11 @@ class Kind:
     def prefix(self) -> str:
         """The beginning of its methods' names, such as ``one.host``."""
         return KINDS[self.noun][1]
+
+    @cached_property
+    def is_before_7(self) -> bool:
+        """Whether oned is older than OpenNebula 7."""
+        return str(self.client.call("one.system.version")).startswith("6.")
 
     def read(self, number: int) -> Element:
         return self.client.info(f"{self.prefix}.info", number, *self.decrypt)
@@ -276,7 +289,9 @@ class Kind:
 
     def _plan_template(self, element: Element, plan: Plan) -> None:
         template = self.template(element)
-        differing = lacking(self.requested_changes(element), template, self.unordered)
+        differing = lacking(
+            self.requested_changes(element), template, self.unordered, self.any_case
+        )
         if not differing:
             return
         plan.steps.append(self.update(differing, number_of(element, "ID")))
@@ -410,11 +425,10 @@ def _present(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str,
             element = subject.settled(element, time.monotonic(), fresh=True)
         plan = subject.plan(element)
         if [step.words for step in plan.steps] == before:
-            module.warn(
-                f"oned accepted this but did not store it: {'; '.join(before)}. Each run will"
-                " report a change: write the value as oned stores it"
-            )
             break
+    if plan.steps:
+        missing = "; ".join(step.words for step in plan.steps)
+        raise OneError(f"oned accepted this but did not store it: {missing}", subject.dropped_hint)
     if element is not None and waits:
         element = subject.settled(element, time.monotonic(), fresh=len(done) > earlier)
     return _result(subject, element, first, done[earlier:])

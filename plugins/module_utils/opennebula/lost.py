@@ -12,7 +12,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     text_of,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import quotas, ranges
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Step
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import KINDS, OWNED, Pools
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
@@ -151,16 +150,11 @@ def limits(compared: Comparison) -> Iterator[Lost]:
         steps, shown = [], []
         for (option, ident), metrics in sections.items():
             word, kind = quotas.SECTIONS[option]
-            # oned resets every metric that a call does not contain, so the others are sent, too.
             sent = quotas.present(compared.pools.every(whose)[number], word)[ident]
-            sent = {
-                **sent,
-                **dict.fromkeys(metrics, quotas.unset(whose)),
-                **({"ID": ident} if ident else {}),
-            }
+            sent.update(dict.fromkeys(metrics, quotas.unset(whose, word)))
             where = f" in {compared.pools.name(kind, int(ident))}" if kind else ""
             shown.append(", ".join(metrics) + where)
-            words, text = f"reset {shown[-1]} of {label}", texts.compose({word: sent})
+            words, text = f"reset {shown[-1]} of {label}", quotas.entry(word, ident, sent)
             steps.append(
                 Step(words, "one.userquota.update", (text,))
                 if whose == "default"

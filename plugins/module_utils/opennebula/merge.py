@@ -7,20 +7,33 @@ from typing import Any
 
 
 def lacking(
-    requested: Mapping[str, Any], present: Mapping[str, Any], unordered: Collection[str] = ()
+    requested: Mapping[str, Any],
+    present: Mapping[str, Any],
+    unordered: Collection[str] = (),
+    any_case: Collection[str] = (),
 ) -> dict[str, Any]:
     """Return the requested keys that differ, each with the value to send.
 
     A mapping is merged into the present one; a list replaces all values of its key.
 
     :param unordered: keys whose lists have no order.
+    :param any_case: keys whose values oned turns into capital or small letters.
     """
     found = {}
     for key, value in requested.items():
         merged = _merged(value, present.get(key))
-        if not _same(merged, present.get(key), key in unordered):
+        pair = (merged, present.get(key))
+        if key in any_case:
+            pair = (_lower(pair[0]), _lower(pair[1]))
+        if not _same(*pair, key in unordered):
             found[key] = merged
     return found
+
+
+def _lower(value: Any) -> Any:  # noqa: ANN401 - parts of a template
+    if isinstance(value, Mapping):
+        return {key: _lower(part) for key, part in value.items()}
+    return value.lower() if isinstance(value, str) else value
 
 
 def _merged(requested: Any, present: Any) -> Any:  # noqa: ANN401 - parts of a template
@@ -31,8 +44,8 @@ def _merged(requested: Any, present: Any) -> Any:  # noqa: ANN401 - parts of a t
 
 def _same(requested: Any, present: Any, unordered: bool) -> bool:  # noqa: ANN401 - as above
     if present is None:
-        # An empty list requests no value at all.
-        return isinstance(requested, list) and not requested
+        # An empty list requests no value at all, and oned stores no empty vector.
+        return requested in ([], {})
     here, there = _listed(requested), _listed(present)
     if unordered:
         return _sorted(_trimmed(here)) == _sorted(_trimmed(there))

@@ -132,12 +132,12 @@ class Comparison:
         """Yield a wish for each limit of the site."""
         for one in self.objects("quota"):
             whose = next((key for key in ("user", "group") if one.get(key)), "default")
-            for option, (_word, kind) in quotas.SECTIONS.items():
+            for option, (word, kind) in quotas.SECTIONS.items():
                 section = one.get(option) or {}
                 for name, limits in (section if kind else {"": section}).items():
                     for metric, value in limits.items():
                         limit = quotas.limit(value, f"{option}: {metric}")
-                        limit = quotas.unset(whose) if limit == "-1" else limit
+                        limit = quotas.unset(whose, word) if limit == "-1" else limit
                         yield [
                             "limit",
                             whose,
@@ -163,7 +163,7 @@ class Comparison:
     def limit(self, whose: str, number: int, option: str, ident: str, metric: str) -> str:
         """Return a limit that oned has."""
         present = quotas.present(self.pools.every(whose)[number], quotas.SECTIONS[option][0])
-        return present.get(ident, {}).get(metric, quotas.unset(whose))
+        return present.get(ident, {}).get(metric, _unset(whose, option))
 
     def range(self, network: int, *identity: str) -> Element | None:
         """Return the address range of a key."""
@@ -188,7 +188,7 @@ class Comparison:
         for one in self.objects("group"):
             yield from (["admin", user, one["name"]] for user in one.get("admins") or ())
         yield from (["rule", dict(one)] for one in self.objects("acl"))
-        yield from (wish for wish in self.limits() if wish[-1] != quotas.unset(wish[1]))
+        yield from (wish for wish in self.limits() if wish[-1] != _unset(wish[1], wish[3]))
 
     def _identities(self, kind: str, wish: Sequence[Any], exact: bool) -> list[tuple[Any, ...]]:
         number = self.pools.number
@@ -242,7 +242,7 @@ class Comparison:
             return key[2] in every("group") and key[1] in ids_of(every("group")[key[2]], path)
         if kind == "limit":
             return key[2] in every(key[1]) and not quotas.equal(
-                self.limit(*key[1:]), quotas.unset(key[1])
+                self.limit(*key[1:]), _unset(key[1], key[3])
             )
         return key[1] in every("image" if kind == "origin" else kind)
 
@@ -279,6 +279,10 @@ class Comparison:
             user = next(one for one in self.objects("user") if one["name"] == wish[1])
             return user.get("auth_driver") not in DIRECTORY_DRIVERS
         return False
+
+
+def _unset(whose: str, option: str) -> str:
+    return quotas.unset(whose, quotas.SECTIONS[option][0])
 
 
 def requested_ranges(network: Mapping[str, Any]) -> list[dict[str, str]]:

@@ -90,7 +90,7 @@ argument_specs:
       opennebula_objects_quotas:
         type: list
         elements: dict
-        description: Limits, each of a user, a group or all_users, by vm, datastores, networks and images.
+        description: Limits, each of a user, a group or all_users, by vm, clusters, datastores, networks and images.
       opennebula_objects_acls:
         type: list
         elements: dict

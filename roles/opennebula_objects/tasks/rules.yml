@@ -6,6 +6,7 @@
     group: "{{ item.group | default(omit) }}"
     all_users: "{{ item.all_users | default(omit) }}"
     vm: "{{ item.vm | default(omit) }}"
+    clusters: "{{ item.clusters | default(omit) }}"
     datastores: "{{ item.datastores | default(omit) }}"
     networks: "{{ item.networks | default(omit) }}"
     images: "{{ item.images | default(omit) }}"

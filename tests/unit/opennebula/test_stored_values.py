@@ -29,7 +29,8 @@ def with_attributes(case: Case, **attributes: Any) -> dict[str, Any]:
 @every_kind
 def test_trimmed_values_are_no_change(cloud: Cloud, case: Case) -> None:
     prepared(cloud, case)
-    task = with_attributes(case, TEXT="a\nb\n", ONE={"X": " y "}, MANY=[{"X": "1\n"}, {"X": " 2"}])
+    many = [] if case.kind in ("image", "user", "backup_job") else [{"X": "1\n"}, {"X": " 2"}]
+    task = with_attributes(case, TEXT="a\nb\n", ONE={"X": " y "}, MANY=many)
     assert not cloud.done(case.kind, **task).get("warnings")
     assert cloud.attributes(POOLS.get(case.kind, case.kind), task["name"])["TEXT"] == "a\nb"
     assert not cloud.done(case.kind, **task)["changed"]
