@@ -41,6 +41,11 @@ _UNLESS_WRITTEN: Final = {
 }
 #: What oned copies from TM_MAD_CONF into a datastore at each change (its Datastore::set_tm_mad).
 _OF_DRIVER: Final = ("LN_TARGET", "CLONE_TARGET", "SHARED", "ALLOW_ORPHANS", "PERSISTENT_SNAPSHOTS")
+_OF_SYSTEM_DRIVER: Final = ("DS_MIGRATE", "DS_LIVE_MIGRATE", "DS_MIGRATE_SNAP")
+#: DRIVER of TM_MAD_CONF, which oned makes the format of each empty image (its Image::insert).
+_FORMATS: Final = {"qcow2": "qcow2"} | dict.fromkeys(
+    ("lvm", "fs_lvm", "fs_lvm_ssh", "ceph", "iscsi_libvirt", "dev", "netapp", "purefa"), "raw"
+)
 #: What the probes of a host report (the vendor's im/kvm-probes.d/host/system).
 _MONITORED: Final = ("HYPERVISOR", "HOSTNAME", "ARCH", "MODELNAME", "CPUSPEED", "VERSION")
 #: Attributes of a worker's template, and the keys that they come from.
@@ -82,7 +87,9 @@ def datastores(report: Report) -> None:
         if store.type is not DatastoreType.BACKUP:
             derived |= dict.fromkeys(_OF_DRIVER, "TM_MAD_CONF")
         if store.type is DatastoreType.SYSTEM:
-            derived["DS_MIGRATE"] = "TM_MAD_CONF"
+            derived |= dict.fromkeys(_OF_SYSTEM_DRIVER, "TM_MAD_CONF")
+        if _FORMATS.get(store.tm_mad) not in (None, store.section.attributes.get("DRIVER")):
+            derived["DRIVER"] = "TM_MAD_CONF"
         modes = site.opennebula.line.tm_mads.get(store.tm_mad, "").replace(" ", ",")
         if modes and store.section.attributes.get("TM_MAD_SYSTEM") != modes:
             derived["TM_MAD_SYSTEM"] = "TM_MAD_CONF"
@@ -91,17 +98,36 @@ def datastores(report: Report) -> None:
                 report.note(
                     (_CLOUD, "datastores", name, "attributes", attribute),
                     f"oned takes it from {derived[attribute]} of oned.conf instead",
-                    f"remove it, or change that in {_CLOUD}.settings",
+                    f"remove it, or change that in {_CLOUD}.settings; a deployment fails if the two"
+                    " differ",
+                )
+
+
+def formats(report: Report) -> None:
+    """An image gets the format that it names."""
+    site = report.site
+    for name, image in site.opennebula.images.items():
+        path = (_CLOUD, "images", name, "format")
+        if image.format is None:
+            continue
+        if image.cloud_image is not None:
+            report.note(path, "has no effect: a cloud image keeps its own format", "remove it")
+        elif image.path is not None:
+            report.note(path, "has no effect: oned takes the format of the file", "remove it")
+        elif store := all_datastores(site).get(image.datastore):
+            forced = _FORMATS.get(store.tm_mad) or store.section.attributes.get("DRIVER")
+            if forced and str(forced).lower() != image.format.lower():
+                report.fault(
+                    path,
+                    f"has no effect: each empty image in {image.datastore!r} is {forced}",
+                    "remove it",
+                    depends_on=[(_CLOUD, "datastores")],
                 )
 
 
 def keys(report: Report) -> None:
-    """Each key of an image, a hook and a host has an effect."""
+    """Each key of a hook and a host has an effect."""
     cloud = report.site.opennebula
-    for name, image in cloud.images.items():
-        if image.format is not None and image.cloud_image is not None:
-            path: YamlPath = (_CLOUD, "images", name, "format")
-            report.note(path, "has no effect: a cloud image keeps its own format", "remove it")
     for name, hook in cloud.hooks.items():
         unused: tuple[str, ...] = ("call", "event", "lcm_state")
         if hook.type == "api":
@@ -112,6 +138,9 @@ def keys(report: Report) -> None:
             if getattr(hook, key) is not None:
                 path = (_CLOUD, "hooks", name, key)
                 report.note(path, "has no effect with this hook's trigger", "remove it")
+        if hook.type == "api" and hook.remote:
+            path = (_CLOUD, "hooks", name, "remote")
+            report.note(path, "a call has no host, so this hook never runs", "remove it")
     for name, host in cloud.hosts.items():
         if host.drivers == "lxc":
             report.note(

@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 
 from b2ct.check.named import report_missing
+from b2ct.check.readers import places
 from b2ct.check.report import Report
 from b2ct.errors import B2ctError
 from b2ct.model import Role
 from b2ct.model.cloud import (
     DIRECTORY_DRIVERS,
+    NO_CLUSTER_IDS,
     OWN_GROUPS,
     OWN_USERS,
     WORKER_IMAGE,
     CloudAcl,
     DatastoreType,
+    Quota,
     is_published,
 )
 from b2ct.model.cloud_resolved import virtual_networks
 from b2ct.model.datastores import BUILT_IN, DEFAULT_CLUSTER
 from b2ct.model.datastores import datastores as all_datastores
+from b2ct.model.lines import is_newer_than_table
 from b2ct.model.workers_resolved import with_workers
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
@@ -179,23 +183,76 @@ def people(report: Report) -> None:
                 _known(report, (*path, "group"), "group", one.group, groups)
 
 
+def _quotas(report: Report) -> Iterator[tuple[YamlPath, Quota]]:
+    for section in ("groups", "users"):
+        for name, one in getattr(report.site.opennebula, section).items():
+            if one.quota is not None:
+                yield (_CLOUD, section, name, "quota"), one.quota
+
+
 def quotas(report: Report) -> None:
-    """Each object that a quota limits exists."""
-    cloud = report.site.opennebula
+    """Each object that a quota limits exists, and oned counts its use."""
+    cloud, stores = report.site.opennebula, all_datastores(report.site)
     known = {
+        "clusters": (*_CLUSTERS, *cloud.clusters),
         "datastores": (*BUILT_IN, *cloud.datastores),
         "networks": tuple(virtual_networks(report.site)),
         "images": tuple(cloud.images),
     }
-    for section in ("groups", "users"):
-        for name, one in getattr(cloud, section).items():
-            if one.quota is None:
-                continue
-            for what, names in known.items():
-                for limited in getattr(one.quota, what):
-                    path: YamlPath = (_CLOUD, section, name, "quota", what, limited)
-                    noun = "virtual network" if what == "networks" else what[:-1]
-                    _known(report, path, noun, limited, names)
+    for path, quota in _quotas(report):
+        for what, names in known.items():
+            for limited in getattr(quota, what):
+                noun = "virtual network" if what == "networks" else what[:-1]
+                _known(report, (*path, what, limited), noun, limited, names)
+        if path[2] == "oneadmin" and quota != Quota():
+            report.fault(path, "OpenNebula has no limits for oneadmin", "remove it")
+        if quota.clusters and cloud.line.name == "6.10":
+            report.problem(
+                (*path, "clusters"),
+                f"OpenNebula {cloud.version} has no quotas for a cluster",
+                "remove it, or upgrade to 7.0 or newer",
+                depends_on=[(_CLOUD, "version")],
+            )
+        for name in quota.datastores:
+            if name in stores and stores[name].type is DatastoreType.SYSTEM:
+                report.note(
+                    (*path, "datastores", name),
+                    "limits nothing: OpenNebula counts only images, and this datastore has none",
+                    "write vm: {SYSTEM_DISK_SIZE: …} instead",
+                    depends_on=[(_CLOUD, "datastores")],
+                )
+
+
+def metrics(report: Report) -> None:
+    """Each limit has a name that oned keeps: it drops the others without an error."""
+    cloud = report.site.opennebula
+    added = cloud.settings.get("QUOTA_VM_ATTRIBUTE", ())
+    own = [
+        f"{prefix}{name}".upper()
+        for name in (added if isinstance(added, tuple) else (added,))
+        for prefix in ("", "RUNNING_")
+    ]
+    for path, quota in _quotas(report):
+        for option in Quota.model_fields:
+            table = places()[f"quota/{option}"]
+            known = [name for name, read in table.items() if cloud.line.name in read.lines]
+            hint = f"choose from: {', '.join(known)}"
+            if option in ("vm", "clusters"):
+                known += own
+                hint = f"choose from: {', '.join(known)}; settings.QUOTA_VM_ATTRIBUTE adds others"
+            written = getattr(quota, option)
+            for name, limits in ({"": written} if option == "vm" else written).items():
+                for metric in (metric for metric in limits if metric not in known):
+                    where = (*path, option, *([name] if name else []), metric)
+                    if metric == "CLUSTER_IDS":
+                        report.fault(where, *NO_CLUSTER_IDS)
+                    elif not is_newer_than_table(cloud.version):
+                        report.fault(
+                            where,
+                            f"limits nothing: OpenNebula {cloud.version} has no such quota",
+                            hint,
+                            depends_on=[(_CLOUD, "version"), (_CLOUD, "settings")],
+                        )
 
 
 def acls(report: Report) -> None:
@@ -215,6 +272,12 @@ def acls(report: Report) -> None:
             sign, name = text[:1], text[1:]
             if sign in signs and sign in known and not name.isdigit():
                 _known(report, (*path, key), known[sign][0], name, known[sign][1])
+        if unfit := [one for one in rule.resources if not _selects(rule.which[0], one)]:
+            report.fault(
+                (*path, "which"),
+                f"oned refuses to choose {unfit[0]} by {known[rule.which[0]][0]}",
+                "write '*' or '#name', in a rule of its own",
+            )
         same = _identity(rule)
         if same in seen:
             line = report.line((_CLOUD, "acls", seen[same]))
@@ -224,6 +287,13 @@ def acls(report: Report) -> None:
                 "write one rule with all rights",
             )
         seen.setdefault(same, position)
+
+
+def _selects(sign: str, resource: str) -> bool:
+    """Whether oned takes a selector for a kind of resource (its AclRule.cc)."""
+    if sign == "%":
+        return resource in ("HOST", "NET", "DATASTORE", "BACKUPJOB")
+    return sign != "@" or resource not in ("HOST", "GROUP", "CLUSTER", "ZONE", "VDC")
 
 
 def _identity(rule: CloudAcl) -> tuple[object, ...]:

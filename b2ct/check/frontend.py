@@ -15,7 +15,7 @@ from b2ct.model.cloud import DIRECTORY_DRIVERS, OWN_USERS
 from b2ct.model.lines import LINES, is_newer_than_table, line_of
 from b2ct.model.pair import front_end_pair, front_url
 from b2ct.model.paths import DATASTORES
-from b2ct.model.ports import CONSOLE_PORTS, HTTPS_PORT
+from b2ct.model.ports import CONSOLE_PORTS, HTTPS_PORT, ONEGATE_PORT
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath
 
@@ -24,6 +24,8 @@ _PAGE: Final = "docs/reference/opennebula.md"
 #: What the role sets in the VM_MAD of hosts with the drivers dummy.
 _DUMMY_KEYS: Final = {"SUNSTONE_NAME": "Testing", "EXECUTABLE": "one_vmm_dummy", "TYPE": "xml"}
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
+#: Where guests find the proxy of ``:tproxy:`` in the vendor's OpenNebulaNetwork.conf.
+_TRANSPARENT_PROXY: Final = "169.254.16.9"
 
 
 @functools.cache
@@ -188,10 +190,20 @@ def gate(report: Report) -> None:
         url = urlsplit("")
     if url.scheme not in ("http", "https") or not url.hostname or url.hostname in _LOOPBACK:
         report.note(path, f"guests cannot reach OneGate at {endpoint!r}", hint)
+    elif url.hostname == _TRANSPARENT_PROXY:
+        report.note(
+            path,
+            "b2ct does not set up OpenNebula's transparent proxy, so guests do not reach OneGate"
+            f" at {url.hostname}",
+            hint,
+        )
     elif url.hostname in _own_hosts(site) and place not in (
         ("https", HTTPS_PORT, one) for one in ("", "/", "/onegate", "/onegate/")
     ):
         report.note(path, f"nothing serves OneGate at {endpoint}: it is behind nginx", hint)
+    elif place[1] == ONEGATE_PORT:
+        message = f"b2ct opens port {ONEGATE_PORT} to no other machine: OneGate is behind nginx"
+        report.note(path, message, hint)
 
 
 def _own_hosts(site: Site) -> set[str]:
@@ -206,16 +218,50 @@ def _own_hosts(site: Site) -> set[str]:
     }
 
 
-def logins(report: Report) -> None:
-    """Users of a directory need a server."""
-    cloud = report.site.opennebula
-    chosen: list[tuple[YamlPath, object]] = [
+def _chosen_drivers(site: Site) -> list[tuple[YamlPath, object]]:
+    """Return each place that can name an authentication driver, with its value."""
+    cloud = site.opennebula
+    return [
         ((*_SETTINGS, "DEFAULT_AUTH"), cloud.settings.get("DEFAULT_AUTH")),
         *(
             (("opennebula", "users", name, "auth_driver"), user.auth_driver)
             for name, user in cloud.users.items()
         ),
     ]
+
+
+def _login_drivers(site: Site) -> list[str]:
+    """Return the drivers that oned has by itself, and those of AUTH_MAD."""
+    cloud = site.opennebula
+    manager = cloud.settings.get("AUTH_MAD")
+    named = str(manager.get("AUTHN", "")) if isinstance(manager, dict) else ""
+    loaded = list(map(str.strip, named.split(","))) if named else list(cloud.line.auth_mads)
+    return ["core", "public", *loaded]
+
+
+def login_drivers(report: Report) -> None:
+    """oned loads the driver of each user: it stores any name, and then refuses the login."""
+    known = _login_drivers(report.site)
+    for path, driver in _chosen_drivers(report.site):
+        # The rule servers and the section identity judge b2ct's own.
+        if not isinstance(driver, str) or driver.startswith(("server", "b2ct_")):
+            continue
+        if driver not in known and (driver, path[-1]) != ("default", "DEFAULT_AUTH"):
+            hint = did_you_mean(driver, [one for one in known if not one.startswith("server")])
+            if re.search("oidc|openid|oauth|iam|token", driver, re.IGNORECASE):
+                hint = "OpenID Connect is not supported, see docs/reference/not-supported.md"
+            report.note(
+                path,
+                f"AUTH_MAD of OpenNebula {report.site.opennebula.version} has no driver {driver!r},"
+                " so nobody can log in with it",
+                f"{hint} (a driver of your own belongs in opennebula.settings.AUTH_MAD.AUTHN)",
+                depends_on=[_SETTINGS, ("opennebula", "version")],
+            )
+
+
+def logins(report: Report) -> None:
+    """Users of a directory need a server."""
+    chosen = _chosen_drivers(report.site)
     for driver in DIRECTORY_DRIVERS:
         if driver == "ldap" and report.site.identity and report.site.identity.ldap:
             continue

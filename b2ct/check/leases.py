@@ -122,7 +122,7 @@ def _pools(report: Report, one: Wiring, path: YamlPath, part: CloudRange) -> lis
             return []
         if key not in needed and getattr(part, key) is not None:
             hint = "remove it, or choose the type that has it"
-            report.note((*path, key), f"a range of type {part.type} does not use it", hint)
+            report.fault((*path, key), f"a range of type {part.type} does not use it", hint)
     found = []
     kinds: tuple[Kind, ...] = ("ip", "ip6", "mac")
     for kind in kinds:

@@ -6,7 +6,7 @@ import re
 from enum import StrEnum
 from typing import Annotated, Final, Literal
 
-from pydantic import AfterValidator, Field
+from pydantic import AfterValidator, BeforeValidator, Field
 
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
@@ -58,7 +58,24 @@ _Key = Annotated[
 _Value = str | int | float | bool
 Attributes = dict[_Key, _Value | dict[_Key, _Value] | list[_Value | dict[_Key, _Value]]]
 _Limit = Annotated[float, Field(ge=0), NOT_A_BOOLEAN] | Literal["unlimited", "default"]
-_Limits = dict[_Key, _Limit]
+#: Message and hint for CLUSTER_IDS among the limits.
+NO_CLUSTER_IDS: Final = (
+    "CLUSTER_IDS is not a limit",
+    "write the limits of each cluster below its name: quota: {clusters: {NAME: {VMS: 2}}}",
+)
+
+
+def _without_list_of_clusters(limits: object) -> object:
+    """Refuse several IDs, which would look like a fraction. A rule reports a single one."""
+    if (
+        isinstance(limits, dict)
+        and not str(limits.get("CLUSTER_IDS", 0)).replace(".", "").isdigit()
+    ):
+        raise ValueError("; ".join(NO_CLUSTER_IDS))
+    return limits
+
+
+_Limits = Annotated[dict[_Key, _Limit], BeforeValidator(_without_list_of_clusters)]
 
 
 def is_published(cloud_image: str) -> bool:
@@ -225,6 +242,10 @@ class Quota(Model):
 
     vm: _Limits = Field(
         default_factory=dict, description="Such as VMS, CPU, MEMORY (in MB), SYSTEM_DISK_SIZE"
+    )
+    clusters: dict[CloudName, _Limits] = Field(
+        default_factory=dict,
+        description="Those of vm by cluster, for the machines that run there; since OpenNebula 7.0",
     )
     datastores: dict[CloudName, _Limits] = Field(
         default_factory=dict, description="SIZE (in MB) and IMAGES by datastore"

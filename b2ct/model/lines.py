@@ -45,6 +45,7 @@ class Line:
     listen_settings: tuple[str, ...]
     ruby_sunstone: bool
     host_pci_filter: bool
+    auth_mads: tuple[str, ...]
     ds_mads: Mapping[str, str]
     tm_mads: Mapping[str, str]
     default_tm_mad: str

@@ -1,0 +1,150 @@
+"""What a site says has an effect in oned, or the deployment fails; others' entries stay."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.oned import Oned, people
+from tests.unit.opennebula.conftest import Cloud
+from tests.unit.opennebula.test_record import Site
+
+BELLE = "groups: {belle: {quota: {vm: {VMS: 20, CPU: 80}}}}"
+ADA = "users: {ada: {groups: [belle]}}"
+VIEWS = {"GROUP_ADMIN_VIEWS": "groupadmin", "GROUP_ADMIN_DEFAULT_VIEW": "groupadmin"}
+
+
+@pytest.fixture
+def site(cloud: Cloud, tmp_path: Path) -> Site:
+    return Site(cloud, tmp_path)
+
+
+def limits(site: Site, metric: str = "VMS", group: str = "belle") -> dict[str, str | None]:
+    """Return a limit of each entry, by its clusters."""
+    entries = site.one("group", group).findall("VM_QUOTA/VM")
+    return {one.findtext("CLUSTER_IDS", ""): one.findtext(metric) for one in entries}
+
+
+def by_hand(site: Site, entry: str) -> None:
+    site.client.call("one.group.quota", site.number("group", "belle"), f"VM=[{entry}]")
+
+
+def test_a_limit_for_a_cluster_that_somebody_else_has_set_stays(site: Site) -> None:
+    site.write("clusters: {gpu: {}}", BELLE).deploy()
+    by_hand(site, "CLUSTER_IDS=100, VMS=2, MEMORY=4096")
+    assert site.deploy() == []
+    assert site.failures() == ""
+    by_hand(site, "VMS=5, CPU=80")
+    assert "lacks the limit VMS 20" in site.failures()
+    site.deploy()
+    assert limits(site) == {"": "20", "100": "2"}
+    site.write("clusters: {gpu: {}}", "groups: {belle: {quota: {vm: {CPU: 80}}}}")
+    site.remove(site.leftovers()["quota group/belle"])
+    assert limits(site) == {"": "-1", "100": "2"}
+    site.cloud.done("quota", group="belle", state="absent")
+    assert limits(site)["100"] == "2"
+
+
+def test_a_limit_for_a_cluster_is_set_compared_and_pruned(site: Site) -> None:
+    own = "groups: {belle: {quota: {clusters: {gpu: {VMS: 2, CPU: default}, default: {VMS: 0}}}}}"
+    site.write("clusters: {gpu: {}}", BELLE, own).deploy()
+    assert limits(site) == {"": "20", "0": "0", "100": "2"}
+    assert (site.deploy(), site.failures(), site.leftovers()) == ([], "", {})
+    by_hand(site, "CLUSTER_IDS=100, VMS=3, MEMORY=512")
+    assert "lacks the limit VMS 2 in gpu" in site.failures()
+    site.deploy()
+    site.write("clusters: {gpu: {}}", BELLE)
+    site.remove(site.leftovers()["quota group/belle"])
+    assert limits(site) == {"": "20", "100": "-2"}
+    assert limits(site, "MEMORY")["100"] == "512"
+
+
+def test_a_limit_that_clusters_share_is_not_replaced(site: Site) -> None:
+    site.write("clusters: {gpu: {}}", BELLE).deploy()
+    by_hand(site, 'CLUSTER_IDS="0,100", VMS=2')
+    words = site.cloud.fails("quota", group="belle", clusters={"gpu": {"VMS": 9}})
+    assert "one quota for the clusters 0,100 together" in words
+    assert "is not a limit" in site.cloud.fails("quota", group="belle", vm={"CLUSTER_IDS": 0})
+    assert limits(site) == {"": "20", "0,100": "2"}
+
+
+def test_6_10_has_no_limits_for_a_cluster(make_oned: Callable[..., Oned], tmp_path: Path) -> None:
+    with make_oned(version="6.10.0") as oned:
+        cloud = Cloud(oned, tmp_path / "one_auth")
+        words = cloud.fails("quota", group="users", clusters={"default": {"VMS": 1}})
+        assert "need OpenNebula 7" in words
+        assert cloud.one("group", "users")["quotas"] == {}
+
+
+def test_a_limit_that_oned_drops_fails(cloud: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    words = cloud.fails("quota", group="users", vm={"VCPU": 80, "RAM": 1000, "VMS": 3})
+    assert "did not store it: limit RAM to 1000, VCPU to 80 for group 'users'" in words
+    monkeypatch.setattr(people, "CONFIGURED", [["QUOTA_VM_ATTRIBUTE", "VCPU"]])
+    assert cloud.done("quota", group="users", vm={"VCPU": 80})["changed"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "task", "key"),
+    [
+        ("user", {"password": "a-password", "template": {"KEYS": ["a", "b"]}}, "KEYS"),
+        ("image", {"datastore": "default", "size": 1, "template": {"A": [1, 2]}}, "A"),
+        ("backup_job", {"template": {"MODE": "INCREMENTAL"}}, "MODE"),
+    ],
+)
+def test_an_attribute_that_oned_drops_fails(cloud: Cloud, kind: str, task: Any, key: str) -> None:
+    for _ in ("new", "existing"):
+        assert f"did not store it: set {key} of" in cloud.fails(kind, name="a", **task)
+
+
+@pytest.mark.parametrize(
+    ("kind", "task"),
+    [
+        ("quota", {"group": "users", "vm": {"CPU": 0.125, "MEMORY": 123456789}}),
+        ("backup_job", {"name": "a", "template": {"MODE": "increment", "PRIORITY": 7}}),
+        ("cluster", {"name": "a", "template": {"NOTHING": {}, "NONE": []}}),
+    ],
+)
+def test_another_form_of_a_value_is_no_failure(cloud: Cloud, kind: str, task: Any) -> None:
+    assert [cloud.done(kind, **task)["changed"] for _ in range(2)] == [True, False]
+
+
+def test_the_priority_of_a_backup_job_changes(cloud: Cloud) -> None:
+    for priority in (7, 80):
+        cloud.done("backup_job", name="a", template={"PRIORITY": priority})
+        assert cloud.one("backupjob", "a")["priority"] == priority
+    assert "write 0 to 99" in cloud.fails("backup_job", name="a", template={"PRIORITY": 100})
+
+
+def test_an_image_that_gets_another_format_fails(cloud: Cloud) -> None:
+    cloud.done("datastore", name="a", ds_mad="fs", tm_mad="qcow2")
+    words = cloud.fails("image", name="b", datastore="a", size=1, format="raw")
+    assert "has format 'qcow2', not 'raw'" in words
+
+
+@pytest.mark.parametrize(
+    ("own", "views"),
+    [
+        ("{}", VIEWS),
+        ("{FIREEDGE: {VIEWS: cloud}}", VIEWS | {"VIEWS": "cloud"}),
+        ("{FIREEDGE: {GROUP_ADMIN_VIEWS: user}}", {"GROUP_ADMIN_VIEWS": "user"}),
+    ],
+)
+def test_administrators_of_a_group_get_their_view(site: Site, own: str, views: Any) -> None:
+    site.write(
+        f"groups: {{belle: {{admins: [ada], attributes: {own}}}, other: {{}}}}", ADA
+    ).deploy()
+    assert site.cloud.attributes("group", "belle") == {"FIREEDGE": views}
+    assert site.cloud.attributes("group", "other") == {}
+    assert site.deploy() == []
+
+
+def test_views_of_6_10_and_of_oneadmin(make_oned: Callable[..., Oned], tmp_path: Path) -> None:
+    with make_oned(version="6.10.0") as oned:
+        site = Site(Cloud(oned, tmp_path / "one_auth"), tmp_path)
+        groups = "groups: {belle: {admins: [ada]}, oneadmin: {admins: [ada]}}"
+        site.write("version: '6.10'", groups, "users: {ada: {groups: [oneadmin, belle]}}").deploy()
+        assert site.cloud.attributes("group", "belle") == {"FIREEDGE": VIEWS, "SUNSTONE": VIEWS}
+        assert "FIREEDGE" not in site.cloud.attributes("group", "oneadmin")

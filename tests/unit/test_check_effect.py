@@ -1,0 +1,115 @@
+"""`b2ct check` names what OpenNebula would accept, and then drop or never read."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from b2ct.check.readers import places
+from b2ct.load import load_site
+from tests.unit.cloud_sites import checked, write_site
+
+
+def quota(text: str) -> str:
+    return f"groups: {{a: {{quota: {{{text}}}}}}}"
+
+
+def given(section: str, text: str, name: str = "a") -> str:
+    return f"{section}: {{{name}: {{attributes: {{{text}}}}}}}"
+
+
+def template(text: str) -> str:
+    return given("templates", f"CPU: 1, MEMORY: 64, {text}")
+
+
+def site(folder: Path, parts: str) -> Path:
+    return write_site(folder, *parts.split(" + "))
+
+
+#: Parts of the section opennebula, and words of the only problem. Other commands take the site.
+FAULTS = {
+    quota("vm: {VCPU: 80}"):
+        "VCPU: limits nothing: OpenNebula 7.4 has no such quota; choose from: VMS",
+    quota("clusters: {default: {RAM: 1}}"): "clusters.default.RAM: limits nothing",
+    quota("networks: {private: {SIZE: 1}}"): "no such quota; choose from: LEASES",
+    quota("vm: {PCI_DEV: 1}") + " + version: '7.0'": "OpenNebula 7.0 has no such quota",
+    quota("vm: {CLUSTER_IDS: 100}"): "CLUSTER_IDS is not a limit; write the limits of each cluster",
+    "users: {oneadmin: {quota: {vm: {VMS: 1}}}}": "has no limits for oneadmin",
+    given("users", "SSH_PUBLIC_KEY: [a, b]"): "oned keeps only the last of these",
+    "acls: [{users: '*', resources: [IMAGE], which: '%default', rights: [USE]}]":
+        "oned refuses to choose IMAGE by cluster",
+    "virtual_networks: {a: {bridge: br9, ranges: [{type: ETHER, ip: 10.9.0.1, size: 4}]}}":
+        "a range of type ETHER does not use it",
+    "datastores: {default: {attributes: {DRIVER: qcow2}}} + images: {a: {size: 1GiB, format: raw}}":
+        "each empty image in 'default' is qcow2",
+}  # fmt: skip
+PROBLEMS = {
+    quota("vm: {CLUSTER_IDS: '0,100', VMS: 2}"):
+        "CLUSTER_IDS is not a limit; write the limits of each cluster",
+    quota("clusters: {gpu: {VMS: 2}}"): "unknown cluster 'gpu'",
+    quota("clusters: {default: {VMS: 2}}") + " + version: '6.10'": "has no quotas for a cluster",
+}  # fmt: skip
+NOTES = {
+    "settings: {ONEGATE_ENDPOINT: 'http://169.254.16.9:5030'}":
+        "does not set up OpenNebula's transparent proxy",
+    "settings: {ONEGATE_ENDPOINT: 'http://gate.example.org:5030'}":
+        "opens port 5030 to no other machine",
+    "users: {ada: {auth_driver: oidc}}":
+        "no driver 'oidc', so nobody can log in with it; OpenID Connect is not supported",
+    "settings: {DEFAULT_AUTH: ldp}": "did you mean 'ldap'?",
+    "settings: {LOG: {DEBUG: 3}}": "LOG.DEBUG: OpenNebula 7.4 does not read it here",
+    "settings: {VM_SUBMIT_ON_HOLD: 'on'}": "does not understand 'on' here; write true or false",
+    quota("datastores: {system: {SIZE: 1}}"): "OpenNebula counts only images",
+    template("GUEST_AGENT: true"): "it counts in FEATURES of templates",
+    template("FEATURES: {GUESTAGENT: true}"): "did you mean 'GUEST_AGENT'?",
+    template("SCHED_REQUIREMENT: x"): "did you mean 'SCHED_REQUIREMENTS'?",
+    template("CPU_MODEL: host-passthrough"): "has no effect as a single value",
+    template("TPM: {MODEL: tpm-crb}") + " + version: '6.10'": "it is for 7.0, 7.2, 7.4",
+    given("groups", "SUNSTONE: {VIEWS: cloud}"): "write it below FIREEDGE",
+    given("clusters", "PIN_POLICY: PINNED"): "it counts in hosts",
+    given("hosts", "RESERVED_MEM: 8GB", "node1"): "does not understand '8GB' here",
+    given("virtual_networks", "VLAN_ID: 4", "private"): "it counts with the driver 802.1Q",
+    given("virtual_networks", "DNS: [192.0.2.1, 192.0.2.2]", "private"):
+        "reads only the first of these",
+    given("datastores", "CEPH_HOST: a", "default"): "it counts with the driver ceph",
+    given("datastores", "DS_LIVE_MIGRATE: false", "system"): "oned takes it from TM_MAD_CONF",
+    "images: {a: {path: /var/tmp/a, format: raw}}": "oned takes the format of the file",
+    "hooks: {a: {type: api, call: one.vm.allocate, command: a, remote: true}}":
+        "this hook never runs",
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("parts", [*FAULTS, *PROBLEMS])
+def test_refused(parts: str, tmp_path: Path) -> None:
+    (problem,), _ = checked(file := site(tmp_path, parts))
+    assert (FAULTS | PROBLEMS)[parts] in problem
+    assert parts in PROBLEMS or load_site(file)
+
+
+@pytest.mark.parametrize("parts", NOTES)
+def test_note(parts: str, tmp_path: Path) -> None:
+    problems, (note,) = checked(site(tmp_path, parts))
+    assert problems == []
+    assert NOTES[parts] in note
+
+
+@pytest.mark.parametrize(
+    "parts",
+    [
+        quota("vm: {VCPU: 8, RUNNING_VCPU: 4}") + " + settings: {QUOTA_VM_ATTRIBUTE: VCPU}",
+        quota("clusters: {gpu: {VMS: 2}, default: {PCI_DEV: 0}}") + " + clusters: {gpu: {}}",
+        "users: {ada: {auth_driver: own}} + settings: {AUTH_MAD: {AUTHN: 'own,ssh'}}",
+        given("hosts", "RACK: 3, MODEL: R650, OS: alma, RESERVED_CPU: '-100%'", "node1"),
+        template("PROJECT: belle, CONTEXT: {NETWORK: true, ROLE: db}"),
+        template("CONTEXT: {A: '$NETWORK[NTP, NETWORK=private]'}")
+        + f" + {given('virtual_networks', 'NTP: a', 'private')}",
+        template("MEMORY_MAX: '{{ vault_a }}'"),
+    ],
+)
+def test_nothing_to_say(parts: str, tmp_path: Path) -> None:
+    assert checked(site(tmp_path, parts)) == ([], [])
+
+
+def test_each_attribute_of_the_table_has_a_release_line() -> None:
+    assert all(one.lines for known in places().values() for one in known.values())
