@@ -74,7 +74,8 @@ def attributes(report: Report) -> None:
 def _objects(site: Site) -> Iterator[tuple[YamlPath, str, list[str] | None, Mapping[str, Any]]]:
     """Yield path, kind, drivers and attributes; the drivers are None if they may read anything."""
     cloud = site.opennebula
-    templates = [one.attributes for one in (*cloud.templates.values(), *site.workers.values())]
+    templates = [one.attributes for one in cloud.templates.values()]
+    templates += [one.attributes for one in site.workers.values()]
     # The card itself tags the packets of a virtual function, whatever the network's driver is.
     passed = {
         card.get("NETWORK")

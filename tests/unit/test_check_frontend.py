@@ -76,7 +76,7 @@ def test_a_setting_that_does_not_work(tmp_path: Path, setting: str, note: str) -
         "VM_MAD: [{NAME: kvm, KEEP_SNAPSHOTS: 'no'}, {NAME: qemu, KEEP_SNAPSHOTS: 'no'}]",
         "VNC_PORTS: {START: 6000}",
         "ONEGATE_ENDPOINT: 'https://10.20.0.11'",
-        "ONEGATE_ENDPOINT: 'http://gate.example.org:5030'",
+        "ONEGATE_ENDPOINT: 'http://gate.example.org:8030'",
     ],
 )
 def test_a_good_setting(tmp_path: Path, setting: str) -> None:
