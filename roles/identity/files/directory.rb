@@ -33,7 +33,7 @@ class Server
 
   # Look some members of a group up by name, as the driver does: it takes the first entry. Return warnings.
   def check_group(group)
-    tried = members(group).to_h { |one| [one, people(Filter.equals(@login, one.first(@login))).map(&:dn)] }
+    tried = members(group).map { |one| [one, people(Filter.equals(@login, one.first(@login))).map(&:dn)] }
     return ["shows no member of #{group}; if it has some, check identity.ldap.membership"] if tried.empty?
 
     tried.reject! { |_, found| found.empty? }

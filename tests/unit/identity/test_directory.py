@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import socket
 import subprocess
 from ipaddress import ip_address
@@ -142,6 +143,13 @@ def test_a_later_copy_and_a_member_outside_of_the_base_are_warnings(ask):
     assert not problems and 'several entries for "kim"' in warnings
     problems, warnings = ask("outside,cn=accounts", base=ACCOUNTS)
     assert not problems and "outside of identity.ldap.base" in warnings
+
+
+def test_the_programs_for_nodes_use_no_method_that_is_newer_than_ruby_2_5():
+    """That is the Ruby of OpenNebula 6.10 on EL 8: share/install_gems/AlmaLinux8/Gemfile.lock."""
+    newer = re.compile(r"\.to_h *(\{|do\b)|\.(filter|filter_map|tally|then|except)\b")
+    programs = list(ROOT.glob("roles/*/files/**/*.rb"))
+    assert programs and not [one for one in programs if newer.search(one.read_text())]
 
 
 def test_the_certificate_is_verified(ask, servers, tmp_path, monkeypatch):
