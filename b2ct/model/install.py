@@ -36,8 +36,11 @@ class Question(StrEnum):
     DISK = "disk"
 
 
-_SuiteName = Annotated[
+_Component = Annotated[
     str, matching(r"^[A-Za-z0-9][A-Za-z0-9._/-]*$", "a name such as stable or main")
+]
+_Suite = Annotated[
+    str, matching(r"^(\.?/|[A-Za-z0-9][A-Za-z0-9._/-]*)$", "a name such as stable, or ./")
 ]
 _VaultName = Annotated[
     str, matching(r"^vault_[a-z0-9_]+$", "a variable of vault.yml such as vault_repository_login")
@@ -87,8 +90,8 @@ class Repository(Model):
         False,
         description="EL only: its metadata are signed too (repo_gpgcheck); packages always are",
     )
-    suite: _SuiteName = Field("stable", description="Debian only: the suite")
-    components: tuple[_SuiteName, ...] = Field(("main",), description="Debian only: the components")
+    suite: _Suite = Field("stable", description="Debian only: the suite")
+    components: tuple[_Component, ...] = Field(("main",), description="Debian only: the components")
 
     @property
     def dnf_option(self) -> UrlType:

@@ -121,7 +121,8 @@ def indexes(site: Site, node: ResolvedNode) -> dict[str, Secret | str]:
     def index(url: str, suite: str = "", url_type: UrlType = UrlType.BASEURL) -> str:
         if debian:
             # A suite that ends in a slash is a folder of a flat repository: sources.list(5).
-            return f"{url.rstrip('/')}/{suite if suite.endswith('/') else f'dists/{suite}/'}Release"
+            folder = suite.lstrip("./") if suite.endswith("/") else f"dists/{suite}/"
+            return f"{url.rstrip('/')}/{folder}Release"
         major = str(release.major)
         url = Template(url).safe_substitute(
             basearch="x86_64",

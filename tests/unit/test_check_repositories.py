@@ -50,10 +50,11 @@ def test_media_role_and_precheck_agree_on_an_address(tmp_path, path, more, optio
     assert variables["precheck_repositories"][-1] == SERVER + (index or path)
 
 
-def test_the_index_of_a_flat_repository(tmp_path: Path) -> None:
-    site = load(tmp_path, text(DEBIAN, "", repository(more="suite: x86_64/, components: []")))
+@pytest.mark.parametrize(("suite", "folder"), [("x86_64/", "x86_64/"), ("./", ""), ("/", "")])
+def test_the_index_of_a_flat_repository(tmp_path: Path, suite: str, folder: str) -> None:
+    site = load(tmp_path, text(DEBIAN, "", repository(more=f"suite: {suite}, components: []")))
     indexes = inventory(site).host_variables["node1"]["precheck_repositories"]
-    assert indexes[-1] == f"{SERVER}/own/x86_64/Release"
+    assert indexes[-1] == f"{SERVER}/own/{folder}Release"
 
 
 @pytest.mark.parametrize(
