@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from typing import Final
+from urllib.parse import urlsplit
 
 from b2ct.check import el
 from b2ct.check.report import Report
@@ -21,7 +22,7 @@ _OF_EL: Final = (
     *("baseos", "appstream", "crb", "powertools", "extras", "ha", "highavailability"),
     *("resilientstorage", "rt", "nfv"),
 )
-_NOT_A_FOLDER: Final = re.compile(r"(/repodata(/repomd\.xml)?|\.repo|\.rpm|\.deb|/dists(/.*)?)$")
+_NOT_A_FOLDER: Final = re.compile(r"(/repodata(/repomd\.xml)?|\.repo|\.rpm|\.deb)$")
 
 
 def _families(site: Site, family: Family | None) -> set[Family]:
@@ -32,6 +33,13 @@ def _families(site: Site, family: Family | None) -> set[Family]:
 def _repositories(site: Site) -> Iterator[tuple[YamlPath, Repository, set[Family]]]:
     for position, one in enumerate(site.install.repositories):
         yield ("install", "repositories", position), one, _families(site, one.family)
+
+
+def _is_below_top(one: Repository, *, debian: bool) -> bool:
+    """Return whether the address is a part of a repository. Any folder above may be named dists."""
+    path = urlsplit(one.url).path
+    in_dists = path.endswith("/dists") or f"/dists/{one.suite}/" in f"{path}/"
+    return bool(_NOT_A_FOLDER.search(path)) or (debian and in_dists)
 
 
 def addresses(report: Report) -> None:
@@ -47,7 +55,7 @@ def addresses(report: Report) -> None:
         elif listed and (one.login or split_login(one.url)[1]):
             message = "dnf would send the login to every mirror of this list"
             hint = "give the folder that holds repodata on one server"
-        elif not listed and _NOT_A_FOLDER.search(one.url):
+        elif not listed and _is_below_top(one, debian=debian):
             message = "this is not the top folder of a repository"
             hint = "give the folder that holds repodata, for apt the one that holds dists"
         elif not listed and one.url_type is None and "?" in one.url:

@@ -58,11 +58,12 @@ class UrlType(StrEnum):
     @classmethod
     def of(cls, url: str) -> UrlType:
         """Return what an address is by its words, as the distributions' lists are named."""
-        place = url.partition("?")[0]
-        if re.search(r"[/.]metalink(\.xml)?/?$", place):
+        host, _, path = url.partition("?")[0].partition("//")[2].partition("/")
+        if re.search(r"(^|[/.])metalink(\.xml)?/?$", path):
             return cls.METALINK
-        listed = re.search(r"/mirrorlist(\.\w+)?(/|$)|//mirrorlist\.[^/]+/?$", place)
-        return cls.MIRRORLIST if listed else cls.BASEURL
+        if not path:
+            return cls.MIRRORLIST if host.startswith("mirrorlist.") else cls.BASEURL
+        return cls.MIRRORLIST if re.search(r"(^|/)mirrorlist(\.\w+)?(/|$)", path) else cls.BASEURL
 
 
 class Repository(Model):

@@ -92,7 +92,12 @@ def test_what_is_not_read_is_reported(tmp_path, release, install, refused, said)
     [
         (EL, f"{repository()}\n  packages: [jq, {{name: fetch-crl, repository: own}}]"),
         (DEBIAN, "packages: [fetch-crl]"),
+        (EL, repository("/dists/el9/x86_64")),
+        (EL, repository("").replace(SERVER, "https://el9.repo")),
+        (DEBIAN, repository("/dists/debian")),
+        (DEBIAN, repository().replace(SERVER, "https://mirrorlist.lan")),
+        (DEBIAN, repository("/dists/trixie/amd64", "suite: ./, components: []")),
     ],
 )
-def test_packages_that_can_be_found(tmp_path: Path, release: str, install: str) -> None:
+def test_what_is_read_passes(tmp_path: Path, release: str, install: str) -> None:
     assert found(tmp_path, release, install) == []
