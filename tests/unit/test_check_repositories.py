@@ -24,7 +24,7 @@ def repository(path: str = "/own", more: str = "", name: str = "own") -> str:
 def found(folder: Path, release: str, install: str) -> list[tuple[bool, str]]:
     """Return whether `check` refuses it, and the text, of each remark about ``install``."""
     (folder / "site.yml").write_text(text(release, "version: '7.4'", install))
-    notes = read_site(folder).notes
+    notes = [one for one in read_site(folder).notes if ": install.release:" not in str(one)]
     return [(isinstance(one, Fault), str(one)) for one in notes if ": install." in str(one)]
 
 
