@@ -22,6 +22,8 @@ _OF_EL: Final = (
     *("baseos", "appstream", "crb", "powertools", "extras", "ha", "highavailability"),
     *("resilientstorage", "rt", "nfv"),
 )
+#: el.txt names these where a role must enable them. BaseOS or AppStream may have the package too.
+_ADD_ONS: Final = ("HighAvailability", "ResilientStorage")
 _NOT_A_FOLDER: Final = re.compile(r"(/repodata(/repomd\.xml)?|\.repo|\.rpm|\.deb)$")
 
 
@@ -143,10 +145,12 @@ def packages(report: Report) -> None:
                     depends_on=_RELEASES,
                 )
             elif place not in ("BaseOS", "AppStream"):
-                report.fault(
+                sure = place not in _ADD_ONS
+                (report.fault if sure else report.note)(
                     path,
-                    f"the installer of {release.title} would stop: it has only BaseOS and"
-                    f" AppStream, and {name} is in {place}",
+                    f"the installer of {release.title} {'would' if sure else 'may'} stop: it has"
+                    f" only BaseOS and AppStream, and {name} {'is' if sure else 'may be only'}"
+                    f" in {place}",
                     f"list a repository that has it under install.repositories, and write"
                     f" {{name: {name}, repository: ITS_NAME}}",
                     depends_on=_RELEASES,

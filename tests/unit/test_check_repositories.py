@@ -78,6 +78,7 @@ def test_the_index_of_a_flat_repository(tmp_path: Path, suite: str, folder: str)
         (EL, f"mirrors: {{{EL}: {{url: '{SERVER}/metalink?repo=a'}}}}", True, "a list of mirrors"),
         (EL, "packages: [epel-release]", True, "epel-release is in extras"),
         (EL, "packages: [tmux, fetch-crl]", True, "packages[1]: the installer of"),
+        (EL, "packages: [fence-virt]", False, "may be only in HighAvailability"),
         (EL, "packages: [iptables]", False, "has no package iptables"),
         (EL, "packages: [{name: vim, family: debian}]", False, "no node is of this family"),
     ],
