@@ -72,7 +72,7 @@ else
     # exchange in one transaction, even with --allowerasing (OpenNebula's issue 7620).
     in_the_way() {
         rpm -qa nodejs | grep -q '^nodejs-16\.' || return 0
-        rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}\n' nodejs nodejs-docs nodejs-full-i18n nodejs-libs npm
+        rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}.%{ARCH}\n' nodejs nodejs-docs nodejs-full-i18n nodejs-libs npm
     }
     make_way() {
         version=$(offered nodejs)

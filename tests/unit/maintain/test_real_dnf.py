@@ -48,12 +48,14 @@ rpmsign --delsign "$folder"/*.rpm
 """
 
 
-def build(top: Path, version: str, needs: dict[str, str], files: dict[str, str]) -> None:
+def build(
+    top: Path, version: str, needs: dict[str, str], files: dict[str, str], arch: str = "noarch"
+) -> None:
     """Build packages, with their source package. ``files`` has a line of %files for some."""
     spec = (
         f"Name: {next(iter(needs))}\nVersion: {version}\nRelease: 1.el9\nSummary: a\nLicense: a\n"
     )
-    spec += "BuildArch: noarch\nAutoReqProv: no\n"
+    spec += "AutoReqProv: no\n"
     for number, (name, head) in enumerate(needs.items()):
         spec += f"%package -n {name}\nSummary: a\nAutoReqProv: no\n" if number else ""
         spec += f"{head}\n%description -n {name}\n%files -n {name}\n{files.get(name, '')}\n"
@@ -68,7 +70,8 @@ def build(top: Path, version: str, needs: dict[str, str], files: dict[str, str])
     (top / "spec").write_text(spec)
     macros = (f"_topdir {top}", f"_rpmdir {top}", f"_dbpath {top}/db", "__os_install_post %nil")
     defines = [f"--define={one}" for one in macros]
-    subprocess.run(["rpmbuild", "--quiet", "-ba", *defines, top / "spec"], check=True)
+    argv = ["rpmbuild", "--quiet", "-ba", f"--target={arch}", *defines, top / "spec"]
+    subprocess.run(argv, check=True)
 
 
 class Node:
@@ -127,9 +130,12 @@ def model(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         build(srv / version, version, needs, files)
     exact = "Requires: nodejs = %{version}"
     needs = {"nodejs": "Requires: nodejs-libs\nRecommends: npm", "nodejs-libs": "", "npm": exact}
-    build(srv / "appstream", "16.20.2", needs, {"npm": NPM_MAN})
+    for folder, version in (("appstream", "16.20.2"), ("errata", "16.20.3")):
+        build(srv / folder, version, needs, {"npm": NPM_MAN}, "x86_64")
+    build(srv / "appstream", "16.20.2", {"nodejs-libs": ""}, {}, "i686")
     build(srv / "6.10.5", "6.10.5", {"opennebula-fireedge": "Requires: nodejs"}, {})
-    build(srv / "7.2.0", "20.20.0", {"nodejs": ""}, {"nodejs": f"%dir {NPM_MAN}/\n{NPM_MAN}/npm.1"})
+    files = {"nodejs": f"%dir {NPM_MAN}/\n{NPM_MAN}/npm.1"}
+    build(srv / "7.2.0", "20.20.0", {"nodejs": ""}, files, "x86_64")
     needs = {"opennebula": "", "opennebula-common": ""}
     build(srv / "7.2.0", "7.2.0", needs | {"opennebula-fireedge": "Requires: nodejs >= 20"}, {})
     build(srv / "2", "2", {"glibc": ""}, {})
