@@ -72,14 +72,14 @@ else
     # exchange in one transaction, even with --allowerasing (OpenNebula's issue 7620).
     in_the_way() {
         rpm -qa nodejs | grep -q '^nodejs-16\.' || return 0
-        rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}.%{ARCH}\n' nodejs nodejs-docs nodejs-full-i18n nodejs-libs npm
+        # nodejs comes last, so that a killed removal is finished. Without the architecture, dnf would get that for i686 too.
+        rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}.%{ARCH}\n' nodejs nodejs-docs nodejs-full-i18n nodejs-libs npm | sort -r
     }
     make_way() {
         version=$(offered nodejs)
         case $version in '' | 16.*) return ;; esac
-        while read -r name version; do
-            ! rpm --quiet -q "$name-$version" || rpm --erase --nodeps "$name-$version"
-        done <$kept/in-the-way
+        # Not the noted versions: a nightly update may have come since.
+        in_the_way | while read -r name version; do rpm --erase --nodeps "$name-$version"; done
         wanted="$wanted nodejs"
     }
     only_fetch=--downloadonly

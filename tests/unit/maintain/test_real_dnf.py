@@ -219,6 +219,20 @@ def test_nodejs_of_the_distribution_gives_way_to_the_vendor_s_and_comes_back(nod
     assert node.has("n*") == before and node.run(f"readlink {NPM_MAN}") == "/opt"
 
 
+def test_nodejs_gives_way_after_a_nightly_update_and_a_killed_removal(node):
+    node.use("appstream", "appstream")
+    node.run(f"dnf install -y opennebula-fireedge && {packages('keep', 'files')}")
+    node.use("errata", "errata")
+    node.run("dnf upgrade -y nodejs nodejs-libs npm")
+    node.use("7.2.0")
+    install = packages("install", "7.2", "opennebula")
+    killed = """#!/bin/sh\n/usr/bin/rpm "$@" && [ "$1" != --erase ]\n"""
+    node.put("opt/bin/rpm", killed)
+    assert node.run(f"chmod +x /opt/bin/rpm; ! {install} && rm /opt/bin/rpm; rpm -qa 'n*'")
+    node.run(install)
+    assert node.has("n*") == ["nodejs-20.20.0"]
+
+
 def test_a_release_that_the_repository_has_dropped_is_rebuilt(node):
     node.use("empty")
     # As on a standby node, if that is a volume of the pair.
