@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from typing import Final
+from urllib.parse import urlsplit
 
 from b2ct.check import el
 from b2ct.check.report import Report
@@ -21,7 +22,9 @@ _OF_EL: Final = (
     *("baseos", "appstream", "crb", "powertools", "extras", "ha", "highavailability"),
     *("resilientstorage", "rt", "nfv"),
 )
-_NOT_A_FOLDER: Final = re.compile(r"(/repodata(/repomd\.xml)?|\.repo|\.rpm|\.deb|/dists(/.*)?)$")
+#: el.txt names these where a role must enable them. BaseOS or AppStream may have the package too.
+_ADD_ONS: Final = ("HighAvailability", "ResilientStorage")
+_NOT_A_FOLDER: Final = re.compile(r"(/repodata(/repomd\.xml)?|\.repo|\.rpm|\.deb)$")
 
 
 def _families(site: Site, family: Family | None) -> set[Family]:
@@ -32,6 +35,13 @@ def _families(site: Site, family: Family | None) -> set[Family]:
 def _repositories(site: Site) -> Iterator[tuple[YamlPath, Repository, set[Family]]]:
     for position, one in enumerate(site.install.repositories):
         yield ("install", "repositories", position), one, _families(site, one.family)
+
+
+def _is_below_top(one: Repository, *, debian: bool) -> bool:
+    """Return whether the address is a part of a repository. Any folder above may be named dists."""
+    path = urlsplit(one.url).path
+    in_dists = path.endswith("/dists") or f"/dists/{one.suite}/" in f"{path}/"
+    return bool(_NOT_A_FOLDER.search(path)) or (debian and in_dists)
 
 
 def addresses(report: Report) -> None:
@@ -47,7 +57,7 @@ def addresses(report: Report) -> None:
         elif listed and (one.login or split_login(one.url)[1]):
             message = "dnf would send the login to every mirror of this list"
             hint = "give the folder that holds repodata on one server"
-        elif not listed and _NOT_A_FOLDER.search(one.url):
+        elif not listed and _is_below_top(one, debian=debian):
             message = "this is not the top folder of a repository"
             hint = "give the folder that holds repodata, for apt the one that holds dists"
         elif not listed and one.url_type is None and "?" in one.url:
@@ -135,10 +145,12 @@ def packages(report: Report) -> None:
                     depends_on=_RELEASES,
                 )
             elif place not in ("BaseOS", "AppStream"):
-                report.fault(
+                sure = place not in _ADD_ONS
+                (report.fault if sure else report.note)(
                     path,
-                    f"the installer of {release.title} would stop: it has only BaseOS and"
-                    f" AppStream, and {name} is in {place}",
+                    f"the installer of {release.title} {'would' if sure else 'may'} stop: it has"
+                    f" only BaseOS and AppStream, and {name} {'is' if sure else 'may be only'}"
+                    f" in {place}",
                     f"list a repository that has it under install.repositories, and write"
                     f" {{name: {name}, repository: ITS_NAME}}",
                     depends_on=_RELEASES,

@@ -36,8 +36,11 @@ class Question(StrEnum):
     DISK = "disk"
 
 
-_SuiteName = Annotated[
+_Component = Annotated[
     str, matching(r"^[A-Za-z0-9][A-Za-z0-9._/-]*$", "a name such as stable or main")
+]
+_Suite = Annotated[
+    str, matching(r"^(\.?/|[A-Za-z0-9][A-Za-z0-9._/-]*)$", "a name such as stable, or ./")
 ]
 _VaultName = Annotated[
     str, matching(r"^vault_[a-z0-9_]+$", "a variable of vault.yml such as vault_repository_login")
@@ -55,11 +58,12 @@ class UrlType(StrEnum):
     @classmethod
     def of(cls, url: str) -> UrlType:
         """Return what an address is by its words, as the distributions' lists are named."""
-        place = url.partition("?")[0]
-        if re.search(r"[/.]metalink(\.xml)?/?$", place):
+        host, _, path = url.partition("?")[0].partition("//")[2].partition("/")
+        if re.search(r"(^|[/.])metalink(\.xml)?/?$", path):
             return cls.METALINK
-        listed = re.search(r"/mirrorlist(\.\w+)?(/|$)|//mirrorlist\.[^/]+/?$", place)
-        return cls.MIRRORLIST if listed else cls.BASEURL
+        if not path:
+            return cls.MIRRORLIST if host.startswith("mirrorlist.") else cls.BASEURL
+        return cls.MIRRORLIST if re.search(r"(^|/)mirrorlist(\.\w+)?(/|$)", path) else cls.BASEURL
 
 
 class Repository(Model):
@@ -87,8 +91,8 @@ class Repository(Model):
         False,
         description="EL only: its metadata are signed too (repo_gpgcheck); packages always are",
     )
-    suite: _SuiteName = Field("stable", description="Debian only: the suite")
-    components: tuple[_SuiteName, ...] = Field(("main",), description="Debian only: the components")
+    suite: _Suite = Field("stable", description="Debian only: the suite")
+    components: tuple[_Component, ...] = Field(("main",), description="Debian only: the components")
 
     @property
     def dnf_option(self) -> UrlType:

@@ -24,7 +24,7 @@ def repository(path: str = "/own", more: str = "", name: str = "own") -> str:
 def found(folder: Path, release: str, install: str) -> list[tuple[bool, str]]:
     """Return whether `check` refuses it, and the text, of each remark about ``install``."""
     (folder / "site.yml").write_text(text(release, "version: '7.4'", install))
-    notes = read_site(folder).notes
+    notes = [one for one in read_site(folder).notes if ": install.release:" not in str(one)]
     return [(isinstance(one, Fault), str(one)) for one in notes if ": install." in str(one)]
 
 
@@ -50,10 +50,11 @@ def test_media_role_and_precheck_agree_on_an_address(tmp_path, path, more, optio
     assert variables["precheck_repositories"][-1] == SERVER + (index or path)
 
 
-def test_the_index_of_a_flat_repository(tmp_path: Path) -> None:
-    site = load(tmp_path, text(DEBIAN, "", repository(more="suite: x86_64/, components: []")))
+@pytest.mark.parametrize(("suite", "folder"), [("x86_64/", "x86_64/"), ("./", ""), ("/", "")])
+def test_the_index_of_a_flat_repository(tmp_path: Path, suite: str, folder: str) -> None:
+    site = load(tmp_path, text(DEBIAN, "", repository(more=f"suite: {suite}, components: []")))
     indexes = inventory(site).host_variables["node1"]["precheck_repositories"]
-    assert indexes[-1] == f"{SERVER}/own/x86_64/Release"
+    assert indexes[-1] == f"{SERVER}/own/{folder}Release"
 
 
 @pytest.mark.parametrize(
@@ -77,6 +78,7 @@ def test_the_index_of_a_flat_repository(tmp_path: Path) -> None:
         (EL, f"mirrors: {{{EL}: {{url: '{SERVER}/metalink?repo=a'}}}}", True, "a list of mirrors"),
         (EL, "packages: [epel-release]", True, "epel-release is in extras"),
         (EL, "packages: [tmux, fetch-crl]", True, "packages[1]: the installer of"),
+        (EL, "packages: [fence-virt]", False, "may be only in HighAvailability"),
         (EL, "packages: [iptables]", False, "has no package iptables"),
         (EL, "packages: [{name: vim, family: debian}]", False, "no node is of this family"),
     ],
@@ -91,7 +93,12 @@ def test_what_is_not_read_is_reported(tmp_path, release, install, refused, said)
     [
         (EL, f"{repository()}\n  packages: [jq, {{name: fetch-crl, repository: own}}]"),
         (DEBIAN, "packages: [fetch-crl]"),
+        (EL, repository("/dists/el9/x86_64")),
+        (EL, repository("").replace(SERVER, "https://el9.repo")),
+        (DEBIAN, repository("/dists/debian")),
+        (DEBIAN, repository().replace(SERVER, "https://mirrorlist.lan")),
+        (DEBIAN, repository("/dists/trixie/amd64", "suite: ./, components: []")),
     ],
 )
-def test_packages_that_can_be_found(tmp_path: Path, release: str, install: str) -> None:
+def test_what_is_read_passes(tmp_path: Path, release: str, install: str) -> None:
     assert found(tmp_path, release, install) == []
