@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, get_origin
 
 from pydantic import BaseModel
 
@@ -90,7 +90,7 @@ def _message(
         name = str(error["loc"][-1])
         return *_missing(path, name, root), (*path, name)
     if kind == "extra_forbidden":
-        return *_unknown(path, root), path
+        return *_unknown(path, error["input"], root), path
     if error["loc"] and error["loc"][-1] == "[key]":
         return *_bad_key(str(error["input"]), kind, context), path
     if kind == "value_error":
@@ -135,7 +135,7 @@ def _missing(path: YamlPath, name: str, root: type[BaseModel]) -> tuple[str, str
     return "is missing", f"add it: {hint}" if hint else "add it"
 
 
-def _unknown(path: YamlPath, root: type[BaseModel]) -> tuple[str, str]:
+def _unknown(path: YamlPath, value: object, root: type[BaseModel]) -> tuple[str, str]:
     name = str(path[-1])
     known = [key for key in shape.fields(path[:-1], root) if key != "plugin"]
     if path[-3:-2] == ("bonds",) and name in BOND_OPTIONS:
@@ -145,7 +145,7 @@ def _unknown(path: YamlPath, root: type[BaseModel]) -> tuple[str, str]:
     near = misspelt(name, known)
     if near is not None:
         return f"unknown key {name!r}", f"did you mean {near!r}?"
-    places = _places(path, root)
+    places = [place for place in _places(path, root) if _may_hold(place, value, root)]
     if places:
         return f"key {name!r} does not belong here", f"write it as {' or '.join(places[:3])}"
     if len(known) > _MOST_KEYS:
@@ -167,6 +167,13 @@ def _places(path: YamlPath, root: type[BaseModel]) -> list[str]:
         if in_line and len(there) <= len(here) + 1:
             near.append(place)
     return near or [one for one in everywhere if len(everywhere) == 1 and one.count(".") == 1]
+
+
+def _may_hold(place: str, value: object, root: type[BaseModel]) -> bool:
+    """Whether a value could stand at a place: a number or a word is not a misplaced section."""
+    kinds = shape.alternatives(shape.at(tuple(place.split(".")), root)[0])
+    only_mappings = all(shape.section(kind) or get_origin(kind) is dict for kind in kinds)
+    return not only_mappings or not isinstance(value, str | int | float)
 
 
 def _bad_key(key: str, kind: str, context: Mapping[str, Any]) -> tuple[str, str]:
