@@ -7,7 +7,7 @@ from typing import Final
 from b2ct.check.report import Report
 from b2ct.model import Family, Network, Role, Site
 from b2ct.model.batch import BATCH_HOMES, batch_node, batch_workers
-from b2ct.model.cloud import WORKER_IMAGE, CloudNetwork, SecurityRule, is_published
+from b2ct.model.cloud import WORKER_IMAGE, CloudNetwork, is_published
 from b2ct.model.cloud_resolved import virtual_networks
 from b2ct.model.ports import SLURMD_PORT
 from b2ct.suggest import did_you_mean
@@ -163,12 +163,6 @@ def _closed(site: Site, network: CloudNetwork) -> bool:
     """Whether the groups of a network are known, and none of their rules opens slurmd's port."""
     groups = [site.opennebula.security_groups.get(name) for name in network.security_groups or ()]
     return bool(groups) and not any(
-        group is None or any(map(_opens, group.rules)) for group in groups
+        group is None or any(rule.opens("inbound", SLURMD_PORT) for rule in group.rules)
+        for group in groups
     )
-
-
-def _opens(rule: SecurityRule) -> bool:
-    if rule.direction != "inbound" or rule.protocol not in ("tcp", "all"):
-        return False
-    ranges = (part.partition(":") for part in (rule.ports or "0:65535").split(","))
-    return any(int(first) <= SLURMD_PORT <= int(last or first) for first, _, last in ranges)

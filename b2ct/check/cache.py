@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from typing import Final
+from urllib.parse import urlsplit
 
 from b2ct.check.report import Report, short_list
+from b2ct.inventory.roles.cache import allowed_hosts
 from b2ct.model import (
     Family,
     Role,
@@ -14,6 +16,8 @@ from b2ct.model import (
     format_size,
     merged_hardware,
 )
+from b2ct.model.ports import SQUID_DESTINATION_PORTS
+from b2ct.model.stratum_ones import CONFIG_REPOSITORY, covers, domain_of, host_of, site_servers
 from b2ct.yaml_path import YamlPath
 
 #: Where each flavour keeps its objects.
@@ -103,20 +107,13 @@ def destinations(report: Report) -> None:
         (("squid", "images"), site.squid.images),
         (("squid", "packages"), site.squid.packages),
         (("squid", "destinations"), site.squid.destinations),
-        (("cvmfs", "stratum_ones"), site.cvmfs.stratum_ones),
+        (("cvmfs", "stratum_ones"), site.cvmfs.stratum_ones or ()),
         (("belle2", "conditions_servers"), site.belle2.conditions_servers),
     )
     for path, hosts in lists:
         seen: dict[str, int] = {}
         for position, host in enumerate(hosts):
-            above = next(
-                (
-                    other
-                    for other in seen
-                    if host == other or (other.startswith(".") and f".{host}".endswith(other))
-                ),
-                None,
-            )
+            above = next((other for other in seen if covers(other, host)), None)
             if above is not None:
                 report.problem(
                     (*path, position),
@@ -161,7 +158,7 @@ def flavour(report: Report) -> None:
 
 
 def cvmfs(report: Report) -> None:
-    """CVMFS clients have a cache to ask, and every repository has servers."""
+    """CVMFS clients have a cache to ask, and every repository is named once."""
     site = report.site
     section = site.cvmfs
     if section.clients and not site.with_role(Role.CACHE):
@@ -178,6 +175,67 @@ def cvmfs(report: Report) -> None:
                 ("cvmfs", "repositories", position), f"{repository!r} is named twice", "remove one"
             )
         seen.add(repository)
+
+
+def servers(report: Report) -> None:
+    """The cache allows every server of every repository: one refusal sends a client past it."""
+    site = report.site
+    if not site.with_role(Role.CACHE):
+        return
+    allowed, known = allowed_hosts(site), site_servers(site)
+    refused = {
+        name: [host for host in map(host_of, urls) if not any(covers(one, host) for one in allowed)]
+        for name, urls in known.items()
+    }
+    of_configuration = refused.pop(CONFIG_REPOSITORY, [])
+    _refused(report, f"{CONFIG_REPOSITORY}, which has the clients' configuration", of_configuration)
+    names = [name for name, hosts in refused.items() if hosts]
+    _refused(report, short_list(names), [host for name in names for host in refused[name]])
+    # Any of these hosts may be the server of a repository that b2ct does not know.
+    if site.cvmfs.stratum_ones or site.squid.destinations:
+        return
+    lists: dict[YamlPath, Iterable[str]] = {("cvmfs", "repositories"): site.cvmfs.repositories}
+    for name, one in site.workers.items():
+        lists["workers", name, "repositories"] = one.repositories or ()
+    for path, repositories in lists.items():
+        for position, name in enumerate(repositories):
+            if not known[name]:
+                report.note(
+                    (*path, position),
+                    f"b2ct knows no server of {name}, so the cache may refuse it",
+                    "add its servers to squid.destinations; if the clients do not know them"
+                    f" either, write them under cvmfs.domains as {domain_of(name)}",
+                    depends_on=[("cvmfs",), ("squid",)],
+                )
+
+
+def _refused(report: Report, repositories: str, hosts: list[str]) -> None:
+    if hosts:
+        report.note(
+            ("cvmfs", "stratum_ones"),
+            f"it replaces b2ct's list, so the cache refuses servers of {repositories}, and clients"
+            " go past the cache",
+            "remove this key and put your own hosts into squid.destinations, or add"
+            f" {', '.join(dict.fromkeys(hosts))}",
+            depends_on=[("cvmfs",), ("squid",)],
+        )
+
+
+def own_servers(report: Report) -> None:
+    """The cache can fetch from the servers of the site's own domains."""
+    if not report.site.with_role(Role.CACHE):
+        return
+    for name, domain in report.site.cvmfs.domains.items():
+        for position, url in enumerate(domain.servers):
+            parts = urlsplit(url)
+            port = int(parts.netloc.partition(":")[2] or 80)
+            if parts.scheme != "http" or port not in SQUID_DESTINATION_PORTS:
+                ports = ", ".join(map(str, SQUID_DESTINATION_PORTS))
+                report.note(
+                    ("cvmfs", "domains", name, "servers", position),
+                    f"the cache refuses {parts.scheme}://{parts.netloc}, so clients go past it",
+                    f"use http, with one of the ports {ports}",
+                )
 
 
 def without_clients(report: Report) -> None:

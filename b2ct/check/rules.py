@@ -51,6 +51,7 @@ from b2ct.check import (
     usage,
     virtual_networks,
     volumes,
+    worker_reach,
     workers,
 )
 from b2ct.check.report import Report
@@ -226,6 +227,9 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     cache.destinations,
     cache.flavour,
     cache.cvmfs,
+    cache.servers,
+    cache.own_servers,
+    worker_reach.software,
     cache.without_clients,
     monitoring.addresses,
     monitoring.readers,

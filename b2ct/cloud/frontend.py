@@ -87,14 +87,14 @@ def is_active(run: Callable[[str], str], variables: Mapping[str, Any]) -> bool:
 
 @contextlib.contextmanager
 def open_cloud(
-    loaded: LoadedSite, vault: VaultOptions, login: Login
+    loaded: LoadedSite, vault: VaultOptions, login: Login, *further: Role
 ) -> Iterator[tuple[RemoteHosts, Frontend]]:
-    """Open connections to the control nodes and hypervisors; find the active front-end.
+    """Open connections to the control nodes, hypervisors and further roles; find the front-end.
 
     :raises B2ctError: there is none.
     """
     site = loaded.site
-    names = site.with_role(Role.CONTROL, Role.HYPERVISOR)
+    names = site.with_role(Role.CONTROL, Role.HYPERVISOR, *further)
     targets = {one.name: one for one in fleet(loaded.path, names, vault, login).targets}
     with socket_folder() as sockets:
         hosts = RemoteHosts(site, {name: targets[name].connection for name in names}, sockets)

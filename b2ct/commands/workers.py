@@ -8,7 +8,9 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._site import show, site_options
+from b2ct.console import ProgressPrinter
 from b2ct.load import VaultOptions, read_site
+from b2ct.model import Role
 from b2ct.remote.fleet import Login
 
 
@@ -23,6 +25,7 @@ def command() -> None:
     Example:
       b2ct workers handover torino belle > for-belle.txt
       b2ct workers probe torino
+      b2ct workers check torino
     """
 
 
@@ -88,4 +91,54 @@ def probe(
     access = read_access(loaded, vault, login)
     hosts = host_sizes(loaded, vault, login)
     found = Probes(tuple(probe(access, name, one, hosts) for name, one in workers.items()))
+    show(found, as_json=as_json, good=found.good)
+
+
+@command.command()
+@click.option(
+    "--timeout",
+    "limit_s",
+    type=click.IntRange(10, 7200),
+    default=600,
+    show_default=True,
+    metavar="SECONDS",
+    help="Give up if a worker is not reachable after this time.",
+)
+@site_options
+@click.argument("names", nargs=-1, metavar="[NAME]...", shell_complete=_complete.workers)
+def check(
+    site: Path,
+    *,
+    names: tuple[str, ...],
+    limit_s: int,
+    as_json: bool,
+    login: Login,
+    vault: VaultOptions,
+) -> None:
+    """Check that fresh workers get their software through the site's caches.
+
+    It starts two workers, one after the other, and removes them. Each gets DIRAC's settings of
+    CVMFS if DIRAC starts such workers, and reads a file of each repository. No cache may refuse a
+    server, no client may leave the caches, and these must log hits for the second worker.
+
+    The exit code is 0 if all of that holds, 1 if not, 2 for bad input and if OpenNebula does not
+    answer, and 130 after Ctrl-C.
+
+    \b
+    Example:
+      b2ct workers check torino belle
+    """
+    from b2ct.cloud.access import chosen
+    from b2ct.cloud.frontend import open_cloud
+    from b2ct.cloud.software import SoftwareChecks, check_workers
+
+    loaded = read_site(site)
+    workers = chosen(loaded.site, names)
+    with (
+        open_cloud(loaded, vault, login, Role.CACHE) as (hosts, frontend),
+        ProgressPrinter(as_json=as_json, unit="s") as progress,
+    ):
+        found = SoftwareChecks(
+            {name: check_workers(hosts, frontend, name, limit_s, progress) for name in workers}
+        )
     show(found, as_json=as_json, good=found.good)

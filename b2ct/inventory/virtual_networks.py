@@ -90,4 +90,6 @@ def _attributes(site: Site, network: Network) -> dict[str, Any]:
         found["GATEWAY6"] = str(network.ipv6.gateway)
     if servers:
         found["DNS"] = " ".join(servers)
+    # Grid jobs look for the cache under the short names grid-wpad and wpad.
+    found["SEARCH_DOMAIN"] = " ".join(site.site.search_domains)
     return found

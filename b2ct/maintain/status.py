@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from b2ct.check.report import short_list
 from b2ct.cloud.guests import unmanaged
+from b2ct.cloud.software import read_logs
 from b2ct.cloud.state import Host, State, count_machines, read_hosts
 from b2ct.console import human_count, human_size, table
 from b2ct.deploy.unfinished import in_order
@@ -29,6 +30,7 @@ from b2ct.remote.hosts import CommandResult, in_sections, sections
 from b2ct.remote.life import no_answer
 
 _DAY_S: Final = 86400
+_CACHE_LOG_S: Final = 3600
 _ASIDE: Final = ("drained", "disabled", "offline", "new")
 _STOPPING: Final = ("shutdown", "startup", "update")
 _QUESTIONS: Final = {
@@ -73,6 +75,25 @@ class HostState:
     free_memory: int
 
 
+@dataclass(frozen=True)
+class CacheState:
+    """The last hour of a cache. ``refused`` counts the refusals of the first few servers."""
+
+    requests: int
+    hits: int
+    refusals: int
+    refused: dict[str, int]
+
+    def __str__(self) -> str:
+        if not self.requests:
+            return "no requests in the last hour"
+        return (
+            f"{round(100 * self.hits / self.requests)} % hits and"
+            f" {human_count(self.refusals, 'refusal')} in the last hour,"
+            f" of {human_count(self.requests, 'request')}"
+        )
+
+
 @dataclass
 class Status:
     """A site. ``problems`` need an admin now, ``notes`` soon; ``storage`` is used percent.
@@ -85,6 +106,7 @@ class Status:
     hosts: dict[str, HostState] = field(default_factory=dict)
     machines: dict[str, int] = field(default_factory=dict)
     storage: dict[str, int] = field(default_factory=dict)
+    caches: dict[str, CacheState] = field(default_factory=dict)
     active: str | None = None
     certificate_days: int | None = None
     backup_hours: int | None = None
@@ -103,6 +125,7 @@ class Status:
         facts = {
             "machines": ", ".join(f"{count} {state}" for state, count in self.machines.items()),
             "storage": ", ".join(f"{name} {used} %" for name, used in self.storage.items()),
+            **{f"cache {name}": str(one) for name, one in self.caches.items()},
             "failover pair": self.active and f"active on {self.active}",
             "certificates": self.certificate_days is not None
             and f"the first ends in {human_count(self.certificate_days, 'day')}",
@@ -110,7 +133,7 @@ class Status:
             and f"{human_count(self.backup_hours, 'hour')} ago",
         } | dict.fromkeys(self.unknown, "unknown")
         lines = [table(head, [self._row(name, one) for name, one in self.nodes.items()]), ""]
-        lines += [f"  {what + ':':<15}{text}" for what, text in facts.items() if text]
+        lines += [f"  {what + ':':<14} {text}" for what, text in facts.items() if text]
         lines += ["", *(f"note: {note}" for note in self.notes)]
         lines += [f"problem: {problem}" for problem in self.problems]
         verdict = (
@@ -136,7 +159,8 @@ def status(running: RunningSite) -> Status:
     }
     report = Status(site.site.name, {})
     with ThreadPoolExecutor() as pool:
-        parts = [pool.submit(ask, running, report) for ask in (_unfinished, _cloud, _pair, _san)]
+        asked = (_unfinished, _cloud, _pair, _san, _caches)
+        parts = [pool.submit(ask, running, report) for ask in asked]
         answers = running.hosts.run_each(dict.fromkeys(site.nodes, in_sections(questions)))
     report.nodes = {name: _node(answer) for name, answer in answers.items()}
     report.problems = [line for name in site.nodes for line in _judge(running, name, report)]
@@ -306,3 +330,20 @@ def _san(running: RunningSite, _report: Status) -> list[str]:
     if running.site.san is None:
         return []
     return [f"SAN: {problem}" for problem in san.status(running.seen_as(ClusterMembers)).problems]
+
+
+def _caches(running: RunningSite, report: Status) -> list[str]:
+    """Refusals are notes: any user of the cloud can cause one."""
+    for name, log in read_logs(running.hosts, _CACHE_LOG_S).items():
+        if "error" in log:
+            report.unknown.append(f"cache {name}")
+            continue
+        one = CacheState(log["requests"], log["hits"], log["refusals"], log["refused"])
+        report.caches[name] = one
+        if one.refused:
+            servers = ", ".join(f"{host} ({count})" for host, count in one.refused.items())
+            report.notes.append(
+                f"the cache {name} has refused {servers}; add what your users need to"
+                " squid.destinations"
+            )
+    return []

@@ -55,22 +55,6 @@ BELLE_REPOSITORIES: Final = (
     "dirac.egi.eu",
     "cernvm-prod.cern.ch",
 )
-#: Stratum-1 servers of the domains cern.ch, egi.eu and kek.jp, and the delivery network that
-#: stands before several of them.
-_STRATUM_ONES: Final = (
-    "cvmfs-stratum-one.cern.ch",
-    "cernvmfs.gridpp.rl.ac.uk",
-    "cvmfs-egi.gridpp.rl.ac.uk",
-    "cvmfs-s1bnl.opensciencegrid.org",
-    "cvmfs-s1fnal.opensciencegrid.org",
-    "cvmfs.sdcc.bnl.gov",
-    "klei.nikhef.nl",
-    "cvmfsrepo.lcg.triumf.ca",
-    "cvmfsrep.grid.sinica.edu.tw",
-    "cvmfs-stratum-one.ihep.ac.cn",
-    "cvmfs-stratum-one.cc.kek.jp",
-    ".openhtc.io",
-)
 
 
 class SquidFlavour(StrEnum):
@@ -148,8 +132,10 @@ class Cvmfs(Model):
     repositories: tuple[CvmfsRepository, ...] = Field(
         BELLE_REPOSITORIES, description="Full names of the repositories that the clients mount"
     )
-    stratum_ones: tuple[Destination, ...] = Field(
-        _STRATUM_ONES, description="Hosts that the cache fetches repositories from"
+    stratum_ones: tuple[Destination, ...] | None = Field(
+        None,
+        description="Hosts that the cache fetches repositories from, in place of those that b2ct"
+        " knows for them; squid.destinations adds hosts",
     )
     domains: dict[DomainName, CvmfsDomain] = Field(
         default_factory=dict, description="Servers and keys by domain, such as kek.jp"

@@ -308,6 +308,13 @@ class SecurityRule(Model):
         None, description="How many addresses from the first one on"
     )
 
+    def opens(self, direction: str, port: int) -> bool:
+        """Whether it lets TCP connections to a port pass, for some addresses at least."""
+        if self.direction != direction or self.protocol not in ("tcp", "all"):
+            return False
+        ranges = (part.partition(":") for part in (self.ports or "0:65535").split(","))
+        return any(int(first) <= port <= int(last or first) for first, _, last in ranges)
+
 
 class CloudSecurityGroup(_Owned):
     """A security group."""

@@ -11,6 +11,8 @@ SQUID_PORT: Final = 3128
 #: Between sibling caches (ICP, UDP), and for programs that watch a cache (SNMP, UDP).
 SQUID_ICP_PORT: Final = 3130
 SQUID_SNMP_PORT: Final = 3401
+#: The ports of servers that squid fetches from: the default of ``squid_destination_ports``.
+SQUID_DESTINATION_PORTS: Final = (80, 8000, 8080)
 
 MARIADB_PORT: Final = 3306
 #: Galera's traffic, incremental and whole transfers of state.

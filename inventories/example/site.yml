@@ -36,6 +36,7 @@ networks:
     vlan: 30
     ipv4:
       subnet: 10.30.0.0/16
+      gateway: 10.30.0.1           # the workers reach the cache through it
       vm_ranges:
         - {first: 10.30.1.0, last: 10.30.250.255}
   public:
@@ -99,7 +100,8 @@ opennebula:
     scratch: {datastore: shared_images, type: datablock, size: 20GiB, format: qcow2, mode: "644"}
     worker:
       datastore: shared_images
-      path: https://cloud.debian.org/images/cloud/trixie/latest/debian-13-generic-amd64.qcow2
+      # DIRAC installs the CVMFS client on it. The image of b2ct image build --worker has one: cloud_image: worker
+      path: https://repo.almalinux.org/almalinux/9/cloud/x86_64/images/AlmaLinux-9-GenericCloud-latest.x86_64.qcow2
   acls:
     - {users: "@belle", resources: [NET], which: "%production", rights: [USE]}
   hooks:

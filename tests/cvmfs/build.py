@@ -41,8 +41,9 @@ def packages() -> tuple[Package, ...]:
     """Give what a client installs."""
     programs = {
         path: File((_FILES / Path(path).name).read_text(), 0o755)
-        for path in ("/usr/bin/cvmfs_config", "/usr/sbin/mount.cvmfs", "/etc/auto.cvmfs")
-    }
+        for path in ("/usr/bin/cvmfs2", "/usr/bin/cvmfs_config", "/usr/bin/cvmfs_talk",
+                     "/usr/sbin/mount.cvmfs", "/etc/auto.cvmfs")
+    }  # fmt: skip
     defaults = "CVMFS_HTTP_PROXY=\nCVMFS_QUOTA_LIMIT=4000\nCVMFS_CACHE_BASE=/var/lib/cvmfs\n"
     domain = (
         "CVMFS_SERVER_URL=http://stratum-one.example.org/cvmfs/@fqrn@\n"
@@ -85,6 +86,7 @@ def _repositories(root: Path) -> None:
         folder = root / name
         folder.mkdir(parents=True)
         (folder / ".cvmfswhitelist").write_text(f"{name}\n")
+        (folder / ".cvmfspublished").write_text(f"N{name}\n")
         (folder / "hello").write_text(f"hello from {name}\n")
         vendor.run(
             "openssl", "dgst", "-sha256", "-sign", str(FOLDER / f"{signer}.key"), "-out",

@@ -17,7 +17,7 @@ SMALL = "templates: {small: {attributes: {CPU: 1, MEMORY: 64, DISK: {IMAGE: os},
 IMAGE = "images: {os: {size: 1GiB}}"
 WORKERS = """
 jobs: {organisation: belle, image: os, size: {cpu: 1, memory: 2GiB, disk: 9GiB}, number: 2,
-       network: private}"""
+       network: private, repositories: []}"""
 
 
 def _merged(old: Any, new: Any) -> Any:

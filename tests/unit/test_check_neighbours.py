@@ -17,7 +17,9 @@ from tests.unit.site_texts import BASE, altered, told
 from tests.unit.test_check_workers import HERE, workers
 
 DEBIAN = BASE.replace("almalinux-9", "debian-12")
-QUEUE = "started_by: slurm\nnetwork: batch\nown_network: true"
+#: Workers that need no gateway.
+LOCAL = "repositories: []"
+QUEUE = f"started_by: slurm\nnetwork: batch\nown_network: true\n{LOCAL}"
 RANGE = "ranges: [{type: IP4, ip: 10.30.255.6, size: 4}]"
 ON_SERVICE = "gateway: 10.20.0.1\n      vm_ranges: [{first: 10.20.0.100, last: 10.20.0.199}]\n"
 
@@ -91,7 +93,7 @@ def test_a_shared_network_is_refused_and_the_remedy_works(tmp_path: Path, networ
         "[192.0.2.53]", "[10.20.0.252]"
     )
     site = site.replace("{device: eno1}", "{device: eno1, bridge: br-service}")
-    text, line = altered(HERE, workers(f"started_by: slurm\nnetwork: {network} #!"), site)
+    text, line = altered(HERE, workers(f"started_by: slurm\nnetwork: {network} #!\n{LOCAL}"), site)
     ((refused, message),) = advice(tmp_path, text, "workers.")
     assert refused
     assert f":{line}: note: workers.belle.network: every user of OpenNebula can start" in message
@@ -148,7 +150,7 @@ def test_an_organisation_is_kept_off_the_service_network(tmp_path: Path, virtual
     site = BASE.replace("gateway: 10.20.0.1\n", ON_SERVICE)
     site = site.replace("{device: eno1}", "{device: eno1, bridge: br-service}")
     cloud = f"\n  virtual_networks: {{{virtual}}}"
-    text, _ = altered(HERE, workers("network: lan", cloud=cloud), site)
+    text, _ = altered(HERE, workers(f"network: lan\n{LOCAL}", cloud=cloud), site)
     ((refused, message),) = advice(tmp_path, text, "workers.")
     assert refused
     assert "belle is root on its workers, and 'lan' puts them on the service network" in message
@@ -156,7 +158,7 @@ def test_an_organisation_is_kept_off_the_service_network(tmp_path: Path, virtual
 
 
 def test_an_organisation_beside_nodes_on_another_network_gets_a_note(tmp_path: Path) -> None:
-    text, _ = altered(HERE, workers())
+    text, _ = altered(HERE, workers(LOCAL))
     assert advice(tmp_path, text, "workers.") == []
     text = text.replace("{service: 10.20.0.21}", "{service: 10.20.0.21, private: 10.30.0.21}")
     ((refused, message),) = advice(tmp_path, text, "workers.")

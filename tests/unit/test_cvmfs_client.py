@@ -73,7 +73,7 @@ def test_what_the_client_reads(tmp_path: Path) -> None:
         *("CVMFS_REPOSITORIES", "CVMFS_HTTP_PROXY", "CVMFS_QUOTA_LIMIT", "CVMFS_CACHE_BASE"),
     ) == [
         "belle.cern.ch,belle.kek.jp,grid.cern.ch,dirac.egi.eu,cernvm-prod.cern.ch",
-        "http://10.20.0.31:3128|http://10.20.0.32:3128",
+        "http://10.20.0.31:3128|http://10.20.0.32:3128;DIRECT",
         "4096",
         "/var/lib/cvmfs",
     ]  # fmt: skip

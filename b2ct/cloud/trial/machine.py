@@ -18,6 +18,7 @@ from xml.etree import ElementTree
 
 from b2ct.cloud.frontend import CLIENT, Frontend
 from b2ct.cloud.trial.on_frontend import address_of
+from b2ct.cloud.trial.on_hypervisor import SCRIPT_S
 from b2ct.cloud.trial.report import MachineReport, Step
 from b2ct.console import human_time
 from b2ct.errors import B2ctError
@@ -149,11 +150,13 @@ def try_machine(
     limit_s: float = LIMIT_S,
     port: int = _SSH_PORT,
     progress: Progress = silent,
+    script: str = "",
 ) -> MachineReport:
     """Start a machine from a template, wait until ssh lets a new key in, and remove the machine.
 
     :param hosts: connections to the front-end and to the hypervisors.
     :param keep: leave the machine there, also if a step fails; its security groups stay unchanged.
+    :param script: a shell script that root runs on the machine; the report has its output.
     :raises B2ctError: OpenNebula does not answer, or refuses to make the machine.
     """
     key = new_key("b2ct-test-machine")
@@ -170,7 +173,7 @@ def try_machine(
         trial = _Trial(
             hosts, frontend, cloud, made, begun=begun, limit_s=limit_s, progress=progress
         )
-        problem, hint, log = trial.run(key, port)
+        problem, hint, log = trial.run(key, port, script)
         progress("removing the machine", 0, 0)
         try:
             cloud("keep" if keep else "remove")
@@ -195,6 +198,7 @@ def try_machine(
         leftovers=leftovers,
         closed_port=trial.closed_port,
         filtering=trial.filtering,
+        output=trial.output,
     )
 
 
@@ -223,7 +227,7 @@ class _Trial:
         self._progress = progress
         self._times: list[float] = []
         self.number: int = made["number"]
-        self.host = self.address = self.client = self.filtering = ""
+        self.host = self.address = self.client = self.filtering = self.output = ""
         self.closed_port = 0
         self._driver: str = made["driver"]
         #: A port that the security groups close, and one that they open; 0 without one.
@@ -239,11 +243,11 @@ class _Trial:
             for (title, *_), begin, end in zip(STEPS, begins, self._times, strict=False)
         )
 
-    def run(self, key: KeyPair, port: int) -> tuple[str, str, str]:
+    def run(self, key: KeyPair, port: int, script: str) -> tuple[str, str, str]:
         """Wait until the key is accepted; return what failed, what to look at, and the log."""
         try:
             self._wait_until_running()
-            self._wait_for_ssh(key, port)
+            self._wait_for_ssh(key, port, script)
         except _StepError as error:
             _, words, hint = STEPS[len(self._times)]
             hint = error.hint or hint.format(number=self.number, host=self.host)
@@ -324,7 +328,7 @@ class _Trial:
                 raise _StepError(reason or f"OpenNebula gives no reason within {waited}")
             time.sleep(_PAUSE_S)
 
-    def _wait_for_ssh(self, key: KeyPair, port: int) -> None:
+    def _wait_for_ssh(self, key: KeyPair, port: int, script: str) -> None:
         machine = self._read()
         self.address = address_of(machine, "NIC")
         self.client = self.host if self._bridged else self._frontend.name
@@ -343,6 +347,7 @@ class _Trial:
             "own": address_of(machine, "NIC_ALIAS[last()]") if self._bridged else "",
             "bridge": machine.findtext("TEMPLATE/NIC/BRIDGE") if self._bridged else "",
             "limit_s": max(self._end - time.monotonic(), 1),
+            "script": script,
             **self._ports,
         }
         backend = NodeBackend(self._hosts.connections[self.client], self._hosts.sockets, _ANSWER_S)
@@ -351,13 +356,17 @@ class _Trial:
             reason = self._follow(program)
             if not reason and self._ports["closed"]:
                 self._progress("trying a closed port", 0, 0)
-                self._probed = self._await_probe(program)
+                self._probed = self._await(program, "probed", _PROBE_S)
+            if not reason and script:
+                self._progress("running the check on the machine", 0, 0)
+                ran = self._await(program, "ran", SCRIPT_S + _PROBE_S)
+                self.output = ran.get("output", ran.get("reason", ""))
         if reason:
             raise _StepError(f"{reason} ({self.address}, tried from {self.client})")
 
-    def _await_probe(self, program: LineProgram) -> dict[str, str]:
-        for event in _events(program, time.monotonic() + _PROBE_S):
-            if event.get("event") == "probed":
+    def _await(self, program: LineProgram, name: str, limit_s: float) -> dict[str, str]:
+        for event in _events(program, time.monotonic() + limit_s):
+            if event.get("event") == name:
                 return event
             self._cloud("info")  # the program on the front-end ends without requests
         return {"reason": program.error or "no answer"}

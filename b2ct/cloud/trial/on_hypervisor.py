@@ -12,6 +12,7 @@ Requires only Python 3.6.
 import ctypes
 import json
 import os
+import re
 import select
 import signal
 import socket
@@ -26,6 +27,8 @@ _PAUSE_S = 0.5
 _CONNECT_S = 2.0
 _LOGIN_S = 20.0
 _PROBE_S = 10.0
+SCRIPT_S = 600.0
+_MOST_OUTPUT = 1 << 16
 #: Time for one repetition of a lost request.
 _SILENCE_S = 1.5
 _WORD = "b2ct-is-in"
@@ -72,8 +75,7 @@ def answers(address: str, port: int) -> bool:
         return False
 
 
-def log_in(address: str, port: int, user: str, key: str) -> str:
-    """Log in with the key; return why that fails, or an empty text."""
+def _ssh(address: str, port: int, user: str, key: str) -> "list[str]":
     # The machine is new: its host key is unknown, and nothing secret is sent to it.
     options = (
         *("BatchMode=yes", "IdentitiesOnly=yes", "IdentityAgent=none", "LogLevel=ERROR"),
@@ -83,8 +85,39 @@ def log_in(address: str, port: int, user: str, key: str) -> str:
     command = ["ssh", "-F", "none", "-T", "-i", key, "-p", str(port), "-l", user]
     for option in options:
         command += ["-o", option]
+    return [*command, address]
+
+
+def run_script(address: str, port: int, user: str, key: str, script: str) -> str:
+    """Run a shell script as root on the machine; return its output, or why it has failed."""
+    shell = 'if [ "$(id -u)" = 0 ]; then sh; else sudo -n sh; fi'
+    for _ in range(2):
+        try:
+            done = subprocess.run(  # noqa: UP022 - Python 3.6
+                [*_ssh(address, port, user, key), shell],
+                input=script.encode(),
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                timeout=SCRIPT_S,
+                check=False,
+            )
+        except subprocess.TimeoutExpired:
+            return f"no answer within {SCRIPT_S:.0f} s"
+        output = done.stdout.decode(errors="replace")
+        # This is what cloud-init answers to the key of root.
+        other = re.match('Please login as the user "([a-z_][a-z0-9_-]*)"', output)
+        if not other:
+            break
+        user = other.group(1)
+    if done.returncode:
+        output = f"exit code {done.returncode}: {output} {done.stderr.decode(errors='replace')}"
+    return output[-_MOST_OUTPUT:]
+
+
+def log_in(address: str, port: int, user: str, key: str) -> str:
+    """Log in with the key; return why that fails, or an empty text."""
     client = subprocess.Popen(
-        [*command, address, f"echo {_WORD}"],
+        [*_ssh(address, port, user, key), f"echo {_WORD}"],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
@@ -170,6 +203,9 @@ def main() -> None:
                 tell("in")
                 if wanted.get("closed"):
                     tell("probed", **probe(address, port, wanted["closed"], wanted["control"]))
+                if wanted.get("script"):
+                    output = run_script(address, port, wanted["user"], key, wanted["script"])
+                    tell("ran", output=output)
                 return
             tell("refused", reason=reason)
             time.sleep(_PAUSE_S)

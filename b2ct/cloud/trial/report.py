@@ -26,7 +26,7 @@ class MachineReport:
 
     ``client`` is the node from which ssh was tried; ``leftovers`` are machines of killed runs that
     were removed. ``closed_port`` is the port that the security groups were seen to drop;
-    ``filtering`` says so, or why it was not seen.
+    ``filtering`` says so, or why it was not seen. ``output`` is that of the caller's script.
     """
 
     template: str
@@ -42,6 +42,7 @@ class MachineReport:
     leftovers: tuple[int, ...] = ()
     closed_port: int = 0
     filtering: str = ""
+    output: str = ""
 
     @property
     def good(self) -> bool:
@@ -55,7 +56,8 @@ class MachineReport:
 
     def as_json(self) -> dict[str, Any]:
         """Return it as JSON's types."""
-        return asdict(self) | {"good": self.good, "seconds": self.seconds}
+        fields = {key: value for key, value in asdict(self).items() if key != "output"}
+        return fields | {"good": self.good, "seconds": self.seconds}
 
     def as_text(self) -> str:
         """Return the steps with their times, and the problem."""

@@ -10,6 +10,7 @@ from b2ct.errors import B2ctError
 from b2ct.image.archive import Vendor
 from b2ct.inventory.roles.cache import site_variables
 from b2ct.model import Release, Site
+from b2ct.model.stratum_ones import CONFIG_REPOSITORY, domain_of, site_servers
 from b2ct.render.parts import TargetFile
 from b2ct.render.role import role_file, role_value
 from b2ct.vendor.download import Client, Retries
@@ -22,7 +23,21 @@ PACKAGES: Final = tuple(role_variables(_ROLE, "vars/main")["__cvmfs_client_packa
 _QUOTA: Final = """\
 # No more than half of the disk.
 CVMFS_QUOTA_LIMIT=$(half=$(($(df -m --output=size / | tail -n 1) / 2)); \
-echo $((half < {most} ? half : {most})))"""
+echo $((half < {most} ? half : {most})))
+"""
+#: Otherwise DIRAC's proxy ``auto;DIRECT`` makes ``common.conf`` of the configuration repository
+#: choose other names of the servers, and the cache would fetch everything again under those.
+_NO_ALIASES: Final = "CVMFS_USE_CDN=no\n"
+_LASTING: Final = """\
+# Written by b2ct: these settings hold also if default.local is replaced.
+CVMFS_CACHE_BASE='{folder}'
+"""
+#: The client drops DIRECT if it has fallback proxies (``SetProxyChain`` in download.cc).
+_CACHES: Final = """\
+# The site's caches; if none answers, the backup proxies of the domain, and then no proxy.
+CVMFS_HTTP_PROXY="{caches};${{CVMFS_FALLBACK_PROXY:+$CVMFS_FALLBACK_PROXY;}}DIRECT"
+CVMFS_FALLBACK_PROXY=
+"""
 
 
 def read_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
@@ -68,22 +83,33 @@ def yum_files(site: Site, release: Release) -> Iterator[TargetFile]:
 
 
 def files(site: Site) -> Iterator[TargetFile]:
-    """Return the client's configuration."""
+    """Return the client's configuration.
+
+    DIRAC replaces ``default.local``. The client reads ``default.d`` before that file, and the
+    files of a domain after it.
+    """
     variables = _variables(site)
-    most = variables["cvmfs_client_quota"] >> 20
-    settings = role_file(_ROLE, "etc/cvmfs/default.local", variables)
-    yield _file("/etc/cvmfs/default.local", settings + _QUOTA.format(most=most))
+    caches = "|".join(variables["cvmfs_client_proxies"])
+    quota = _QUOTA.format(most=variables["cvmfs_client_quota"] >> 20)
+    settings = role_file(_ROLE, "etc/cvmfs/default.local", variables) + quota
+    yield _file("/etc/cvmfs/default.local", settings)
+    yield _file("/etc/cvmfs/default.d/90-b2ct.conf", settings + (_NO_ALIASES if caches else ""))
     others = ["etc/auto.master.d/cvmfs.autofs"]
-    if variables["cvmfs_client_proxies"]:
+    if caches:
         others.append("etc/profile.d/b2ct-belle2.sh")
     for path in others:
         yield _file(f"/{path}", role_file(_ROLE, path, variables))
-    for name, domain in variables["cvmfs_client_domains"].items():
-        own = {"__cvmfs_client_domain": name, "__cvmfs_client_keys": domain["keys"]}
-        text = role_file(_ROLE, "etc/cvmfs/domain.d/domain.local", variables | own)
-        yield _file(f"/etc/cvmfs/domain.d/{name}.local", text)
-        for number, key in enumerate(domain["keys"]):
-            yield _file(f"/etc/cvmfs/keys/{name}/b2ct-{number}.pub", key)
+    lasting = _LASTING.format(folder=variables["cvmfs_client_cache"]) + quota
+    lasting += _CACHES.format(caches=caches) if caches else ""
+    domains = variables["cvmfs_client_domains"]
+    for name in sorted({*map(domain_of, (CONFIG_REPOSITORY, *site_servers(site))), *domains}):
+        text = ""
+        if name in domains:
+            own = {"__cvmfs_client_domain": name, "__cvmfs_client_keys": domains[name]["keys"]}
+            text = role_file(_ROLE, "etc/cvmfs/domain.d/domain.local", variables | own)
+            for number, key in enumerate(domains[name]["keys"]):
+                yield _file(f"/etc/cvmfs/keys/{name}/b2ct-{number}.pub", key)
+        yield _file(f"/etc/cvmfs/domain.d/{name}.local", text + lasting)
 
 
 def _variables(site: Site) -> dict[str, Any]:

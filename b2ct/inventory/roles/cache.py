@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from typing import Any
 
 from b2ct.model import ResolvedNode, Role, Site
@@ -10,6 +9,7 @@ from b2ct.model.once import once
 from b2ct.model.ports import HTTP_PORT, SQUID_ICP_PORT, SQUID_PORT, SQUID_SNMP_PORT
 from b2ct.model.service import Ports
 from b2ct.model.sources import direct, proxy_for
+from b2ct.model.stratum_ones import DELIVERY_NETWORK, covers, host_of, site_servers
 
 
 @once
@@ -27,22 +27,22 @@ def proxies(site: Site) -> list[str]:
 
 
 def stratum_ones(site: Site) -> list[str]:
-    """Return the hosts of the CVMFS repositories: the configured ones, and those of own domains."""
-    own = [
-        re.sub(r":\d*$", "", server.split("://", 1)[1].split("/", 1)[0]).strip("[]")
-        for domain in site.cvmfs.domains.values()
-        for server in domain.servers
-    ]
-    listed = list(dict.fromkeys([*site.cvmfs.stratum_ones, *own]))
+    """Return the hosts of the CVMFS repositories, and those of the site's own domains."""
+    chosen = site.cvmfs.stratum_ones
+    if chosen is None:
+        known = (url for urls in site_servers(site).values() for url in urls)
+        chosen = (*map(host_of, known), DELIVERY_NETWORK)
+    own = (host_of(url) for domain in site.cvmfs.domains.values() for url in domain.servers)
+    listed = list(dict.fromkeys([*chosen, *own]))
     # Squid rejects a list with a host and a domain that contains it.
-    return [
-        host
-        for host in listed
-        if not any(
-            other.startswith(".") and other != host and f".{host.lstrip('.')}".endswith(other)
-            for other in listed
-        )
-    ]
+    return [host for host in listed if not any(one != host and covers(one, host) for one in listed)]
+
+
+def allowed_hosts(site: Site) -> list[str]:
+    """Return all hosts that the caches fetch from."""
+    squid, conditions = site.squid, site.belle2.conditions_servers
+    hosts = [*stratum_ones(site), *conditions, *squid.images, *squid.packages, *squid.destinations]
+    return list(dict.fromkeys(hosts))
 
 
 def clients(site: Site) -> list[str]:
@@ -72,13 +72,6 @@ def site_variables(site: Site) -> dict[str, Any]:
     """Return the settings of the caches and of their clients, which are the same everywhere."""
     squid, cvmfs = site.squid, site.cvmfs
     of_workers = (name for one in site.workers.values() for name in one.needed_repositories)
-    hosts = [
-        *stratum_ones(site),
-        *site.belle2.conditions_servers,
-        *squid.images,
-        *squid.packages,
-        *squid.destinations,
-    ]
     variables: dict[str, Any] = {
         "squid_flavour": squid.flavour.value,
         "squid_client_networks": clients(site),
@@ -92,7 +85,7 @@ def site_variables(site: Site) -> dict[str, Any]:
         "squid_memory": squid.memory,
         "squid_maximum_object": squid.maximum_object,
         "wpad_proxies": proxies(site) if squid.wpad else [],
-        "wpad_hosts": list(dict.fromkeys(hosts)),
+        "wpad_hosts": allowed_hosts(site),
         "wpad_names": [
             "wpad",
             "grid-wpad",

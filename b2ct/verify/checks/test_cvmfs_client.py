@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping
+import json
+from collections.abc import Callable, Mapping
 from typing import Any
-from urllib.parse import urlsplit
 
 import pytest
 from testinfra.host import Host
 
+from b2ct.node.packing import script
 from b2ct.verify import clients
 
 GROUPS = ("cvmfs",)
@@ -31,35 +31,31 @@ def test_configuration(host: Host, variables: Mapping[str, Any]) -> None:
     )
     repositories, proxy = output.splitlines()
     assert repositories.split(",") == variables["cvmfs_client_repositories"]
-    assert proxy == ("|".join(variables["cvmfs_client_proxies"]) or "DIRECT")
+    assert proxy == f"{'|'.join(variables['cvmfs_client_proxies'])};DIRECT".lstrip(";")
+
+
+def _use(host: Host, variables: Mapping[str, Any], what: str) -> dict[str, Any]:
+    caches, names = variables["cvmfs_client_proxies"], variables["cvmfs_client_repositories"]
+    return dict(json.loads(clients.run(host, script("cvmfs_use"), what, ",".join(caches), *names)))
 
 
 def test_caches_answer(host: Host, variables: Mapping[str, Any]) -> None:
-    """Every cache of the site gives this node the whitelist of a repository."""
-    proxies, names = variables["cvmfs_client_proxies"], variables["cvmfs_client_repositories"]
-    if not proxies or not names:
+    """Every cache gives this node every repository, and refuses none of their servers."""
+    if not variables["cvmfs_client_proxies"] or not variables["cvmfs_client_repositories"]:
         pytest.skip("this node uses no cache")
-    shown = host.check_output("cvmfs_config showconfig %s", names[0])
-    servers = re.search(r"(?m)^CVMFS_SERVER_URL=['\"]?([^'\"\s]+)", shown)
-    assert servers, f"CVMFS knows no server of {names[0]}"
-    text = servers[1].replace("@fqrn@", names[0]).replace("@org@", names[0].partition(".")[0])
-    urls = [f"{server}/.cvmfswhitelist" for server in re.split("[;,]", text)]
-    failed = []
-    for proxy in proxies:
-        told = clients.run(host, clients.THROUGH_PROXY, urlsplit(proxy).netloc, "GET", *urls)
-        if not any(line.startswith("200 ") for line in told.splitlines()):
-            failed.append(f"{proxy} ({told.splitlines()[0]})")
-    assert failed == [], f"{urls[0]} does not come through {', '.join(failed)}"
+    problems = _use(host, variables, "servers")["problems"]
+    assert problems == [], "; ".join(problems)
 
 
-def test_repositories(host: Host, variables: Mapping[str, Any]) -> None:
-    """Every repository can be mounted and read."""
-    failed = []
-    for name in variables["cvmfs_client_repositories"]:
-        done = host.run("timeout 60 cvmfs_config probe %s", name)
-        if done.rc != 0:
-            failed.append(f"{name} ({(done.stdout + done.stderr).strip()[-100:]})")
-    assert failed == [], f"cannot be mounted: {'; '.join(failed)}"
+def test_repositories(
+    host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]
+) -> None:
+    """Every repository can be mounted and read, through a cache if the site has one."""
+    found = _use(host, variables, "mounts")
+    assert found["problems"] == [], "; ".join(found["problems"])
+    # The count is as old as the mount, so it may be from a restart of a cache long ago.
+    for name, count in found["failovers"].items():
+        warn(f"{name} has left a cache since it was mounted ({count} failovers); see b2ct status")
 
 
 def test_packages_are_verified(host: Host) -> None:

@@ -10,7 +10,9 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.ports import SQUID_SNMP_PORT
+from b2ct.model.stratum_ones import host_of, site_servers
 from b2ct.verify import clients
+from b2ct.verify.job import Job
 
 GROUPS = ("cache",)
 UNITS = ("squid", "frontier-squid")
@@ -122,6 +124,22 @@ def test_fetches(host: Host, variables: Mapping[str, Any]) -> None:
     if offline and not denied:
         pytest.skip(f"this machine does not reach {names[0]}, so it cannot be tried")
     pytest.fail(f"{urls[0]}: {answers[0]}; does a firewall block the cache's connections?")
+
+
+def test_allows_all_cvmfs_servers(host: Host, variables: Mapping[str, Any], job: Job) -> None:
+    """Squid refuses no server of the site's CVMFS repositories."""
+    urls = [f"{url}/.cvmfspublished" for one in site_servers(job.site).values() for url in one]
+    if not urls:
+        pytest.skip("the site has no repository whose servers b2ct knows")
+    proxy = f"127.0.0.1:{variables['squid_port']}"
+    answers = clients.run(host, clients.THROUGH_PROXY, proxy, "HEAD", *urls).splitlines()
+    assert not all("refused" in answer for answer in answers), f"no connection: {answers[0]}"
+    pairs = zip(urls, answers, strict=True)
+    refused = sorted({host_of(url) for url, answer in pairs if answer.startswith("403 ")})
+    assert refused == [], (
+        f"it refuses {', '.join(refused)}, so clients go past it;"
+        " deploy the stage cache, or add the hosts to squid.destinations"
+    )
 
 
 def test_cache_fits_its_disk(host: Host, settings: list[tuple[str, str]]) -> None:

@@ -50,7 +50,9 @@ NOT_LOCKING = {
         plan, status, ha status, san status, fence status,
         workers handover, workers probe, image capture, user list, usage, idle
     """,
-    "it changes only a virtual machine of its own, as any user of the cloud may": "verify, vm try",
+    "it changes only a virtual machine of its own, as any user of the cloud may": """
+        verify, vm try, workers check
+    """,
     "it only makes images and templates, as any user of the cloud may": "vm import, vm export",
     "it is urgent, and no deployment undoes it": "user ban",
     "it works on the lab's machines; what it deploys there takes their lock": """

@@ -12,6 +12,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
+from b2ct.cloud.software import DIRAC_SETTINGS
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Archive, Vendor
 from b2ct.image.local import local_files
@@ -82,10 +83,26 @@ def shell(text: str, variable: str) -> str:
 def test_workers_use_the_caches_of_the_site() -> None:
     lines = worker_recipe(load_site(EXAMPLE)).settings()["/etc/cvmfs/default.local"]
     text = "\n".join(lines)
-    assert shell(text, "CVMFS_HTTP_PROXY") == "http://10.20.0.31:3128"
+    assert shell(text, "CVMFS_HTTP_PROXY") == "http://10.20.0.31:3128;DIRECT"
     assert "belle.cern.ch" in shell(text, "CVMFS_REPOSITORIES").split(",")
     half = (shutil.disk_usage("/").total >> 20) // 2
     assert abs(int(shell(text, "CVMFS_QUOTA_LIMIT")) - min(half, 20480)) < 2
+
+
+@pytest.mark.parametrize("domain", ["cern.ch", "kek.jp", "egi.eu", "opensciencegrid.org"])
+def test_the_settings_outlast_diracs_user_data(domain: str) -> None:
+    """In the client's order; the configuration repository may name backup proxies."""
+    files = worker_recipe(load_site(EXAMPLE)).settings()
+    before = "\n".join((*files["/etc/cvmfs/default.d/90-b2ct.conf"], DIRAC_SETTINGS))
+    after = "\n".join(files[f"/etc/cvmfs/domain.d/{domain}.local"])
+    text = f"{before}\n{after}"
+    assert shell(text, "CVMFS_HTTP_PROXY") == "http://10.20.0.31:3128;DIRECT"
+    assert shell(text, "CVMFS_CACHE_BASE") == "/var/lib/cvmfs"
+    assert shell(text, "CVMFS_USE_CDN") == "no"
+    assert int(shell(text, "CVMFS_QUOTA_LIMIT")) > 0
+    text = f"{before}\nCVMFS_FALLBACK_PROXY=http://b:3126\n{after}"
+    assert shell(text, "CVMFS_HTTP_PROXY") == "http://10.20.0.31:3128;http://b:3126;DIRECT"
+    assert shell(text, "CVMFS_FALLBACK_PROXY") == ""
 
 
 def test_domains_of_the_site_have_their_servers_and_keys(tmp_path: Path) -> None:

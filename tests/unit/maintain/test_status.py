@@ -7,6 +7,8 @@ import os
 import subprocess
 import time
 
+from tests.unit.test_cache_use import DESY, log_line
+
 
 def certificate(bench, node, file, days):
     path = bench.put(node, f"etc/b2ct/tls/{file}")
@@ -59,6 +61,17 @@ def test_every_problem_is_named(bench):
         "1 machine in the state unknown; see: onevm list",
         "the last backup is 30 hours old: run b2ct backup",
     ]
+
+
+def test_a_cache_shows_its_hits_and_refusals(bench):
+    bench.data["nodes"]["node1"]["roles"] = ["hypervisor", "cache"]
+    bench.save()
+    assert "cache node1:   unknown" in bench.b2ct("status").stdout
+    log = log_line("TCP_HIT/200") * 3 + log_line("TCP_DENIED/403", DESY)
+    bench.put("node1", "var/log/squid/access.log", log)
+    shown = bench.b2ct("status").stdout
+    assert "cache node1:   75 % hits and 1 refusal in the last hour, of 4 requests" in shown
+    assert "note: the cache node1 has refused grid-cvmfs-one.desy.de (1); add" in shown
 
 
 def test_the_nodes_are_shown_while_opennebula_is_down(bench):

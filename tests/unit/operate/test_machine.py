@@ -71,6 +71,12 @@ def test_every_step_is_measured_and_the_machine_removed(cloud: Cloud) -> None:
     assert "Reachable over ssh at 127.0.7.1 after" in text
 
 
+def test_a_script_runs_on_the_machine(cloud: Cloud) -> None:
+    report = try_small(cloud, script='echo "$SSH_CONNECTION" | cut -d " " -f 3')
+    assert (report.output, cloud.machines) == ("127.0.7.1\n", [])
+    assert "output" not in report.as_json()
+
+
 def test_the_machine_is_that_of_the_template(cloud: Cloud) -> None:
     """Its context is whole, and OpenNebula ends it if nobody else does."""
     try_small(cloud, keep=True)

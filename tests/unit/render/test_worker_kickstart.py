@@ -156,7 +156,9 @@ class TestPost:
         repository = new.read("etc/yum.repos.d/cernvm.repo")
         key = "file:///etc/pki/rpm-gpg/RPM-GPG-KEY-CernVM"
         assert f"gpgcheck=1\ngpgkey={key} {key}-1024\n" in repository
-        assert "CVMFS_HTTP_PROXY='http://10.20.0.31:3128'\n" in new.read("etc/cvmfs/default.local")
+        assert "CVMFS_HTTP_PROXY='http://10.20.0.31:3128;DIRECT'\n" in new.read(
+            "etc/cvmfs/default.local"
+        )
         assert new.read("etc/cloud/cloud.cfg.d/90_b2ct.cfg").startswith("datasource_list: [OpenN")
         link = new.path("usr/local/bin/apptainer").readlink()
         assert str(link).startswith("/cvmfs/oasis.opensciencegrid.org/")

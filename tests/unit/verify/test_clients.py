@@ -10,12 +10,14 @@ import threading
 from collections.abc import Callable, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 import testinfra
 import trustme
 
+from b2ct.load import load_site
 from b2ct.verify.checks import (
     test_batch,
     test_cvmfs_client,
@@ -111,20 +113,63 @@ def test_a_cache_that_fetches_nothing(
         test_squid.test_fetches(HOST, variables | {"squid_port": port})
 
 
-def test_a_cache_that_refuses_a_client_of_cvmfs(program: Program) -> None:
+@pytest.mark.parametrize(
+    ("last", "answer", "said"),
+    [
+        ("b.example/cvmfs/y.example", BLOCKED, None),
+        ("b.example/cvmfs/y.example", DENIED, "refuses b.example: add"),
+        ("b.example/cvmfs/config.example", DENIED, "refuses b.example: add"),
+        ("/cvmfs/y.example", BLOCKED, "no server of y.example answers through"),
+    ],
+)
+def test_each_cache_is_asked_for_each_server_of_cvmfs(
+    program: Program, last: str, answer: Answer, said: str | None
+) -> None:
     servers = "http://a.example/cvmfs/@fqrn@;http://b.example/cvmfs/@fqrn@"
-    program("cvmfs_config", f"echo \"CVMFS_SERVER_URL='{servers}'    # from /etc/cvmfs/x\"")
-    wanted = "http://b.example/cvmfs/x.example/.cvmfswhitelist"
+    shown = f"CVMFS_SERVER_URL='{servers}'    # from /x\nCVMFS_CONFIG_REPOSITORY=config.example"
+    program("cvmfs2", f'echo "{shown}"')
     with (
-        server(lambda asked: (200, {}, "") if asked.path == wanted else BLOCKED) as good,
-        server(lambda _: DENIED) as bad,
+        server(lambda _: (200, {}, "")) as good,
+        server(lambda asked: answer if last in asked.path else (200, {}, "")) as other,
+        pytest.raises(AssertionError, match=said) if said else contextlib.nullcontext(),
     ):
-        proxies = [f"http://127.0.0.1:{good}"]
-        variables = {"cvmfs_client_proxies": proxies, "cvmfs_client_repositories": ["x.example"]}
+        variables = {
+            "cvmfs_client_proxies": [f"http://127.0.0.1:{port}" for port in (good, other)],
+            "cvmfs_client_repositories": ["x.example", "y.example"],
+        }
         test_cvmfs_client.test_caches_answer(HOST, variables)
-        proxies.append(f"http://127.0.0.1:{bad}")
-        with pytest.raises(AssertionError, match=rf"through http://127.0.0.1:{bad} \(403 squid"):
-            test_cvmfs_client.test_caches_answer(HOST, variables)
+
+
+@pytest.mark.parametrize(
+    ("proxy", "failovers"),
+    [("http://c:3128", 0), ("http://c:3128", 2), ("DIRECT", 0), ("http://backup:3126", 1)],
+)
+def test_a_client_of_cvmfs_that_goes_past_the_cache(
+    program: Program, proxy: str, failovers: int
+) -> None:
+    program("mountpoint", "true")
+    program("find", "true")
+    lines = f"Active proxy: [0] {proxy}\ndownload.n_proxy_failover|{failovers}|Number of"
+    program("cvmfs_talk", f"echo '{lines}'")
+    variables = {"cvmfs_client_proxies": ["http://c:3128"], "cvmfs_client_repositories": ["x.y"]}
+    warnings: list[str] = []
+    if proxy in variables["cvmfs_client_proxies"]:
+        test_cvmfs_client.test_repositories(HOST, variables, warnings.append)
+        assert len(warnings) == bool(failovers)
+    else:
+        with pytest.raises(AssertionError, match=f"x.y goes past the cache: its proxy is {proxy}"):
+            test_cvmfs_client.test_repositories(HOST, variables, warnings.append)
+
+
+def test_a_cache_that_refuses_one_server_of_cvmfs() -> None:
+    job: Any = SimpleNamespace(site=load_site(Path(__file__).parents[3] / "inventories/example"))
+    with server(lambda _: BLOCKED) as port:
+        test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
+    with (
+        server(lambda asked: DENIED if "nikhef" in asked.path else (200, {}, "")) as port,
+        pytest.raises(AssertionError, match=r"it refuses cvmfs01\.nikhef\.nl, so"),
+    ):
+        test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
 
 
 def test_a_queue_whose_nodes_are_down(program: Program) -> None:

@@ -75,7 +75,7 @@ def test_a_repository_of_another_key_is_refused() -> None:
 def test_what_the_client_reads(client: Host) -> None:
     said = client.check_output("cvmfs_config showconfig belle.own.example.org").splitlines()
     assert "CVMFS_REPOSITORIES=known.vendor.example.org,belle.own.example.org" in said
-    assert f"CVMFS_HTTP_PROXY={CACHE}" in said
+    assert f"CVMFS_HTTP_PROXY={CACHE};DIRECT" in said
     assert "CVMFS_QUOTA_LIMIT=4096" in said
     assert "CVMFS_PUBLIC_KEY=/etc/cvmfs/keys/own.example.org/b2ct-0.pub" in said
     assert client.check_output(". /etc/profile.d/b2ct-belle2.sh; echo $BELLE2_CONDB_PROXY") == CACHE

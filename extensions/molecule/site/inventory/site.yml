@@ -30,6 +30,7 @@ squid:
   memory: 64MiB
 
 cvmfs:
+  repositories: []
   stratum_ones: [stratum-one.example.org]
 
 hardware:

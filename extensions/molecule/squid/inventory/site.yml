@@ -29,6 +29,7 @@ squid:
   tunnels: true
 
 cvmfs:
+  repositories: []
   stratum_ones: [stratum-one.example.org, .openhtc.example.org]
 
 hardware:

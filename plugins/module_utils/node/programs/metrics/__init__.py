@@ -17,7 +17,7 @@ from ...client import OneError
 from .cloud import libvirt, opennebula
 from .nagios import judged
 from .probe import CONFIGURATION, MetricsError, complain
-from .proxy import squid
+from .proxy import squid, squid_log
 from .samples import Sample, text
 from .system import backups, certificates, units
 
@@ -26,6 +26,7 @@ COLLECTORS: "dict[str, Callable[[dict[str, Any]], Iterable[Sample]]]" = {
     "certificates": certificates,
     "backups": backups,
     "squid": squid,
+    "squid_log": squid_log,
     "libvirt": libvirt,
     "opennebula": opennebula,
 }
@@ -35,6 +36,7 @@ def is_wanted(name: str, wishes: "dict[str, Any]") -> bool:
     """Return whether a collector has anything to measure on this machine."""
     return {
         "squid": bool(wishes["squid_port"]),
+        "squid_log": bool(wishes["squid_port"]),
         "libvirt": bool(wishes["libvirt"]),
         "opennebula": bool(wishes["opennebula"]["enabled"]),
     }.get(name, True)

@@ -30,6 +30,9 @@ def judged(wishes: "dict[str, Any]", content: str, now: float) -> "tuple[int, st
         if now - value > limits.get(labels["name"], 0)
     ]
     warnings = [f"{labels['unit']} has failed" for labels, _ in samples.get("failed_unit", [])]
+    warnings += [
+        f"squid refuses {labels['server']}" for labels, _ in samples.get("squid_refusals", [])
+    ]
     if critical:
         return 2, "CRITICAL: " + "; ".join(critical + warnings)
     if warnings:

@@ -1,10 +1,11 @@
-"""The collector of squid."""
+"""The collectors of squid."""
 
 import http.client
 import re
 from collections.abc import Iterable
 from typing import Any
 
+from ..cache_log import summary
 from .probe import PATIENCE, MetricsError
 from .samples import Sample
 
@@ -35,6 +36,16 @@ def squid(wishes: "dict[str, Any]") -> "Iterable[Sample]":
     )
     if storage:
         yield "squid_disk_used_percent", {}, float(storage[1])
+
+
+def squid_log(_wishes: "dict[str, Any]") -> "Iterable[Sample]":
+    """Yield how often squid has refused each of a few servers in the last hour."""
+    try:
+        refused = summary(3600)["refused"]
+    except OSError as error:
+        raise MetricsError(str(error)) from None
+    for server, count in refused.items():
+        yield "squid_refusals", {"server": server}, count
 
 
 def squid_page(port: int, page: str) -> str:

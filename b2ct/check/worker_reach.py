@@ -1,0 +1,105 @@
+"""The rule that workers reach their software: through the site's cache, and without it."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from typing import Final
+
+from b2ct.check.neighbours import site_networks
+from b2ct.check.report import Report
+from b2ct.inventory.roles.cache import caches, clients
+from b2ct.model import Site
+from b2ct.model.cloud import FILTERING
+from b2ct.model.ports import SQUID_PORT
+from b2ct.model.wiring import Wiring, wirings
+from b2ct.model.workers_resolved import leased
+from b2ct.yaml_path import YamlPath
+
+#: Of nearly all stratum-1 servers.
+_SERVER_PORT: Final = 8000
+_GATEWAYS: Final = {4: "GATEWAY", 6: "GATEWAY6"}
+_DEPENDS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula",), ("nodes",), ("squid",))
+#: What is in the way, and the remedy.
+_Obstacle = tuple[str, str]
+
+
+def software(report: Report) -> None:
+    """Workers with repositories reach a cache, and the stratum-1 servers when it is down."""
+    site = report.site
+    for name, workers in site.workers.items():
+        one = wirings(site).get(workers.network)
+        # Cards of its own, or addresses from DHCP, bring routes that site.yml does not tell.
+        if one is None or not workers.needed_repositories or "NIC" in workers.attributes:
+            continue
+        if not (own := leased(site, one.name)):
+            continue
+        path: YamlPath = ("workers", name, "network")
+        servers = _to_servers(site, one, own)
+        each = [_to_cache(site, one, own, address) for address in caches(site).values()]
+        cache = each[0] if each and all(each) else None
+        if servers and (cache or not each):
+            # OpenNebula does not connect a network with the driver dummy: it is for trials.
+            tell = report.note if one.driver == "dummy" else report.fault
+            message = "reach neither a cache nor a CVMFS server, and can mount nothing"
+            tell(path, f"its workers {message}: {servers[0]}", servers[1], depends_on=_DEPENDS)
+        elif cache:
+            message = f"its workers go past the cache: {cache[0]}"
+            report.note(path, message, cache[1], depends_on=_DEPENDS)
+        elif servers:
+            message = f"its workers get no software while the cache is down: {servers[0]}"
+            report.note(path, message, servers[1], depends_on=_DEPENDS)
+
+
+def _to_servers(site: Site, one: Wiring, own: list[IPv4Network | IPv6Network]) -> _Obstacle | None:
+    if not any(_has_gateway(site, one, part.version) for part in own):
+        return _no_gateway(one, own[0].version)
+    return _closed(site, one, _SERVER_PORT)
+
+
+def _to_cache(
+    site: Site, one: Wiring, own: list[IPv4Network | IPv6Network], cache: str
+) -> _Obstacle | None:
+    address = ip_address(cache)
+    senders = [part for part in own if part.version == address.version]
+    if not senders:
+        return f"they have no IPv{address.version} address, as {cache} has", "give them one"
+    sides = (
+        side
+        for name in site_networks(site, one)
+        for side in (site.networks[name].ipv4, site.networks[name].ipv6)
+    )
+    beside = any(side is not None and address in side.subnet for side in sides)
+    if not beside and not _has_gateway(site, one, address.version):
+        return _no_gateway(one, address.version)
+    admitted = [ip_network(text) for text in clients(site)]
+    for part in senders:
+        if not any(part[0] in subnet and part[-1] in subnet for subnet in admitted):
+            return f"the cache refuses the address {part[0]}", "add their subnet to squid.clients"
+    return _closed(site, one, SQUID_PORT)
+
+
+def _has_gateway(site: Site, one: Wiring, version: int) -> bool:
+    side = getattr(site.networks[one.below], f"ipv{version}") if one.below else None
+    return bool(one.section.text(_GATEWAYS[version]) or (side and side.gateway))
+
+
+def _no_gateway(one: Wiring, version: int) -> _Obstacle:
+    key = f"networks.{one.below}.ipv{version}.gateway"
+    where = key if one.below else f"its attribute {_GATEWAYS[version]}"
+    return (
+        f"{one.name!r} has no gateway",
+        f"write your router's address as {where}, or use a network with nat: true",
+    )
+
+
+def _closed(site: Site, one: Wiring, port: int) -> _Obstacle | None:
+    """Name the security groups if all are known, and none lets connections to a port out."""
+    groups = [site.opennebula.security_groups.get(g) for g in one.section.security_groups or ()]
+    if not groups or one.driver not in FILTERING:
+        return None
+    if any(g is None or any(rule.opens("outbound", port) for rule in g.rules) for g in groups):
+        return None
+    return (
+        f"the security groups of {one.name!r} let no connection to TCP port {port} out",
+        f"allow it in a rule: {{protocol: tcp, direction: outbound, ports: '{port}'}}",
+    )
