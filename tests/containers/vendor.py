@@ -20,7 +20,7 @@ from pathlib import Path
 class File:
     """A file of a package. Those below /etc are configuration."""
 
-    text: str
+    text: str | bytes
     mode: int = 0o644
     group: str = "root"
 
@@ -207,7 +207,7 @@ def _tree(root: Path, files: dict[str, File], folders: tuple[str, ...] = ()) -> 
     for name, file in files.items():
         path = root / name[1:]
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(file.text)
+        path.write_bytes(file.text.encode() if isinstance(file.text, str) else file.text)
         path.chmod(file.mode)
 
 

@@ -1,0 +1,100 @@
+"""Workers in QEMU with the real CVMFS client, autofs and DIRAC's user data: see README.md."""
+
+from __future__ import annotations
+
+import base64
+from email.mime.multipart import MIMEMultipart
+from email.mime.text import MIMEText
+from pathlib import Path
+
+import yaml
+
+from b2ct.cloud import software
+from b2ct.cloud.trial.on_hypervisor import run_script
+from b2ct.inventory import inventory
+from tests.boot.qemu import Drive, Machine, MachineSpec
+from tests.boot.test_worker_image import MAC, build_image, context
+from tests.containers.vendor import run
+from tests.cvmfs import real
+from tests.cvmfs.world import World, cache_log
+from tests.waiting import until
+
+#: Like a job, it goes on running: DIRAC switches a worker off when its pilot has ended.
+PILOT = """\
+cksum </cvmfs/belle.cern.ch/data/000
+/cvmfs/belle.kek.jp/bin/hello
+/cvmfs/belle.cern.ch/bin/echo "a job of $(id -un)"
+echo ended
+sleep infinity"""
+_CARD = (
+    *("-netdev", "tap,id=site,ifname=worker,script=no,downscript=no"),
+    *("-device", f"virtio-net-pci,netdev=site,mac={MAC},romfile="),
+)
+
+
+def user_data() -> str:
+    """As ``_getMetadata`` of DIRAC's CloudComputingElement, and its driver for OpenNebula."""
+    template = yaml.safe_load(real.given("DIRAC_TEMPLATE").read_text())
+    for file in template["write_files"]:
+        if file["content"] == "EXECUTABLE_STR":
+            file["content"] = PILOT
+    message = MIMEMultipart()
+    message.attach(MIMEText(yaml.dump(template), "cloud-config", "utf-8"))
+    return base64.b64encode(str(message).encode()).decode()
+
+
+def machine(folder: Path, system: Path, key: Path, address: str, world: World) -> Machine:
+    """Return a worker with the context that the example's virtual network gives."""
+    networks = inventory(world.site).site_variables["opennebula_objects_networks"]
+    network = next(one for one in networks if one["name"] == "private")["attributes"]
+    values = {f"ETH0_{name}": network[name] for name in ("GATEWAY", "DNS", "SEARCH_DOMAIN")}
+    values |= {"ETH0_IP": address, "ETH0_MASK": "255.255.0.0", "ETH0_NETWORK": "10.30.0.0"}
+    values |= {"USER_DATA": "", "USER_DATA_ENCODING": ""}
+    values |= {"USERDATA": user_data(), "USERDATA_ENCODING": "base64"}
+    folder.mkdir()
+    disk = folder / "disk.qcow2"
+    run("qemu-img", "create", "-f", "qcow2", "-F", "qcow2", "-b", str(system), str(disk), "6G")
+    drives = (
+        Drive(disk, "virtio", boot=True, format="qcow2", keep_writes=True),
+        # Debian 12's kernel for virtual machines has no driver for AHCI.
+        Drive(context(folder, key, **values), "scsi-cd"),
+    )
+    return Machine(MachineSpec("worker", drives=drives, memory_mib=1024, extra=_CARD), folder)
+
+
+def work(world: World, worker: Machine, address: str, key: Path) -> tuple[str, list[str]]:
+    """Return what the pilot has printed, and what ``b2ct workers check`` finds after it."""
+
+    def as_root(script: str) -> str:
+        return run_script(address, 22, "root", str(key), script)
+
+    worker.wait_for(r"worker-7 login:", limit_s=1200)
+    waiting = "until grep -qsx ended /mnt/dirac/startup.log; do sleep 2; done; echo ended"
+    until("the pilot has run", lambda: as_root(waiting) == "ended\n", 1800, pause_s=5)
+    assert as_root("findmnt -n -o FSTYPE /cvmfs") == "autofs\n"
+    assert as_root("cat /etc/cvmfs/default.local") == software.DIRAC_SETTINGS
+    output = as_root(software.worker_script(world.site, world.site.workers["belle"]))
+    return as_root("cat /mnt/dirac/startup.log"), software.worker_problems(output)
+
+
+def test_diracs_workers_run_a_program_through_the_cache(tmp_path: Path) -> None:
+    store, key = real.FOLDER / "base", tmp_path / "id"
+    image = build_image(real.package_repository(), real.VENDOR, store, "--release", real.RELEASE)
+    run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(key))
+    with World(tmp_path).entered() as world, world.cache() as cache:
+        run("sh", "-ec", "ip tuntap add worker mode tap; ip link set worker up master site")
+        costs = []
+        for address in ("10.30.9.1", "10.30.9.2"):
+            world.sent.clear()
+            with machine(tmp_path / address, image.system, key, address, world) as worker:
+                printed, problems = work(world, worker, address, key)
+            print(f"\n{address}: {world.sent}, {worker.cpu_s:.0f} s of processor time")
+            assert printed.splitlines() == [
+                real.checksum(1), "hello from belle.kek.jp", "a job of dirac", "ended",
+            ]  # fmt: skip
+            logs = {"cache1": cache_log(cache, address)}
+            assert [*problems, *software.cache_problems(logs, warm=bool(costs))] == []
+            assert set(world.sent) == {"cache"}
+            costs.append(world.sent.total())
+    assert real.SIZES[0] < costs[0] < 1.05 * real.SIZES[0]
+    assert costs[1] < 0.01 * costs[0]
