@@ -69,10 +69,10 @@ def work(world: World, worker: Machine, address: str, key: Path) -> tuple[str, l
         return run_script(address, 22, "root", str(key), script)
 
     worker.wait_for(r"worker-7 login:", limit_s=1200)
-    waiting = "until grep -qsx ended /mnt/dirac/startup.log; do sleep 2; done; echo ended"
+    waiting = "until grep -qsx ended /mnt/dirac/startup.log; do sleep 5; done; echo ended"
     until("the pilot has run", lambda: as_root(waiting) == "ended\n", 1800, pause_s=5)
-    assert as_root("findmnt -n -o FSTYPE /cvmfs") == "autofs\n"
-    assert as_root("cat /etc/cvmfs/default.local") == software.DIRAC_SETTINGS
+    said = as_root("findmnt -n -o FSTYPE /cvmfs; cat /etc/cvmfs/default.local")
+    assert said == f"autofs\n{software.DIRAC_SETTINGS}"
     output = as_root(software.worker_script(world.site, world.site.workers["belle"]))
     return as_root("cat /mnt/dirac/startup.log"), software.worker_problems(output)
 

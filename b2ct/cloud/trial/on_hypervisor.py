@@ -27,6 +27,8 @@ _PAUSE_S = 0.5
 _CONNECT_S = 2.0
 _LOGIN_S = 20.0
 _PROBE_S = 10.0
+#: A machine that has let the key in may be busy with its first start.
+_BUSY_S = 120.0
 SCRIPT_S = 600.0
 _MOST_OUTPUT = 1 << 16
 #: Time for one repetition of a lost request.
@@ -75,12 +77,12 @@ def answers(address: str, port: int) -> bool:
         return False
 
 
-def _ssh(address: str, port: int, user: str, key: str) -> "list[str]":
+def _ssh(address: str, port: int, user: str, key: str, connect_s: float) -> "list[str]":
     # The machine is new: its host key is unknown, and nothing secret is sent to it.
     options = (
         *("BatchMode=yes", "IdentitiesOnly=yes", "IdentityAgent=none", "LogLevel=ERROR"),
         *("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null"),
-        *("PreferredAuthentications=publickey", f"ConnectTimeout={_CONNECT_S:.0f}"),
+        *("PreferredAuthentications=publickey", f"ConnectTimeout={connect_s:.0f}"),
     )
     command = ["ssh", "-F", "none", "-T", "-i", key, "-p", str(port), "-l", user]
     for option in options:
@@ -94,7 +96,7 @@ def run_script(address: str, port: int, user: str, key: str, script: str) -> str
     for _ in range(2):
         try:
             done = subprocess.run(  # noqa: UP022 - Python 3.6
-                [*_ssh(address, port, user, key), shell],
+                [*_ssh(address, port, user, key, _BUSY_S), shell],
                 input=script.encode(),
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
@@ -117,7 +119,7 @@ def run_script(address: str, port: int, user: str, key: str, script: str) -> str
 def log_in(address: str, port: int, user: str, key: str) -> str:
     """Log in with the key; return why that fails, or an empty text."""
     client = subprocess.Popen(
-        [*_ssh(address, port, user, key), f"echo {_WORD}"],
+        [*_ssh(address, port, user, key, _CONNECT_S), f"echo {_WORD}"],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

@@ -118,6 +118,8 @@ def worker_recipe(
     servers = " ".join(site.site.time_servers)
     files = [
         debian_source(site, site.install.address(release), release),
+        # The CVMFS client mounts nothing without this file, which no package here has to create.
+        TargetFile("/etc/hosts", "0644", ("127.0.0.1 localhost", "::1 localhost")),
         TargetFile("/etc/ssh/sshd_config.d/b2ct.conf", "0644", SSHD),
         TargetFile("/etc/systemd/timesyncd.conf.d/b2ct.conf", "0644", ("[Time]", f"NTP={servers}")),
     ]

@@ -105,6 +105,10 @@ def test_the_settings_outlast_diracs_user_data(domain: str) -> None:
     assert shell(text, "CVMFS_FALLBACK_PROXY") == ""
 
 
+def test_the_client_finds_a_file_of_hosts() -> None:
+    assert "127.0.0.1 localhost" in worker_recipe(load_site(EXAMPLE)).settings()["/etc/hosts"]
+
+
 def test_domains_of_the_site_have_their_servers_and_keys(tmp_path: Path) -> None:
     key = "-----BEGIN PUBLIC KEY-----\n        AAAA\n        -----END PUBLIC KEY-----\n"
     server = "http://s1.example.org/cvmfs/@fqrn@"
