@@ -53,6 +53,7 @@ from b2ct.check import (
     usage,
     virtual_networks,
     volumes,
+    worker_reach,
     workers,
 )
 from b2ct.check.report import Report
@@ -241,6 +242,9 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     cache.destinations,
     cache.flavour,
     cache.cvmfs,
+    cache.servers,
+    cache.own_servers,
+    worker_reach.software,
     cache.without_clients,
     monitoring.addresses,
     monitoring.readers,
