@@ -38,7 +38,7 @@ options:
       - Folders that must have the default labels of their path, such as the mount point of a new
         file system. When the folder's own label is wrong, the labels of all files in it are
         restored, too.
-      - A folder that does not exist is ignored.
+      - Files may be named, too. A path that does not exist is ignored.
     type: list
     elements: path
     default: []

@@ -198,25 +198,29 @@ def test_units_of_the_checks_and_roles_are_known() -> None:
 
 def test_roles_ask_selinux_for_what_they_need_and_by_known_names() -> None:
     asked = {
-        role: task["b2ct.cloud.selinux"]
+        f"{role} {' '.join(task['b2ct.cloud.selinux'])}": task["b2ct.cloud.selinux"]
         for role in ROLES
         for task in tasks(role)
         if "b2ct.cloud.selinux" in task
     }
-    assert {role: list(one) for role, one in asked.items()} == {
-        "mariadb": ["policies"],
-        "opennebula_frontend": ["booleans"],
-        "opennebula_node": ["booleans", "folders"],
-        "pair_pacemaker": ["paths"],
-        "rocci": ["ports", "policies"],
-        "san": ["folders"],
+    assert set(asked) == {
+        "drbd policies",
+        "lvs booleans",
+        "mariadb policies",
+        "monitoring ports folders",
+        "monitoring ports policies paths",
+        "opennebula_frontend booleans",
+        "opennebula_node booleans folders",
+        "pair_pacemaker paths",
+        "rocci ports policies",
+        "san folders",
     }
     booleans = set(re.findall(r"'(\w+)'", " ".join(str(o.get("booleans")) for o in asked.values())))
     texts = [str(one.get(kind, "")) for one in asked.values() for kind in ("ports", "folders")]
     texts += [
         re.sub(r"(?m)^;.*", "", f.read_text()) for f in (ROOT / "roles").glob("*/files/*.cil")
     ]
-    types = {name for text in texts for name in re.findall(r"\b\w+_t\b", text)}
+    types = {name for text in texts for name in re.findall(r"\b(?!b2ct_)\w+_t\b", text)}
     assert (booleans, types) == (set(facts("boolean")), set(facts("type")))
 
 

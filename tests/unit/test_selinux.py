@@ -37,12 +37,16 @@ POLICY = """
 (category c0)
 (categoryorder (c0))
 (sensitivitycategory s0 (c0))
-(class file (getattr open read lock ioctl map execute execute_no_trans))
+(class file (getattr setattr open read write lock ioctl map execute execute_no_trans))
+(class dir (search))
+(class capability (dac_override fowner fsetid))
+(class netlink_generic_socket (create bind getattr getopt setopt read write))
 (class process (setpgid))
 (class sock_file (getattr write))
 (class tcp_socket (name_bind name_connect))
 (class unix_stream_socket (connectto))
-(classorder (file process sock_file tcp_socket unix_stream_socket))
+(classorder
+  (file dir capability netlink_generic_socket process sock_file tcp_socket unix_stream_socket))
 (user system_u)
 (role object_r)
 (role system_r)
@@ -58,7 +62,18 @@ POLICY = """
 (type pki_ocsp_port_t)
 (type kerberos_port_t)
 (type unreserved_port_t)
+(type inetd_child_port_t)
+(type websm_port_t)
+(typeattributeset port_type (inetd_child_port_t websm_port_t))
+(type cluster_t)
+(type cluster_var_log_t)
+(type drbd_t)
 (type httpd_t)
+(type httpd_sys_content_t)
+(type keepalived_t)
+(type nrpe_t)
+(type nrpe_etc_t)
+(type var_lock_t)
 (type mysqld_t)
 (type mysqld_db_t)
 (type rsync_exec_t)
@@ -72,8 +87,14 @@ POLICY = """
 (allow mysqld_t device_node (file (getattr)))
 (typeattribute file_type)
 (expandtypeattribute (file_type) false)
-(typeattributeset file_type (mysqld_db_t virt_image_t))
-(roletype object_r virt_image_t)
+(typeattributeset file_type (httpd_sys_content_t mysqld_db_t nrpe_etc_t virt_image_t))
+(typeattribute non_auth_file_type)
+(typeattribute non_security_file_type)
+(roletype object_r file_type)
+(allow nrpe_t inetd_child_port_t (tcp_socket (name_bind)))
+(boolean keepalived_connect_any false)
+(booleanif keepalived_connect_any
+  (true (allow keepalived_t port_type (tcp_socket (name_connect)))))
 (allow mysqld_t file_type (file (getattr)))
 (boolean virt_use_nfs false)
 (booleanif virt_use_nfs (true (allow mysqld_t virt_image_t (file (read)))))
@@ -88,6 +109,7 @@ POLICY = """
   (true (allow httpd_t port_type (tcp_socket (name_connect)))))
 (sidcontext kernel (system_u system_r httpd_t ((s0) (s0))))
 (portcon tcp 8443 (system_u object_r http_port_t ((s0) (s0))))
+(portcon tcp 9090 (system_u object_r websm_port_t ((s0) (s0))))
 (portcon tcp 9443 (system_u object_r pki_ocsp_port_t ((s0) (s0))))
 (portcon tcp (11443 11446) (system_u object_r pki_ocsp_port_t ((s0) (s0))))
 (filecon "/.*" any (system_u object_r mysqld_db_t ((s0) (s0))))
@@ -236,6 +258,7 @@ def test_the_policy_allows_what_the_roles_set_up(machine: Machine) -> None:
     [
         # A joining member of Galera gets the data through rsync in stunnel.
         ("mariadb", {}, ("mysqld_t", "stunnel_exec_t", "file", "execute")),
+        ("drbd", {}, ("drbd_t", "drbd_t", "netlink_generic_socket", "create")),
         ("rocci", {"rocci_port": 11443}, ("httpd_t", "11443", "tcp_socket", "name_bind")),
         (
             "rocci",
@@ -290,6 +313,42 @@ def test_a_hypervisor_labels_its_datastores_for_good_and_allows_nfs_if_it_has_so
         IMAGE_LABEL.encode()
     )
     assert machine.run("getsebool", "virt_use_nfs").split()[-1] == state
+
+
+def test_a_director_may_check_any_port(machine: Machine) -> None:
+    machine.set_up("lvs")
+    assert machine.run("getsebool", "keepalived_connect_any").split()[-1] == "on"
+
+
+def test_nginx_may_serve_the_status_page_and_nrpe_may_answer(machine: Machine) -> None:
+    page = machine.folder / "status/index.html"
+    page.parent.mkdir()
+    page.touch()
+    variables = {
+        "monitoring_page_port": 9443,
+        "monitoring_page_folder": str(page.parent),
+        "monitoring_nrpe_port": 11444,
+        "ansible_search_path": [str(ROOT / "roles/monitoring")],
+        **load(str(ROOT / "roles/monitoring/vars/main.yml")),
+    }
+    folder, labels = ROOT / "roles/monitoring/tasks", {}
+    for task in (*load(f"{folder}/page.yml"), *load(f"{folder}/nrpe.yml")):
+        arguments = evaluate(task.get(MODULE, {}), variables)
+        # These paths are the host's own here, so they are only looked up.
+        paths = arguments.pop("paths", [])
+        if arguments:
+            machine.module(**arguments)
+        labels |= {path: machine.run("matchpathcon", "-n", path).split(":")[2] for path in paths}
+    assert labels == {
+        "/etc/nagios/b2ct-nrpe.cfg": "nrpe_etc_t",
+        "/etc/nagios/b2ct-prometheus.password": "nrpe_etc_t",
+        "/var/lib/b2ct/metrics": "b2ct_metrics_t",
+    }
+    assert machine.label(page) == "system_u:object_r:httpd_sys_content_t:s0"
+    assert machine.allows("httpd_t", "9443", "tcp_socket", "name_bind")
+    assert machine.allows("nrpe_t", "11444", "tcp_socket", "name_bind")
+    assert machine.allows("nrpe_t", "9090", "tcp_socket", "name_connect")
+    assert machine.allows("nrpe_t", "b2ct_metrics_t", "file", "read")
 
 
 def test_a_new_text_of_a_policy_module_replaces_the_old_one(machine: Machine) -> None:

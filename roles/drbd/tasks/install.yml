@@ -4,6 +4,11 @@
     name: "{{ __drbd_packages }}"
     state: present
 
+- name: Allow Pacemaker and the kernel in SELinux to run DRBD's programs
+  b2ct.cloud.selinux:
+    policies:
+      b2ct_drbd: "{{ lookup('ansible.builtin.file', 'b2ct_drbd.cil') }}"
+
 - name: Check whether DRBD is installed
   ansible.builtin.stat:
     path: /usr/sbin/drbdadm

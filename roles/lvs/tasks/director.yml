@@ -4,6 +4,11 @@
     name: "{{ __lvs_packages }}"
     state: present
 
+# Without it, keepalived may check only web servers and a few other ports.
+- name: Allow keepalived in SELinux to check the servers
+  b2ct.cloud.selinux:
+    booleans: [keepalived_connect_any]
+
 - name: Check whether keepalived is installed
   ansible.builtin.stat:
     path: "{{ __lvs_program }}"

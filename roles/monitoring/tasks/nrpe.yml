@@ -60,6 +60,14 @@
     - monitoring_server and __monitoring_nrpe_program.stat.exists and __monitoring_promtool.stat.exists
     - not (ansible_check_mode and __monitoring_passwords is changed)
 
+- name: Allow NRPE in SELinux to listen on the port, to read its files and to ask Prometheus
+  b2ct.cloud.selinux:
+    ports: "{{ {monitoring_nrpe_port | string: 'inetd_child_port_t'} }}"
+    policies:
+      b2ct_nrpe: "{{ lookup('ansible.builtin.file', 'b2ct_nrpe.cil') }}"
+    paths: [/etc/nagios/b2ct-nrpe.cfg, "{{ __monitoring_nrpe_password }}", "{{ __monitoring_metrics }}"]
+  notify: Restart NRPE
+
 - name: Reload systemd for NRPE's unit now
   ansible.builtin.meta: flush_handlers
 

@@ -16,6 +16,11 @@
     mode: "0755"
   when: __monitoring_promtool.stat.exists or not ansible_check_mode
 
+- name: Allow nginx in SELinux to listen on the port and to read the page
+  b2ct.cloud.selinux:
+    ports: "{{ {monitoring_page_port | string: 'http_port_t'} }}"
+    folders: "{{ {monitoring_page_folder: 'httpd_sys_content_t'} }}"
+
 - name: Install the program that writes the status page
   b2ct.cloud.node_program:
     name: status
