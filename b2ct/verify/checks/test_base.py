@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import pytest
 from testinfra.host import Host
 
 from b2ct.render.package_access import library
+from b2ct.verify.denials import ASK_DENIALS, read_denials
 
 GROUPS = ("all",)
 UNITS = ("chronyd", "chrony", "sshd", "ssh", "firewalld", "nftables")
@@ -356,3 +357,18 @@ def test_selinux(host: Host) -> None:
     assert host.file("/sys/fs/selinux/enforce").content_string.strip() == "1", (
         "SELinux is permissive"
     )
+
+
+def test_selinux_denies_nothing(host: Host, warn: Callable[[str], None]) -> None:
+    """The audit log has no denial of SELinux for a service of the site"""
+    if not host.file("/sys/fs/selinux/enforce").exists:
+        pytest.skip("this system has no SELinux")
+    # Only warnings: a denial stays in the log after its cause is mended, and a failure would keep
+    # `b2ct update` from installing a better policy.
+    if host.run("systemctl is-active auditd && command -v ausearch").rc != 0:
+        warn("auditd does not run, so denials cannot be read: systemctl start auditd")
+        return
+    denials = read_denials(host.check_output(ASK_DENIALS))
+    if denied := [str(one) for one in denials if one.concerns_a_service]:
+        shown = "; ".join(denied[:5]) + (f"; and {len(denied) - 5} more" if denied[5:] else "")
+        warn(f"denied since the node's start: {shown}; see docs/reference/roles.md, SELinux")
