@@ -111,7 +111,7 @@ class Image(Owned):
                     f" {self.params[key]!r}",
                     "give the new one another name, or remove the old one first with state: absent",
                 )
-        if self.params["path"]:  # its file decides format and size
+        if text_of(element, "PATH"):  # its file decides format and size
             return
         stored, size = text_of(element, "FORMAT"), number_of(element, "SIZE")
         if self.params["format"] and stored.lower() != self.params["format"].lower():

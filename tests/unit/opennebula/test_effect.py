@@ -148,3 +148,11 @@ def test_views_of_6_10_and_of_oneadmin(make_oned: Callable[..., Oned], tmp_path:
         site.write("version: '6.10'", groups, "users: {ada: {groups: [oneadmin, belle]}}").deploy()
         assert site.cloud.attributes("group", "belle") == {"FIREEDGE": VIEWS, "SUNSTONE": VIEWS}
         assert "FIREEDGE" not in site.cloud.attributes("group", "oneadmin")
+
+
+def test_format_is_no_failure_for_an_image_from_a_file(cloud: Cloud, tmp_path: Path) -> None:
+    """The role imports a cloud image with a path, and then names it without one."""
+    (file := tmp_path / "image").write_bytes(b"QFI\xfb")
+    cloud.oned.world.data["files"] = str(tmp_path)
+    cloud.done("image", name="a", datastore="default", path=str(file))
+    assert not cloud.done("image", name="a", format="raw")["changed"]
