@@ -35,7 +35,7 @@ options:
   time:
     description:
       - When it starts, such as C(02:30), in the time zone of the machine that runs the module.
-      - Replaces all schedules of the job. They are not changed when it is omitted.
+      - Sets the job's oldest weekly schedule that has no end, or adds one. Other schedules stay.
     type: str
   days:
     description: The days of O(time).
@@ -145,8 +145,10 @@ class BackupJob(Owned):
         return ",".join(str(at) for at, day in enumerate(_DAYS) if day in self.params["days"])
 
     def more(self, element: Element) -> Plan:
-        actions, after = element.findall("TEMPLATE/SCHED_ACTION"), self.requested_extras()
-        before = {"schedule": list(map(_schedule, actions))}
+        # It is changed in its place, so it stays older than those that somebody adds.
+        weekly = filter(_is_weekly, element.findall("TEMPLATE/SCHED_ACTION"))
+        own = sorted(weekly, key=lambda one: number_of(one, "ID"))[:1]
+        before, after = {"schedule": list(map(_schedule, own))}, self.requested_extras()
         if not after or before == after:
             return Plan([])
         hour, minute = map(int, self.params["time"].split(":"))
@@ -156,19 +158,19 @@ class BackupJob(Owned):
             first += timedelta(days=1)
         action = {"TIME": str(int(first.timestamp())), "REPEAT": _WEEKLY, "DAYS": self._days}
         number, text = number_of(element, "ID"), texts.compose({"SCHED_ACTION": action})
-        steps = [Step(f"schedule {self.label}", f"{self.prefix}.schedadd", (number, text))]
-        for old in (number_of(one, "ID") for one in actions):
-            words = f"remove schedule {old} of {self.label}"
-            steps.append(Step(words, f"{self.prefix}.scheddelete", (number, old)))
-        return Plan(steps, before, after)
+        method = f"{self.prefix}.{'schedupdate' if own else 'schedadd'}"
+        arguments = (number, *(number_of(one, "ID") for one in own), text)
+        return Plan([Step(f"schedule {self.label}", method, arguments)], before, after)
+
+
+def _is_weekly(action: Element) -> bool:
+    return text_of(action, "REPEAT") == _WEEKLY and number_of(action, "END_TYPE") <= 0
 
 
 def _schedule(action: Element) -> str:
-    """Describe a scheduled action; oned moves its TIME on by whole days."""
-    is_endless = number_of(action, "END_TYPE") <= 0
-    days = text_of(action, "DAYS") if text_of(action, "REPEAT") == _WEEKLY and is_endless else "?"
+    """Describe a weekly action; oned moves its TIME on by whole days."""
     moment = min(max(number_of(action, "TIME"), 0), 1 << 33)
-    return f"{datetime.fromtimestamp(moment):%H:%M} on days {days}"
+    return f"{datetime.fromtimestamp(moment):%H:%M} on days {text_of(action, 'DAYS')}"
 
 
 def main() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from . import attributes as at
-from .core import ACTION, INTERNAL, NO_EXISTS, RefusalError, World, check_name
+from .core import ACTION, INTERNAL, RefusalError, World, check_name
 
 _DEFAULTS = {"KEEP_LAST": "0", "BACKUP_VOLATILE": "NO", "FS_FREEZE": "NONE", "MODE": "FULL",
              "EXECUTION": "SEQUENTIAL", "BACKUP_VMS": ""}  # fmt: skip
@@ -73,12 +73,14 @@ def schedadd(oned: Any, user: Any, oid: int, text: str) -> int:
     return action["ID"]
 
 
-def scheddelete(oned: Any, user: Any, oid: int, number: int) -> int:
+def schedupdate(oned: Any, user: Any, oid: int, number: int, text: str) -> int:
     oned.world.may(user, "MANAGE", "backupjob", oid)
     actions = oned.world.get("backupjob", oid)["actions"]
-    if number not in [one["ID"] for one in actions]:
-        raise RefusalError(NO_EXISTS, f"Error getting scheduled action [{number}].", number)
-    actions[:] = [one for one in actions if one["ID"] != number]
+    action = next((one for one in actions if one["ID"] == number), None)
+    if action is None:
+        raise RefusalError(INTERNAL, f"SCHED_ACTION with id = {number} doesn't exist")
+    wanted = at.get(oned.world.read_template(text), "SCHED_ACTION")
+    action.update({key: wanted[key] for key in ("TIME", "REPEAT", "DAYS") if key in wanted})
     return number
 
 

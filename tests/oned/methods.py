@@ -315,7 +315,7 @@ METHODS: dict[str, Method] = {
     "one.backupjob.delete": ("i", _delete("backupjob", "MANAGE")),
     "one.backupjob.priority": ("ii", backup_jobs.priority),
     "one.backupjob.schedadd": ("is", backup_jobs.schedadd),
-    "one.backupjob.scheddelete": ("ii", backup_jobs.scheddelete),
+    "one.backupjob.schedupdate": ("iis", backup_jobs.schedupdate),
     "one.document.allocate": ("si", texts.document_allocate),
     "one.document.update": ("is?i", _update("document")),
     "one.document.chmod": ("iiiiiiiiii", _chmod("document")),

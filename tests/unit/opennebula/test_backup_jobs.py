@@ -6,6 +6,7 @@ import time
 from datetime import datetime
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client
 
 from tests.oned.stage import Stage
 from tests.unit.cloud_sites import checked, write_site
@@ -35,13 +36,22 @@ def test_a_job_runs_when_the_site_says_and_its_failures_are_noted(cloud, tmp_pat
     assert "could not back up machine 1" in said and "has not reached machine 0" in said
 
     file = write_site(tmp_path, STORE, JOB % "")
-    assert deploy(cloud, file) == [
-        "schedule backup job 'night'",
-        "remove schedule 0 of backup job 'night'",
-    ]
+    assert deploy(cloud, file) == ["schedule backup job 'night'"]
     cloud.oned.world.get("vm", first)["state"] = 6
     answer = cloud.done("backup_job", name="night", machines=[1, 0])
     assert not answer["changed"] and "leaves out machine 0" in answer["warnings"][0]
+
+
+def test_schedules_that_somebody_else_has_added_stay(cloud):
+    client = Client(cloud.oned.endpoint, str(cloud.auth_file))
+    number = cloud.done("backup_job", name="night")["id"]
+    client.call("one.backupjob.schedadd", number, "SCHED_ACTION=[TIME=2000000000]")
+    cloud.done("backup_job", name="night", time="01:00")
+    client.call("one.backupjob.schedadd", number, "SCHED_ACTION=[TIME=2000000000,REPEAT=0,DAYS=6]")
+    assert not cloud.done("backup_job", name="night", time="01:00")["changed"]
+    for day in ("Mon", "Tue"):
+        cloud.done("backup_job", name="night", time="01:00", days=[day])
+    assert [one["DAYS"] for one in cloud.one("backupjob", "night")["actions"]] == ["", "2", "6"]
 
 
 @pytest.mark.parametrize(
