@@ -154,7 +154,11 @@ class BackupJob(Owned):
         hour, minute = map(int, self.params["time"].split(":"))
         now = datetime.now()
         first = now.replace(hour=hour, minute=minute, second=0, microsecond=0)
-        while first <= now or _DAYS[first.isoweekday() % 7] not in self.params["days"]:
+        while (
+            first <= now
+            or _DAYS[first.isoweekday() % 7] not in self.params["days"]
+            or datetime.fromtimestamp(first.timestamp()) != first  # summer time skips this hour
+        ):
             first += timedelta(days=1)
         action = {"TIME": str(int(first.timestamp())), "REPEAT": _WEEKLY, "DAYS": self._days}
         number, text = number_of(element, "ID"), texts.compose({"SCHED_ACTION": action})

@@ -7,6 +7,7 @@ from datetime import datetime
 
 import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import Client
+from ansible_collections.b2ct.cloud.plugins.modules import opennebula_backup_job
 
 from tests.oned.stage import Stage
 from tests.unit.cloud_sites import checked, write_site
@@ -52,6 +53,20 @@ def test_schedules_that_somebody_else_has_added_stay(cloud):
     for day in ("Mon", "Tue"):
         cloud.done("backup_job", name="night", time="01:00", days=[day])
     assert [one["DAYS"] for one in cloud.one("backupjob", "night")["actions"]] == ["", "2", "6"]
+
+
+def test_a_job_can_be_made_on_the_eve_of_summer_time(cloud, monkeypatch, request):
+    class Eve(datetime):
+        @classmethod
+        def now(cls):
+            return cls(2037, 3, 28, 12)
+
+    monkeypatch.setattr(opennebula_backup_job, "datetime", Eve)
+    monkeypatch.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
+    request.addfinalizer(lambda: (monkeypatch.undo(), time.tzset()))
+    time.tzset()
+    changed = [cloud.done("backup_job", name="a", time="02:30")["changed"] for _ in range(2)]
+    assert changed == [True, False]
 
 
 @pytest.mark.parametrize(
