@@ -14,7 +14,8 @@ description:
     in oned's database. Its first run takes up all listed objects that exist.
   - Before, it disables the recorded users that are no longer listed, and removes such ACL rules,
     memberships and address ranges. It fails for a range that is in use, for one that would overlap
-    that of another network, and for an image that has the data of another cloud image.
+    that of another network, for an image that has the data of another cloud image, and for an ACL
+    rule that would replace one of somebody else.
   - It also disables banned users whom somebody has enabled.
   - Afterwards, it enables the users that it has disabled and that are listed again.
 author:
@@ -91,6 +92,7 @@ def _before(compared: Comparison, warn: Callable[[str], None]) -> Iterator[Step]
         *conflicts.used_ranges(compared),
         *conflicts.overlaps(compared, new=True),
         *conflicts.other_origins(compared),
+        *conflicts.foreign_rules(compared),
     ]
     if problems:
         raise OneError("\n".join(problems))

@@ -114,6 +114,17 @@ def _wire(driver: str, vlan: str, bridge: str) -> str:
     return f"{driver} {vlan}" if vlan else bridge
 
 
+def foreign_rules(compared: Comparison) -> Iterator[str]:
+    """Describe each rule of somebody else that one of the site would replace."""
+    for number in compared.foreign_rules():
+        yield (
+            f"b2ct has not made the rule {number}"
+            f" ({text_of(compared.pools.every('rule')[number], 'STRING')}), and site.yml gives the"
+            " same users other rights on these resources. Write the rights that you want there,"
+            f" and run on the front-end: oneacl delete {number}"
+        )
+
+
 def other_origins(compared: Comparison) -> Iterator[str]:
     """Describe each image that has the data of another cloud image than the site names."""
     for one, number, differs in _images(compared):

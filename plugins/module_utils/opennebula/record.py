@@ -128,6 +128,16 @@ class Comparison:
         keys = ((kind, *key) for key in self.record.of(kind))
         return [key[1:] for key in keys if key not in self.named and not self._is_unknown(key)]
 
+    def foreign_rules(self) -> Iterator[int]:
+        """Yield the rules that one of the site would replace, and that somebody else has made."""
+        if self.stored.number is None:  # earlier releases kept no record
+            return
+        for rule in self.objects("acl"):
+            of_vdc = (["rule", {**rule, "rights": rights}] for _, rights in _OF_THE_VDC)
+            wishes = [["rule", rule], *filter(self._is_oneds, of_vdc)]
+            known = self.record.made.union(*map(self.keys, wishes))
+            yield from (key[1] for key in self.keys(wishes[0], exact=False) if key not in known)
+
     def limits(self) -> Iterator[list[Any]]:
         """Yield a wish for each limit of the site."""
         for one in self.objects("quota"):

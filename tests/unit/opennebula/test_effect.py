@@ -156,3 +156,16 @@ def test_format_is_no_failure_for_an_image_from_a_file(cloud: Cloud, tmp_path: P
     cloud.oned.world.data["files"] = str(tmp_path)
     cloud.done("image", name="a", datastore="default", path=str(file))
     assert not cloud.done("image", name="a", format="raw")["changed"]
+
+
+def test_a_rule_that_somebody_else_has_made_is_not_replaced(site: Site) -> None:
+    acl = "acls: [{users: '@belle', resources: [%s], rights: [%s]}]"
+    site.write(BELLE, acl % ("IMAGE", "USE")).deploy()
+    site.write(BELLE, acl % ("IMAGE", "USE, MANAGE")).deploy()  # its own
+    site.write(BELLE, acl % ("HOST", "USE")).deploy()  # that of the default VDC
+    site.cloud.done("acl", users="@belle", resources=["IMAGE"], rights=["ADMIN"])
+    rules, number = site.rules(), max(site.pools().every("rule"))
+    site.write(BELLE, acl % ("IMAGE", "USE"))
+    assert f"run on the front-end: oneacl delete {number}" in site.refusal()
+    assert rules[-1] in site.rules()
+    site.write(BELLE, acl % ("IMAGE", "ADMIN")).deploy()
