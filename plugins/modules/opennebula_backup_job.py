@@ -111,6 +111,9 @@ class BackupJob(Owned):
     def requested_template(self) -> dict[str, Any]:
         requested = super().requested_template()
         requested.pop("PRIORITY", None)  # oned drops it from an update
+        disks = requested.get("DISK_IDS")
+        if isinstance(disks, str) and re.fullmatch(r"[0-9]+(, *[0-9]+)*", disks):  # oned sorts them
+            requested["DISK_IDS"] = ",".join(map(str, sorted(set(map(int, disks.split(","))))))
         if self.params["datastore"] is not None:
             number = self.directory.number("datastore", self.params["datastore"])
             requested["DATASTORE_ID"] = str(number)

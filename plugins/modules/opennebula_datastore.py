@@ -83,6 +83,10 @@ def _type(element: Element) -> str:
     return f"{_TYPES[number_of(element, 'TYPE', 0)].upper()}_DS"
 
 
+#: What oned derives once for each driver of TM_MAD_SYSTEM.
+_BY_MODE = ("LN_TARGET", "CLONE_TARGET", "DISK_TYPE")
+
+
 class Datastore(Clustered):
     """A datastore."""
 
@@ -91,6 +95,7 @@ class Datastore(Clustered):
     any_case = frozenset(
         {"SHARED", "ALLOW_ORPHANS", "PERSISTENT_SNAPSHOTS", "LN_TARGET", "CLONE_TARGET", "DRIVER"}
         | {"DS_MIGRATE", "DS_LIVE_MIGRATE", "DS_MIGRATE_SNAP"}
+        | {f"{key}_{mode}" for key in _BY_MODE for mode in ("SSH", "SHARED")}
     )
     top_level = ("DS_MAD", "TM_MAD")
 

@@ -36,6 +36,8 @@ def updated(world: World, one: Any, before: at.Template) -> None:
     for key, default in _DEFAULTS.items():
         value = at.get(template, key).upper()
         at.put(template, key, value if value and value in _WORDS.get(key, [value]) else default)
+    if disks := at.get(template, "DISK_IDS"):
+        at.put(template, "DISK_IDS", ",".join(map(str, sorted(set(map(int, disks.split(",")))))))
     for other in world.pool("backupjob").values():
         for number in _machines(world, other) if other["id"] != one["id"] else ():
             if number in _machines(world, one):

@@ -104,6 +104,16 @@ def test_an_attribute_that_oned_drops_fails(cloud: Cloud, kind: str, task: Any, 
     [
         ("quota", {"group": "users", "vm": {"CPU": 0.125, "MEMORY": 123456789}}),
         ("backup_job", {"name": "a", "template": {"MODE": "increment", "PRIORITY": 7}}),
+        ("backup_job", {"name": "a", "template": {"DISK_IDS": "2, 1"}}),
+        (
+            "datastore",
+            {
+                "name": "a",
+                "ds_mad": "fs",
+                "tm_mad": "shared",
+                "template": {"DISK_TYPE_SSH": "file"},
+            },
+        ),
         ("cluster", {"name": "a", "template": {"NOTHING": {}, "NONE": []}}),
     ],
 )
