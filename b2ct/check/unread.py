@@ -130,7 +130,7 @@ class _Rules:
                 self._say(where, "has no effect as a single value", hint)
 
     def single(self, path: YamlPath, place: str, known: Mapping[str, Read], value: object) -> None:
-        name = str(path[-1])
+        name, is_closed = str(path[-1]), "/" in place and place not in _OPEN
         if read := find(known, name):
             if self._cloud.line.name not in read.lines:
                 self._other_lines(path, read.lines)
@@ -139,7 +139,7 @@ class _Rules:
             else:
                 self._once(path, value)
                 self.value(path, read, value)
-        elif not _ANYWHERE.fullmatch(name) and (name not in self._used or "/" in place):
+        elif not _ANYWHERE.fullmatch(name) and (name not in self._used or is_closed):
             self._unknown(path, place, known)
 
     def value(self, path: YamlPath, read: Read, value: object) -> None:

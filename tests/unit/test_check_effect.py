@@ -104,6 +104,7 @@ def test_note(parts: str, tmp_path: Path) -> None:
         template("PROJECT: belle, CONTEXT: {NETWORK: true, ROLE: db}"),
         template("CONTEXT: {A: '$NETWORK[NTP, NETWORK=private]'}")
         + f" + {given('virtual_networks', 'NTP: a', 'private')}",
+        template("CONTEXT: {FILE: a, START_SCRIPT: 'cat $FILE'}"),
         template("MEMORY_MAX: '{{ vault_a }}'"),
     ],
 )
