@@ -41,6 +41,7 @@ _UNLESS_WRITTEN: Final = {
 }
 #: What oned copies from TM_MAD_CONF into a datastore at each change (its Datastore::set_tm_mad).
 _OF_DRIVER: Final = ("LN_TARGET", "CLONE_TARGET", "SHARED", "ALLOW_ORPHANS", "PERSISTENT_SNAPSHOTS")
+_OF_MODE: Final = ("LN_TARGET", "CLONE_TARGET", "DISK_TYPE")
 _OF_SYSTEM_DRIVER: Final = ("DS_MIGRATE", "DS_LIVE_MIGRATE", "DS_MIGRATE_SNAP")
 #: DRIVER of TM_MAD_CONF, which oned makes the format of each empty image (its Image::insert).
 _FORMATS: Final = {"qcow2": "qcow2"} | dict.fromkeys(
@@ -71,10 +72,12 @@ def replaced(report: Report) -> None:
             }
             for attribute in one.attributes:
                 path: YamlPath = (_CLOUD, section, name, "attributes", attribute)
+                is_dropped = section == "backup_jobs" and attribute in ("NAME", "SCHED_ACTION")
+                say = report.fault if is_dropped else report.note
                 if key := (written | dict(keys)).get(attribute):
-                    report.note(path, "has no effect", f"write it as {key}: beside attributes")
+                    say(path, "has no effect", f"write it as {key}: beside attributes")
                 elif attribute == "NAME":
-                    report.note(path, f"has no effect: the name is {name!r}", "remove it")
+                    say(path, f"has no effect: the name is {name!r}", "remove it")
                 elif section == "hosts" and attribute in _MONITORED:
                     report.note(path, "the host's monitoring overwrites it", "remove it")
 
@@ -93,10 +96,18 @@ def datastores(report: Report) -> None:
         modes = site.opennebula.line.tm_mads.get(store.tm_mad, "").replace(" ", ",")
         if modes and store.section.attributes.get("TM_MAD_SYSTEM") != modes:
             derived["TM_MAD_SYSTEM"] = "TM_MAD_CONF"
+        for mode in modes.upper().split(",") if modes and store.type is DatastoreType.IMAGE else ():
+            derived |= {f"{key}_{mode}": "TM_MAD_CONF" for key in _OF_MODE}
+        removed = (
+            ("LN_TARGET", "CLONE_TARGET") if store.type is DatastoreType.SYSTEM else ("SHARED",)
+        )
         for attribute in store.section.attributes:
-            if attribute in derived:
+            path = (_CLOUD, "datastores", name, "attributes", attribute)
+            if attribute in derived and attribute in removed:
+                report.fault(path, "oned removes it from a datastore of this type", "remove it")
+            elif attribute in derived:
                 report.note(
-                    (_CLOUD, "datastores", name, "attributes", attribute),
+                    path,
                     f"oned takes it from {derived[attribute]} of oned.conf instead",
                     f"remove it, or change that in {_CLOUD}.settings; a deployment fails if the two"
                     " differ",
@@ -126,8 +137,12 @@ def formats(report: Report) -> None:
 
 
 def keys(report: Report) -> None:
-    """Each key of a hook and a host has an effect."""
+    """Each key of a network, a hook and a host has an effect."""
     cloud = report.site.opennebula
+    for name, network in cloud.virtual_networks.items():
+        if network.says_yes("AUTOMATIC_VLAN_ID") and network.number("VLAN_ID") is not None:
+            path: YamlPath = (_CLOUD, "virtual_networks", name, "attributes", "AUTOMATIC_VLAN_ID")
+            report.fault(path, "oned drops it beside VLAN_ID", "remove one of the two")
     for name, hook in cloud.hooks.items():
         unused: tuple[str, ...] = ("call", "event", "lcm_state")
         if hook.type == "api":

@@ -42,6 +42,7 @@ _FORMS: Final = {
     "?": ("YES|NO", "write true or false, without quotes"),
     "#": (r"-?[\d.]+(e[-+]?\d+)?", "write a number, without a unit"),
     "%": (r"-?[\d.]+%?", "write a number without a unit, or a percentage"),
+    "0..99": ("[0-9]{1,2}", "write 0 to 99"),
 }
 
 
@@ -149,7 +150,9 @@ class _Rules:
         words = f"choose from: {read.form.replace('|', ', ')}"
         pattern, hint = _FORMS.get(read.form, (read.form, words))
         if not re.fullmatch(pattern, text, re.IGNORECASE):
-            self._say(path, f"OpenNebula does not understand {text!r} here", hint)
+            # oned replaces these with its default, so a deployment fails.
+            is_fault = path[1] == "backup_jobs" or (path[1], path[-1]) == ("hooks", "REMOTE")
+            self._say(path, f"OpenNebula does not understand {text!r} here", hint, fault=is_fault)
 
     def _unknown(self, path: YamlPath, place: str, known: Mapping[str, Read]) -> None:
         name, kind = str(path[-1]), place.partition("/")[0]
@@ -184,10 +187,11 @@ class _Rules:
         hint = instead or f"remove it: it is for {', '.join(lines)}"
         self._say(path, f"OpenNebula {self._cloud.version} does not read it", hint)
 
-    def _say(self, path: YamlPath, message: str, hint: str) -> None:
+    def _say(self, path: YamlPath, message: str, hint: str, *, fault: bool = False) -> None:
         """Give a note, unless an earlier rule has said more about this attribute."""
         if not any(dotted(path[:end]) in self._told for end in (len(path), _depth(path))):
-            self._report.note(path, message, hint, depends_on=[(_CLOUD, "version"), path[:3]])
+            say = self._report.fault if fault else self._report.note
+            say(path, message, hint, depends_on=[(_CLOUD, "version"), path[:3]])
 
 
 def _depth(path: YamlPath) -> int:

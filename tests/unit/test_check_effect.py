@@ -27,6 +27,11 @@ def site(folder: Path, parts: str) -> Path:
     return write_site(folder, *parts.split(" + "))
 
 
+def job(text: str) -> str:
+    store = "datastores: {s: {ds_mad: rsync, attributes: {RSYNC_HOST: a.org, RSYNC_USER: b}}}"
+    return f"{store} + backup_jobs: {{a: {{datastore: s, attributes: {{{text}}}}}}}"
+
+
 #: Parts of the section opennebula, and words of the only problem. Other commands take the site.
 FAULTS = {
     quota("vm: {VCPU: 80}"):
@@ -43,6 +48,15 @@ FAULTS = {
         "a range of type ETHER does not use it",
     "datastores: {default: {attributes: {DRIVER: qcow2}}} + images: {a: {size: 1GiB, format: raw}}":
         "each empty image in 'default' is qcow2",
+    job("MODE: INCREMENTAL"): "does not understand 'INCREMENTAL' here",
+    job("PRIORITY: 100"): "write 0 to 99",
+    job("NAME: b"): "has no effect",
+    "hooks: {a: {type: api, call: one.vm.allocate, command: a, attributes: {REMOTE: 'true'}}}":
+        "does not understand 'true' here",
+    given("datastores", "SHARED: true", "default"): "oned removes it",
+    given("datastores", "LN_TARGET: NONE", "system"): "oned removes it",
+    given("virtual_networks", "VLAN_ID: 4, AUTOMATIC_VLAN_ID: true", "private"):
+        "oned drops it beside VLAN_ID",
 }  # fmt: skip
 PROBLEMS = {
     quota("vm: {CLUSTER_IDS: '0,100', VMS: 2}"):
@@ -110,6 +124,11 @@ def test_note(parts: str, tmp_path: Path) -> None:
 )
 def test_nothing_to_say(parts: str, tmp_path: Path) -> None:
     assert checked(site(tmp_path, parts)) == ([], [])
+
+
+def test_oned_derives_the_targets_for_other_system_datastores(tmp_path: Path) -> None:
+    store = "datastores: {a: {ds_mad: fs, tm_mad: shared, attributes: {CLONE_TARGET_SSH: SELF}}}"
+    assert "CLONE_TARGET_SSH: oned takes it from TM_MAD_CONF" in str(checked(site(tmp_path, store)))
 
 
 def test_each_attribute_of_the_table_has_a_release_line() -> None:
