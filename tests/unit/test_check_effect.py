@@ -72,6 +72,7 @@ NOTES = {
     "users: {ada: {auth_driver: oidc}}":
         "no driver 'oidc', so nobody can log in with it; OpenID Connect is not supported",
     "settings: {DEFAULT_AUTH: ldp}": "did you mean 'ldap'?",
+    "settings: {DEFAULT_IMAGE_TYPE: DATA}": "choose from: OS, CDROM, DATABLOCK",
     "settings: {LOG: {DEBUG: 3}}": "LOG.DEBUG: OpenNebula 7.4 does not read it here",
     "settings: {VM_SUBMIT_ON_HOLD: 'on'}": "does not understand 'on' here; write true or false",
     quota("datastores: {system: {SIZE: 1}}"): "OpenNebula counts only images",
