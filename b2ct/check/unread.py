@@ -42,6 +42,7 @@ _FORMS: Final = {
     "?": ("YES|NO", "write true or false, without quotes"),
     "#": (r"-?[\d.]+(e[-+]?\d+)?", "write a number, without a unit"),
     "%": (r"-?[\d.]+%?", "write a number without a unit, or a percentage"),
+    "0..99": ("[0-9]{1,2}", "write 0 to 99"),
 }
 
 
@@ -130,7 +131,7 @@ class _Rules:
                 self._say(where, "has no effect as a single value", hint)
 
     def single(self, path: YamlPath, place: str, known: Mapping[str, Read], value: object) -> None:
-        name = str(path[-1])
+        name, is_closed = str(path[-1]), "/" in place and place not in _OPEN
         if read := find(known, name):
             if self._cloud.line.name not in read.lines:
                 self._other_lines(path, read.lines)
@@ -139,7 +140,7 @@ class _Rules:
             else:
                 self._once(path, value)
                 self.value(path, read, value)
-        elif not _ANYWHERE.fullmatch(name) and (name not in self._used or "/" in place):
+        elif not _ANYWHERE.fullmatch(name) and (name not in self._used or is_closed):
             self._unknown(path, place, known)
 
     def value(self, path: YamlPath, read: Read, value: object) -> None:
@@ -149,7 +150,9 @@ class _Rules:
         words = f"choose from: {read.form.replace('|', ', ')}"
         pattern, hint = _FORMS.get(read.form, (read.form, words))
         if not re.fullmatch(pattern, text, re.IGNORECASE):
-            self._say(path, f"OpenNebula does not understand {text!r} here", hint)
+            # oned replaces these with its default, so a deployment fails.
+            is_fault = path[1] == "backup_jobs" or (path[1], path[-1]) == ("hooks", "REMOTE")
+            self._say(path, f"OpenNebula does not understand {text!r} here", hint, fault=is_fault)
 
     def _unknown(self, path: YamlPath, place: str, known: Mapping[str, Read]) -> None:
         name, kind = str(path[-1]), place.partition("/")[0]
@@ -184,10 +187,11 @@ class _Rules:
         hint = instead or f"remove it: it is for {', '.join(lines)}"
         self._say(path, f"OpenNebula {self._cloud.version} does not read it", hint)
 
-    def _say(self, path: YamlPath, message: str, hint: str) -> None:
+    def _say(self, path: YamlPath, message: str, hint: str, *, fault: bool = False) -> None:
         """Give a note, unless an earlier rule has said more about this attribute."""
         if not any(dotted(path[:end]) in self._told for end in (len(path), _depth(path))):
-            self._report.note(path, message, hint, depends_on=[(_CLOUD, "version"), path[:3]])
+            say = self._report.fault if fault else self._report.note
+            say(path, message, hint, depends_on=[(_CLOUD, "version"), path[:3]])
 
 
 def _depth(path: YamlPath) -> int:

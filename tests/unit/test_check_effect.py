@@ -27,6 +27,11 @@ def site(folder: Path, parts: str) -> Path:
     return write_site(folder, *parts.split(" + "))
 
 
+def job(text: str) -> str:
+    store = "datastores: {s: {ds_mad: rsync, attributes: {RSYNC_HOST: a.org, RSYNC_USER: b}}}"
+    return f"{store} + backup_jobs: {{a: {{datastore: s, attributes: {{{text}}}}}}}"
+
+
 #: Parts of the section opennebula, and words of the only problem. Other commands take the site.
 FAULTS = {
     quota("vm: {VCPU: 80}"):
@@ -43,6 +48,15 @@ FAULTS = {
         "a range of type ETHER does not use it",
     "datastores: {default: {attributes: {DRIVER: qcow2}}} + images: {a: {size: 1GiB, format: raw}}":
         "each empty image in 'default' is qcow2",
+    job("MODE: INCREMENTAL"): "does not understand 'INCREMENTAL' here",
+    job("PRIORITY: 100"): "write 0 to 99",
+    job("NAME: b"): "has no effect",
+    "hooks: {a: {type: api, call: one.vm.allocate, command: a, attributes: {REMOTE: 'true'}}}":
+        "does not understand 'true' here",
+    given("datastores", "SHARED: true", "default"): "oned removes it",
+    given("datastores", "LN_TARGET: NONE", "system"): "oned removes it",
+    given("virtual_networks", "VLAN_ID: 4, AUTOMATIC_VLAN_ID: true", "private"):
+        "oned drops it beside VLAN_ID",
 }  # fmt: skip
 PROBLEMS = {
     quota("vm: {CLUSTER_IDS: '0,100', VMS: 2}"):
@@ -58,6 +72,7 @@ NOTES = {
     "users: {ada: {auth_driver: oidc}}":
         "no driver 'oidc', so nobody can log in with it; OpenID Connect is not supported",
     "settings: {DEFAULT_AUTH: ldp}": "did you mean 'ldap'?",
+    "settings: {DEFAULT_IMAGE_TYPE: DATA}": "choose from: OS, CDROM, DATABLOCK",
     "settings: {LOG: {DEBUG: 3}}": "LOG.DEBUG: OpenNebula 7.4 does not read it here",
     "settings: {VM_SUBMIT_ON_HOLD: 'on'}": "does not understand 'on' here; write true or false",
     quota("datastores: {system: {SIZE: 1}}"): "OpenNebula counts only images",
@@ -104,11 +119,17 @@ def test_note(parts: str, tmp_path: Path) -> None:
         template("PROJECT: belle, CONTEXT: {NETWORK: true, ROLE: db}"),
         template("CONTEXT: {A: '$NETWORK[NTP, NETWORK=private]'}")
         + f" + {given('virtual_networks', 'NTP: a', 'private')}",
+        template("CONTEXT: {FILE: a, START_SCRIPT: 'cat $FILE'}"),
         template("MEMORY_MAX: '{{ vault_a }}'"),
     ],
 )
 def test_nothing_to_say(parts: str, tmp_path: Path) -> None:
     assert checked(site(tmp_path, parts)) == ([], [])
+
+
+def test_oned_derives_the_targets_for_other_system_datastores(tmp_path: Path) -> None:
+    store = "datastores: {a: {ds_mad: fs, tm_mad: shared, attributes: {CLONE_TARGET_SSH: SELF}}}"
+    assert "CLONE_TARGET_SSH: oned takes it from TM_MAD_CONF" in str(checked(site(tmp_path, store)))
 
 
 def test_each_attribute_of_the_table_has_a_release_line() -> None:

@@ -104,6 +104,16 @@ def test_an_attribute_that_oned_drops_fails(cloud: Cloud, kind: str, task: Any, 
     [
         ("quota", {"group": "users", "vm": {"CPU": 0.125, "MEMORY": 123456789}}),
         ("backup_job", {"name": "a", "template": {"MODE": "increment", "PRIORITY": 7}}),
+        ("backup_job", {"name": "a", "template": {"DISK_IDS": "2, 1"}}),
+        (
+            "datastore",
+            {
+                "name": "a",
+                "ds_mad": "fs",
+                "tm_mad": "shared",
+                "template": {"DISK_TYPE_SSH": "file"},
+            },
+        ),
         ("cluster", {"name": "a", "template": {"NOTHING": {}, "NONE": []}}),
     ],
 )
@@ -148,3 +158,24 @@ def test_views_of_6_10_and_of_oneadmin(make_oned: Callable[..., Oned], tmp_path:
         site.write("version: '6.10'", groups, "users: {ada: {groups: [oneadmin, belle]}}").deploy()
         assert site.cloud.attributes("group", "belle") == {"FIREEDGE": VIEWS, "SUNSTONE": VIEWS}
         assert "FIREEDGE" not in site.cloud.attributes("group", "oneadmin")
+
+
+def test_format_is_no_failure_for_an_image_from_a_file(cloud: Cloud, tmp_path: Path) -> None:
+    """The role imports a cloud image with a path, and then names it without one."""
+    (file := tmp_path / "image").write_bytes(b"QFI\xfb")
+    cloud.oned.world.data["files"] = str(tmp_path)
+    cloud.done("image", name="a", datastore="default", path=str(file))
+    assert not cloud.done("image", name="a", format="raw")["changed"]
+
+
+def test_a_rule_that_somebody_else_has_made_is_not_replaced(site: Site) -> None:
+    acl = "acls: [{users: '@belle', resources: [%s], rights: [%s]}]"
+    site.write(BELLE, acl % ("IMAGE", "USE")).deploy()
+    site.write(BELLE, acl % ("IMAGE", "USE, MANAGE")).deploy()  # its own
+    site.write(BELLE, acl % ("HOST", "USE")).deploy()  # that of the default VDC
+    site.cloud.done("acl", users="@belle", resources=["IMAGE"], rights=["ADMIN"])
+    rules, number = site.rules(), max(site.pools().every("rule"))
+    site.write(BELLE, acl % ("IMAGE", "USE"))
+    assert f"run on the front-end: oneacl delete {number}" in site.refusal()
+    assert rules[-1] in site.rules()
+    site.write(BELLE, acl % ("IMAGE", "ADMIN")).deploy()
