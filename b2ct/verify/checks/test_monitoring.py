@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import quote
 
@@ -148,10 +148,14 @@ def test_rules_are_sound(host: Host) -> None:
 
 
 @pytest.mark.usefixtures("server")
-def test_no_alert_is_raised(host: Host) -> None:
+def test_no_alert_is_raised(host: Host, warn: Callable[[str], None]) -> None:
     """No alert is firing"""
     alerts = [one for one in _asked(host, "alerts")["alerts"] if one["state"] == "firing"]
-    summaries = [one["annotations"]["summary"] for one in alerts]
+    summaries: list[str] = []
+    for one in alerts:
+        # Any user can raise it, and a failure stops an update and rolls an upgrade back.
+        tell = warn if one["labels"]["alertname"] == "SquidRefuses" else summaries.append
+        tell(one["annotations"]["summary"])
     assert not summaries, "; ".join(summaries)
 
 

@@ -172,6 +172,21 @@ def test_a_cache_that_refuses_one_server_of_cvmfs() -> None:
         test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
 
 
+def test_a_user_cannot_fail_verify_by_asking_for_a_refused_server(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def alert(name: str) -> dict[str, Any]:
+        return {"state": "firing", "labels": {"alertname": name}, "annotations": {"summary": name}}
+
+    alerts, warnings = [alert("SquidRefuses")], list[str]()
+    monkeypatch.setattr(test_monitoring, "_asked", lambda *_: {"alerts": alerts})
+    test_monitoring.test_no_alert_is_raised(HOST, warnings.append)
+    assert warnings == ["SquidRefuses"]
+    alerts.append(alert("SquidDown"))
+    with pytest.raises(AssertionError, match=r"^SquidDown\b"):
+        test_monitoring.test_no_alert_is_raised(HOST, warnings.append)
+
+
 def test_a_queue_whose_nodes_are_down(program: Program) -> None:
     program("sinfo", "echo a up down~; echo a up idle~")
     test_batch.test_partitions_take_jobs(HOST)
