@@ -62,6 +62,12 @@ def test_the_log_of_the_last_hour(log: Path) -> None:
     assert one["cvmfs"] == {"requests": 1, "hits": 1, "refusals": 0}
 
 
+def test_a_login_in_a_url_is_not_taken_for_the_server(log: Path) -> None:
+    # Squid 5.7 drops it from a URL of HTTP, but not from one of FTP.
+    log.write_text(log_line("TCP_DENIED/403", "ftp://ann:se@cret@b.example/x@y"))
+    assert cache_log.summary(3600)["refused"] == {"b.example": 1}
+
+
 def test_the_monitoring_names_a_few_refused_servers(log: Path, tmp_path: Path) -> None:
     others = (log_line("TCP_DENIED/403", f"http://h{number}.example/") * 3 for number in range(50))
     log.write_text("".join(others) + log_line("TCP_DENIED/403", DESY))

@@ -23,7 +23,8 @@ _LONGEST_LINE = 1 << 16
 _MOST_SERVERS = 5
 #: The format ``squid``: time, duration, client, result/status, bytes, method, URL.
 _REQUEST = re.compile(
-    r"\S+ +\S+ (\S+) (TCP_\w+)/([0-9]{3}) \S+ \S+ (?:(\w+)://)?(\[[^\]]*\]|[^/:\s]*)[^/\s]*(\S*)"
+    r"\S+ +\S+ (\S+) (TCP_\w+)/([0-9]{3}) \S+ \S+ "
+    r"(?:(\w+)://)?(?:[^/\s]*@)?(\[[^\]]*\]|[^/:\s]*)[^/\s]*(\S*)"
 )
 _HOST = re.compile(r"[a-z0-9.:\[\]-]{1,253}")
 
