@@ -370,7 +370,11 @@ def test_selinux_denies_nothing(host: Host, warn: Callable[[str], None]) -> None
     if host.run("systemctl is-active auditd && command -v ausearch").rc != 0:
         warn("auditd does not run, so denials cannot be read: systemctl start auditd")
         return
-    denials = read_denials(host.check_output(ASK_DENIALS))
+    answer = host.run_expect([0], ASK_DENIALS)
+    # The exit code of ausearch is the same for an error and for no match.
+    if error := re.search("(?m)^Error .*", answer.stderr):
+        warn(f"denials cannot be read: {error[0]}")
+    denials = read_denials(answer.stdout)
     if denied := [str(one) for one in denials if one.concerns_a_service]:
         shown = "; ".join(denied[:5]) + (f"; and {len(denied) - 5} more" if denied[5:] else "")
         warn(f"denied since the node's start: {shown}; see docs/reference/roles.md, SELinux")

@@ -10,7 +10,7 @@ from b2ct.verify.checks import test_base
 from tests.unit.verify.test_clients import HOST, program  # noqa: F401 - a fixture
 
 NODE = SimpleNamespace(
-    file=lambda _: SimpleNamespace(exists=True), run=HOST.run, check_output=HOST.check_output
+    file=lambda _: SimpleNamespace(exists=True), run=HOST.run, run_expect=HOST.run_expect
 )
 OF_SYSTEMD = (
     "type=USER_AVC msg=audit(1798500000.1:9): pid=1 uid=0 subj=system_u:system_r:init_t:s0"
@@ -29,11 +29,11 @@ def avc(source, *, verdict="denied", name="b2ct.prom"):
 
 @pytest.fixture
 def warnings(program, tmp_path):  # noqa: F811 - the fixture
-    def run(*lines, auditd=0):
+    def run(*lines, auditd=0, error=""):
         (tmp_path / "log").write_text("".join(f"{line}\n" for line in lines))
         program("systemctl", f"exit {auditd}")
         # It ends with 1 if nothing matches.
-        program("ausearch", f"grep . {tmp_path}/log")
+        program("ausearch", f'echo "{error}" >&2; grep . {tmp_path}/log')
         found = []
         test_base.test_selinux_denies_nothing(NODE, found.append)
         return found
@@ -62,3 +62,11 @@ def test_a_long_list_is_cut(warnings):
 def test_silence_without_auditd_is_not_taken_for_no_denial(warnings):
     (warning,) = warnings(auditd=3)
     assert "auditd does not run" in warning
+
+
+def test_a_log_that_cannot_be_read_is_not_taken_for_no_denial(warnings):
+    # The words of ausearch 3.0.9; it ends with 1 after both.
+    harmless = "Config file /etc/audit/auditd.conf doesn't exist, skipping"
+    error = "Error opening /var/log/audit/audit.log (No such file or directory)"
+    assert warnings(error=harmless) == []
+    assert warnings(error=f"{harmless}\n{error}") == [f"denials cannot be read: {error}"]
