@@ -9,7 +9,7 @@ from typing import Final
 #: Keeps only names from the policy: the names of files and programs are written by anybody, and
 #: without them a flood of denials is one line.
 SUMMARISE: Final = (
-    r"sed -nE 's/.*avc: +denied +\{ ([a-z0-9_ ]+) \}.* scontext=\w+:\w+:(\w+):\S+"
+    r"sed -nE 's/^[^{]*avc: +denied +\{ ([a-z0-9_ ]+) \}.* scontext=\w+:\w+:(\w+):\S+"
     r" tcontext=\w+:\w+:(\w+):\S+ tclass=(\w+).*/\2 \3 \4 \1/p' | sort | uniq -c"
 )
 #: Without --input-logs, ausearch would read its standard input.

@@ -70,3 +70,10 @@ def test_a_log_that_cannot_be_read_is_not_taken_for_no_denial(warnings):
     error = "Error opening /var/log/audit/audit.log (No such file or directory)"
     assert warnings(error=harmless) == []
     assert warnings(error=f"{harmless}\n{error}") == [f"denials cannot be read: {error}"]
+
+
+def test_a_command_line_in_an_entry_does_not_reach_the_report(warnings):
+    # systemd writes the caller's command line as it is, where the kernel would encode it.
+    own = 'cmdline="systemctl avc: denied { words of a user } x"'
+    (warning,) = warnings(OF_SYSTEMD.replace("auid=n/a", own))
+    assert "logrotate_t: start on squid_unit_file_t:service" in warning
