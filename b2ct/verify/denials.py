@@ -19,9 +19,10 @@ ASK_DENIALS: Final = (
 #: The domains of the programs that the roles set up, and of those that start them: systemd, the
 #: kernel for DRBD's handlers, and logrotate. Programs without a policy have the last one.
 _SERVICES: Final = re.compile(
-    r"(automount|chronyc|chronyd|cluster|cvmfs|dlm_controld|drbd|fenced|firewalld|httpd|init"
-    r"|iptables|iscsid|keepalived|kernel|logrotate|lvm|mount|mysqld|nagios|NetworkManager|nrpe"
-    r"|sbd|squid|sshd|svirt|virt[a-z]*|unconfined_service)_(\w+_)?t"
+    r"(automount|chronyc|chronyd|cluster|cvmfs|dlm_controld|drbd|fenced|firewalld|gssproxy|httpd"
+    r"|init|initrc|iptables|iscsid|keepalived|kernel|logrotate|lvm|mdadm|mount|mysqld|nagios"
+    r"|NetworkManager|nfsidmap|nrpe|rpcbind|rpcd|sbd|squid|sshd|svirt|system_mail|virt[a-z]*"
+    r"|unconfined_service)_(\w+_)?t"
 )
 
 

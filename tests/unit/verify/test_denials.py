@@ -77,3 +77,9 @@ def test_a_command_line_in_an_entry_does_not_reach_the_report(warnings):
     own = 'cmdline="systemctl avc: denied { words of a user } x"'
     (warning,) = warnings(OF_SYSTEMD.replace("auid=n/a", own))
     assert "logrotate_t: start on squid_unit_file_t:service" in warning
+
+
+@pytest.mark.parametrize("source", ["rpcd_t", "nfsidmap_t", "mdadm_t", "system_mail_t", "initrc_t"])
+def test_the_helpers_of_nfs_raid_and_drbd_count(warnings, source):
+    (warning,) = warnings(avc(source))
+    assert source in warning
