@@ -24,14 +24,22 @@ def test_autofs_runs(host: Host) -> None:
     assert host.file("/etc/auto.master.d/cvmfs.autofs").contains("^/cvmfs /etc/auto.cvmfs$")
 
 
-def test_configuration(host: Host, variables: Mapping[str, Any]) -> None:
+def test_configuration(
+    host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]
+) -> None:
     """CVMFS is configured with the site's repositories and caches."""
     output = host.check_output(
         '. /etc/cvmfs/default.local; echo "$CVMFS_REPOSITORIES"; echo "$CVMFS_HTTP_PROXY"'
     )
     repositories, proxy = output.splitlines()
     assert repositories.split(",") == variables["cvmfs_client_repositories"]
-    assert proxy == f"{'|'.join(variables['cvmfs_client_proxies'])};DIRECT".lstrip(";")
+    caches = "|".join(variables["cvmfs_client_proxies"])
+    assert proxy.removesuffix(";DIRECT") == (caches or "DIRECT"), (
+        f"its proxies are {proxy}: deploy the stage cache"
+    )
+    # As an earlier release has deployed it.
+    if proxy == caches:
+        warn("it mounts nothing while the caches are down: deploy the stage cache")
 
 
 def _use(host: Host, variables: Mapping[str, Any], what: str) -> dict[str, Any]:

@@ -134,11 +134,16 @@ def test_allows_all_cvmfs_servers(host: Host, variables: Mapping[str, Any], job:
     proxy = f"127.0.0.1:{variables['squid_port']}"
     answers = clients.run(host, clients.THROUGH_PROXY, proxy, "HEAD", *urls).splitlines()
     assert not all("refused" in answer for answer in answers), f"no connection: {answers[0]}"
-    pairs = zip(urls, answers, strict=True)
-    refused = sorted({host_of(url) for url, answer in pairs if answer.startswith("403 ")})
+    pairs = list(zip(map(host_of, urls), answers, strict=True))
+    refused = sorted({name for name, answer in pairs if answer.startswith("403 squid")})
     assert refused == [], (
         f"it refuses {', '.join(refused)}, so clients go past it;"
-        " deploy the stage cache, or add the hosts to squid.destinations"
+        " follow the notes of b2ct check about cvmfs, and deploy the stage cache"
+    )
+    blocked = sorted({name for name, answer in pairs if answer.startswith("403 ")})
+    assert blocked == [], (
+        f"it allows {', '.join(blocked)}, but gets 403 from there, so clients go past it;"
+        " does a firewall or a proxy filter the cache's requests?"
     )
 
 

@@ -172,6 +172,27 @@ def test_a_cache_that_refuses_one_server_of_cvmfs() -> None:
         test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
 
 
+def test_a_403_that_is_not_the_caches_own_gets_no_advice_about_its_lists() -> None:
+    job: Any = SimpleNamespace(site=load_site(Path(__file__).parents[3] / "inventories/example"))
+    with (
+        server(lambda asked: (403 if "nikhef" in asked.path else 200, {}, "")) as port,
+        pytest.raises(AssertionError, match=r"^it allows cvmfs01\.nikhef\.nl, but gets 403"),
+    ):
+        test_squid.test_allows_all_cvmfs_servers(HOST, {"squid_port": port}, job)
+
+
+@pytest.mark.parametrize("fallback", ["", ";DIRECT"])
+def test_a_client_of_cvmfs_that_an_earlier_release_has_deployed(fallback: str) -> None:
+    node: Any = SimpleNamespace(check_output=lambda _: f"x.y\nhttp://c:3128{fallback}")
+    variables = {"cvmfs_client_proxies": ["http://c:3128"], "cvmfs_client_repositories": ["x.y"]}
+    warnings: list[str] = []
+    test_cvmfs_client.test_configuration(node, variables, warnings.append)
+    assert len(warnings) == (not fallback)
+    variables["cvmfs_client_proxies"] = ["http://other:3128"]
+    with pytest.raises(AssertionError, match="deploy the stage cache"):
+        test_cvmfs_client.test_configuration(node, variables, warnings.append)
+
+
 def test_a_user_cannot_fail_verify_by_asking_for_a_refused_server(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
