@@ -17,7 +17,14 @@ from b2ct.model import (
     merged_hardware,
 )
 from b2ct.model.ports import SQUID_DESTINATION_PORTS
-from b2ct.model.stratum_ones import CONFIG_REPOSITORY, covers, domain_of, host_of, site_servers
+from b2ct.model.stratum_ones import (
+    CONFIG_REPOSITORY,
+    covers,
+    domain_of,
+    host_of,
+    port_of,
+    site_servers,
+)
 from b2ct.yaml_path import YamlPath
 
 #: Where each flavour keeps its objects.
@@ -228,8 +235,7 @@ def own_servers(report: Report) -> None:
     for name, domain in report.site.cvmfs.domains.items():
         for position, url in enumerate(domain.servers):
             parts = urlsplit(url)
-            port = int(parts.netloc.partition(":")[2] or 80)
-            if parts.scheme != "http" or port not in SQUID_DESTINATION_PORTS:
+            if parts.scheme != "http" or port_of(url) not in SQUID_DESTINATION_PORTS:
                 ports = ", ".join(map(str, SQUID_DESTINATION_PORTS))
                 report.note(
                     ("cvmfs", "domains", name, "servers", position),

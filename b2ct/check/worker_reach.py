@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Final
 
@@ -11,12 +12,13 @@ from b2ct.inventory.roles.cache import caches, clients
 from b2ct.model import Site
 from b2ct.model.cloud import FILTERING
 from b2ct.model.ports import SQUID_PORT
+from b2ct.model.stratum_ones import domain_of, port_of, servers
 from b2ct.model.wiring import Wiring, wirings
 from b2ct.model.workers_resolved import leased
 from b2ct.yaml_path import YamlPath
 
-#: Of nearly all stratum-1 servers.
-_SERVER_PORT: Final = 8000
+#: Attributes of a network and of a template that can bring routes beside the gateway.
+_OTHER_ROUTES: Final = frozenset({"ROUTES", "METHOD", "IP6_METHOD", "NIC", "CONTEXT"})
 _GATEWAYS: Final = {4: "GATEWAY", 6: "GATEWAY6"}
 _DEPENDS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula",), ("nodes",), ("squid",))
 #: What is in the way, and the remedy.
@@ -28,32 +30,46 @@ def software(report: Report) -> None:
     site = report.site
     for name, workers in site.workers.items():
         one = wirings(site).get(workers.network)
-        # Cards of its own, or addresses from DHCP, bring routes that site.yml does not tell.
-        if one is None or not workers.needed_repositories or "NIC" in workers.attributes:
+        if one is None or not workers.needed_repositories:
             continue
-        if not (own := leased(site, one.name)):
+        # Addresses from DHCP, too, come with routes that site.yml does not tell.
+        own = leased(site, one.name)
+        if not own or _OTHER_ROUTES & {*one.section.attributes, *workers.attributes}:
             continue
         path: YamlPath = ("workers", name, "network")
-        servers = _to_servers(site, one, own)
+        direct = _to_servers(site, one, own, workers.needed_repositories)
         each = [_to_cache(site, one, own, address) for address in caches(site).values()]
-        cache = each[0] if each and all(each) else None
-        if servers and (cache or not each):
+        cache = _in_all(each)
+        if direct and (cache or not each):
             # OpenNebula does not connect a network with the driver dummy: it is for trials.
             tell = report.note if one.driver == "dummy" else report.fault
             message = "reach neither a cache nor a CVMFS server, and can mount nothing"
-            tell(path, f"its workers {message}: {servers[0]}", servers[1], depends_on=_DEPENDS)
+            tell(path, f"its workers {message}: {direct[0]}", direct[1], depends_on=_DEPENDS)
         elif cache:
             message = f"its workers go past the cache: {cache[0]}"
             report.note(path, message, cache[1], depends_on=_DEPENDS)
-        elif servers:
-            message = f"its workers get no software while the cache is down: {servers[0]}"
-            report.note(path, message, servers[1], depends_on=_DEPENDS)
+        elif direct:
+            message = f"its workers get no software while the cache is down: {direct[0]}"
+            report.note(path, message, direct[1], depends_on=_DEPENDS)
 
 
-def _to_servers(site: Site, one: Wiring, own: list[IPv4Network | IPv6Network]) -> _Obstacle | None:
-    if not any(_has_gateway(site, one, part.version) for part in own):
+def _to_servers(
+    site: Site, one: Wiring, own: list[IPv4Network | IPv6Network], names: Sequence[str]
+) -> _Obstacle | None:
+    domains = {name: domain.servers for name, domain in site.cvmfs.domains.items()}
+    # The site's own servers may stand in the workers' subnet.
+    is_outside = any(domain_of(name) not in domains for name in names)
+    if is_outside and not any(_has_gateway(site, one, part.version) for part in own):
         return _no_gateway(one, own[0].version)
-    return _closed(site, one, _SERVER_PORT)
+    for urls in servers(names, domains).values():
+        if obstacle := _in_all([_closed(site, one, port_of(url)) for url in urls]):
+            return obstacle
+    return None
+
+
+def _in_all(ways: Sequence[_Obstacle | None]) -> _Obstacle | None:
+    """Return the first obstacle, if each way has one."""
+    return ways[0] if ways and all(ways) else None
 
 
 def _to_cache(

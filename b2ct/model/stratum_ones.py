@@ -78,6 +78,12 @@ def host_of(url: str) -> str:
     return urlsplit(url).hostname or ""
 
 
+def port_of(url: str) -> int:
+    """Return the port in a server's URL, also one that is too large."""
+    parts = urlsplit(url)
+    return int(parts.netloc.partition(":")[2] or (443 if parts.scheme == "https" else 80))
+
+
 def filled(url: str, repository: str) -> str:
     """Return a server's URL for one repository."""
     return url.replace("@fqrn@", repository).replace("@org@", repository.partition(".")[0])

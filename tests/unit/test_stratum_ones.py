@@ -144,10 +144,39 @@ def test_only_check_refuses_workers_without_a_route(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
+    ("of_network", "of_workers"),
+    [
+        ({"ROUTES": "0.0.0.0/0 via 10.30.0.1"}, {}),
+        ({"METHOD": "dhcp"}, {}),
+        ({}, {"CONTEXT": {"NETWORK": "YES", "START_SCRIPT": "ip route add default via 10.30.0.1"}}),
+    ],
+)
+def test_workers_with_other_routes_are_not_judged(
+    tmp_path: Path, of_network: dict, of_workers: dict
+) -> None:
+    data = yaml.safe_load(altered(HERE, workers(), SITE)[0])
+    data["opennebula"]["version"] = "7.4"
+    data["opennebula"]["virtual_networks"] = {"private": {"attributes": of_network}}
+    data["workers"]["belle"]["attributes"] = of_workers
+    (tmp_path / "site.yml").write_text(yaml.safe_dump(data, sort_keys=False))
+    done = CliRunner().invoke(main, ["check", str(tmp_path)])
+    assert (done.exit_code, "its workers reach" in done.output) == (0, False), done.output
+
+
+def test_the_sites_own_servers_may_need_no_gateway(tmp_path: Path) -> None:
+    text = altered(HERE, workers("organisation: juno\nrepositories: [sw.example.net]"), SITE)[0]
+    own = "cvmfs: {domains: {example.net: {servers: ['http://s1.example.net/cvmfs/@fqrn@']}}}"
+    (note,) = advice(tmp_path, altered(HERE, section(own), text)[0], "workers.belle.network")
+    assert "its workers go past the cache" in note
+
+
+@pytest.mark.parametrize(
     ("ports", "said"),
     [
-        ("3128,8000", None),
-        ("8000", "note: workers.belle.network: its workers go past the cache"),
+        ("80,3128,8000", None),
+        ("80,8000", "note: workers.belle.network: its workers go past the cache"),
+        # The configuration repository has servers only on port 80.
+        ("3128,8000", "note: workers.belle.network: its workers get no software while the"),
         (
             "3128",
             "note: workers.belle.network: its workers get no software while the cache is down",
