@@ -17,7 +17,7 @@ from typing import Any
 from ..user_text import printable
 
 LOG = Path(os.environ.get("B2CT_SQUID_LOG", "/var/log/squid/access.log"))
-#: About 200,000 requests.
+#: About 180,000 requests.
 _MOST_BYTES = 32 << 20
 _LONGEST_LINE = 1 << 16
 _MOST_SERVERS = 5
