@@ -18,7 +18,7 @@ from b2ct.model.workers_resolved import leased
 from b2ct.yaml_path import YamlPath
 
 #: Attributes of a network and of a template that can bring routes beside the gateway.
-_OTHER_ROUTES: Final = frozenset({"ROUTES", "METHOD", "IP6_METHOD", "NIC", "CONTEXT"})
+_OTHER_ROUTES: Final = frozenset({"ROUTES", "METHOD", "IP6_METHOD", "NIC"})
 _GATEWAYS: Final = {4: "GATEWAY", 6: "GATEWAY6"}
 _DEPENDS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula",), ("nodes",), ("squid",))
 #: What is in the way, and the remedy.

@@ -143,21 +143,11 @@ def test_only_check_refuses_workers_without_a_route(tmp_path: Path) -> None:
     assert advice(tmp_path, idle, "workers.belle.network") == []
 
 
-@pytest.mark.parametrize(
-    ("of_network", "of_workers"),
-    [
-        ({"ROUTES": "0.0.0.0/0 via 10.30.0.1"}, {}),
-        ({"METHOD": "dhcp"}, {}),
-        ({}, {"CONTEXT": {"NETWORK": "YES", "START_SCRIPT": "ip route add default via 10.30.0.1"}}),
-    ],
-)
-def test_workers_with_other_routes_are_not_judged(
-    tmp_path: Path, of_network: dict, of_workers: dict
-) -> None:
+@pytest.mark.parametrize("attributes", [{"ROUTES": "0.0.0.0/0 via 10.30.0.1"}, {"METHOD": "dhcp"}])
+def test_workers_with_other_routes_are_not_judged(tmp_path: Path, attributes: dict) -> None:
     data = yaml.safe_load(altered(HERE, workers(), SITE)[0])
     data["opennebula"]["version"] = "7.4"
-    data["opennebula"]["virtual_networks"] = {"private": {"attributes": of_network}}
-    data["workers"]["belle"]["attributes"] = of_workers
+    data["opennebula"]["virtual_networks"] = {"private": {"attributes": attributes}}
     (tmp_path / "site.yml").write_text(yaml.safe_dump(data, sort_keys=False))
     done = CliRunner().invoke(main, ["check", str(tmp_path)])
     assert (done.exit_code, "its workers reach" in done.output) == (0, False), done.output
