@@ -9,7 +9,7 @@ from typing import Final
 #: Keeps only names from the policy: the names of files and programs are written by anybody, and
 #: without them a flood of denials is one line.
 SUMMARISE: Final = (
-    r"sed -nE 's/.*avc: +denied +\{ ([a-z0-9_ ]+) \}.* scontext=\w+:\w+:(\w+):\S+"
+    r"sed -nE 's/^[^{]*avc: +denied +\{ ([a-z0-9_ ]+) \}.* scontext=\w+:\w+:(\w+):\S+"
     r" tcontext=\w+:\w+:(\w+):\S+ tclass=(\w+).*/\2 \3 \4 \1/p' | sort | uniq -c"
 )
 #: Without --input-logs, ausearch would read its standard input.
@@ -19,9 +19,10 @@ ASK_DENIALS: Final = (
 #: The domains of the programs that the roles set up, and of those that start them: systemd, the
 #: kernel for DRBD's handlers, and logrotate. Programs without a policy have the last one.
 _SERVICES: Final = re.compile(
-    r"(automount|chronyc|chronyd|cluster|cvmfs|dlm_controld|drbd|fenced|firewalld|httpd|init"
-    r"|iptables|iscsid|keepalived|kernel|logrotate|lvm|mount|mysqld|nagios|NetworkManager|nrpe"
-    r"|sbd|squid|sshd|svirt|virt[a-z]*|unconfined_service)_(\w+_)?t"
+    r"(automount|chronyc|chronyd|cluster|cvmfs|dlm_controld|drbd|fenced|firewalld|gssproxy|httpd"
+    r"|init|initrc|iptables|iscsid|keepalived|kernel|logrotate|lvm|mdadm|mount|mysqld|nagios"
+    r"|NetworkManager|nfsidmap|nrpe|rpcbind|rpcd|sbd|squid|sshd|svirt|system_mail|virt[a-z]*"
+    r"|unconfined_service)_(\w+_)?t"
 )
 
 
