@@ -60,8 +60,11 @@ def test_repositories(
 ) -> None:
     """Every repository can be mounted and read, through a cache if the site has one."""
     found = _use(host, variables, "mounts")
-    assert found["problems"] == [], "; ".join(found["problems"])
-    # The count is as old as the mount, so it may be from a restart of a cache long ago.
+    # After each restart of a cache, as in an update, its clients stay away for five minutes.
+    # test_caches_answer fails if they have a reason to. The count is as old as the mount.
+    left = tuple(f"{name} goes past the cache" for name in found["failovers"])
+    problems = [one for one in found["problems"] if not one.startswith(left)]
+    assert problems == [], "; ".join(problems)
     for name, count in found["failovers"].items():
         warn(f"{name} has left a cache since it was mounted ({count} failovers); see b2ct status")
 

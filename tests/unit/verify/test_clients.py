@@ -153,7 +153,7 @@ def test_a_client_of_cvmfs_that_goes_past_the_cache(
     program("cvmfs_talk", f"echo '{lines}'")
     variables = {"cvmfs_client_proxies": ["http://c:3128"], "cvmfs_client_repositories": ["x.y"]}
     warnings: list[str] = []
-    if proxy in variables["cvmfs_client_proxies"]:
+    if proxy in variables["cvmfs_client_proxies"] or failovers:
         test_cvmfs_client.test_repositories(HOST, variables, warnings.append)
         assert len(warnings) == bool(failovers)
     else:
