@@ -58,14 +58,15 @@ if [ ! -e /var/lib/one/.one/one_auth ]; then
 fi
 """
 _AGENT = "opennebula-ssh-agent.service"
-#: Holds oneadmin's key for the drivers, at the vendor's place.
+#: Holds oneadmin's key for the drivers, at the vendor's place. As there, a shell starts it: SELinux
+#: does not let systemd do that.
 _AGENT_UNIT = """\
 [Service]
 Type=forking
 User=oneadmin
 RuntimeDirectory=one
 Environment=SSH_AUTH_SOCK=/run/one/ssh-agent.sock
-ExecStart=/usr/bin/ssh-agent -a /run/one/ssh-agent.sock
+ExecStart=/bin/sh -c 'exec /usr/bin/ssh-agent -a /run/one/ssh-agent.sock'
 ExecStartPost=-/usr/bin/ssh-add
 ExecReload=/usr/bin/ssh-add -D
 ExecReload=/usr/bin/ssh-add

@@ -25,6 +25,8 @@ nginx:
       [Service]
       Type=forking
       PIDFile=/run/nginx.pid
+      # `nginx -t` outside the unit leaves it with a wrong label (Red Hat's bug 1268621).
+      ExecStartPre=/usr/bin/rm -f /run/nginx.pid
       ExecStartPre=/usr/sbin/nginx -t
       ExecStart=/usr/sbin/nginx
       ExecReload=/usr/sbin/nginx -s reload

@@ -41,6 +41,7 @@ squid:
       NotifyAccess=all
       [Install]
       WantedBy=multi-user.target
-  post: install -d -o squid -g squid -m 0750 /var/spool/squid /var/log/squid
+  # With SELinux, squid's root cannot write into the folders of others.
+  post: install -d -o squid -g squid -m 0750 /var/spool/squid; install -d -o squid -g root -m 0770 /var/log/squid
 logrotate:
   from: [logrotate]
