@@ -29,7 +29,7 @@ QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load 
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check check-oldest oldest-tests fuzz test test-all real-test real-year-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check check-oldest oldest-tests fuzz test test-all real-test real-year-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -141,6 +141,10 @@ install-test: setup-test ## Run the long tests in QEMU: all media, Debian's own 
 # docs/developers/el-test.md describes its variables ISO, SHA256, MIRROR and TIME_SERVER.
 el-test: setup-test ## Install and check two servers from your ISO of Enterprise Linux: ISO=FILE
 	@$(BIN)/python -m tests.el
+
+# docs/developers/selinux-test.md describes the folder.
+selinux-test: setup-test ## Run the roles for Enterprise Linux in guests that enforce its policy: POLICY=FOLDER
+	@$(QUICK_PYTHON) $(BIN)/python -m tests.selinux $(POLICY)
 
 lab-test: setup-test ## Test all clusters on virtual machines: power cuts, pulled cables, failing disks
 	$(LAB_TEST) -s

@@ -121,11 +121,11 @@ def base_packages(folder: Path, state: Path) -> BasePackages:
     )  # fmt: skip
 
 
-def make_base(status: Path, target: Path) -> None:
+def make_base(status: Path, target: Path, recipe: Path = RECIPES / "el-base.yml") -> None:
     """Make them with the versions of dpkg's status file."""
     versions = _versions(status.read_text())
     specs = []
-    for name, said in yaml.safe_load((RECIPES / "el-base.yml").read_text()).items():
+    for name, said in yaml.safe_load(recipe.read_text()).items():
         debian, *provides = said if isinstance(said, list) else [said]
         specs.append(_Rpm(name, versions[debian], provides=tuple(provides)))
     target.mkdir()

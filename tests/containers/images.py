@@ -122,9 +122,7 @@ def _make(image: Image, tag: str) -> None:
     with tempfile.TemporaryDirectory(dir=CACHE) as made:
         folder = Path(made)
         state = folder / "state"
-        (state / "lists").mkdir(parents=True)
-        (folder / "sources.list").write_text(apt.sources(image.suite))
-        _run_in_memory(folder, _bootstrap(image, folder, state))
+        bootstrap(image, folder, _script("debian-shape.sh"))
         done = _podman(
             "import", "--change", 'CMD ["/sbin/init"]', "--change", "STOPSIGNAL SIGRTMIN+3",
             str(folder / "root.tar"), tag,
@@ -137,7 +135,11 @@ def _make(image: Image, tag: str) -> None:
         state.rename(target)
 
 
-def _bootstrap(image: Image, folder: Path, state: Path) -> list[str]:
+def bootstrap(image: Image, folder: Path, hooks: Sequence[str]) -> None:
+    """Write ``root.tar`` and ``state`` into a folder; the hooks run before EL's shape is given."""
+    state = folder / "state"
+    (state / "lists").mkdir(parents=True)
+    (folder / "sources.list").write_text(apt.sources(image.suite))
     command = [
         "mmdebstrap", "--quiet", "--mode=root", "--variant=minbase", "--skip=cleanup/apt/lists",
         f"--include={','.join(_packages(image))}", "--dpkgopt=force-unsafe-io",
@@ -147,7 +149,7 @@ def _bootstrap(image: Image, folder: Path, state: Path) -> list[str]:
         f"--customize-hook=copy-out /var/lib/dpkg/status {state}",
         f"--customize-hook=sync-out /var/lib/apt/lists {state}/lists",
         f"--customize-hook=chroot \"$1\" sh -c 'cd / && find . -xdev -type d' >{state}/folders",
-        *_script("debian-shape.sh"),
+        *hooks,
     ]  # fmt: skip
     if image.is_el:
         packages = el.base_packages(folder, state)
@@ -158,7 +160,8 @@ def _bootstrap(image: Image, folder: Path, state: Path) -> list[str]:
             f'--customize-hook=cp {el.key_file()} "$1/etc/pki/rpm-gpg/RPM-GPG-KEY-baseos"',
             *_script("el-shape.sh", *image.arguments),
         ]
-    return [*command, image.suite, str(folder / "root.tar"), str(folder / "sources.list")]
+    command += [image.suite, str(folder / "root.tar"), str(folder / "sources.list")]
+    _run_in_memory(folder, command)
 
 
 def _script(name: str, *arguments: str) -> list[str]:

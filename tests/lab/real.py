@@ -118,6 +118,13 @@ def repository(folder: Path) -> Iterator[tuple[str, list[str]]]:
     if packages is None:
         yield which.answer("address"), []
         return
+    with served(packages, folder) as answer:
+        yield answer
+
+
+@contextmanager
+def served(packages: Path, folder: Path) -> Iterator[tuple[str, list[str]]]:
+    """Serve a folder of packages to the guests; see :func:`repository`."""
     key, certificate = folder / "server.key", folder / "server.pem"
     argv = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=packages"]
     argv += ["-addext", f"subjectAltName=IP:{HOST}", "-keyout", str(key), "-out", str(certificate)]

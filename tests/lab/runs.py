@@ -26,7 +26,7 @@ from tests.fast_ansible import FAST
 ROOT = Path(__file__).resolve().parents[2]
 SITES = Path(__file__).with_name("sites")
 _B2CT = Path(sys.executable).with_name("b2ct")
-_ANSIBLE = {
+ANSIBLE = {
     "ANSIBLE_NOCOLOR": "1",
     "ANSIBLE_CONFIG": str(ROOT / "ansible.cfg"),
     # A task costs an emulated guest several seconds as it is.
@@ -53,7 +53,7 @@ def lab_of(site: Path, folder: Path) -> Iterator[Lab]:
 def play(inventory: Path, playbook: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a playbook on the folder of a site."""
     argv = [sys.executable, "-m", "ansible", "playbook", "-i", str(inventory / "site.yml")]
-    settings = _ANSIBLE if os.environ.get("B2CT_LAB_PLAIN") == "1" else _ANSIBLE | FAST
+    settings = ANSIBLE if os.environ.get("B2CT_LAB_PLAIN") == "1" else ANSIBLE | FAST
     return subprocess.run(
         [*argv, str(playbook), *arguments],
         cwd=ROOT, env=os.environ | settings, capture_output=True, text=True, check=False,
@@ -72,7 +72,7 @@ def b2ct(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [_B2CT, *arguments],
         cwd=ROOT,
-        env=os.environ | {"ANSIBLE_TIMEOUT": _ANSIBLE["ANSIBLE_TIMEOUT"]},
+        env=os.environ | {"ANSIBLE_TIMEOUT": ANSIBLE["ANSIBLE_TIMEOUT"]},
         capture_output=True,
         text=True,
         check=False,

@@ -14,7 +14,7 @@ NODE = SimpleNamespace(
 )
 OF_SYSTEMD = (
     "type=USER_AVC msg=audit(1798500000.1:9): pid=1 uid=0 subj=system_u:system_r:init_t:s0"
-    " msg='avc:  denied  { start } for auid=n/a scontext=system_u:system_r:logrotate_t:s0-s0:c0.c1023"
+    " msg='avc:  denied  { start } for scontext=system_u:system_r:logrotate_t:s0-s0:c0.c1023"
     " tcontext=system_u:object_r:squid_unit_file_t:s0 tclass=service permissive=0 terminal=?'"
 )
 

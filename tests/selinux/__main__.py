@@ -1,0 +1,151 @@
+"""Deploy sites on guests that enforce a policy, verify them, restart them, and verify them again.
+
+docs/developers/selinux-test.md describes it.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from b2ct.errors import B2ctError
+from b2ct.lab.inventory import FOLDER, write_inventory
+from b2ct.lab.lab import Lab
+from b2ct.verify.denials import ASK_DENIALS, read_denials
+from tests.fast_ansible import FAST
+from tests.lab.real import served
+from tests.lab.runs import ANSIBLE, BOOT_ID, ROOT, b2ct, told
+from tests.selinux import guests
+from tests.selinux.noise import is_noise
+from tests.selinux.sites import SITES, Site, output
+
+_FOLDER = ROOT / "build/selinux"
+#: The packages of the distribution are on the guest's disk.
+_OFFLINE: dict[str, object] = {"precheck_names": [], "precheck_repositories": []}
+
+
+@dataclass(frozen=True)
+class Run:
+    """A site in its lab. Each step raises AssertionError if it fails."""
+
+    site: Site
+    lab: Lab
+
+    @property
+    def nodes(self) -> list[str]:
+        return [guest.name for guest in self.lab.running.guests]
+
+    def deploy(self) -> None:
+        # Not `b2ct deploy`, which cannot overrule the variables of a role.
+        argv = [sys.executable, "-m", "ansible", "playbook", "playbooks/site.yml"]
+        argv += ["--inventory", str(self.lab.folder / FOLDER / "site.yml")]
+        argv += ["--tags", ",".join(self.site.stages)]
+        argv += ["--extra-vars", json.dumps({**_OFFLINE, **self.site.variables})]
+        log = self.lab.folder.with_name("ansible.log")
+        with log.open("w") as stream:
+            done = subprocess.run(
+                argv, cwd=ROOT, env=os.environ | ANSIBLE | FAST, check=False,
+                stdin=subprocess.DEVNULL, stdout=stream, stderr=stream,
+            )  # fmt: skip
+        assert done.returncode == 0, f"{log} ends with:\n{log.read_text()[-3000:]}"
+
+    def verify(self) -> None:
+        only = (f"--only={area}" for area in self.site.areas)
+        done = b2ct("verify", str(self.lab.folder / FOLDER), *only)
+        self.lab.folder.with_name("verify.log").write_text(done.stdout + done.stderr)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+    def use(self) -> None:
+        self.site.use(self.lab)
+
+    def denials(self) -> None:
+        found = []
+        for node in self.nodes:
+            output(self.lab, node, "systemctl is-active auditd && getenforce | grep Enforcing")
+            denials = read_denials(output(self.lab, node, ASK_DENIALS))
+            found += [f"{node}: {denial}" for denial in denials if not is_noise(denial)]
+        assert not found, "\n".join(["SELinux has denied:", *found])
+
+    def restart(self) -> None:
+        for node in self.nodes:
+            before = output(self.lab, node, BOOT_ID)
+            self.lab.run(node, "systemctl reboot")
+            guest = self.lab.running.guest(node)
+            deadline = self.lab.deadline(guest, 1800)
+            while self.lab.run(node, BOOT_ID).stdout.strip() in ("", before):
+                assert not deadline.over, f"{node} does not restart"
+                time.sleep(5)
+            self.lab.greet(guest)
+        self.site.settle(self.lab)
+
+
+#: `denials` reads the log since the last start, so it comes before the restart, too.
+_STEPS = ("deploy", "verify", "use", "denials", "restart", "verify", "use", "denials")
+
+
+def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -> None:
+    folder = _FOLDER / f"{name}-{policy.name}"
+    lab = Lab.at(folder / "lab")
+    if lab is not None and not (keep and lab.keeper):
+        lab.down()
+        lab = None
+    if lab is None:
+        shutil.rmtree(folder, ignore_errors=True)
+        guests.make_packages(folder / "packages")
+    with served(folder / "packages", folder) as (address, authorities):
+        guests.write_site(name, folder / "site", address, authorities)
+        lab = lab or guests.new_lab(folder / "site", policy, folder / "lab")
+        try:
+            if not lab.keeper:
+                lab.start_keeper(with_me=not keep)
+            write_inventory(lab.folder, lab.running)
+            _timed(f"{name}: start", lambda: lab.begin(lambda *_: None))
+            for step in steps:
+                _timed(f"{name}: {step}", getattr(Run(site, lab), step))
+        finally:
+            if not keep:
+                lab.down()
+
+
+def _timed(what: str, step: Callable[[], object]) -> None:
+    begun = time.monotonic()
+    step()
+    told(f"{what}: passed in {time.monotonic() - begun:.0f} s")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m tests.selinux", description=__doc__)
+    parser.add_argument("policy", type=Path, help="folder with the modules (*.pp) and contexts/")
+    parser.add_argument("--site", action="append", choices=SITES, help="only this site")
+    parser.add_argument(
+        "--step", action="append", choices=dict.fromkeys(_STEPS), help="only this step"
+    )
+    parser.add_argument("--stage", action="append", help="deploy only this stage")
+    parser.add_argument("--keep", action="store_true", help="use running guests, and leave them")
+    options = parser.parse_args()
+    policy = options.policy.resolve()
+    if not ((policy / "base.pp").is_file() and (policy / "contexts").is_dir()):
+        parser.error(f"{policy} lacks base.pp or contexts/; see docs/developers/selinux-test.md")
+    os.environ.setdefault("B2CT_LAB_CACHE", str(ROOT / "build/lab"))
+    failed = []
+    for name in options.site or SITES:
+        site = replace(SITES[name], stages=tuple(options.stage or SITES[name].stages))
+        try:
+            _run(name, site, policy, options.step or list(_STEPS), keep=options.keep)
+        except (AssertionError, B2ctError) as error:
+            told(f"{name} has failed: {error}")
+            failed.append(name)
+    told(f"failed: {', '.join(failed)}\n" if failed else "all steps have passed\n")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

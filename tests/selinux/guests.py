@@ -1,0 +1,90 @@
+"""A lab whose guests are like servers that Enterprise Linux's installer has just left."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import shutil
+from pathlib import Path
+
+import yaml
+
+from b2ct.lab import make, running
+from b2ct.lab.accel import accelerator
+from b2ct.lab.lab import Lab
+from b2ct.lab.plan import Guest, plan
+from b2ct.lab.settings import Settings
+from b2ct.load import read_site
+from b2ct.model import ReleaseId, Site
+from b2ct.model.interfaces import interfaces
+from b2ct.render.debian.network import network_files
+from b2ct.render.el.network_files import keyfiles
+from tests.lab.runs import told
+from tests.opennebula.build import VENDOR
+from tests.opennebula.content import packages
+from tests.selinux import image
+
+#: Compiling the policy takes most of the memory.
+_SETTINGS = Settings(memory=2048)
+_LINE = "7.4"
+
+
+def make_packages(folder: Path) -> None:
+    """Make the tests' packages of OpenNebula, without their stand-in for the guests' libvirt."""
+    VENDOR.folder.mkdir(parents=True, exist_ok=True)
+    VENDOR.keys()
+    content = [dataclasses.replace(package, files_el={}) for package in packages(_LINE)]
+    VENDOR.dnf_repository(content, f"{_LINE}.0", folder / _LINE / "AlmaLinux/9/x86_64")
+    shutil.copy(VENDOR.folder / VENDOR.key_file, folder)
+
+
+def write_site(name: str, target: Path, repository: str, authorities: list[str]) -> None:
+    """Write the folder of a site, with the address of the packages."""
+    source = image.HERE / "sites" / name
+    shutil.copytree(source.with_name("group_vars"), target / "group_vars", dirs_exist_ok=True)
+    site = yaml.safe_load((source / "site.yml").read_text())
+    site["site"]["trust"] = authorities
+    site["opennebula"] = site.get("opennebula", {}) | {
+        "version": _LINE,
+        "repository": repository,
+        "gpg_key": f"{repository}/{VENDOR.key_file}",
+        "gpg_fingerprint": VENDOR.fingerprint,
+    }
+    (target / "site.yml").write_text(yaml.safe_dump(site, sort_keys=False))
+
+
+def new_lab(site: Path, policy: Path, folder: Path) -> Lab:
+    """Return a lab whose guests are still off."""
+    loaded = read_site(site)
+    planned = plan(loaded.site, _SETTINGS, [ReleaseId.ALMALINUX_9])
+    make.require_programs()
+    make.require_memory(planned)
+    disk = image.ensure(policy)
+    accel = accelerator(disk.kernel, told)
+    made = make.make(
+        loaded.site, loaded.path, planned, image=disk, folder=folder, accel=accel, saved={}
+    )
+    for guest in planned.guests:
+        _use_network_manager(loaded.site, guest, folder / guest.name / make.IDENTITY_FILE)
+    made = dataclasses.replace(made, guests=tuple(map(_with_selinux, made.guests)))
+    running.write(folder, made)
+    return Lab(folder, made)
+
+
+def _with_selinux(guest: running.RunningGuest) -> running.RunningGuest:
+    argv = list(guest.argv)
+    argv[argv.index("-append") + 1] += " security=selinux audit=1 audit_backlog_limit=8192"
+    return dataclasses.replace(guest, argv=tuple(argv))
+
+
+def _use_network_manager(site: Site, guest: Guest, file: Path) -> None:
+    """Replace Debian's network files in a guest's identity with those of the kickstart."""
+    devices = interfaces(site, guest.node)
+    macs = {card.name: card.mac for card in guest.cards}
+    of_debian = {one.path for one in network_files(devices)}
+    identity = json.loads(file.read_text())
+    identity["files"] = [one for one in identity["files"] if one["path"] not in of_debian] + [
+        {"path": one.path, "mode": int(one.mode, 8), "content": one.text(macs)}
+        for one in keyfiles(devices)
+    ]
+    file.write_text(json.dumps(identity))

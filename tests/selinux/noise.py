@@ -1,0 +1,23 @@
+"""Denials that only Debian's programs cause, so that no server with Enterprise Linux has them."""
+
+from __future__ import annotations
+
+from b2ct.verify.denials import Denial
+
+#: Source, target, class and permissions, each with its reason.
+NOISE = {
+    "sshd_t var_run_t file rename": "Debian's pam_motd writes /run/motd.dynamic",
+    "mysqld_t io_uring_t anon_inode create": "Debian's MariaDB tries io_uring, and does without",
+    "squid_t squid_t netlink_netfilter_socket create": "Debian's squid has libnetfilter_conntrack",
+    **dict.fromkeys(
+        (
+            f"systemd_{name}_generator_t syslogd_t unix_dgram_socket sendto"
+            for name in ("fstab", "rc_local", "sysv")
+        ),
+        "the generators of Debian's older systemd log to the journal",
+    ),
+}
+
+
+def is_noise(denial: Denial) -> bool:
+    return " ".join([denial.source, denial.target, denial.kind, *denial.permissions]) in NOISE
