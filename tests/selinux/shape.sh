@@ -8,11 +8,14 @@ mount -t proc proc tree/proc
 chroot tree sh -eu <<'INSIDE'
 # --- packages: dnf would need minutes for each of them in emulation ------------------------------
 rpm --install --nodeps --replacefiles /tmp/packages/*.rpm /srv/el-repository/*.rpm </dev/null
+# As on a new server, it comes after the pair has mounted and labelled its volume.
+rpm --erase mariadb-server-galera mariadb-server
 systemctl --quiet enable NetworkManager.service firewalld.service chronyd.service
 # Units that Debian's packages enable, and EL's do not.
 systemctl --quiet disable nfs-client.target rpcbind.service rpcbind.socket virtlogd-admin.socket virtlockd-admin.socket
 systemctl --quiet mask logd.service selinux-autorelabel-mark.service
-printf '[keyfile]\nunmanaged-devices=interface-name:lab0\n' >/etc/NetworkManager/conf.d/b2ctlab.conf
+# NetworkManager runs before the node has its files, and would keep connections of its own making.
+printf '[main]\nno-auto-default=*\n[keyfile]\nunmanaged-devices=interface-name:lab0\n' >/etc/NetworkManager/conf.d/b2ctlab.conf
 
 # The lab restarts ssh.service when it has written a node's identity. So this is the end of the installation.
 mv /etc/systemd/system/ssh.service.d /etc/systemd/system/sshd.service.d
