@@ -7,6 +7,7 @@ from b2ct.verify.denials import Denial
 #: Source, target, class and permissions, each with its reason.
 NOISE = {
     "sshd_t var_run_t file rename": "Debian's pam_motd writes /run/motd.dynamic",
+    "init_t init_t capability audit_control": "Debian's systemd probes audit early in the boot",
     "mysqld_t io_uring_t anon_inode create": "Debian's MariaDB tries io_uring, and does without",
     "squid_t squid_t netlink_netfilter_socket create": "Debian's squid has libnetfilter_conntrack",
     **dict.fromkeys(
