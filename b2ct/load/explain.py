@@ -170,10 +170,10 @@ def _places(path: YamlPath, root: type[BaseModel]) -> list[str]:
 
 
 def _may_hold(place: str, value: object, root: type[BaseModel]) -> bool:
-    """Whether a value could stand at a place: a number or a word is not a misplaced section."""
+    """Whether a value could stand at a place: a text may be meant as a section, a number not."""
     kinds = shape.alternatives(shape.at(tuple(place.split(".")), root)[0])
     only_mappings = all(shape.section(kind) or get_origin(kind) is dict for kind in kinds)
-    return not only_mappings or not isinstance(value, str | int | float)
+    return not only_mappings or not str(value).isdecimal()
 
 
 def _bad_key(key: str, kind: str, context: Mapping[str, Any]) -> tuple[str, str]:
