@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import urlsplit
 
-from b2ct.check.report import Report, short_list
+from b2ct.check.report import RELEASE_PATHS, Report, short_list
 from b2ct.model import Family, Role
 from b2ct.model.sources import PINNED, own_sources, proxy_for
 from b2ct.suggest import did_you_mean
@@ -15,7 +15,6 @@ from b2ct.yaml_path import YamlPath
 _PROXY: Final[YamlPath] = ("site", "proxy")
 _PACKAGES: Final[YamlPath] = ("install", "packages")
 _REPOSITORIES: Final[YamlPath] = ("install", "repositories")
-_RELEASES: Final[tuple[YamlPath, ...]] = (("nodes",), ("install", "release"))
 
 
 def legacy(report: Report) -> None:
@@ -27,7 +26,7 @@ def legacy(report: Report) -> None:
         used[(*_PACKAGES, position, "repository")] = package.repository
     for path in (path for path, value in used.items() if value and old):
         hint = "remove this key, or put those nodes into a site of their own"
-        report.problem(path, f"this is not supported for {old}", hint, depends_on=_RELEASES)
+        report.problem(path, f"this is not supported for {old}", hint, depends_on=RELEASE_PATHS)
 
 
 def proxy(report: Report) -> None:
@@ -57,7 +56,7 @@ def proxy(report: Report) -> None:
                 "only one of url and gpg_key is reached through the proxy, but dnf fetches both"
                 " in the same way",
                 "put the key on the repository's server",
-                depends_on=[_PROXY, ("networks",), *_RELEASES],
+                depends_on=[_PROXY, ("networks",), *RELEASE_PATHS],
             )
     if (site.workers or site.cvmfs.repositories) and not site.with_role(Role.CACHE):
         report.note(
@@ -108,7 +107,7 @@ def packages(report: Report) -> None:
                 path,
                 f"{package.name!r} is a package group, and Debian has none",
                 "name packages, such as build-essential",
-                depends_on=_RELEASES,
+                depends_on=RELEASE_PATHS,
             )
     plain = [package.name for package in install.packages if not package.is_group]
     # Who has written one entry in full knows these keys.
@@ -126,5 +125,5 @@ def packages(report: Report) -> None:
             _PACKAGES,
             f"both apt and dnf will install {short_list(plain)}, and fail if they lack one",
             f"for a package of one family write {{name: {plain[0]}, family: el}}",
-            depends_on=_RELEASES,
+            depends_on=RELEASE_PATHS,
         )

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Protocol
+from typing import Final, Protocol
 
 from b2ct.errors import Fault, Note, Problem
 from b2ct.model import Site
 from b2ct.yaml_path import YamlPath, dotted
+
+#: The keys that choose the nodes' releases, for ``depends_on``.
+RELEASE_PATHS: Final[tuple[YamlPath, ...]] = (("nodes",), ("install", "release"))
 
 
 def short_list(names: Sequence[str]) -> str:

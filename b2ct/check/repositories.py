@@ -8,13 +8,12 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from b2ct.check import el
-from b2ct.check.report import Report
+from b2ct.check.report import RELEASE_PATHS, Report
 from b2ct.model import Family, Site
 from b2ct.model.install import Repository, UrlType
 from b2ct.model.sources import PINNED, split_login
 from b2ct.yaml_path import YamlPath
 
-_RELEASES: Final[tuple[YamlPath, ...]] = (("nodes",), ("install", "release"))
 #: The keys of a repository that the other family's program does not have.
 _ONLY_FOR: Final = {"suite": Family.DEBIAN, "components": Family.DEBIAN, "url_type": Family.EL}
 #: Sections in the vendors' files of /etc/yum.repos.d, most of them disabled.
@@ -65,7 +64,7 @@ def addresses(report: Report) -> None:
             hint = "add url_type: metalink, mirrorlist or baseurl"
         else:
             continue
-        report.fault((*path, "url"), message, hint, depends_on=[path, *_RELEASES])
+        report.fault((*path, "url"), message, hint, depends_on=[path, *RELEASE_PATHS])
 
 
 def mirrors(report: Report) -> None:
@@ -89,7 +88,7 @@ def suites(report: Report) -> None:
                 "apt takes a suite that ends in a slash only without components, and any other"
                 " only with them",
                 "for a flat repository write both the slash and components: [], else neither",
-                depends_on=[path, *_RELEASES],
+                depends_on=[path, *RELEASE_PATHS],
             )
 
 
@@ -119,7 +118,7 @@ def unread(report: Report) -> None:
                 "choose another name; a mirror of Debian belongs under install.mirrors",
             )
         for key, (message, hint) in found.items():
-            report.note((*path, key), message, hint, depends_on=[path, *_RELEASES])
+            report.note((*path, key), message, hint, depends_on=[path, *RELEASE_PATHS])
 
 
 def packages(report: Report) -> None:
@@ -129,7 +128,9 @@ def packages(report: Report) -> None:
         path, name = ("install", "packages", position), package.name
         if not _families(site, package.family):
             hint = "correct it, or remove the package"
-            report.note((*path, "family"), "no node is of this family", hint, depends_on=_RELEASES)
+            report.note(
+                (*path, "family"), "no node is of this family", hint, depends_on=RELEASE_PATHS
+            )
         if package.repository or package.family is Family.DEBIAN or name not in el.facts("package"):
             continue
         for release in site.releases:
@@ -142,7 +143,7 @@ def packages(report: Report) -> None:
                     f"{release.title} has no package {name}: its installer stops, unless another"
                     " package provides that name",
                     "remove it, or name the repository of install.repositories that has it",
-                    depends_on=_RELEASES,
+                    depends_on=RELEASE_PATHS,
                 )
             elif place not in ("BaseOS", "AppStream"):
                 sure = place not in _ADD_ONS
@@ -153,5 +154,5 @@ def packages(report: Report) -> None:
                     f" in {place}",
                     f"list a repository that has it under install.repositories, and write"
                     f" {{name: {name}, repository: ITS_NAME}}",
-                    depends_on=_RELEASES,
+                    depends_on=RELEASE_PATHS,
                 )

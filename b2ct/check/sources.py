@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from b2ct.check.report import Report, short_list
+from b2ct.check.report import RELEASE_PATHS, Report, short_list
 from b2ct.model import Family, Release, Site
 from b2ct.model.lines import LINES, NEWEST, is_newer_than_table, published_for
 from b2ct.model.sources import needs_opennebula, split_login
 from b2ct.yaml_path import YamlPath
 
 _VERSION: Final[YamlPath] = ("opennebula", "version")
-_RELEASES: Final[tuple[YamlPath, ...]] = (("nodes",), ("install", "release"))
 _REPOSITORIES: Final[YamlPath] = ("install", "repositories")
 #: From elrepo.repo of the package elrepo-release. The key v2 signs what was built since 2025.
 _ELREPO: Final = (
@@ -79,7 +78,7 @@ def published(report: Report) -> None:
         possible = cloud.has_own_repository or is_newer_than_table(cloud.version)
         # Files without a version are older than this rule, and must open: the precheck stops them.
         say = report.note if possible or "version" not in cloud.model_fields_set else report.fault
-        say(_VERSION, message, hint, depends_on=[*_RELEASES, ("opennebula", "repository")])
+        say(_VERSION, message, hint, depends_on=[*RELEASE_PATHS, ("opennebula", "repository")])
 
 
 def _addresses(site: Site) -> Iterator[tuple[YamlPath, str | None, str]]:
@@ -127,7 +126,7 @@ def families(report: Report) -> None:
                 (*_REPOSITORIES, position),
                 f"both apt and dnf will read {repository.name!r}, and fail if it is not for them",
                 "add family: el, or family: debian",
-                depends_on=[*_RELEASES],
+                depends_on=[*RELEASE_PATHS],
             )
 
 
@@ -149,5 +148,5 @@ def drbd(report: Report) -> None:
             " not name",
             f"add {_ELREPO}; for Secure Boot see docs/how-to/run-a-failover-pair.md, DRBD on"
             " Enterprise Linux",
-            depends_on=[_REPOSITORIES, *_RELEASES],
+            depends_on=[_REPOSITORIES, *RELEASE_PATHS],
         )
