@@ -27,7 +27,7 @@ _SECTIONS: Final = {
 }
 #: Places where attributes of the admin's own are usual, for the scheduler or for guests.
 _OPEN: Final = ("template", "template/CONTEXT", "host", "cluster", "user")
-#: Everyday words, which are no sign of a wrong place there.
+#: Common names that an admin may use for own attributes in the places of ``_OPEN``.
 _EVERYDAY: Final = re.compile(
     "NAME|ID|TYPE|ROLE|MODE|MODEL|VENDOR|CLASS|DEVICE|SERIAL|UUID|PROFILE|PRIORITY|POLICY|STATE"
     "|SOURCE|PATH|SSH|EMAIL|OS|CPU|CORES|SOCKETS|THREADS|HYPERVISOR|ARCH|MACHINE|TIME|IP|IP6"
@@ -188,7 +188,7 @@ class _Rules:
         self._say(path, f"OpenNebula {self._cloud.version} does not read it", hint)
 
     def _say(self, path: YamlPath, message: str, hint: str, *, fault: bool = False) -> None:
-        """Give a note, unless an earlier rule has said more about this attribute."""
+        """Add a note, unless an earlier rule has already reported this attribute."""
         if not any(dotted(path[:end]) in self._told for end in (len(path), _depth(path))):
             say = self._report.fault if fault else self._report.note
             say(path, message, hint, depends_on=[(_CLOUD, "version"), path[:3]])

@@ -102,7 +102,7 @@ class BackupJob(Owned):
             raise OneError(f"{self.label} has the PRIORITY {priority!r}", "write 0 to 99")
         return {**super().requested(), **({"priority": int(priority)} if priority else {})}
 
-    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401
+    def change(self, key: str, before: Any, after: Any, number: int) -> list[Step]:  # noqa: ANN401 - of any setting
         if key != "priority":
             return super().change(key, before, after, number)
         words = f"change the priority of {self.label} from {before} to {after}"

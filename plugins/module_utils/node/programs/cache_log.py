@@ -68,7 +68,7 @@ def summary(seconds: float, addresses: "Sequence[str]" = ()) -> "dict[str, Any]"
         # The questions of b2ct-metrics, and the refusal that b2ct verify asks for.
         if scheme == "cache_object" or "/squid-internal-" in path or host.endswith(".invalid"):
             continue
-        # The client of CVMFS blames the cache for a 403, whoever has sent it.
+        # The CVMFS client leaves the cache after any 403, even one from the origin server.
         is_refused = "DENIED" in result or (is_cvmfs and status == "403")
         for one in (counts, cvmfs) if is_cvmfs else (counts,):
             one["requests"] += 1

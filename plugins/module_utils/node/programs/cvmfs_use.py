@@ -53,7 +53,7 @@ def _settings(name: str) -> str:
 
 
 def _value(text: str, before: str) -> str:
-    """Return the word after the beginning of a line; an empty text if there is no such line."""
+    """Return the value on the first line that starts with ``before``, or an empty string."""
     found = re.search(f"(?m)^{before}['\"]?([^'\"\\s|]*)", text)
     return found.group(1) if found else ""
 
