@@ -90,9 +90,7 @@ def test_all_problems_of_all_hosts_are_told_at_once(tmp_path: Path, listener: in
     }
     program = Path("/proc/self/comm").read_text().strip()
     date = subprocess.run(["which", "date"], capture_output=True, text=True, check=True).stdout
-    late = (
-        f'[ "$1" = +%s.%N ] || exec {date.strip()} "$@"\necho $(( $({date.strip()} +%s) - 9000 )).0'
-    )
+    late = f'exec {date.strip()} --date="9000 seconds ago" "$@"'
     hosts: dict[str, object] = {
         "h_good": {
             **common,
