@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 from hashlib import sha256
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
@@ -49,6 +50,15 @@ def test_the_worked_examples_of_a_site_file_are_sound(page: str, tmp_path: Path)
     example = text.split("<!-- example:")[1].split("```yaml\n")[1].split("```")[0]
     (tmp_path / "site.yml").write_text(example)
     assert read_site(tmp_path).notes == ()
+
+
+def test_the_tutorials_promise_no_address_to_a_machine() -> None:
+    """OpenNebula gives addresses in turn, and each run of `b2ct verify` takes one."""
+    text = "".join(page.read_text() for page in sorted((DOCS / "tutorial").glob("*.md")))
+    (line,) = re.findall(r"\{first: \S+, last: \S+\}", text)
+    first, last = map(ip_address, yaml.safe_load(line).values())
+    named = map(ip_address, re.findall(r"\b10(?:\.\d+){3}\b", text.replace(line, "")))
+    assert not [one for one in named if int(first) <= int(one) <= int(last)]
 
 
 def test_every_role_is_told_with_its_stage() -> None:
