@@ -14,6 +14,7 @@ import selectors
 import signal
 import subprocess
 import sys
+import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -91,20 +92,21 @@ class Ansible:
             stack.callback(os.close, self._events)
             self._argv = _argv(call, vault, become)
             try:
-                self._process = subprocess.Popen(
-                    # Ansible ends its workers in order when this process is gone.
-                    tied(
-                        [*_PROGRAM, str(folder), *self._argv, *map(str, self._pipes)],
-                        signal.SIGTERM,
-                    ),
-                    bufsize=0,
-                    stdin=subprocess.DEVNULL,
-                    stdout=subprocess.PIPE,
-                    stderr=subprocess.STDOUT,
-                    env=_environment(theirs, call),
-                    pass_fds=[theirs, *(fd for _, fd in vault), *([become] if become else [])],
-                    start_new_session=True,
-                )
+                with _heeding_ctrl_c():
+                    self._process = subprocess.Popen(
+                        # Ansible ends its workers in order when this process is gone.
+                        tied(
+                            [*_PROGRAM, str(folder), *self._argv, *map(str, self._pipes)],
+                            signal.SIGTERM,
+                        ),
+                        bufsize=0,
+                        stdin=subprocess.DEVNULL,
+                        stdout=subprocess.PIPE,
+                        stderr=subprocess.STDOUT,
+                        env=_environment(theirs, call),
+                        pass_fds=[theirs, *(fd for _, fd in vault), *([become] if become else [])],
+                        start_new_session=True,
+                    )
             finally:
                 os.close(theirs)
             stack.enter_context(self._process)
@@ -207,6 +209,20 @@ def _is_default(setting: str) -> bool:
 
     origin: Any = constants.config.get_config_value_and_origin(setting)[1]
     return bool(origin == "default")
+
+
+@contextlib.contextmanager
+def _heeding_ctrl_c() -> Iterator[None]:
+    """Let programs that start meanwhile heed SIGINT, with which :func:`_end` begins.
+
+    In the background of a script b2ct ignores it. They would inherit that, but not a handler.
+    """
+    with contextlib.ExitStack() as stack:
+        is_main = threading.current_thread() is threading.main_thread()
+        if is_main and signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+            signal.signal(signal.SIGINT, lambda *_: None)
+            stack.callback(signal.signal, signal.SIGINT, signal.SIG_IGN)
+        yield
 
 
 @contextlib.contextmanager

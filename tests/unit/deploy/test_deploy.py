@@ -249,6 +249,24 @@ def test_the_ansible_that_waits_for_another_stage_ends_and_leaves_nothing(
     assert not list(temporary.iterdir())
 
 
+def test_ansible_heeds_ctrl_c_when_a_script_starts_b2ct_in_the_background(
+    b2ct: Run, scratch: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The shell makes such a command ignore SIGINT, and programs inherit that."""
+    (scratch / "flag").touch()
+    assert b2ct("deploy").exit_code == 0
+    signals, killpg = [], os.killpg
+    monkeypatch.setattr(os, "killpg", lambda pid, one: signals.append(one) or killpg(pid, one))
+    former = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    try:
+        assert "nothing done" in b2ct("deploy").output
+        assert signal.getsignal(signal.SIGINT) == signal.SIG_IGN
+    finally:
+        signal.signal(signal.SIGINT, former)
+    assert signal.SIGTERM not in signals, "it comes after 15 s, and leaves Ansible's folder behind"
+    assert not ansibles(tmp_path)
+
+
 def test_one_run_at_a_time_changes_the_nodes(
     b2ct: Run, site: Path, stages: Path, tmp_path: Path
 ) -> None:
