@@ -201,6 +201,16 @@ def test_hypervisors_of_a_newer_line_are_left_alone(day, take, monkeypatch):
     assert (day.bench.nodes / "node3" / SSH / "authorized_keys").read_text() == "ssh-rsa AAAAold\n"
 
 
+def test_the_line_that_a_newer_backup_needs_is_named(day, take):
+    take()
+    day.lose()
+    day.bench.put("control1", "opennebula")
+    day.bench.data["opennebula"]["version"] = "7.0"
+    day.bench.save()
+    said = day.bench.b2ct("restore", code=2).output
+    assert 'no downgrade; set opennebula.version to "7.4", and run the command again' in said
+
+
 def test_no_line_is_advised_that_is_too_old_for_the_backup(day, take):
     take()
     day.bench.put("control1", "opennebula", "7.0.2-1\n")
