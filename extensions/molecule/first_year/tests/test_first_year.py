@@ -131,12 +131,6 @@ def assert_it_is_restored(said: str) -> None:
     assert_it_is_upgraded()
 
 
-def test_the_containers_share_no_control_groups() -> None:
-    """Otherwise one node's systemd removes the groups of another's units."""
-    groups = each_node("stat --format=%i /sys/fs/cgroup$(sed -n s/^0:://p /proc/1/cgroup)")
-    assert len(set(groups)) == len(NODES)
-
-
 def test_the_site_of_the_first_tutorial_has_an_older_line() -> None:
     first_site.new("10.89.0.200-10.89.0.249", hypervisors=2)
     change_site(f'version: "{NEWEST.name}"', f'version: "{which.oldest_line()}"')
@@ -146,6 +140,13 @@ def test_the_site_of_the_first_tutorial_has_an_older_line() -> None:
     use_ssh()
     for address in NODES.values():
         accept_host_key(address)
+
+
+def test_the_containers_share_no_control_groups() -> None:
+    """Otherwise one node's systemd removes the groups of another's units."""
+    inits = run("podman", "inspect", "--format=/proc/{{.State.Pid}}/cgroup", *NODES).split()
+    groups = run("grep", "--no-filename", "^0::", *inits).split()
+    assert len(set(groups)) == len(NODES), groups
 
 
 def test_it_is_deployed() -> None:
