@@ -144,14 +144,14 @@ class _Rules:
             self._unknown(path, place, known)
 
     def value(self, path: YamlPath, read: Read, value: object) -> None:
-        if not read.form or value == "" or vault_variable(value) or isinstance(value, list | tuple):
+        if not read.form or vault_variable(value) or isinstance(value, list | tuple):
             return
+        # oned replaces these with its default, also if they are empty, so a deployment fails.
+        is_fault = path[1] == "backup_jobs" or (path[1], path[-1]) == ("hooks", "REMOTE")
         text = ("YES" if value else "NO") if isinstance(value, bool) else str(value).strip()
         words = f"choose from: {read.form.replace('|', ', ')}"
         pattern, hint = _FORMS.get(read.form, (read.form, words))
-        if not re.fullmatch(pattern, text, re.IGNORECASE):
-            # oned replaces these with its default, so a deployment fails.
-            is_fault = path[1] == "backup_jobs" or (path[1], path[-1]) == ("hooks", "REMOTE")
+        if (text or is_fault) and not re.fullmatch(pattern, text, re.IGNORECASE):
             self._say(path, f"OpenNebula does not understand {text!r} here", hint, fault=is_fault)
 
     def _unknown(self, path: YamlPath, place: str, known: Mapping[str, Read]) -> None:

@@ -49,6 +49,7 @@ FAULTS = {
     "datastores: {default: {attributes: {DRIVER: qcow2}}} + images: {a: {size: 1GiB, format: raw}}":
         "each empty image in 'default' is qcow2",
     job("MODE: INCREMENTAL"): "does not understand 'INCREMENTAL' here",
+    job("MODE: ''"): "choose from: FULL, INCREMENT",
     job("PRIORITY: 100"): "write 0 to 99",
     job("NAME: b"): "has no effect",
     "hooks: {a: {type: api, call: one.vm.allocate, command: a, attributes: {REMOTE: 'true'}}}":

@@ -22,6 +22,8 @@ UNITS = (
     "prometheus-alertmanager",
     "b2ct-status",
 )
+#: Alerts that any user can raise. A failure would stop an update, and roll an upgrade back.
+_OF_USERS = ("SquidRefuses", "SquidHitsLow", "VmFailed")
 #: They show what was measured before.
 LATER = (
     "test_measurements_are_fresh",
@@ -153,8 +155,7 @@ def test_no_alert_is_raised(host: Host, warn: Callable[[str], None]) -> None:
     alerts = [one for one in _asked(host, "alerts")["alerts"] if one["state"] == "firing"]
     summaries: list[str] = []
     for one in alerts:
-        # Any user can raise it, and a failure stops an update and rolls an upgrade back.
-        tell = warn if one["labels"]["alertname"] == "SquidRefuses" else summaries.append
+        tell = warn if one["labels"]["alertname"] in _OF_USERS else summaries.append
         tell(one["annotations"]["summary"])
     assert not summaries, "; ".join(summaries)
 

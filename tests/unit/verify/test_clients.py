@@ -193,16 +193,17 @@ def test_a_client_of_cvmfs_that_an_earlier_release_has_deployed(fallback: str) -
         test_cvmfs_client.test_configuration(node, variables, warnings.append)
 
 
-def test_a_user_cannot_fail_verify_by_asking_for_a_refused_server(
-    monkeypatch: pytest.MonkeyPatch,
+@pytest.mark.parametrize("raised", ["SquidRefuses", "SquidHitsLow", "VmFailed"])
+def test_a_user_cannot_fail_verify_by_raising_an_alert(
+    monkeypatch: pytest.MonkeyPatch, raised: str
 ) -> None:
     def alert(name: str) -> dict[str, Any]:
         return {"state": "firing", "labels": {"alertname": name}, "annotations": {"summary": name}}
 
-    alerts, warnings = [alert("SquidRefuses")], list[str]()
+    alerts, warnings = [alert(raised)], list[str]()
     monkeypatch.setattr(test_monitoring, "_asked", lambda *_: {"alerts": alerts})
     test_monitoring.test_no_alert_is_raised(HOST, warnings.append)
-    assert warnings == ["SquidRefuses"]
+    assert warnings == [raised]
     alerts.append(alert("SquidDown"))
     with pytest.raises(AssertionError, match=r"^SquidDown\b"):
         test_monitoring.test_no_alert_is_raised(HOST, warnings.append)
