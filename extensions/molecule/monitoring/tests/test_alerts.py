@@ -122,6 +122,8 @@ def test_requests_to_the_real_squid_are_counted(control1: Host) -> None:
     control1.check_output("python3 -c %s", fetch)
     control1.check_output("systemctl start b2ct-metrics")
     assert requests() >= before + 5
+    wait("an alert names the server", lambda: "refuses foreign.example.net" in page(control1))
+    assert ("SquidRefuses", "control1") in firing(control1)
 
 
 @pytest.mark.parametrize(
