@@ -62,6 +62,8 @@ BE_PATIENT = """
 base64 -d >/usr/lib/patience.so
 mkdir -p /etc/systemd/system/opennebula.service.d && cd /etc/systemd/system/opennebula.service.d
 printf '[Service]\\nEnvironment=LD_PRELOAD=/usr/lib/patience.so\\nTimeoutStartSec=600\\n' >lab.conf
+# Its drivers add 19, and would get no time beside the test's questions.
+echo Nice=-19 >>lab.conf
 """
 #: The user's objects: their method of XML-RPC, and its arguments.
 POOLS = {
