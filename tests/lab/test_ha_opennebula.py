@@ -173,7 +173,8 @@ class Client:
         }
         for pool in pools.values():
             assert sorted(one.findtext("NAME", "") for one in pool) == sorted(names)
-        active = self.cloud.roles()[0]
+        active, standby = self.cloud.roles()
+        assert not self.cloud.said(standby, "pgrep -f 'onehem-serve[r]' || true")
         for image in pools["one.imagepool.info"]:
             content = self.cloud.said(active, f"tr -d '\\0' <{image.findtext('SOURCE')}")
             assert content == image.findtext("NAME")

@@ -1,4 +1,19 @@
 ---
+- name: Tie the service that executes the hooks to oned
+  ansible.builtin.copy:
+    src: opennebula-hem.service.d/b2ct.conf
+    dest: /etc/systemd/system/opennebula-hem.service.d/
+    owner: root
+    group: root
+    mode: "0644"
+    directory_mode: "0755"
+  register: __opennebula_frontend_tied
+
+- name: Reload systemd for it
+  ansible.builtin.systemd_service:
+    daemon_reload: true
+  when: __opennebula_frontend_tied is changed # noqa: no-handler - oned starts before handlers run
+
 # Handlers restart only services that already run: the others read their new configuration when they start below. A second start of
 # oned takes a minute, and interrupts the initialization of the first one.
 - name: List the running services

@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.waiting import until
+
 testinfra_hosts = ["ssh://node1"]
 PASSWORD = "not-a-real-password"
 #: It does not match itself: sudo logs the commands of these tests.
@@ -102,3 +104,12 @@ def test_no_password_is_in_sight(front):
     assert PASSWORD not in listed
     found = front.run("grep -rl --exclude-dir=proc --exclude-dir=journal %s /etc /var/log", PATTERN)
     assert found.stdout.strip() == ""
+
+
+def test_the_hooks_are_read_again_after_oned_has_crashed(front):
+    def started():
+        return front.check_output("systemctl show --property=MainPID --value opennebula-hem")
+
+    before = started()
+    front.check_output("systemctl kill --signal=KILL opennebula.service")
+    until("opennebula-hem has started again", lambda: started() not in (before, "0"), 120, 1)
