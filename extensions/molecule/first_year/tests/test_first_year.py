@@ -81,6 +81,17 @@ def change_site(old: str, new: str) -> None:
     (SITE / "site.yml").write_text(text.replace(old, new))
 
 
+def enter_and_follow(page: Reader, code: int, *action: str) -> None:
+    """Run the next block, and let podman act on each container that ends with this exit code."""
+    ended = "--filter=status=exited", f"--filter=exited={code}"
+    with ThreadPoolExecutor() as pool:
+        entered = pool.submit(page.enter)
+        while not wait([entered], timeout=2).done:
+            for node in run("podman", "ps", "--all", "--quiet", *ended).split():
+                run("podman", *action, node)
+        entered.result()
+
+
 def start_count() -> None:
     page = Reader("first-year.md", 1)
     (address,) = re.findall(r'ETH0_IP="(.*)"', page.enter())
@@ -188,13 +199,7 @@ def test_4_a_repair(page: Reader) -> None:
 def test_5_updates(page: Reader) -> None:
     questions = "dpkg-query --show hello", "cat /proc/sys/kernel/random/boot_id"
     before = {answer for one in questions for answer in each_node(one)}
-    restarting = "--filter=status=exited", "--filter=exited=1"
-    with ThreadPoolExecutor() as pool:
-        update = pool.submit(page.enter)
-        while not wait([update], timeout=2).done:
-            for node in run("podman", "ps", "--all", "--quiet", *restarting).split():
-                run("podman", "start", node)
-        update.result()
+    enter_and_follow(page, 1, "start")
     assert not before & {answer for one in questions for answer in each_node(one)}
     assert host_of("hello") == "node1"
     assert_it_counts()
@@ -221,7 +226,8 @@ def test_6_an_upgrade_and_new_keys(page: Reader) -> None:
 
 
 def test_7_a_power_cut(page: Reader) -> None:
-    page.enter()
+    # Until then a container's network stays, and refuses connections like a node that is alive.
+    enter_and_follow(page, 0, "container", "cleanup")
     until("all are off", lambda: not {*NODES} & {*run("podman", "ps").split()}, pause_s=2)
     asked = FOLDER / "startup"
     startup = begin(page.take(), asked)
