@@ -25,6 +25,7 @@ FIRST_MINOR = 983000
 HALF_FILLED = "8A3BC1D2E4F50616:0000000000000000:5F3BC1D2E4F50614:0000000000000000:0:0:0:0:0:0:0"
 #: What both copies have once the first one was declared whole and the other one filled.
 WHOLE = "8A3BC1D2E4F50616:0000000000000000:0000000000000000:0000000000000000:1:1:0:0:0:0:0"
+VOLUME = {"name": "database", "minor": 0, "filesystem": "ext4", "mount": "/var/lib/mysql"}
 PROGRAMS = {
     "ssh": 'for last; do :; done; exec env "NODE=$B2CT_NODE" sh -c "$last"',
     "drbdadm": """
@@ -44,6 +45,13 @@ PROGRAMS = {
         [ ! -e stop ] || exit 137
         touch formatted
     """,
+    "selinuxenabled": "[ -e selinux ]",
+    "mount": """
+        [ "$(readlink /proc/self/ns/mnt)" != "$(cat namespace)" ] || exit 1
+        echo "$NODE: mount $*" >> calls
+    """,
+    "restorecon": 'echo "$NODE: restorecon $*" >> calls; [ ! -e stop-labelling ] || exit 137',
+    "umount": 'echo "$NODE: umount $*" >> calls',
 }
 PLAY = """
 - hosts: ha
@@ -84,9 +92,7 @@ class Pair:
                 "ansible_ssh_executable": str(self.folder / f"ssh-{node}"),
                 "ansible_python_interpreter": sys.executable,
                 "drbd_nodes": [{"host": one, "name": one, "address": "127.0.0.1"} for one in NODES],
-                "drbd_resources": [
-                    {"name": "database", "minor": 0, "filesystem": "ext4", "disk": "/dev/null"}
-                ],
+                "drbd_resources": [VOLUME],
             }
             for node in NODES
         }
@@ -172,6 +178,28 @@ def test_a_run_that_was_killed_before_it_formatted_is_made_good(pair: Pair) -> N
     assert not list(pair.unformatted.iterdir())
     (pair.folder / "calls").unlink()
     assert pair.begin()[2] == []
+
+
+def test_with_selinux_a_volume_has_labels_before_the_pair_gets_it(pair: Pair) -> None:
+    """Even if a run is killed meanwhile. `mount` refuses this namespace, where that would last."""
+    (pair.folder / "selinux").touch()
+    (pair.folder / "namespace").write_text(str(Path("/proc/self/ns/mnt").readlink()))
+    (pair.folder / "stop-labelling").touch()
+    code, words, called = pair.begin()
+    assert (code, called[-1]) == (2, "control1: restorecon -R /var/lib/mysql/"), words
+    (pair.folder / "stop-labelling").unlink()
+    (pair.folder / "calls").unlink()
+    for node in NODES:
+        pair.metadata(node, "set-gi", WHOLE)
+    code, words, called = pair.begin()
+    assert code == 0, words
+    assert called == [
+        "control1: drbdadm primary database",
+        "control1: mount -o X-mount.mkdir /dev/drbd0 /var/lib/mysql",
+        "control1: restorecon -R /var/lib/mysql/",
+        "control1: umount /var/lib/mysql",
+        "control1: drbdadm secondary database",
+    ]
 
 
 def test_what_a_killed_run_has_formatted_is_not_formatted_again(pair: Pair) -> None:

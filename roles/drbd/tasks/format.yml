@@ -55,6 +55,18 @@
   changed_when: true  # there was none
   when: ansible_check_mode or __drbd_probed.rc == 2
 
+# The cluster starts a service as soon as it has mounted the volume. The mount is in a namespace of its own, so it ends with a killed run.
+- name: Give the file system its SELinux labels
+  ansible.builtin.command:
+    argv:
+      - sh
+      - -c
+      - '! selinuxenabled 2>/dev/null || unshare --mount sh -ec "$0" "$@"'
+      - 'mount -o X-mount.mkdir "$0" "$1"; restorecon -R "$1/"; umount "$1"'
+      - /dev/drbd{{ __drbd_new.item.minor }}
+      - "{{ __drbd_new.item.mount }}"
+  changed_when: true  # a new file system has none
+
 - name: Remove the mark of an unformatted volume
   ansible.builtin.file:
     path: "{{ __drbd_unformatted }}/{{ __drbd_new.item.name }}"

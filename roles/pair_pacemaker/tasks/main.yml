@@ -12,7 +12,7 @@
   ansible.builtin.include_tasks: resources.yml
   when: inventory_hostname == __pair_pacemaker_first
 
-# A new file system has no SELinux labels; with an enforcing SELinux a database could not use it.
+# The role drbd labels the volumes that it formats. One that an earlier release has formatted may still have no labels.
 - name: Set SELinux labels on the volumes
   b2ct.cloud.selinux:
     paths: "{{ pair_pacemaker_volumes | map(attribute='mount') }}"
