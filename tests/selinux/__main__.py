@@ -16,6 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from b2ct.collection.stages import STAGES
 from b2ct.errors import B2ctError
 from b2ct.lab.inventory import FOLDER, write_inventory
 from b2ct.lab.lab import Lab
@@ -23,8 +24,9 @@ from b2ct.verify.denials import ASK_DENIALS, read_denials
 from tests.fast_ansible import FAST
 from tests.lab.real import served
 from tests.lab.runs import ANSIBLE, BOOT_ID, ROOT, b2ct, told
-from tests.selinux import guests
+from tests.selinux import guests, outside
 from tests.selinux.noise import is_noise
+from tests.selinux.sites import FOLDER as SITES_FOLDER
 from tests.selinux.sites import SITES, Site, output
 
 _FOLDER = ROOT / "build/selinux"
@@ -36,19 +38,28 @@ _OFFLINE: dict[str, object] = {"precheck_names": [], "precheck_repositories": []
 class Run:
     """A site in its lab. Each step raises AssertionError if it fails."""
 
+    name: str
     site: Site
     lab: Lab
+    variables: dict[str, object]
 
     @property
     def nodes(self) -> list[str]:
         return [guest.name for guest in self.lab.running.guests]
 
+    def servers(self) -> None:
+        """Start on the first node what a site has elsewhere, once after each of its starts."""
+        script = SITES_FOLDER / self.name / "servers.sh"
+        if script.exists() and output(self.lab, self.nodes[0], "test -e /run/servers || echo no"):
+            outside.send(self.lab, self.nodes[0])
+            output(self.lab, self.nodes[0], "sh -eu && touch /run/servers", script.read_text())
+
     def deploy(self) -> None:
         # Not `b2ct deploy`, which cannot overrule the variables of a role.
-        argv = [sys.executable, "-m", "ansible", "playbook", "playbooks/site.yml"]
+        argv = [sys.executable, "-m", "ansible", "playbook"]
+        argv += [f"playbooks/{stage}.yml" for stage in self.site.stages]
         argv += ["--inventory", str(self.lab.folder / FOLDER / "site.yml")]
-        argv += ["--tags", ",".join(self.site.stages)]
-        argv += ["--extra-vars", json.dumps({**_OFFLINE, **self.site.variables})]
+        argv += ["--extra-vars", json.dumps({**self.variables, **self.site.variables})]
         log = self.lab.folder.with_name("ansible.log")
         with log.open("w") as stream:
             done = subprocess.run(
@@ -70,6 +81,8 @@ class Run:
         found = []
         for node in self.nodes:
             output(self.lab, node, "systemctl is-active auditd && getenforce | grep Enforcing")
+            log = self.lab.run(node, "cat /var/log/audit/audit.log*").stdout
+            self.lab.folder.with_name(f"audit-{node}.log").write_text(log)
             denials = read_denials(output(self.lab, node, ASK_DENIALS))
             found += [f"{node}: {denial}" for denial in denials if not is_noise(denial)]
         assert not found, "\n".join(["SELinux has denied:", *found])
@@ -84,14 +97,18 @@ class Run:
                 assert not deadline.over, f"{node} does not restart"
                 time.sleep(5)
             self.lab.greet(guest)
-        self.site.settle(self.lab)
+            self.servers()
+            self.site.settle(self.lab)
 
 
 #: `denials` reads the log since the last start, so it comes before the restart, too.
 _STEPS = ("deploy", "verify", "use", "denials", "restart", "verify", "use", "denials")
+#: After these have failed, only the denials still tell something.
+_NEEDED = ("servers", "deploy", "restart")
 
 
-def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -> None:
+def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -> bool:
+    """Return whether all steps pass."""
     folder = _FOLDER / f"{name}-{policy.name}"
     lab = Lab.at(folder / "lab")
     if lab is not None and not (keep and lab.keeper):
@@ -100,6 +117,7 @@ def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -
     if lab is None:
         shutil.rmtree(folder, ignore_errors=True)
         guests.make_packages(folder / "packages")
+        outside.make(folder / "packages")
     with served(folder / "packages", folder) as (address, authorities):
         guests.write_site(name, folder / "site", address, authorities)
         lab = lab or guests.new_lab(folder / "site", policy, folder / "lab")
@@ -107,18 +125,30 @@ def _run(name: str, site: Site, policy: Path, steps: list[str], *, keep: bool) -
             if not lab.keeper:
                 lab.start_keeper(with_me=not keep)
             write_inventory(lab.folder, lab.running)
-            _timed(f"{name}: start", lambda: lab.begin(lambda *_: None))
-            for step in steps:
-                _timed(f"{name}: {step}", getattr(Run(site, lab), step))
+            if not _passes(f"{name}: start", lambda: lab.begin(lambda *_: None)):
+                return False
+            run = Run(name, site, lab, _OFFLINE | outside.variables(folder / "packages", address))
+            passed = []
+            for step in ("servers", *steps):
+                passed.append(_passes(f"{name}: {step}", getattr(run, step)))
+                if not passed[-1] and step in _NEEDED:
+                    _passes(f"{name}: denials", run.denials)
+                    break
+            return all(passed)
         finally:
             if not keep:
                 lab.down()
 
 
-def _timed(what: str, step: Callable[[], object]) -> None:
+def _passes(what: str, step: Callable[[], object]) -> bool:
     begun = time.monotonic()
-    step()
+    try:
+        step()
+    except (AssertionError, B2ctError) as error:
+        told(f"{what}: FAILED after {time.monotonic() - begun:.0f} s: {error}")
+        return False
     told(f"{what}: passed in {time.monotonic() - begun:.0f} s")
+    return True
 
 
 def main() -> int:
@@ -128,7 +158,7 @@ def main() -> int:
     parser.add_argument(
         "--step", action="append", choices=dict.fromkeys(_STEPS), help="only this step"
     )
-    parser.add_argument("--stage", action="append", help="deploy only this stage")
+    parser.add_argument("--stage", action="append", choices=STAGES, help="deploy only this stage")
     parser.add_argument("--keep", action="store_true", help="use running guests, and leave them")
     options = parser.parse_args()
     policy = options.policy.resolve()
@@ -139,8 +169,9 @@ def main() -> int:
     for name in options.site or SITES:
         site = replace(SITES[name], stages=tuple(options.stage or SITES[name].stages))
         try:
-            _run(name, site, policy, options.step or list(_STEPS), keep=options.keep)
-        except (AssertionError, B2ctError) as error:
+            if not _run(name, site, policy, options.step or list(_STEPS), keep=options.keep):
+                failed.append(name)
+        except B2ctError as error:
             told(f"{name} has failed: {error}")
             failed.append(name)
     told(f"failed: {', '.join(failed)}\n" if failed else "all steps have passed\n")

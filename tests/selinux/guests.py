@@ -13,7 +13,7 @@ from b2ct.lab import make, running
 from b2ct.lab.accel import accelerator
 from b2ct.lab.lab import Lab
 from b2ct.lab.plan import Guest, plan
-from b2ct.lab.settings import Settings
+from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
 from b2ct.model import ReleaseId, Site
 from b2ct.model.interfaces import interfaces
@@ -24,8 +24,8 @@ from tests.opennebula.build import VENDOR
 from tests.opennebula.content import packages
 from tests.selinux import image
 
-#: Compiling the policy takes most of the memory.
-_SETTINGS = Settings(memory=2048)
+#: In the files of the sites, it stands for the web server on the host.
+_HOST = "https://host.lab.example.org"
 _LINE = "7.4"
 
 
@@ -42,7 +42,8 @@ def write_site(name: str, target: Path, repository: str, authorities: list[str])
     """Write the folder of a site, with the address of the packages."""
     source = image.HERE / "sites" / name
     shutil.copytree(source.with_name("group_vars"), target / "group_vars", dirs_exist_ok=True)
-    site = yaml.safe_load((source / "site.yml").read_text())
+    shutil.copy(source / "lab.yml", target)
+    site = yaml.safe_load((source / "site.yml").read_text().replace(_HOST, repository))
     site["site"]["trust"] = authorities
     site["opennebula"] = site.get("opennebula", {}) | {
         "version": _LINE,
@@ -56,7 +57,7 @@ def write_site(name: str, target: Path, repository: str, authorities: list[str])
 def new_lab(site: Path, policy: Path, folder: Path) -> Lab:
     """Return a lab whose guests are still off."""
     loaded = read_site(site)
-    planned = plan(loaded.site, _SETTINGS, [ReleaseId.ALMALINUX_9])
+    planned = plan(loaded.site, read_settings(loaded.path), [ReleaseId.ALMALINUX_9])
     make.require_programs()
     make.require_memory(planned)
     disk = image.ensure(policy)

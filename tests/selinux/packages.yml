@@ -34,3 +34,14 @@ sbd: sbd
 libvirt: libvirt-daemon-system
 libvirt-client: libvirt-clients
 qemu-kvm: qemu-system-x86
+
+ceph-common: ceph-common
+jq: jq
+qemu-img: qemu-utils
+qemu-kvm-block-rbd: qemu-block-extra
+
+# The servers that a site has elsewhere.
+ceph-mon: ceph-mon
+ceph-osd: ceph-osd
+nfs-server: nfs-kernel-server
+scsi-target-utils: tgt

@@ -8,12 +8,14 @@ mount -t proc proc tree/proc
 chroot tree sh -eu <<'INSIDE'
 # --- packages: dnf would need minutes for each of them in emulation ------------------------------
 rpm --install --nodeps --replacefiles /tmp/packages/*.rpm /srv/el-repository/*.rpm </dev/null
-# As on a new server, it comes after the pair has mounted and labelled its volume.
-rpm --erase mariadb-server-galera mariadb-server
 systemctl --quiet enable NetworkManager.service firewalld.service chronyd.service
 # Units that Debian's packages enable, and EL's do not.
 systemctl --quiet disable nfs-client.target rpcbind.service rpcbind.socket virtlogd-admin.socket virtlockd-admin.socket
+systemctl --quiet disable nfs-server.service nfs-blkmap.service ceph.target ceph-crash.service rbdmap.service
 systemctl --quiet mask logd.service selinux-autorelabel-mark.service
+# EL's name of the unit that logs in at boot, without Debian's scripts.
+sed -e '\|^Exec.*/open-iscsi/|d' -e '/^Alias=/d' /usr/lib/systemd/system/open-iscsi.service >/usr/lib/systemd/system/iscsi.service
+mkdir -p /etc/iscsi/nodes /etc/iscsi/send_targets
 # NetworkManager runs before the node has its files, and would keep connections of its own making.
 printf '[main]\nno-auto-default=*\n[keyfile]\nunmanaged-devices=interface-name:lab0\n' >/etc/NetworkManager/conf.d/b2ctlab.conf
 
@@ -51,7 +53,7 @@ printf 'SELINUX=enforcing\nSELINUXTYPE=targeted\n' >/etc/selinux/config
 echo 'bzip-blocksize = 0' >>/etc/selinux/semanage.conf
 mkdir -p /etc/selinux/targeted /var/lib/selinux
 cp -r /tmp/policy/contexts /etc/selinux/targeted/
-# Where Debian has programs that EL has elsewhere.
+# Where Debian has files that EL has elsewhere.
 cat >/etc/selinux/targeted/contexts/files/file_contexts.subs <<'PLACES'
 /usr/lib/openssh /usr/libexec/openssh
 /usr/lib/pacemaker /usr/libexec/pacemaker
@@ -60,6 +62,8 @@ cat >/etc/selinux/targeted/contexts/files/file_contexts.subs <<'PLACES'
 /usr/lib/policykit-1/polkitd /usr/lib/polkit-1/polkitd
 /usr/lib/drbd/drbdadm-84 /usr/sbin/drbdadm
 /usr/lib/drbd/drbdsetup-84 /usr/sbin/drbdsetup
+/etc/iscsi/nodes /var/lib/iscsi/nodes
+/etc/iscsi/send_targets /var/lib/iscsi/send_targets
 PLACES
 semodule --noreload --store targeted --priority 100 --install /tmp/policy/*.pp
 rm -r /tmp/policy /tmp/packages

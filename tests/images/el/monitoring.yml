@@ -7,6 +7,10 @@ golang-github-prometheus-node-exporter:
 golang-github-prometheus:
   from: [prometheus]
   drop: [/usr/lib/systemd, /etc/prometheus]
+golang-github-prometheus-alertmanager:
+  from: [prometheus-alertmanager]
+  move: {/usr/bin/prometheus-alertmanager: /usr/bin/alertmanager}
+  drop: [/usr/lib/systemd, /etc/prometheus]
 nrpe:
   from: [nagios-nrpe-server]
   drop: [/usr/lib/systemd, /usr/lib/tmpfiles.d, /etc/nagios]

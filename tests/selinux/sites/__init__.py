@@ -8,11 +8,12 @@ from pathlib import Path
 
 import yaml
 
-from b2ct.lab.inventory import FOLDER
+from b2ct.collection.stages import STAGES
+from b2ct.lab import inventory
 from b2ct.lab.lab import Lab
 from tests.lab.runs import ROOT, b2ct
 
-_HERE = Path(__file__).parent
+FOLDER = Path(__file__).parent
 _LIMIT_S = 1800
 
 
@@ -28,17 +29,18 @@ def _until(lab: Lab, node: str, command: str) -> None:
 
 
 def _settle_single(lab: Lab) -> None:
-    _until(lab, "server", "systemctl is-active opennebula squid nrpe prometheus >/dev/null")
+    _until(lab, "server", "systemctl is-system-running | grep -qE 'running|degraded'")
     _until(lab, "server", "systemctl start b2ct-metrics b2ct-status")
 
 
 def _use_single(lab: Lab) -> None:
-    output(lab, "server", "python3 - 10.77.0.11", (_HERE / "single/nagios.py").read_text())
+    output(lab, "server", "python3 - 10.77.0.11", (FOLDER / "single/nagios.py").read_text())
     output(lab, "server", "systemctl start b2ct-finished-workers b2ct-database-backup")
+    output(lab, "server", "systemctl start b2ct-usage b2ct-idle b2ct-x509")
     output(lab, "server", "logrotate --force /etc/logrotate.d/squid")
     # Only EL 10's policy has this module. EL 9's forbids what Debian's systemd-machined does.
     if "virt_supplementary" in output(lab, "server", "semodule --list"):
-        output(lab, "server", "sh -eu", (_HERE / "single/domain.sh").read_text())
+        output(lab, "server", "sh -eu", (FOLDER / "single/domain.sh").read_text())
 
 
 def _settle_pair(lab: Lab) -> None:
@@ -60,8 +62,23 @@ def _use_pair(lab: Lab) -> None:
     output(lab, standby, "drbdadm adjust all")
     _until(lab, standby, f"! {is_fenced}")
     _settle_pair(lab)
-    done = b2ct("ha", "switch", str(lab.folder / FOLDER), "--to", standby)
+    done = b2ct("ha", "switch", str(lab.folder / inventory.FOLDER), "--to", standby)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def _settle_san(lab: Lab) -> None:
+    for node in ("node1", "node2"):
+        _until(lab, node, "findmnt --types gfs2 >/dev/null")
+    size = "mariadb --skip-column-names --execute \"SHOW STATUS LIKE 'wsrep_cluster_size'\""
+    for node in ("control1", "node1"):
+        _until(lab, node, f"{size} | grep -qw 3")
+
+
+def _use_san(lab: Lab) -> None:
+    """Let a server of Galera copy all data again."""
+    output(lab, "node1", "systemctl stop mariadb && rm /var/lib/mysql/grastate.dat")
+    output(lab, "node1", "systemctl start mariadb")
+    _settle_san(lab)
 
 
 @dataclass(frozen=True)
@@ -70,7 +87,8 @@ class Site:
     use: Callable[[Lab], None]
     #: Waits until the services are back after a restart.
     settle: Callable[[Lab], None]
-    stages: tuple[str, ...] = ("all",)
+    #: In this order. Emulated, a change of the policy starves a cluster that runs already.
+    stages: tuple[str, ...] = tuple(STAGES)
     #: The areas of `b2ct verify`; all if empty.
     areas: tuple[str, ...] = ()
     variables: Mapping[str, object] = field(default_factory=dict)
@@ -86,8 +104,14 @@ SITES = {
     "pair": Site(
         _use_pair,
         _settle_pair,
-        stages=("base", "ha", "database", "lvs"),
+        stages=("base", "lvs", "ha", "database"),
         areas=("base", "cluster", "ha", "lvs", "mariadb", "system"),
         variables=_DRBD_8,
+    ),
+    "san": Site(
+        _use_san,
+        _settle_san,
+        stages=("base", "database", "storage"),
+        areas=("base", "cluster", "mariadb", "san", "sbd", "system"),
     ),
 }

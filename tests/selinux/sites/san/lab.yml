@@ -1,0 +1,3 @@
+---
+# Compiling the policy takes most of it.
+memory: 1536

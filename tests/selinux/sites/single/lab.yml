@@ -1,0 +1,3 @@
+---
+# Compiling the policy takes most of it, and Ceph's servers.
+memory: 3072
