@@ -85,6 +85,10 @@ class Pair:
             check=True, capture_output=True, text=True,
         ).stdout  # fmt: skip
 
+    def declare_whole(self) -> None:
+        for node in NODES:
+            self.metadata(node, "set-gi", WHOLE)
+
     def begin(self) -> tuple[int, str, list[str]]:
         """Run the role's part that formats; give its exit code, its words, and what was called."""
         hosts = {
@@ -165,8 +169,7 @@ def test_a_run_that_was_killed_before_it_formatted_is_made_good(pair: Pair) -> N
     code, words, _ = pair.begin()
     assert code == 2, words
     (pair.folder / "stop").unlink()
-    for node in NODES:
-        pair.metadata(node, "set-gi", WHOLE)
+    pair.declare_whole()
     (pair.folder / "calls").unlink()
     code, words, called = pair.begin()
     assert code == 0, words
@@ -189,8 +192,7 @@ def test_with_selinux_a_volume_has_labels_before_the_pair_gets_it(pair: Pair) ->
     assert (code, called[-1]) == (2, "control1: restorecon -R /var/lib/mysql/"), words
     (pair.folder / "stop-labelling").unlink()
     (pair.folder / "calls").unlink()
-    for node in NODES:
-        pair.metadata(node, "set-gi", WHOLE)
+    pair.declare_whole()
     code, words, called = pair.begin()
     assert code == 0, words
     assert called == [
@@ -206,8 +208,7 @@ def test_what_a_killed_run_has_formatted_is_not_formatted_again(pair: Pair) -> N
     pair.unformatted.mkdir()
     (pair.unformatted / "database").touch()
     (pair.folder / "formatted").touch()
-    for node in NODES:
-        pair.metadata(node, "set-gi", WHOLE)
+    pair.declare_whole()
     code, words, called = pair.begin()
     assert code == 0, words
     assert not [call for call in called if "mkfs" in call]
