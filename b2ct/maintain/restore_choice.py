@@ -115,15 +115,18 @@ def of_other_lines(running: RunningSite, said: Answers, release: str, work: Work
     line, others = running.site.opennebula.version, []
     if numbers(release) > numbers(line):
         work.obstacles.append(f"the backup is one of OpenNebula {release}, and site.yml has {line}")
-        work.remedy = f"OpenNebula has no downgrade; {_set_line(release)}"
+        work.remedy = f"OpenNebula has no downgrade; {set_line(release)}"
+    controls = running.site.with_role(Role.CONTROL)
+    installed = [said.get(name, {}).get("release", "") for name in controls]
+    needed = max([release, *installed], key=numbers)
     for name in running.site.with_role(Role.CONTROL, Role.HYPERVISOR):
         version = said.get(name, {}).get("release")
         if not version or numbers(version) == numbers(line):
             continue
         differs = f"{name} has OpenNebula {version}, and site.yml has {line}"
-        if name in running.site.with_role(Role.CONTROL):
+        if name in controls:
             work.obstacles.append(differs)
-            work.remedy = _for_control_node(running, name, version, release)
+            work.remedy = _for_control_node(running, name, version, needed)
         else:
             others.append(name)
             work.notes.append(
@@ -133,14 +136,18 @@ def of_other_lines(running: RunningSite, said: Answers, release: str, work: Work
     return others
 
 
-def _for_control_node(running: RunningSite, name: str, installed: str, release: str) -> str:
-    """Return the remedy for a control node with another line than that of site.yml."""
-    if numbers(release) > numbers(installed):
+def _for_control_node(running: RunningSite, name: str, installed: str, needed: str) -> str:
+    """Return the remedy for a control node with another line than that of site.yml.
+
+    :param needed: the newest release of the backup and the control nodes.
+    """
+    if numbers(needed) > numbers(installed):
         upgrade = running.command("upgrade")
-        return f"with the line of {release} in site.yml, install {name} again, or run: {upgrade}"
-    return f"{_set_line(installed)}; older backups migrate"
+        return f"with the line of {needed} in site.yml, install {name} again, or run: {upgrade}"
+    return f"{set_line(installed)}; older backups migrate"
 
 
-def _set_line(release: str) -> str:
+def set_line(release: str) -> str:
+    """Return the advice to name the line of a release in site.yml."""
     line = ".".join(release.split(".")[:2])
     return f'set opennebula.version to "{line}", and run the command again'

@@ -9,6 +9,7 @@ from b2ct.check.report import short_list
 from b2ct.cloud.state import read_hosts
 from b2ct.console import say
 from b2ct.deploy.installed import question
+from b2ct.maintain.restore_choice import set_line
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.upgrade_room import lacks_room
 from b2ct.maintain.upgrade_steps import ASK_MIGRATION, LONG_S, Fact, Plan, Upgrade
@@ -87,7 +88,7 @@ def _begin(
     if later := [name for name, one in versions.items() if numbers(one) > numbers(line)]:
         newest = max(versions.values(), key=numbers)
         work.obstacles.append(f"OpenNebula {newest} on {short_list(later)} is newer than {line}")
-        work.remedy = "OpenNebula has no downgrade; correct opennebula.version in site.yml"
+        work.remedy = f"OpenNebula has no downgrade; {set_line(newest)}"
         return None
     front = running.frontend().name
     if front not in versions:

@@ -211,6 +211,14 @@ def test_the_line_that_a_newer_backup_needs_is_named(day, take):
     assert 'no downgrade; set opennebula.version to "7.4", and run the command again' in said
 
 
+def test_the_advice_for_a_pair_with_two_lines_does_not_go_back_to_the_older(day):
+    make_pair(day.bench, "pacemaker")
+    said = {"control1": {"release": "7.0.2"}, "control2": {"release": "7.4.0"}}
+    with day.bench.running() as running:
+        restore_choice.of_other_lines(running, said, "7.0.2", work := Work())
+    assert work.remedy.startswith("with the line of 7.4.0 in site.yml, install control1 again")
+
+
 def test_no_line_is_advised_that_is_too_old_for_the_backup(day, take):
     take()
     day.bench.put("control1", "opennebula", "7.0.2-1\n")

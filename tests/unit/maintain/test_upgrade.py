@@ -162,7 +162,7 @@ def test_from_7_0_with_the_command_and_then_a_patch_release(site):
     assert_upgraded(site, "7.4.1")
     set_version(site, "7.2")
     said = site.b2ct("upgrade", code=2).output
-    assert "7.4.1 on control1" in said and "no downgrade" in said
+    assert "7.4.1 on control1" in said and 'no downgrade; set opennebula.version to "7.4"' in said
 
 
 def test_a_kill_after_each_change(site, monkeypatch):
