@@ -244,7 +244,9 @@ class Admin:
             text=True,
             check=False,
         )
-        assert done.returncode == code, done.stdout
+        # The cause is at the end, and a shortened report shows only the beginning.
+        end = "\n".join(done.stdout.splitlines()[-60:])
+        assert done.returncode == code, f"it ends with:\n{end}\n\nall of it:\n{done.stdout}"
         return done.stdout
 
     @contextmanager
