@@ -146,7 +146,7 @@ class _Rules:
     def value(self, path: YamlPath, read: Read, value: object) -> None:
         if not read.form or vault_variable(value) or isinstance(value, list | tuple):
             return
-        # oned replaces these with its default, also if they are empty, so a deployment fails.
+        # oned replaces these with its default, so a deployment fails. No empty one has an effect.
         is_fault = path[1] == "backup_jobs" or (path[1], path[-1]) == ("hooks", "REMOTE")
         text = ("YES" if value else "NO") if isinstance(value, bool) else str(value).strip()
         words = f"choose from: {read.form.replace('|', ', ')}"

@@ -50,7 +50,7 @@
   ansible.builtin.systemd_service:
     name: opennebula-hem
     state: restarted
-  when: not ansible_check_mode
+  when: opennebula_frontend_active and not ansible_check_mode
 
 - name: Reload oneadmin's ssh agent
   ansible.builtin.systemd_service:

@@ -113,3 +113,15 @@ def test_the_hooks_are_read_again_after_oned_has_crashed(front):
     before = started()
     front.check_output("systemctl kill --signal=KILL opennebula.service")
     until("opennebula-hem has started again", lambda: started() not in (before, "0"), 120, 1)
+
+
+def test_the_service_of_the_hooks_does_not_run_without_oned(front):
+    """It would find no hooks, and a later start of oned would leave it so."""
+    try:
+        front.check_output("systemctl stop opennebula")
+        assert front.run("systemctl start opennebula-hem").rc != 0
+        assert not front.service("opennebula-hem").is_running
+        assert not front.service("opennebula").is_running
+    finally:
+        front.check_output("systemctl start opennebula")
+    until("opennebula-hem runs", lambda: front.service("opennebula-hem").is_running, 120, 1)
