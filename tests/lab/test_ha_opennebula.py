@@ -7,7 +7,6 @@ the next run goes on with it.
 
 from __future__ import annotations
 
-import base64
 import json
 import os
 import shlex
@@ -31,7 +30,7 @@ from tests.lab import real
 from tests.lab.life import offer_update
 from tests.lab.pairs import PATIENCE_S
 from tests.lab.runs import BOOT_ID, SITES, b2ct, told, until, with_vault
-from tests.opennebula import which
+from tests.opennebula import patience, which
 
 pytestmark = [
     pytest.mark.lab,
@@ -48,23 +47,6 @@ vault_oneadmin_password: {ADMIN.partition(":")[2]}
 vault_backup_password: of-the-backups-12345
 """
 CURL = "curl --silent --show-error --fail-with-body --max-time 120 --cacert /etc/b2ct/tls/ca.pem"
-#: oned gives each driver 10 s to start (include/Driver.h). An emulated one often needs more.
-PATIENCE = """
-#define _GNU_SOURCE
-#include <dlfcn.h>
-#include <sys/select.h>
-int select(int count, fd_set *in, fd_set *out, fd_set *other, struct timeval *limit) {
-    if (limit && limit->tv_sec == 10 && !limit->tv_usec) limit->tv_sec = 120;
-    return ((typeof(select) *) dlsym(RTLD_NEXT, "select"))(count, in, out, other, limit);
-}
-"""
-BE_PATIENT = """
-base64 -d >/usr/lib/patience.so
-mkdir -p /etc/systemd/system/opennebula.service.d && cd /etc/systemd/system/opennebula.service.d
-printf '[Service]\\nEnvironment=LD_PRELOAD=/usr/lib/patience.so\\nTimeoutStartSec=600\\n' >lab.conf
-# Its drivers add 19, and would get no time beside the test's questions.
-echo Nice=-19 >>lab.conf
-"""
 #: The user's objects: their method of XML-RPC, and its arguments.
 POOLS = {
     "one.imagepool.info": (-3, -1, -1),
@@ -186,17 +168,10 @@ def installed(folder: Path) -> Lab:
     lab = real.new_lab(folder / "site", folder / "lab")
     lab.start_keeper(with_me="B2CT_TEST_KEEP" not in os.environ)
     lab.begin(lambda *_: None)
-    make_oned_patient(lab)
-    return lab
-
-
-def make_oned_patient(lab: Lab) -> None:
-    library = lab.folder / "patience.so"
-    argv = ["gcc", "-shared", "-fPIC", "-x", "c", "-", "-o", str(library)]
-    subprocess.run(argv, input=PATIENCE, text=True, check=True)
     for node in NODES:
-        done = lab.run(node, BE_PATIENT, stdin=base64.b64encode(library.read_bytes()).decode())
+        done = lab.run(node, "sh -e", stdin=patience.script())
         assert done.returncode == 0, done.stderr
+    return lab
 
 
 def add_repositories(cloud: Cloud, packages: str, authorities: list[str]) -> None:

@@ -19,7 +19,8 @@ int select(int n, fd_set *r, fd_set *w, fd_set *e, struct timeval *t) {
 }
 """
 _LIBRARY = "/usr/local/lib/patience.so"
-_UNIT = f"[Service]\\nEnvironment=LD_PRELOAD={_LIBRARY}\\nTimeoutStartSec=infinity\\n"
+#: The drivers add 19 to oned's nice value, and would get no time beside a test's questions.
+_UNIT = f"[Service]\\nEnvironment=LD_PRELOAD={_LIBRARY}\\nTimeoutStartSec=infinity\\nNice=-19\\n"
 _FOLDER = "/etc/systemd/system/opennebula.service.d"
 
 
