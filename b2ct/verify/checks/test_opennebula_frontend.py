@@ -109,10 +109,11 @@ def test_hooks(host: Host, variables: Mapping[str, Any], active: None) -> None:
     """OpenNebula's hooks are executed"""
     pid = host.check_output(f"systemctl show --property=MainPID --value {HOOKS}").strip()
     assert pid != "0", f"{HOOKS} is stopped; run: systemctl start {HOOKS}"
+    # In this order, a delay between the first two cannot make the service look older.
     times = host.check_output(
-        f"date +%s; ps -o etimes= -p {pid}; stat -c %Y {ONEADMIN_HOME}/.one/one_auth"
+        f"ps -o etimes= -p {pid}; date +%s; stat -c %Y {ONEADMIN_HOME}/.one/one_auth"
     )
-    now, runs_s, password = map(int, times.split())
+    runs_s, now, password = map(int, times.split())
     assert now - runs_s >= password - 1, (
         f"{HOOKS} still uses an old password of oneadmin; run: systemctl restart {HOOKS}"
     )
