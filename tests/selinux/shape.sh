@@ -8,7 +8,7 @@ mount -t proc proc tree/proc
 chroot tree sh -eu <<'INSIDE'
 # --- packages: dnf would need minutes for each of them in emulation ------------------------------
 rpm --install --nodeps --replacefiles /tmp/packages/*.rpm /srv/el-repository/*.rpm </dev/null
-systemctl --quiet enable NetworkManager.service firewalld.service chronyd.service
+systemctl --quiet enable NetworkManager.service firewalld.service chronyd.service iscsid.socket
 # Units that Debian's packages enable, and EL's do not.
 systemctl --quiet disable nfs-client.target rpcbind.service rpcbind.socket virtlogd-admin.socket virtlockd-admin.socket
 systemctl --quiet disable nfs-server.service nfs-blkmap.service ceph.target ceph-crash.service rbdmap.service
