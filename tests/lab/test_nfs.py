@@ -88,6 +88,12 @@ def test_all_hosts_share_the_folder_and_a_second_run_changes_nothing(nfs: Nfs) -
     assert code == 0, words
 
 
+def test_verify_warns_if_libvirt_cannot_enter_the_folder(nfs: Nfs) -> None:
+    assert "with anongid=9869" in " ".join(nfs.verify()[1].split())
+    nfs.export("/srv/one", "rw,anongid=9869")
+    assert "anongid" not in nfs.verify()[1]
+
+
 def test_a_node_starts_while_the_server_is_away_and_recovers(nfs: Nfs) -> None:
     # A short wait, and so more failures in a row than systemd's usual limit allows.
     short = f"sed -i s/^TimeoutSec=.*/TimeoutSec=1/ /etc/systemd/system/{UNIT}.mount"

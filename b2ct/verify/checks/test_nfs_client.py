@@ -57,3 +57,18 @@ def test_owner(host: Host, variables: Mapping[str, Any]) -> None:
             done = host.run(probe, limit, owner, one["path"])
             reason = done.stderr.strip() or "the server does not answer"
             assert done.rc == 0, f"{one['source']}: {reason}"
+
+
+def test_root_gets_in(
+    host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]
+) -> None:
+    """libvirt, which runs as root, finds the disks in the NFS folders of datastores"""
+    limit, owner = str(2 * variables["nfs_client_timeout"]), variables["nfs_client_owner"]
+    for one in variables["nfs_client_mounts"]:
+        if one.get("datastore"):
+            look = "LC_ALL=C timeout --signal=KILL %s stat %s"
+            if "Permission denied" in host.run(look, limit, f"{one['path']}/.").stderr:
+                warn(
+                    f"root cannot enter {one['path']}, so no machine with a raw disk or a context"
+                    f" starts there; export {one['source']} with anongid={owner}"
+                )
