@@ -17,8 +17,9 @@ from tests.selinux.sites import output
 
 _ROCCI = "rocci.tar.gz"
 _ROCCI_FOLDERS = (
-    *("dev", "proc", "run/rocci", "sys", "tmp", "var/tmp"),
-    *("usr/bin", "usr/lib/one/ruby", "usr/lib64", "opt/rocci/server/tmp", "opt/rocci/server/log"),
+    *("dev", "etc", "proc", "root", "run/rocci", "sys", "tmp", "var/tmp"),
+    *("usr/bin", "usr/lib/one/ruby", "usr/lib64", "usr/sbin"),
+    *("opt/rocci/server/tmp", "opt/rocci/server/log"),
 )
 
 
@@ -31,7 +32,8 @@ def make(folder: Path) -> None:
         for name in _ROCCI_FOLDERS:
             (root / name).mkdir(parents=True)
         (root / "usr/bin/python3").touch()
-        for name in ("lib", "lib64"):
+        # systemd would try to make what a real system has, and SELinux refuses that.
+        for name in ("bin", "lib", "lib64", "sbin"):
             (root / name).symlink_to(f"usr/{name}")
         Path(shutil.copy(SCENARIOS / "rocci/files/puma", root / "usr/bin")).chmod(0o755)
         root.chmod(0o755)

@@ -4,7 +4,7 @@ set -eu
 
 # --- NFS: it must be there before the mount at the next start ------------------------------------
 install -d -m 0750 -o 9869 -g 9869 /srv/one
-echo '/srv/one 10.77.0.11(fsid=0,rw,no_subtree_check)' >/etc/exports
+echo '/srv/one 10.77.0.11(fsid=0,rw,no_subtree_check,anongid=9869)' >/etc/exports
 printf '[nfsd]\ngrace-time=10\nlease-time=10\n' >/etc/nfs.conf.d/lab.conf
 mkdir -p /etc/systemd/system/nfs-server.service.d
 printf '[Unit]\nBefore=var-lib-one-datastores-100.mount\n' >/etc/systemd/system/nfs-server.service.d/lab.conf
@@ -27,3 +27,9 @@ rbd create --size 16M one/disk
 # --- the stand-in of rOCCI-server needs Python; the tests' OpenNebula has no library for Ruby ----
 mkdir -p /etc/systemd/system/rocci.service.d /usr/lib/one/ruby
 printf '[Service]\nBindReadOnlyPaths=/usr/lib /usr/lib64 /usr/bin/python3\n' >/etc/systemd/system/rocci.service.d/lab.conf
+
+# --- emulated, the measurements would miss their limits while verify takes the processor ---------
+for unit in b2ct-metrics prometheus-node-exporter prometheus; do
+    mkdir -p /etc/systemd/system/$unit.service.d
+    printf '[Service]\nCPUWeight=2000\nTimeoutStartSec=600\n' >/etc/systemd/system/$unit.service.d/lab.conf
+done

@@ -78,11 +78,11 @@ cvmfs:
   quota: 1GiB
   package_repository: https://host.lab.example.org/cvmfs
   repositories: [belle.own.example.org]
-  stratum_ones: [server.lab.example.org]
 
 squid:
   memory: 64MiB
   size: 1GiB
+  destinations: [server.lab.example.org]
 
 monitoring:
   enabled: true
