@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+import pytest
 from testinfra.host import Host
+
+from b2ct.verify.job import Job
 
 GROUPS = ("nfs_client",)
 
@@ -60,9 +63,11 @@ def test_owner(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def test_root_gets_in(
-    host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]
+    host: Host, variables: Mapping[str, Any], job: Job, warn: Callable[[str], None]
 ) -> None:
     """libvirt, which runs as root, finds the disks in the NFS folders of datastores"""
+    if "hypervisor" not in job.target.groups:
+        pytest.skip("this node is no hypervisor")
     limit, owner = str(2 * variables["nfs_client_timeout"]), variables["nfs_client_owner"]
     for one in variables["nfs_client_mounts"]:
         if one.get("datastore"):

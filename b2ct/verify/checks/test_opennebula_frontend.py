@@ -108,7 +108,7 @@ def test_finished_workers(host: Host, variables: Mapping[str, Any], active: None
 def test_hooks(host: Host, variables: Mapping[str, Any], active: None) -> None:
     """OpenNebula's hooks are executed"""
     pid = host.check_output(f"systemctl show --property=MainPID --value {HOOKS}").strip()
-    assert pid != "0", f"{HOOKS} is stopped; run: systemctl start {HOOKS}"
+    assert pid != "0", f"{HOOKS} is stopped; run: systemctl start opennebula {HOOKS}"
     # In this order, a delay between the first two cannot make the service look older.
     times = host.check_output(
         f"ps -o etimes= -p {pid}; date +%s; stat -c %Y {ONEADMIN_HOME}/.one/one_auth"
