@@ -20,7 +20,7 @@ from b2ct.collection.stages import STAGES
 from b2ct.errors import B2ctError
 from b2ct.lab.inventory import FOLDER, write_inventory
 from b2ct.lab.lab import Lab
-from b2ct.verify.denials import ASK_DENIALS, read_denials
+from b2ct.verify.denials import SUMMARISE, read_denials
 from tests.fast_ansible import FAST
 from tests.lab.real import served
 from tests.lab.runs import ANSIBLE, BOOT_ID, ROOT, b2ct, told
@@ -30,6 +30,7 @@ from tests.selinux.sites import FOLDER as SITES_FOLDER
 from tests.selinux.sites import SITES, Site, output
 
 _FOLDER = ROOT / "build/selinux"
+_LOG = "cat /var/log/audit/audit.log*"
 #: The packages of the distribution are on the guest's disk.
 _OFFLINE: dict[str, object] = {"precheck_names": [], "precheck_repositories": []}
 
@@ -81,14 +82,14 @@ class Run:
         found = []
         for node in self.nodes:
             output(self.lab, node, "systemctl is-active auditd && getenforce | grep Enforcing")
-            log = self.lab.run(node, "cat /var/log/audit/audit.log*").stdout
+            log = output(self.lab, node, _LOG)
             self.lab.folder.with_name(f"audit-{node}.log").write_text(log)
-            denials = read_denials(output(self.lab, node, ASK_DENIALS))
+            denials = read_denials(output(self.lab, node, f"{_LOG} | LC_ALL=C {SUMMARISE}"))
             found += [f"{node}: {denial}" for denial in denials if not is_noise(denial)]
         assert not found, "\n".join(["SELinux has denied:", *found])
 
     def restart(self) -> None:
-        for node in self.nodes:
+        for node in self.site.restarted or self.nodes:
             before = output(self.lab, node, BOOT_ID)
             self.lab.run(node, "systemctl reboot")
             guest = self.lab.running.guest(node)
@@ -101,7 +102,6 @@ class Run:
             self.site.settle(self.lab)
 
 
-#: `denials` reads the log since the last start, so it comes before the restart, too.
 _STEPS = ("deploy", "verify", "use", "denials", "restart", "verify", "use", "denials")
 #: After these have failed, only the denials still tell something.
 _NEEDED = ("servers", "deploy", "restart")

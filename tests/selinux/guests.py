@@ -42,7 +42,7 @@ def write_site(name: str, target: Path, repository: str, authorities: list[str])
     """Write the folder of a site, with the address of the packages."""
     source = image.HERE / "sites" / name
     shutil.copytree(source.with_name("group_vars"), target / "group_vars", dirs_exist_ok=True)
-    shutil.copy(source / "lab.yml", target)
+    shutil.copytree(source, target, dirs_exist_ok=True)
     site = yaml.safe_load((source / "site.yml").read_text().replace(_HOST, repository))
     site["site"]["trust"] = authorities
     site["opennebula"] = site.get("opennebula", {}) | {

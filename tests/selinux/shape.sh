@@ -16,6 +16,10 @@ systemctl --quiet mask logd.service selinux-autorelabel-mark.service
 # EL's name of the unit that logs in at boot, without Debian's scripts.
 sed -e '\|^Exec.*/open-iscsi/|d' -e '/^Alias=/d' /usr/lib/systemd/system/open-iscsi.service >/usr/lib/systemd/system/iscsi.service
 mkdir -p /etc/iscsi/nodes /etc/iscsi/send_targets
+# EL's place for the settings of SBD.
+sed -i 's|/etc/default/sbd|/etc/sysconfig/sbd|' /usr/lib/systemd/system/sbd.service /usr/lib/systemd/system/pacemaker.service
+mkdir -p /etc/sysconfig
+mv /etc/default/sbd /etc/sysconfig/
 # NetworkManager runs before the node has its files, and would keep connections of its own making.
 printf '[main]\nno-auto-default=*\n[keyfile]\nunmanaged-devices=interface-name:lab0\n' >/etc/NetworkManager/conf.d/b2ctlab.conf
 
@@ -62,6 +66,7 @@ cat >/etc/selinux/targeted/contexts/files/file_contexts.subs <<'PLACES'
 /usr/lib/policykit-1/polkitd /usr/lib/polkit-1/polkitd
 /usr/lib/drbd/drbdadm-84 /usr/sbin/drbdadm
 /usr/lib/drbd/drbdsetup-84 /usr/sbin/drbdsetup
+/usr/bin/stunnel4 /usr/bin/stunnel
 /etc/iscsi/nodes /var/lib/iscsi/nodes
 /etc/iscsi/send_targets /var/lib/iscsi/send_targets
 PLACES

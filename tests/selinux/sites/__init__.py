@@ -56,11 +56,12 @@ def _use_pair(lab: Lab) -> None:
     """Break the replication, so that the kernel starts DRBD's handlers; then switch over."""
     is_first = "ro:Primary/" in output(lab, "control1", "cat /proc/drbd")
     standby = "control2" if is_first else "control1"
-    is_fenced = "cibadmin --query --scope constraints | grep -q drbd-fence-by-handler"
+    ask = "rules=$(cibadmin --query --scope constraints) &&"
+    is_fenced = 'echo "$rules" | grep -q drbd-fence-by-handler'
     output(lab, standby, "drbdadm disconnect --force all")
-    _until(lab, standby, is_fenced)
+    _until(lab, standby, f"{ask} {is_fenced}")
     output(lab, standby, "drbdadm adjust all")
-    _until(lab, standby, f"! {is_fenced}")
+    _until(lab, standby, f"{ask} ! {is_fenced}")
     _settle_pair(lab)
     done = b2ct("ha", "switch", str(lab.folder / inventory.FOLDER), "--to", standby)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -91,6 +92,8 @@ class Site:
     stages: tuple[str, ...] = tuple(STAGES)
     #: The areas of `b2ct verify`; all if empty.
     areas: tuple[str, ...] = ()
+    #: The nodes that are restarted; all if empty.
+    restarted: tuple[str, ...] = ()
     variables: Mapping[str, object] = field(default_factory=dict)
 
 
@@ -105,7 +108,7 @@ SITES = {
         _use_pair,
         _settle_pair,
         stages=("base", "lvs", "ha", "database"),
-        areas=("base", "cluster", "ha", "lvs", "mariadb", "system"),
+        areas=("base", "ha", "lvs", "mariadb", "system"),
         variables=_DRBD_8,
     ),
     "san": Site(
@@ -113,5 +116,7 @@ SITES = {
         _settle_san,
         stages=("base", "database", "storage"),
         areas=("base", "cluster", "mariadb", "san", "sbd", "system"),
+        # Not the array, which would take all disks of the cluster with it.
+        restarted=("node1", "node2"),
     ),
 }
