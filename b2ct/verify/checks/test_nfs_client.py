@@ -67,7 +67,8 @@ def test_root_gets_in(
 ) -> None:
     """libvirt, which runs as root, finds the disks in the NFS folders of datastores"""
     if "hypervisor" not in job.target.groups:
-        pytest.skip("this node is no hypervisor")
+        # The export may keep root out on other nodes: OpenNebula's drivers run as oneadmin.
+        pytest.skip("libvirt runs only on hypervisors")
     limit, owner = str(2 * variables["nfs_client_timeout"]), variables["nfs_client_owner"]
     for one in variables["nfs_client_mounts"]:
         if one.get("datastore"):
