@@ -16,7 +16,7 @@ from b2ct.maintain.site import RunningSite
 from b2ct.maintain.stores import SiteStore
 from b2ct.maintain.work import Work
 from b2ct.model import Role
-from b2ct.model.lines import numbers
+from b2ct.model.lines import line_name, numbers
 from b2ct.operate.dumps import may_be_lost
 from b2ct.remote.hosts import in_sections, sections
 from b2ct.suggest import did_you_mean
@@ -149,5 +149,4 @@ def _for_control_node(running: RunningSite, name: str, installed: str, needed: s
 
 def set_line(release: str) -> str:
     """Return the advice to name the line of a release in site.yml."""
-    line = ".".join(release.split(".")[:2])
-    return f'set opennebula.version to "{line}", and run the command again'
+    return f'set opennebula.version to "{line_name(release)}", and run the command again'

@@ -22,6 +22,7 @@ from b2ct.maintain.power_machines import is_closed, is_shut_down, noted
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.model import Role, Site
 from b2ct.model.backup import BACKUP_NOTE, overdue
+from b2ct.model.lines import line_name
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.operate import pair, san
 from b2ct.operate.cluster import ClusterMembers
@@ -204,7 +205,7 @@ def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
         return
     if node.system.rpartition(" ")[2].partition(".")[0] != str(release.major):
         yield f"{name} runs {node.system}, and site.yml has {release.title}"
-    if node.opennebula and node.opennebula.split(".")[:2] != line.split("."):
+    if node.opennebula and line_name(node.opennebula) != line:
         said = f"{name} has OpenNebula {node.opennebula}, and site.yml has {line}"
         # A restore leaves such a hypervisor alone, and cannot go on with another line in site.yml.
         if running.job("restore").is_begun and name not in site.with_role(Role.CONTROL):

@@ -73,6 +73,11 @@ def numbers(version: str) -> list[int]:
     return [int(number) for number in re.findall(r"\d+", version)[:2]]
 
 
+def line_name(version: str) -> str:
+    """Return the name of a version's line, as site.yml has it, even if b2ct does not know it."""
+    return ".".join(map(str, numbers(version)))
+
+
 def line_of(version: str) -> Line:
     """Return the line of a version: its own, else the next newer one, else the newest."""
     return next((LINES[name] for name in LINES if numbers(name) >= numbers(version)), NEWEST)
