@@ -116,7 +116,8 @@ SERVICES = {
         units=("b2ct-status.timer", "prometheus.service", "prometheus-alertmanager.service"),
         doors=("/etc/nginx/conf.d/b2ct-status.conf",), reload=_NGINX,
         files=("/usr/local/sbin/b2ct-status", f"{_UNITS}/prometheus.service",
-               f"{_UNITS}/prometheus-alertmanager.service", "/etc/nagios/b2ct-prometheus.password"),
+               f"{_UNITS}/prometheus-alertmanager.service", "/etc/nagios/b2ct-prometheus.password",
+               "/etc/sysctl.d/65-b2ct-status.conf"),
         data="/var/lib/b2ct-prometheus"),
     "nrpe": Service(
         "all", "/etc/nagios/b2ct-nrpe.cfg",

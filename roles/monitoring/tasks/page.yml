@@ -65,6 +65,14 @@
     - Check nginx's configuration
     - Reload nginx for the status page
 
+- name: Let nginx start at boot before the page's address is up
+  ansible.builtin.template:
+    src: etc/sysctl.d/65-b2ct-status.conf.j2
+    dest: /etc/sysctl.d/65-b2ct-status.conf
+    owner: root
+    group: root
+    mode: "0644"
+
 - name: Start nginx and enable it at boot
   ansible.builtin.systemd_service:
     name: nginx

@@ -236,6 +236,13 @@ def test_a_command_that_is_not_known_is_refused(control1: Host) -> None:
     assert "not defined" in told.stdout
 
 
+def test_nginx_starts_before_the_address_of_the_page_is_up(control1: Host) -> None:
+    """A new namespace has no address, like a node whose switch is still off. ``-t`` binds, too."""
+    start = "unshare --net sh -ec 'ip link set lo up; {}; nginx -t -q'"
+    assert "Cannot assign requested address" in control1.run(start.format("true")).stderr
+    control1.check_output(start.format("/usr/lib/systemd/systemd-sysctl --prefix=/net"))
+
+
 def test_a_stranger_cannot_read_the_page(control1: Host, node1: Host) -> None:
     assert "node1" in page(node1)
     control1.check_output("ip address add 192.0.2.66/32 dev lo")
