@@ -27,6 +27,7 @@ from tests.selinux import image
 #: In the files of the sites, it stands for the web server on the host.
 _HOST = "https://host.lab.example.org"
 _LINE = "7.4"
+_CARDS_FIRST = "/etc/systemd/system/NetworkManager.service.d/cards.conf"
 
 
 def make_packages(folder: Path) -> None:
@@ -88,4 +89,8 @@ def _use_network_manager(site: Site, guest: Guest, file: Path) -> None:
         {"path": one.path, "mode": int(one.mode, 8), "content": one.text(macs)}
         for one in keyfiles(devices)
     ]
+    # Emulated, a card may get its name so late that NetworkManager has declared the network online.
+    cards = " ".join(f"sys-subsystem-net-devices-{name}.device" for name in macs)
+    order = f"[Unit]\nWants={cards}\nAfter={cards}\n"
+    identity["files"].append({"path": _CARDS_FIRST, "mode": 0o644, "content": order})
     file.write_text(json.dumps(identity))

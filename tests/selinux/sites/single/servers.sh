@@ -11,13 +11,15 @@ printf '[Unit]\nBefore=var-lib-one-datastores-100.mount\n' >/etc/systemd/system/
 systemctl --quiet enable --now nfs-server
 
 # --- a stratum-1 server, which takes Alertmanager's messages, too --------------------------------
-systemd-run --unit=stratum-one --working-directory=/srv/outside /usr/bin/python3 -c '
+cat >/srv/outside/serve.py <<'PROGRAM'
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 class Server(SimpleHTTPRequestHandler):
     def do_POST(self):
         self.send_response(204)
         self.end_headers()
-ThreadingHTTPServer(("", 8000), Server).serve_forever()'
+ThreadingHTTPServer(("", 8000), Server).serve_forever()
+PROGRAM
+systemd-run --unit=stratum-one --working-directory=/srv/outside /usr/bin/python3 serve.py
 
 # --- Ceph: its data are in memory, so each start has a new cluster -------------------------------
 rm -rf /var/lib/ceph/mon/* /var/lib/ceph/osd/*
@@ -33,3 +35,10 @@ for unit in b2ct-metrics prometheus-node-exporter prometheus; do
     mkdir -p /etc/systemd/system/$unit.service.d
     printf '[Service]\nCPUWeight=2000\nTimeoutStartSec=600\n' >/etc/systemd/system/$unit.service.d/lab.conf
 done
+
+# --- only Debian's exporter asks systemd for each unit; emulated, that throws systemd off D-Bus ---
+if [ ! -e /usr/libexec/node_exporter ]; then
+    mv /usr/bin/node_exporter /usr/libexec/
+    printf '#!/bin/sh\nexec /usr/libexec/node_exporter --no-collector.systemd "$@"\n' >/usr/bin/node_exporter
+    chmod 0755 /usr/bin/node_exporter
+fi
