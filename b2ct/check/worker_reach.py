@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Final
 
@@ -34,7 +35,7 @@ def software(report: Report) -> None:
             continue
         # Addresses from DHCP, too, come with routes that site.yml does not tell.
         own = leased(site, one.name)
-        if not own or _OTHER_ROUTES & {*one.section.attributes, *workers.attributes}:
+        if not own or _may_have_routes({**one.section.attributes, **workers.attributes}):
             continue
         path: YamlPath = ("workers", name, "network")
         direct = _to_servers(site, one, own, workers.needed_repositories)
@@ -51,6 +52,14 @@ def software(report: Report) -> None:
         elif direct:
             message = f"its workers get no software while the cache is down: {direct[0]}"
             report.note(path, message, direct[1], depends_on=_DEPENDS)
+
+
+def _may_have_routes(given: Mapping[str, object]) -> bool:
+    return bool(
+        _OTHER_ROUTES & {key for key, value in given.items() if value != "static"}
+        or re.search("GATEWAY|ROUTES|METHOD", str(given.get("NIC_DEFAULT")))
+        or re.search(r"\broute (add|replace)\b", str(given.get("CONTEXT")))
+    )
 
 
 def _to_servers(

@@ -143,14 +143,29 @@ def test_only_check_refuses_workers_without_a_route(tmp_path: Path) -> None:
     assert advice(tmp_path, idle, "workers.belle.network") == []
 
 
-@pytest.mark.parametrize("attributes", [{"ROUTES": "0.0.0.0/0 via 10.30.0.1"}, {"METHOD": "dhcp"}])
-def test_workers_with_other_routes_are_not_judged(tmp_path: Path, attributes: dict) -> None:
+@pytest.mark.parametrize(
+    ("of_network", "of_workers", "is_judged"),
+    [
+        ("ROUTES: 0.0.0.0/0 via 10.30.0.1", "", False),
+        ("METHOD: dhcp", "", False),
+        ("METHOD: static", "", True),
+        ("", "NIC_DEFAULT: {GATEWAY: 10.30.0.1}", False),
+        ("", "CONTEXT: {NETWORK: true, START_SCRIPT: ip route add default via 10.30.0.1}", False),
+        ("", "CONTEXT: {NETWORK: true, START_SCRIPT: date, SSH_PUBLIC_KEY: a@router}", True),
+    ],
+)
+def test_workers_with_other_routes_are_not_judged(
+    tmp_path: Path, of_network: str, of_workers: str, is_judged: bool
+) -> None:
     data = yaml.safe_load(altered(HERE, workers(), SITE)[0])
     data["opennebula"]["version"] = "7.4"
-    data["opennebula"]["virtual_networks"] = {"private": {"attributes": attributes}}
+    data["opennebula"]["virtual_networks"] = {
+        "private": {"attributes": yaml.safe_load(of_network) or {}}
+    }
+    data["workers"]["belle"]["attributes"] = yaml.safe_load(of_workers) or {}
     (tmp_path / "site.yml").write_text(yaml.safe_dump(data, sort_keys=False))
     done = CliRunner().invoke(main, ["check", str(tmp_path)])
-    assert (done.exit_code, "its workers reach" in done.output) == (0, False), done.output
+    assert (done.exit_code, "its workers reach" in done.output) == (2 * is_judged, is_judged)
 
 
 def test_the_sites_own_servers_may_need_no_gateway(tmp_path: Path) -> None:
