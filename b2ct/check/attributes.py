@@ -153,9 +153,13 @@ def keys(report: Report) -> None:
             if getattr(hook, key) is not None:
                 path = (_CLOUD, "hooks", name, key)
                 report.note(path, "has no effect with this hook's trigger", "remove it")
-        if hook.type == "api" and hook.remote:
+        if hook.remote and (hook.type == "api" or hook.resource in ("IMAGE", "NET")):
             path = (_CLOUD, "hooks", name, "remote")
-            report.note(path, "a call has no host, so this hook never runs", "remove it")
+            report.note(path, "its trigger has no host, so this hook never runs", "remove it")
+        empty, filled = ("$TEMPLATE", "$API") if hook.type == "api" else ("$API", "$TEMPLATE")
+        if empty in (hook.arguments or "").split():
+            path = (_CLOUD, "hooks", name, "arguments")
+            report.note(path, f"{empty} is empty with this type of hook", f"write {filled}")
     for name, host in cloud.hosts.items():
         if host.drivers == "lxc":
             report.note(
@@ -177,8 +181,9 @@ def workers(report: Report) -> None:
                     f"replaces what follows from {_OF_WORKER[attribute]}, but not in the quota",
                     "change that key instead, or repeat its part here",
                 )
-            elif attribute == "CONTEXT" and "NETWORK" not in (
-                value if isinstance(value, dict) else {}
+            elif attribute == "CONTEXT" and not (
+                isinstance(value, dict)
+                and str(value.get("NETWORK", "NO")).upper() not in ("NO", "FALSE")
             ):
                 report.note(
                     path, "replaces b2ct's, so the workers get no address", "add NETWORK: true"

@@ -43,6 +43,20 @@ _FORMS: Final = {
     "#": (r"-?[\d.]+(e[-+]?\d+)?", "write a number, without a unit"),
     "%": (r"-?[\d.]+%?", "write a number without a unit, or a percentage"),
     "0..99": ("[0-9]{1,2}", "write 0 to 99"),
+    "#,#": (r"[\d, ]*", "write IDs, not names, with commas between them"),
+    "boot": (r"((disk|nic)\d+,?)+", "write devices such as disk0,nic0"),
+}
+#: By vector: keys that count only beside another, and that key.
+_NEEDS: Final = {
+    "template/RAW": ("DATA", "TYPE"),
+    "template/INPUT": ("BUS", "TYPE"),
+    "template/NIC": ("SCHED_REQUIREMENTS|SCHED_RANK", "NETWORK_MODE"),
+}
+#: By vector: keys that oned overwrites or leaves unread beside others, and those others.
+_YIELDS: Final = {
+    "template/DISK": ("DRIVER|FORMAT|FS|TYPE", ("IMAGE", "IMAGE_ID")),
+    "template/NIC": ("BRIDGE|BRIDGE_TYPE|VN_MAD", ("NETWORK", "NETWORK_ID")),
+    "template/CONTEXT": ("ETH0_(IP|MAC|MASK|NETWORK|GATEWAY|DNS|SEARCH_DOMAIN)", ("NETWORK",)),
 }
 
 
@@ -124,7 +138,8 @@ class _Rules:
         for where, one in _each(path, value):
             if isinstance(one, dict):
                 for key, inner in one.items():
-                    self.single((*where, key), place, known, inner)
+                    if not self._is_idle((*where, key), place, one):
+                        self.single((*where, key), place, known, inner)
             elif not _is_label(place):
                 example = next(key for key in known if key != "NAME").replace("*", "KEY")
                 hint = f"write it with keys, such as {name}: {{{example}: …}}"
@@ -153,6 +168,19 @@ class _Rules:
         pattern, hint = _FORMS.get(read.form, (read.form, words))
         if (text or is_fault) and not re.fullmatch(pattern, text, re.IGNORECASE):
             self._say(path, f"OpenNebula does not understand {text!r} here", hint, fault=is_fault)
+
+    def _is_idle(self, path: YamlPath, place: str, vector: Mapping[str, object]) -> bool:
+        """Report a key that has no effect because of the others in its vector."""
+        keys, needed = _NEEDS.get(place, ("", ""))
+        if re.fullmatch(keys, str(path[-1])) and needed and needed not in vector:
+            self._say(path, f"has no effect without {needed}", "add that, or remove this")
+            return True
+        keys, others = _YIELDS.get(place, ("", ()))
+        for other in others if re.fullmatch(keys, str(path[-1])) else ():
+            if str(vector.get(other, "NO")).upper() not in ("NO", "FALSE"):
+                self._say(path, f"has no effect beside {other}, which decides it", "remove it")
+                return True
+        return False
 
     def _unknown(self, path: YamlPath, place: str, known: Mapping[str, Read]) -> None:
         name, kind = str(path[-1]), place.partition("/")[0]

@@ -8,7 +8,7 @@ import pytest
 
 from b2ct.check.readers import places
 from b2ct.load import load_site
-from tests.unit.cloud_sites import checked, write_site
+from tests.unit.cloud_sites import WORKERS, checked, write_site
 
 
 def quota(text: str) -> str:
@@ -93,6 +93,22 @@ NOTES = {
     "images: {a: {path: /var/tmp/a, format: raw}}": "oned takes the format of the file",
     "hooks: {a: {type: api, call: one.vm.allocate, command: a, remote: true}}":
         "this hook never runs",
+    "hooks: {a: {resource: IMAGE, state: READY, command: a, remote: true}}": "this hook never runs",
+    "hooks: {a: {type: api, call: one.vm.allocate, command: a, arguments: -v $TEMPLATE}}":
+        "$TEMPLATE is empty with this type of hook; write $API",
+    "hooks: {a: {resource: HOST, state: ERROR, command: a, arguments: $API}}": "write $TEMPLATE",
+    template("NIC: {NETWORK: private, SECURITY_GROUPS: web}"): "write IDs, not names",
+    given("datastores", "COMPATIBLE_SYS_DS: system", "default"): "write IDs, not names",
+    given("datastores", "NO_DECOMPRESS: 'true'", "default"): "write true or false",
+    template("DISK: {SIZE: 9, DISCARD: true}"): "choose from: ignore, unmap",
+    template("OS: {BOOT: hd}"): "such as disk0,nic0",
+    template("RAW: {TYPE: qemu, DATA: <a/>}"): "choose from: KVM",
+    template("RAW: {DATA: <a/>}"): "DATA: has no effect without TYPE",
+    template("NIC: {NETWORK: private, SCHED_RANK: A}"): "has no effect without NETWORK_MODE",
+    template("NIC: {NETWORK: private, BRIDGE: br9}"): "BRIDGE: has no effect beside NETWORK",
+    template("DISK: [{IMAGE_ID: 0, DRIVER: qcow2}]"): "DRIVER: has no effect beside IMAGE_ID",
+    template("CONTEXT: {NETWORK: true, ETH0_DNS: 192.0.2.1}"): "has no effect beside NETWORK",
+    template("NIC_DEFAULT: {NETWORK: private}"): "does not read it here",
 }  # fmt: skip
 
 
@@ -122,6 +138,9 @@ def test_note(parts: str, tmp_path: Path) -> None:
         + f" + {given('virtual_networks', 'NTP: a', 'private')}",
         template("CONTEXT: {FILE: a, START_SCRIPT: 'cat $FILE'}"),
         template("MEMORY_MAX: '{{ vault_a }}'"),
+        template("NIC: {NETWORK_MODE: auto, SCHED_RANK: A, SECURITY_GROUPS: '0, 100'}"),
+        template("DISK: {TYPE: fs, SIZE: 9, FORMAT: raw, CACHE: none}, OS: {BOOT: 'nic0,disk0'}"),
+        template("CONTEXT: {NETWORK: false, ETH0_DNS: 192.0.2.1}, RAW: {TYPE: kvm, DATA: <a/>}"),
     ],
 )
 def test_nothing_to_say(parts: str, tmp_path: Path) -> None:
@@ -131,6 +150,15 @@ def test_nothing_to_say(parts: str, tmp_path: Path) -> None:
 def test_oned_derives_the_targets_for_other_system_datastores(tmp_path: Path) -> None:
     store = "datastores: {a: {ds_mad: fs, tm_mad: shared, attributes: {CLONE_TARGET_SSH: SELF}}}"
     assert "CLONE_TARGET_SSH: oned takes it from TM_MAD_CONF" in str(checked(site(tmp_path, store)))
+
+
+@pytest.mark.parametrize("context", ["{TOKEN: false}", "{NETWORK: false}", "{NETWORK: 'NO'}"])
+def test_workers_need_the_network_in_their_context(context: str, tmp_path: Path) -> None:
+    image = "images: {os: {path: /var/tmp/os}}"
+    workers = WORKERS.replace("number:", f"attributes: {{CONTEXT: {context}}}, number:")
+    assert "the workers get no address" in str(
+        checked(write_site(tmp_path, image, workers=workers))
+    )
 
 
 def test_each_attribute_of_the_table_has_a_release_line() -> None:
