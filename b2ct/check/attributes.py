@@ -103,7 +103,9 @@ def datastores(report: Report) -> None:
         )
         for attribute in store.section.attributes:
             path = (_CLOUD, "datastores", name, "attributes", attribute)
-            if attribute in derived and attribute in removed:
+            if attribute == "COMPATIBLE_SYS_DS" and store.type is not DatastoreType.IMAGE:
+                report.note(path, "counts only for a datastore of images", "write it there")
+            elif attribute in derived and attribute in removed:
                 report.fault(path, "oned removes it from a datastore of this type", "remove it")
             elif attribute in derived:
                 report.note(
@@ -115,9 +117,18 @@ def datastores(report: Report) -> None:
 
 
 def formats(report: Report) -> None:
-    """An image gets the format that it names."""
+    """An image gets the format, file system, checksum and kind of persistence that it names."""
     site = report.site
     for name, image in site.opennebula.images.items():
+        given = {key: str(value).upper() for key, value in image.attributes.items()}
+        has_file = bool(image.path or image.cloud_image or "PATH" in given)
+        idle = {"FS": "an empty image"} if has_file else dict.fromkeys(("MD5", "SHA1"), "a file")
+        is_persistent = image.persistent or given.get("PERSISTENT") in ("YES", "TRUE")
+        if given.get("PERSISTENT_TYPE") == "SHAREABLE" and not is_persistent:
+            idle["PERSISTENT_TYPE"] = "an image with persistent: true"
+        for key in idle.keys() & given:
+            where = (_CLOUD, "images", name, "attributes", key)
+            report.note(where, f"counts only for {idle[key]}", "remove it")
         path = (_CLOUD, "images", name, "format")
         if image.format is None:
             continue

@@ -91,6 +91,11 @@ NOTES = {
     given("datastores", "CEPH_HOST: a", "default"): "it counts with the driver ceph",
     given("datastores", "DS_LIVE_MIGRATE: false", "system"): "oned takes it from TM_MAD_CONF",
     "images: {a: {path: /var/tmp/a, format: raw}}": "oned takes the format of the file",
+    "images: {a: {path: /var/tmp/a, attributes: {FS: ext4}}}": "counts only for an empty image",
+    "images: {a: {type: datablock, size: 1GiB, attributes: {MD5: a}}}": "counts only for a file",
+    "images: {a: {path: /var/tmp/a, attributes: {PERSISTENT_TYPE: shareable}}}":
+        "counts only for an image with persistent: true",
+    given("datastores", "COMPATIBLE_SYS_DS: 0", "system"): "only for a datastore of images",
     "hooks: {a: {type: api, call: one.vm.allocate, command: a, remote: true}}":
         "this hook never runs",
     "hooks: {a: {resource: IMAGE, state: READY, command: a, remote: true}}": "this hook never runs",
@@ -138,6 +143,7 @@ def test_note(parts: str, tmp_path: Path) -> None:
         + f" + {given('virtual_networks', 'NTP: a', 'private')}",
         template("CONTEXT: {FILE: a, START_SCRIPT: 'cat $FILE'}"),
         template("MEMORY_MAX: '{{ vault_a }}'"),
+        "images: {a: {path: /a, persistent: true, attributes: {PERSISTENT_TYPE: SHAREABLE}}}",
         template("NIC: {NETWORK_MODE: auto, SCHED_RANK: A, SECURITY_GROUPS: '0, 100'}"),
         template("DISK: {TYPE: fs, SIZE: 9, FORMAT: raw, CACHE: none}, OS: {BOOT: 'nic0,disk0'}"),
         template("CONTEXT: {NETWORK: false, ETH0_DNS: 192.0.2.1}, RAW: {TYPE: kvm, DATA: <a/>}"),
