@@ -20,7 +20,7 @@
     group: root
     mode: "0755"
 
-- name: Give the unit access to its TLS key
+- name: Let the unit wait for the network, and read its TLS key
   b2ct.cloud.config_file:
     src: etc/systemd/system/mariadb.service.d/b2ct-galera.conf.j2
     dest: /etc/systemd/system/{{ __mariadb_member_service }}.service.d/b2ct-galera.conf

@@ -79,6 +79,8 @@ def _settle_san(lab: Lab) -> None:
 
 def _use_san(lab: Lab) -> None:
     """Let a server of Galera copy all data again."""
+    for node, unit in (("node1", "mariadb"), ("node2", "garbd")):
+        output(lab, node, f"systemctl show --property=After {unit} | grep -q network-online.target")
     output(lab, "node1", "systemctl stop mariadb && rm /var/lib/mysql/grastate.dat")
     output(lab, "node1", "systemctl start mariadb")
     _settle_san(lab)
