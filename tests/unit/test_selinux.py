@@ -77,6 +77,8 @@ POLICY = """
 (type nrpe_t)
 (type nrpe_etc_t)
 (type var_lock_t)
+(type ephemeral_port_t)
+(type hostname_exec_t)
 (type mysqld_t)
 (type mysqld_db_t)
 (type rsync_exec_t)

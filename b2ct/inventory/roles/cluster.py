@@ -66,7 +66,8 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
                   others, "udp")  # fmt: skip
     if not cluster.locks:
         return (corosync,)
-    return (corosync, Ports("dlm", (DLM_PORT,), others, "sctp" if links > 1 else "tcp"))
+    # Both: dlm keeps the protocol with which it began, whatever the links are now.
+    return (corosync, *(Ports("dlm", (DLM_PORT,), others, kind) for kind in ("tcp", "sctp")))
 
 
 @once

@@ -5,6 +5,20 @@
     state: present
   register: __cluster_installed
 
+- name: Let dlm use SCTP, which Enterprise Linux packs apart and blacklists
+  when: __cluster_wants_sctp | bool and __cluster_sctp_packages | length > 0
+  block:
+    - name: Install the module of SCTP
+      b2ct.cloud.package:
+        name: "{{ __cluster_sctp_packages }}"
+        state: present
+
+    - name: Take SCTP off the blacklist
+      ansible.builtin.lineinfile:
+        path: /etc/modprobe.d/sctp-blacklist.conf
+        regexp: '^blacklist\s+sctp$'
+        state: absent
+
 - name: Install the fence agents
   ansible.builtin.include_role:
     name: b2ct.cloud.fence

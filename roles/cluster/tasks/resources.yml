@@ -1,4 +1,14 @@
 ---
+- name: Read how Pacemaker starts dlm now
+  ansible.builtin.command:
+    argv: [cibadmin, --query, --xpath, "//primitive[@id='dlm']"]
+  register: __cluster_dlm
+  changed_when: false  # it only reads
+  check_mode: false
+  # 105: it does not start it yet.
+  failed_when: __cluster_dlm.rc not in [0, 105] and not ansible_check_mode
+  when: cluster_locks
+
 - name: Configure fencing in Pacemaker, and check that each device answers
   b2ct.cloud.pacemaker_configuration:
     properties: "{{ __cluster_properties }}"

@@ -6,3 +6,5 @@ __cluster_repositories: [highavailability, ha, resilientstorage, resilient-stora
 __cluster_foreign_units: [dlm.service, lvmlockd.service]
 __cluster_sbd_packages: [sbd]
 __cluster_sbd_file: /etc/sysconfig/sbd
+__cluster_sctp_packages: >-
+  {{ [['kernel-modules-extra', ansible_facts.kernel] | join("-")] if ".el" in ansible_facts.kernel else [] }}

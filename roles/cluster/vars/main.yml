@@ -23,11 +23,17 @@ __cluster_sbd_options: >-
 __cluster_pacemaker_fencing: >-
   {{ cluster_fencing | b2ct.cloud.pacemaker_fencing(cluster_members.keys() | list, cluster_fence_delay, cluster_fence_passwords,
                                                     __cluster_sbd_options) }}
+# Over TCP, dlm uses only the first link, and with older kernels it does not start if there are several.
+__cluster_wants_sctp: "{{ cluster_locks and cluster_members[inventory_hostname].addresses | length > 1 }}"
+# An existing dlm keeps its protocol: with other arguments Pacemaker would restart it, and end all virtual machines on GFS2.
+__cluster_uses_sctp: "{{ __cluster_dlm.stdout is search('sctp') if __cluster_dlm.rc | default(1) == 0 else __cluster_wants_sctp }}"
 __cluster_lock_managers:
   - name: locks
     members:
       - name: dlm
         agent: ocf:pacemaker:controld
+        # "-s 0" is the agent's default.
+        parameters: "{{ {'args': '-s 0 --protocol sctp'} if __cluster_uses_sctp | bool else {} }}"
         operations:
           start: {timeout: 180s}
           stop: {timeout: 180s}

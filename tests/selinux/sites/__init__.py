@@ -78,7 +78,8 @@ def _settle_san(lab: Lab) -> None:
 
 
 def _use_san(lab: Lab) -> None:
-    """Let a server of Galera copy all data again."""
+    """Look at dlm's protocol, and let a server of Galera copy all data again."""
+    assert output(lab, "node2", "cat /sys/kernel/config/dlm/cluster/protocol") == "1", "no SCTP"
     for node, unit in (("node1", "mariadb"), ("node2", "garbd")):
         output(lab, node, f"systemctl show --property=After {unit} | grep -q network-online.target")
     output(lab, "node1", "systemctl stop mariadb && rm /var/lib/mysql/grastate.dat")
