@@ -19,6 +19,12 @@
         regexp: '^blacklist\s+sctp$'
         state: absent
 
+- name: Let dlm use SCTP under SELinux
+  b2ct.cloud.selinux:
+    policies:
+      b2ct_dlm: "{{ lookup('ansible.builtin.file', 'b2ct_dlm.cil') }}"
+  when: __cluster_wants_sctp | bool
+
 - name: Install the fence agents
   ansible.builtin.include_role:
     name: b2ct.cloud.fence
