@@ -204,6 +204,7 @@ def test_roles_ask_selinux_for_what_they_need_and_by_known_names() -> None:
         if "b2ct.cloud.selinux" in task
     }
     assert set(asked) == {
+        "cluster policies",
         "drbd policies",
         "lvs booleans",
         "mariadb policies",
