@@ -7,6 +7,10 @@
   check_mode: false
   # 105: it does not start it yet.
   failed_when: __cluster_dlm.rc not in [0, 105] and not ansible_check_mode
+  # systemd reports Pacemaker as started before its daemons answer.
+  until: __cluster_dlm.rc in [0, 105] or ansible_check_mode
+  retries: 60
+  delay: 2
   when: cluster_locks
 
 - name: Configure fencing in Pacemaker, and check that each device answers
