@@ -71,15 +71,17 @@ def _use_pair(lab: Lab) -> None:
 
 def _settle_san(lab: Lab) -> None:
     for node in ("node1", "node2"):
-        _until(lab, node, "findmnt --types gfs2 >/dev/null")
+        _until(lab, node, "grep -qw gfs2 /proc/mounts")
     size = "mariadb --skip-column-names --execute \"SHOW STATUS LIKE 'wsrep_cluster_size'\""
     for node in ("control1", "node1"):
         _until(lab, node, f"{size} | grep -qw 3")
 
 
 def _use_san(lab: Lab) -> None:
-    """Look at dlm's protocol, and let a server of Galera copy all data again."""
+    """Look at dlm's protocol and for fencing, and let a server of Galera copy all data again."""
     assert output(lab, "node2", "cat /sys/kernel/config/dlm/cluster/protocol") == "1", "no SCTP"
+    history = output(lab, "node1", "stonith_admin --history '*' --output-as=xml")
+    assert "<fence_event " not in history, history
     for node, unit in (("node1", "mariadb"), ("node2", "garbd")):
         output(lab, node, f"systemctl show --property=After {unit} | grep -q network-online.target")
     output(lab, "node1", "systemctl stop mariadb && rm /var/lib/mysql/grastate.dat")
