@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -16,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.templates import evaluate, load
 
@@ -365,3 +367,10 @@ def test_a_new_text_of_a_policy_module_replaces_the_old_one(machine: Machine) ->
 def test_nothing_is_done_where_selinux_is_off(machine: Machine) -> None:
     (machine.folder / "bin/selinuxenabled").write_text("#!/bin/sh\nexit 1\n")
     assert machine.module(booleans=["httpd_can_network_connect"], policies={"x": "(no CIL"}) == []
+
+
+def test_the_real_findmnt_says_when_there_is_no_nfs() -> None:
+    tasks = (ROOT / "roles/opennebula_node/tasks/datastores.yml").read_text()
+    argv = yaml.safe_load(re.findall(r"argv: (\[findmnt.*)", tasks)[0])
+    done = subprocess.run([*argv[:-1], "unknown"], check=False)
+    assert (argv[-1], done.returncode) == ("nfs,nfs4", 1)

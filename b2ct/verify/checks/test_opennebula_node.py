@@ -116,7 +116,7 @@ def test_selinux(host: Host, variables: Mapping[str, Any]) -> None:
         assert re.search(":(virt_image_t|nfs_t):", label), (
             f"{folder} has the label {label}, not virt_image_t: run the stage opennebula again"
         )
-    if variables["opennebula_node_nfs"] or host.run("findmnt --types nfs,nfs4").rc == 0:
+    if variables["opennebula_node_nfs"] or host.run("findmnt --list --types nfs,nfs4").rc == 0:
         assert host.check_output("getsebool virt_use_nfs").endswith(" on"), (
             "virt_use_nfs is off, and the node uses NFS: run the stage opennebula again"
         )

@@ -37,11 +37,11 @@
     # A datastore's folder may be a link to any of them.
     - name: Look for NFS mounts
       ansible.builtin.command:
-        argv: [findmnt, --noheadings, --types, "nfs,nfs4"]
+        argv: [findmnt, --list, --noheadings, --types, "nfs,nfs4"]
       register: __opennebula_node_nfs_mounts
       changed_when: false
       check_mode: false
-      # 1: there are none.
+      # 1: there are none. Without --list, findmnt exits with 0 even then.
       failed_when: __opennebula_node_nfs_mounts.rc > 1
 
     - name: Label the datastores, and allow those on NFS
