@@ -82,3 +82,13 @@ def test_without_it_a_lone_server_takes_no_writes() -> None:
     for name in ("control1", "node2"):
         await_size(name, 3)
     assert sql("control1", "SELECT COUNT(*) FROM opennebula.voted") == "1"
+
+
+@pytest.mark.usefixtures("site")
+def test_an_arbitrator_that_has_failed_starts_again() -> None:
+    node("node1").check_output("pkill -9 -x garbd")
+    node("node1").check_output(
+        "for _ in $(seq 120); do [ $(systemctl show -P NRestarts garb) = 0 ] || exit 0; sleep 1;"
+        " done; exit 1"
+    )
+    await_size("control1", 3)
