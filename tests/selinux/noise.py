@@ -10,6 +10,7 @@ NOISE = {
     "init_t init_t capability audit_control": "Debian's systemd probes audit early in the boot",
     "mysqld_t io_uring_t anon_inode create": "Debian's MariaDB tries io_uring, and does without",
     "squid_t squid_t netlink_netfilter_socket create": "Debian's squid has libnetfilter_conntrack",
+    "tgtd_t kernel_t system module_request": "the array of the site san, tgt, looks for RDMA",
     **dict.fromkeys(
         (
             f"systemd_{name}_generator_t syslogd_t unix_dgram_socket sendto"
