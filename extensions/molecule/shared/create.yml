@@ -42,7 +42,7 @@
         argv: "{{ start + caps + options + [image, 'sh', '-c', init] }}"
       vars:
         image: "{{ lookup('ansible.builtin.env', 'B2CT_IMAGE_' ~ image_name, default=undef('no image ' ~ image_name)) }}"
-        caps: "{{ ['AUDIT_WRITE', 'NET_ADMIN', 'NET_RAW'] | union(capabilities) | map('regex_replace', '^', '--cap-add=') }}"
+        caps: "{{ ['AUDIT_WRITE', 'DAC_READ_SEARCH', 'NET_ADMIN', 'NET_RAW'] | union(capabilities) | map('regex_replace', '^', '--cap-add=') }}"
         # On a host with both versions of control groups, a systemd with SYS_ADMIN mounts version 2, in which podman
         # has made no group for it. The containers would share their units' groups, and remove each other's.
         init: |

@@ -238,7 +238,7 @@ def test_a_command_that_is_not_known_is_refused(control1: Host) -> None:
 
 def test_nginx_starts_before_the_address_of_the_page_is_up(control1: Host) -> None:
     """A new namespace has no address, like a node whose switch is still off. ``-t`` binds, too."""
-    start = "unshare --net sh -ec 'ip link set lo up; {}; nginx -t -q'"
+    start = "unshare --net --mount-proc sh -ec 'ip link set lo up; {}; nginx -t -q'"
     assert "Cannot assign requested address" in control1.run(start.format("true")).stderr
     control1.check_output(start.format("/usr/lib/systemd/systemd-sysctl --prefix=/net"))
 
