@@ -165,7 +165,8 @@ def test_workers_with_other_routes_are_not_judged(
     data["workers"]["belle"]["attributes"] = yaml.safe_load(of_workers) or {}
     (tmp_path / "site.yml").write_text(yaml.safe_dump(data, sort_keys=False))
     done = CliRunner().invoke(main, ["check", str(tmp_path)])
-    assert (done.exit_code, "its workers reach" in done.output) == (2 * is_judged, is_judged)
+    found = done.exit_code, "its workers reach" in done.output
+    assert found == (2 * is_judged, is_judged), done.output
 
 
 def test_the_sites_own_servers_may_need_no_gateway(tmp_path: Path) -> None:
