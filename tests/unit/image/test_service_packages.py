@@ -57,6 +57,7 @@ def test_nodes_of_another_release_do_not_count(tmp_path: Path) -> None:
 #: What roles install that no image carries: it is from other repositories, computed while the role
 #: runs, or in every image.
 NOT_CARRIED = {
+    "cluster": {"__cluster_sctp_packages"},
     "cvmfs_client": {"__cvmfs_client_packages", "__cvmfs_client_tools"},
     "fence": {"__fence_packages"},
     "opennebula_frontend": {"__opennebula_frontend_packages", "__opennebula_frontend_ping"},
