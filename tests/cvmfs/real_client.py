@@ -111,6 +111,16 @@ def test_software_comes_when_the_cache_fails_after_the_mount(world: World) -> No
         assert set(world.sent) == {"cache", "direct"}
 
 
+@SETTINGS
+def test_a_worker_waits_for_a_cache_that_stalls(world: World, *, dirac: bool) -> None:
+    """For longer than the client's default of two attempts with five seconds each."""
+    with world.cache() as cache, world.worker(dirac=dirac) as box:
+        box.run(mounting("belle.cern.ch"))
+        cache.run("pkill -STOP squid; (sleep 15; pkill -CONT squid) >/dev/null 2>&1 &")
+        assert box.run("/cvmfs/belle.cern.ch/bin/hello") == "hello from belle.cern.ch\n"
+        assert set(world.sent) == {"cache"}
+
+
 def test_a_node_mounts_while_the_cache_is_down(world: World) -> None:
     """With the file of the role ``cvmfs_client`` alone."""
     variables = role_variables("cvmfs_client", "defaults/main") | site_variables(world.site)

@@ -83,6 +83,8 @@ class Box:
         return self
 
     def __exit__(self, *_: object) -> None:
+        # Connections that are still closing keep the namespace, and with it the address, in use.
+        run("ip", "link", "delete", f"v{self._holder.pid}")
         self._holder.kill()
         self._holder.communicate()
 

@@ -37,6 +37,8 @@ _CACHES: Final = """\
 # The site's caches; if none answers, the backup proxies of the domain, and then no proxy.
 CVMFS_HTTP_PROXY="{caches};${{CVMFS_FALLBACK_PROXY:+$CVMFS_FALLBACK_PROXY;}}DIRECT"
 CVMFS_FALLBACK_PROXY=
+# Seconds. With the default of 5, all workers that start together give up a busy cache together.
+CVMFS_TIMEOUT=20
 """
 
 
