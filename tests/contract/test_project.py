@@ -39,7 +39,6 @@ def test_ci_runs_the_command_of_the_readme() -> None:
 def test_collection_and_package_have_one_version() -> None:
     semantic = yaml.safe_load((ROOT / "galaxy.yml").read_text())["version"]
     assert semantic == re.sub(r"^(\d+\.\d+\.\d+)\.?(?=\D)", r"\1-", __version__)
-    assert Version(__version__) > Version("0.2.0"), "the last release"
 
 
 def locked(name: str) -> dict[str, str]:

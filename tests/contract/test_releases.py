@@ -16,6 +16,7 @@ import pytest
 import yaml
 from click.testing import CliRunner, Result
 from jinja2 import Template
+from packaging.version import Version
 
 from b2ct.cli import main
 from b2ct.load import VaultOptions
@@ -36,6 +37,12 @@ def today() -> set[str]:
 def b2ct(release: Path, *words: object) -> Result:
     variables = {"B2CT_VAULT_PASSWORD_FILE": str(release / "vault-password.example")}
     return CliRunner().invoke(main, [str(word) for word in words], env=variables)
+
+
+@each_release
+def test_today_s_version_is_later(release: Path) -> None:
+    printed = b2ct(release, "--version").stdout.split()[-1]
+    assert Version(printed) > Version(release.name), "raise it: b2ct/__init__.py, galaxy.yml"
 
 
 @each_release
