@@ -29,7 +29,7 @@ QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load 
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check check-oldest oldest-tests fuzz test test-all real-test real-year-test real-cvmfs-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test test-all real-test real-year-test real-cvmfs-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -71,7 +71,6 @@ setup: system $(STAMP) ## Install b2ct into .venv, and the system packages that 
 
 setup-test: setup $(TEST_STAMP) ## Install what the tests need, too
 	@tools/setup-system tools/apt-lab.txt tools/apt-test.txt
-	@tools/setup-actionlint $(VENV)
 
 update: setup-test ## Lock the newest Python packages that pyproject.toml allows, and run the quick tests
 	tools/lock --upgrade
@@ -89,6 +88,10 @@ check: setup-test ## Run the quick tests: lint, types, unit, golden and contract
 	$(BIN)/codespell
 	$(BIN)/mypy
 	$(QUICK_TESTS)
+
+workflow-test: setup $(TEST_STAMP) ## Check the workflows for GitHub; needs actionlint, micromamba or conda
+	@tools/setup-actionlint $(VENV)
+	$(PYTEST) tests/contract/actionlint.py
 
 check-oldest: ## Run the quick tests with the oldest ansible-core, in an environment of its own
 	$(MAKE) VENV=$(OLDEST_VENV) oldest-tests

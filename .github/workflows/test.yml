@@ -40,11 +40,25 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1  # v7.0.1
         with:
           persist-credentials: false
+      - run: make ${{ matrix.target }} PYTHON=python${{ matrix.python }}
+
+  workflows:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container: debian:12
+    steps:
+      - name: Install git and make
+        run: |
+          apt-get update && apt-get install --yes --no-install-recommends ca-certificates curl git make python3-venv
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1  # v7.0.1
+        with:
+          persist-credentials: false
       - name: Install micromamba, which installs actionlint
         uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476  # v3.0.0
         with:
           init-shell: none
-      - run: make ${{ matrix.target }} PYTHON=python${{ matrix.python }}
+      - run: make workflow-test
 
   molecule:
     runs-on: ubuntu-24.04

@@ -18,7 +18,6 @@ import pytest
 import yaml
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
-from packaging.version import Version
 
 from b2ct import __version__
 from b2ct.cli import COMMANDS

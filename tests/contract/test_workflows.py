@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import re
-import shutil
 import subprocess
-import sys
 import tomllib
 from pathlib import Path
 
@@ -24,23 +21,6 @@ HOW_TO = (ROOT / "docs/how-to/test-your-own-roles.md").read_text()
 
 def jobs(name: str) -> dict:
     return yaml.safe_load(TEXTS[name])["jobs"]
-
-
-def actionlint(text: str) -> subprocess.CompletedProcess[str]:
-    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    program = shutil.which("actionlint", path=path)
-    assert program, "install actionlint; with micromamba or conda, make setup-test does so"
-    return subprocess.run([program, "-"], input=text, capture_output=True, text=True, check=False)
-
-
-@pytest.mark.parametrize("name", TEXTS)
-def test_actionlint_finds_nothing(name: str) -> None:
-    done = actionlint(TEXTS[name])
-    assert done.returncode == 0, done.stdout + done.stderr
-
-
-def test_actionlint_finds_a_mistake() -> None:
-    assert actionlint(TEXTS["test.yml"].replace("matrix.scenario", "matrix.x")).returncode == 1
 
 
 @pytest.mark.parametrize("name", TEXTS)
@@ -62,6 +42,17 @@ def test_every_scenario_and_the_lab_have_a_job() -> None:
     targets = weekly["long"]["strategy"]["matrix"]["target"]
     assert "lab-test" in targets
     assert set(targets) <= set(re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(), re.M))
+
+
+def test_only_the_workflow_and_its_own_target_need_actionlint() -> None:
+    """Debian lacks it, and the other tests need nothing but apt and the lock."""
+
+    def needs(target: str) -> bool:
+        argv = ["make", "--dry-run", "--always-make", target]
+        return "actionlint" in subprocess.check_output(argv, cwd=ROOT, text=True)
+
+    assert (needs("test"), needs("workflow-test")) == (False, True)
+    assert {"run": "make workflow-test"} in jobs("test.yml")["workflows"]["steps"]
 
 
 def test_the_quick_tests_run_with_the_oldest_versions_that_the_project_accepts() -> None:
