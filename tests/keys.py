@@ -2,13 +2,42 @@
 
 from __future__ import annotations
 
+import contextlib
+import fcntl
 import shutil
+import socket
 import subprocess
 import tempfile
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.waiting import until
+
 EXPIRED_AT = "20200102T000000"
+
+
+@contextlib.contextmanager
+def agent(home: Path) -> Iterator[None]:
+    """End the agent that gpg starts for a home that stays.
+
+    Sessions share such a home, so they take turns: none may end the agent while another one signs.
+    """
+    gpgconf = ["gpgconf", "--homedir", str(home)]
+    path = subprocess.check_output([*gpgconf, "--list-dirs", "agent-socket"], text=True).strip()
+    with (home / "turn.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        try:
+            yield
+        finally:
+            subprocess.run([*gpgconf, "--kill", "gpg-agent"], check=True)
+            # gpgconf does not wait, and the next gpg would talk to an agent that is ending.
+            until("gpg-agent ends", lambda: not _listens(path))
+
+
+def _listens(path: str) -> bool:
+    with socket.socket(socket.AF_UNIX) as client:
+        return client.connect_ex(path) == 0
 
 
 @dataclass(frozen=True)

@@ -22,6 +22,7 @@ from typing import Any
 import yaml
 
 from tests.containers.places import CACHE, EL_REPOSITORIES, RECIPES, ROOT
+from tests.keys import agent
 
 _GPG = CACHE / "gpg"
 _POOL = CACHE / "el-pool"
@@ -103,7 +104,9 @@ def public_key() -> str:
 def _gpg(*arguments: str) -> str:
     base = ["gpg", "--homedir", str(_GPG), "--batch", "--yes", "--pinentry-mode", "loopback",
             "--passphrase", ""]  # fmt: skip
-    return subprocess.run([*base, *arguments], check=True, capture_output=True, text=True).stdout
+    with agent(_GPG):
+        done = subprocess.run([*base, *arguments], check=True, capture_output=True, text=True)
+    return done.stdout
 
 
 # --- the packages that the image has from the start -------------------------------------------
@@ -223,13 +226,14 @@ def _listing(rpm: _Rpm, folders: frozenset[str]) -> str:
 
 def _sign(files: list[Path], work: Path) -> None:
     key_file()
-    done = subprocess.run(
-        ["rpmsign", "--define", f"__gpg {shutil.which('gpg')}", "--define", f"_gpg_path {_GPG}",
-         "--define", "_gpg_name b2ct tests",
-         "--define", "_gpg_sign_cmd_extra_args --batch --pinentry-mode loopback --passphrase ''",
-         "--define", f"_dbpath {work}/db", "--addsign", *map(str, files)],
-        check=False, capture_output=True, text=True,
-    )  # fmt: skip
+    with agent(_GPG):
+        done = subprocess.run(
+            ["rpmsign", "--define", f"__gpg {shutil.which('gpg')}", "--define", f"_gpg_path {_GPG}",
+             "--define", "_gpg_name b2ct tests", "--define",
+             "_gpg_sign_cmd_extra_args --batch --pinentry-mode loopback --passphrase ''",
+             "--define", f"_dbpath {work}/db", "--addsign", *map(str, files)],
+            check=False, capture_output=True, text=True,
+        )  # fmt: skip
     if done.returncode:
         raise SystemExit(f"rpmsign fails:\n{done.stderr[-2000:]}")
 

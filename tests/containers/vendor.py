@@ -15,6 +15,8 @@ from dataclasses import dataclass, field
 from email.utils import formatdate
 from pathlib import Path
 
+from tests.keys import agent
+
 
 @dataclass(frozen=True)
 class File:
@@ -69,7 +71,8 @@ class Vendor:
 
     def _gpg(self, *words: str) -> str:
         base = ("gpg", "--homedir", str(self._gpg_home), "--batch", "--yes")
-        return run(*base, "--pinentry-mode", "loopback", "--passphrase", "", *words)
+        with agent(self._gpg_home):
+            return run(*base, "--pinentry-mode", "loopback", "--passphrase", "", *words)
 
     def keys(self) -> None:
         """Make the signing key (and ``fingerprint``) and the server's TLS, once."""
@@ -189,12 +192,13 @@ class Vendor:
                 f"_rpmdir {work}/out", "--define", f"_dbpath {work}/db", str(work / "set.spec"),
             )  # fmt: skip
             files = sorted((work / "out").rglob("*.rpm"))
-            run(
-                "rpmsign", "--define", f"__gpg {shutil.which('gpg')}", "--define",
-                f"_gpg_path {self._gpg_home}", "--define", f"_gpg_name {self.who}", "--define",
-                "_gpg_sign_cmd_extra_args --batch --pinentry-mode loopback --passphrase ''",
-                "--define", f"_dbpath {work}/db", "--addsign", *map(str, files),
-            )  # fmt: skip
+            with agent(self._gpg_home):
+                run(
+                    "rpmsign", "--define", f"__gpg {shutil.which('gpg')}", "--define",
+                    f"_gpg_path {self._gpg_home}", "--define", f"_gpg_name {self.who}", "--define",
+                    "_gpg_sign_cmd_extra_args --batch --pinentry-mode loopback --passphrase ''",
+                    "--define", f"_dbpath {work}/db", "--addsign", *map(str, files),
+                )  # fmt: skip
             for file in files:
                 shutil.move(file, folder / file.name)
         run("createrepo_c", "--quiet", "--no-database", "--simple-md-filenames", str(folder))
