@@ -132,7 +132,15 @@ def command(
       b2ct discover servers.csv torino --like node1 --dry-run
       b2ct discover delivery.xlsx torino --column 'Port A=eno1' --column Owner=ignore
     """
-    from b2ct.discover import Wishes, compare, edited_site, plan_nodes, shared_serials
+    from b2ct.discover import (
+        Wishes,
+        board_addresses,
+        clashes,
+        compare,
+        edited_site,
+        plan_nodes,
+        shared_serials,
+    )
     from b2ct.discover.listed import differences
     from b2ct.discover.write import replace_file
     from b2ct.load.site import check_document, parse_site, read_bytes
@@ -143,27 +151,25 @@ def command(
     text = decode(raw, str(file))
     document = parse_site(text, str(file))
     before = check_document(document, file).site
-    if like is not None and like not in before.nodes:
-        raise B2ctError(
-            f"--like: site.yml has no node {like}", f"it has: {', '.join(before.nodes)}"
-        )
+    _check_like(like, before)
     listed, records = _read(source, before, columns, sheet)
     asks = not (yes or dry_run or as_json) and sys.stdin.isatty() and sys.stdout.isatty()
     is_node = _is_node if asks else lambda _record, _node: None
     compared = compare(before, records, shared=shared_serials(text), names=nodes, is_node=is_node)
     findings = compared.findings
     _check_numbers(nodes, findings)
+    boards = board_addresses(text, before, listed.boards if listed else (r.board for r in records))
     plan = plan_nodes(
         before,
         document.data,
         compared,
-        Wishes(nodes, like, disk),
+        Wishes(nodes, like, disk, boards),
         _choose if asks else _suggested,
     )
     after = edited_site(text, before, plan, compared)
     notes = [
         note for finding in findings for note in differences(finding, _node(finding, plan), before)
-    ]
+    ] + list(clashes(before, boards, str(file)))
     if not as_json:
         if listed:
             click.echo("\n".join(_reading(listed, _cards(findings, plan, before))) + "\n")
@@ -268,6 +274,11 @@ def _list_as_json(
         "lines_left_out": [{"line": line, "reason": why} for line, why in listed.left_out.items()],
         "notes": [{"line": note.line, "message": note.message} for note in notes],
     }
+
+
+def _check_like(like: str | None, site: Site) -> None:
+    if like is not None and like not in site.nodes:
+        raise B2ctError(f"--like: site.yml has no node {like}", f"it has: {', '.join(site.nodes)}")
 
 
 def _check_numbers(nodes: Mapping[int, str], findings: Sequence[Finding]) -> None:

@@ -1,5 +1,6 @@
 """New servers for a site: from the records that install keys write, or from a list."""
 
+from b2ct.discover.boards import board_addresses, clashes
 from b2ct.discover.compare import Finding, compare
 from b2ct.discover.lists import ServerList, read_list
 from b2ct.discover.plan import Plan, Wishes, plan_nodes
@@ -14,6 +15,8 @@ __all__ = [
     "ServerList",
     "ServerRecord",
     "Wishes",
+    "board_addresses",
+    "clashes",
     "compare",
     "edited_site",
     "is_list",

@@ -43,6 +43,8 @@ class Column:
     why: str = ""
     #: Of several columns for one use, that with the lowest rank is taken.
     rank: int = 0
+    #: It names management boards, even if another such column is taken.
+    has_boards: bool = False
 
     @property
     def label(self) -> str:
@@ -337,7 +339,7 @@ def _address_column(column: Column, values: Sequence[str], names: Names) -> Colu
     if values and is_board(column.header) and not rest & set(names.site.networks):
         plain = all(_BOARD.fullmatch(word) or word in ("host", "name", "hostname") for word in rest)
         if plain:
-            return replace(column, use=Use.BOARD, rank=1 if has_addresses else 2)
+            return replace(column, use=Use.BOARD, rank=1 if has_addresses else 2, has_boards=True)
     own = {"primary", "host", "node", "server", "os", "static", *names.cards}
     own |= {word for network in names.site.networks for word in _words(network)}
     if words and rest <= own and (has_addresses or (values and "ip" in words)):
@@ -394,7 +396,7 @@ def _one_for_each_use(
         if first is column or column.use in (Use.IGNORE, Use.ADDRESS):
             decided.append(column)
             continue
-        # The board's address goes only into a comment.
+        # No node gets an address of either column of boards, and one is enough for a comment.
         tie = first.rank == column.rank and column.use is not Use.BOARD
         if tie and values[column.index] and values[first.index] != values[column.index]:
             raise sheet.refusal(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 
 from b2ct.check.leases import held_addresses
 from b2ct.check.networks import Address, sides
@@ -51,7 +51,7 @@ def listed_cards(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
 
 
 def listed_addresses(
-    server: ServerRecord, like: ResolvedNode, site: Site
+    server: ServerRecord, like: ResolvedNode, site: Site, boards: Container[Address]
 ) -> dict[str, dict[int, str]]:
     """Return the addresses that a list gives a new node, by network and IP version.
 
@@ -71,6 +71,8 @@ def listed_addresses(
             raise MisfitError(f"{address} is on {where} of the copied node, {like.name}", hint)
         if address in held_addresses(site):
             raise MisfitError(f"{address} is in use in site.yml", hint)
+        if address in boards:
+            raise MisfitError(f"{address} is the address of a management board", hint)
         if address.version in found.setdefault(networks[0], {}):
             raise MisfitError(f"{address} is its second address on {networks[0]}", hint)
         found[networks[0]][address.version] = str(address)

@@ -29,12 +29,16 @@ _SUM: Final = re.compile(r"(grand |sub)?(totale?s?|sum|summe|gesamt|count)\b", r
 
 @dataclass(frozen=True)
 class ServerList:
-    """The servers of a list, and how it was read. ``left_out`` has the reason for each line."""
+    """The servers of a list, and how it was read. ``left_out`` has the reason for each line.
+
+    ``boards`` are all cells that name a management board.
+    """
 
     name: str
     servers: tuple[ListedServer, ...]
     columns: tuple[Column, ...]
     left_out: Mapping[int, str]
+    boards: tuple[str, ...]
 
 
 @dataclass
@@ -64,7 +68,9 @@ def read_list(
         )
     if reader.problems:
         raise ProblemsError(reader.problems)
-    return ServerList(reader.sheet.name, servers, reader.columns, reader.left_out)
+    return ServerList(
+        reader.sheet.name, servers, reader.columns, reader.left_out, (*reader.boards,)
+    )
 
 
 class _Reader:
@@ -75,6 +81,8 @@ class _Reader:
         self.problems: list[Problem] = []
         above = (row.line for row in sheet.rows if row.line < self.header.line)
         self.left_out = dict.fromkeys(above, "above the header")
+        of_boards = [one for one in self.columns if one.has_boards or one.use is Use.BOARD]
+        self.boards = [row[column.index] for row in self.rows for column in of_boards]
         self._seen: dict[str, int] = {}
 
     def servers(self) -> tuple[ListedServer, ...]:
@@ -237,6 +245,7 @@ class _Reader:
             self.left_out[row.line] = "MAC address of the management board"
             if addresses := self._addresses(row):
                 server.facts.setdefault("board", str(addresses[0]))
+                self.boards += map(str, addresses)
         elif unknown and not chosen and _USB_NAME.fullmatch(text):
             self.left_out[row.line] = "MAC address of a USB card"
         elif primary and row not in primary:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
+from b2ct.check.networks import Address
 from b2ct.check.report import short_list
 from b2ct.console import human_count
 from b2ct.discover import disks
@@ -27,11 +28,15 @@ _MACHINE: Final = ("nics", "bonds", "attach", "disk", "volumes")
 
 @dataclass(frozen=True)
 class Wishes:
-    """What the admin has decided: names by number, the node to copy, and the disk to install on."""
+    """What the admin has decided: names by number, the node to copy, and the disk to install on.
+
+    ``boards`` are the addresses that the admin has given to management boards.
+    """
 
     nodes: Mapping[int, str] = field(default_factory=dict)
     like: str | None = None
     disk: str | None = None
+    boards: frozenset[Address] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -104,7 +109,8 @@ class _Planner:
         self._choose = choose
         self._answers: dict[tuple[Any, ...], int] = {}
         listed = [one for one in servers if isinstance(one, ListedServer)]
-        self._free = FreeAddresses(site, (address for one in listed for address in one.addresses))
+        reserved = wishes.boards.union(*(one.addresses for one in listed))
+        self._free = FreeAddresses(site, reserved)
         # A server without a name must not take that of a later one.
         self._named = {wishes.nodes.get(one.number) or one.node or "" for one in servers}
         self._placed: set[str] = set()
@@ -132,28 +138,34 @@ class _Planner:
         self._placed.add(name)
         raw = self.data["nodes"][like.name]
         own_disk = self._own_disk(record, like)
-        hardware = self._hardware(record, like, has_disk=bool(own_disk))
-        entries: dict[str, Any] = {"roles": raw["roles"], "hardware": hardware}
-        if _roles(record) and set(_roles(record)) != set(like.roles):
-            entries["roles"] = [role.value for role in _roles(record)]
+        hardware, copied = self.site.nodes[like.name].hardware, self._own(like, bool(own_disk))
+        fits = not own_disk and self.wishes.disk is None and self._fits(record, like, like.disk)
+        if not hardware or not (own_disk or fits):
+            hardware, copied = self._hardware(record, like, has_disk=bool(own_disk)), {}
+        planned = like if "disk" in copied else self._with_disk(like, hardware, own_disk)
+        roles = like.roles if set(_roles(record)) in (set(), set(like.roles)) else _roles(record)
+        entries: dict[str, Any] = {"roles": [role.value for role in roles], "hardware": hardware}
         if "release" in raw:
             entries["release"] = raw["release"]
-        erase = self._consent(record, entries["hardware"])
+        own_disk = own_disk or dict(copied.pop("disk", {}))
+        entries |= copied
+        erase = self._consent(record, hardware, own_disk)
         if erase is Erase.BLANK:
             own_disk["erase"] = erase.value
         if own_disk:
             entries["disk"] = own_disk
         if further := self._further_disks(like):
             entries["disks"] = further
-        self._check_further_disks(record, self._with_disk(like, hardware, own_disk))
+        self._check_further_disks(record, planned)
         entries |= self._identity(record, like)
-        entries["addresses"] = self._addresses(like.name, listed_addresses(record, like, self.site))
+        listed = listed_addresses(record, like, self.site, self.wishes.boards)
+        entries["addresses"] = self._addresses(like.name, listed)
         return Placement(record, name, True, entries, erase)
 
-    def _consent(self, record: ServerRecord, hardware: str) -> Erase | None:
-        """Ask whether the consent to erase of some hardware holds for a new server, too."""
+    def _consent(self, record: ServerRecord, hardware: str, own: Mapping[str, Any]) -> Erase | None:
+        """Ask whether the consent to erase of some hardware or disk holds for a new server, too."""
         described = self.hardware.get(hardware) or self.data["hardware"][hardware]
-        erase = Erase((described.get("disk") or {}).get("erase", Erase.BLANK))
+        erase = Erase({**(described.get("disk") or {}), **own}.get("erase", Erase.BLANK))
         if erase is Erase.BLANK:
             return None
         question = "May the installer erase data on {}, and on equal servers, without a question?"
@@ -295,19 +307,21 @@ class _Planner:
         serial = "" if record.serial in self._shared else record.usable_serial
         return {"serial": serial, "macs": macs} if serial else {"macs": macs}
 
+    def _own(self, like: ResolvedNode, has_disk: bool) -> dict[str, Any]:
+        """Return what a copied node itself says of its machine, on top of its hardware."""
+        raw = self.data["nodes"][like.name]
+        own = {key: raw[key] for key in _MACHINE if raw.get(key)}
+        if has_disk or set(own.get("disk", ())) == {"erase"}:
+            own.pop("disk", None)  # a consent describes no hardware
+        return own
+
     def _hardware(self, record: ServerRecord, like: ResolvedNode, *, has_disk: bool = False) -> str:
-        """Return the description of hardware that fits: the copied node's, or a new one.
+        """Return the name of a new description of hardware: the copied node's, with another disk.
 
         :param has_disk: the new node names its disk itself.
         """
-        raw = self.data["nodes"][like.name]
-        own = {key: raw[key] for key in _MACHINE if key in raw}
-        if has_disk or set(own.get("disk") or ()) == {"erase"}:
-            own.pop("disk", None)  # a consent describes no hardware
+        own = self._own(like, has_disk)
         described = self.site.nodes[like.name].hardware
-        fits = has_disk or (self.wishes.disk is None and self._fits(record, like, like.disk))
-        if described and not own and fits:
-            return described
         description = dict(self.data["hardware"][described]) if described else {}
         for section, value in own.items():
             if section == "nics":

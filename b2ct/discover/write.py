@@ -6,9 +6,11 @@ import contextlib
 import os
 import re
 from collections.abc import Mapping
+from ipaddress import ip_network
 from pathlib import Path
 from typing import Any, Final
 
+from b2ct.discover.boards import IN_COMMENT, addresses_in
 from b2ct.discover.compare import Comparison
 from b2ct.discover.plan import Plan
 from b2ct.discover.record import ServerRecord
@@ -50,8 +52,17 @@ def edited_site(text: str, site: Site, plan: Plan, compared: Comparison) -> str:
             for key in sorted(placement.entries.keys() - plain.keys()):
                 text = _with_values(text, (*path, key), placement.entries[key])
     newline = "\r\n" if "\r\n" in text else "\n"
-    for serial in sorted(compared.shared - shared_serials(text)):
-        text += f"{'' if text.endswith(newline) else newline}{_SHARED}{serial}{newline}"
+    remarks = [f"{_SHARED}{serial}" for serial in sorted(compared.shared - shared_serials(text))]
+    # A later run must not give a node the address of the board of one that was there before.
+    subnets = [ip_network(subnet) for subnet in site.subnets]
+    remarks += [
+        f"# {one.node}: {comments[one.node]}"
+        for one in plan.placements
+        if not one.is_new
+        and any(board in net for board in addresses_in(one.record.board) for net in subnets)
+    ]
+    for remark in remarks:
+        text += f"{'' if text.endswith(newline) else newline}{remark}{newline}"
     return text
 
 
@@ -72,7 +83,7 @@ def _comment(record: ServerRecord) -> str:
     ports = [
         f"{card.name} at {card.switch} {card.port}".rstrip() for card in record.cards if card.switch
     ]
-    board = f"management board {record.board}" if record.board else ""
+    board = f"{IN_COMMENT}{record.board}" if record.board else ""
     return ", ".join(filter(None, (f"server {record.number}", record.model, *ports, board)))
 
 

@@ -310,3 +310,49 @@ def test_an_entry_is_removed_however_it_is_written(text: str) -> None:
     after = remove_entry(text, ("n", "s"))
     assert yaml.safe_load(after) == {"n": {"a": 1}, "z": 2}
     assert ("# why" in after) == ("# why" in text)
+
+
+@pytest.mark.parametrize(
+    "own",
+    [
+        "attach: {service: {device: eno1, bridge: br-service}}",
+        "volumes: {root: {size: 50GiB, mount: /}}",
+        "disk: {rule: {min_size: 470GB}}",
+    ],
+)
+def test_a_copy_keeps_the_hardware_and_has_the_node_s_own_lines(admin: Admin, own: str) -> None:
+    admin.edit("    hardware: server\n", f"    hardware: server\n    {own}\n")
+    admin.adds([server(1)], "--like", "node1")
+    written = yaml.safe_load(admin.file.read_text())
+    assert list(written["hardware"]) == ["server"]
+    assert (
+        written["nodes"]["node2"].items() >= {"hardware": "server", **yaml.safe_load(own)}.items()
+    )
+
+
+def test_a_copied_disk_brings_no_consent(admin: Admin) -> None:
+    own = "    disk: {rule: {min_size: 470GB}, erase: anything}\n"
+    admin.edit("    hardware: server\n", f"    hardware: server\n{own}")
+    admin.adds([server(1)])
+    admin.answers([server(2)], 2)
+    assert [node.disk.erase for node in admin.nodes.values()] == ["anything", "blank", "anything"]
+
+
+@pytest.mark.parametrize("first", ["node1", "node2"], ids=["replaced", "new"])
+def test_no_node_gets_the_address_of_a_recorded_board(admin: Admin, first: str) -> None:
+    """Nor in a later run, which has only the comment."""
+    admin.adds([server(1) | {"board": "10.20.0.23"}], "--node", f"1={first}")
+    admin.adds([server(2), server(3) | {"board": "10.20.0.24"}])
+    ends = [node.address.rpartition(".")[2] for node in admin.nodes.values()]
+    assert ends[:3] == ["21", "22", "25"]
+
+
+def test_no_node_gets_the_address_of_a_board_of_the_site_file(admin: Admin) -> None:
+    admin.edit("    macs:", "    board: {url: 'https://10.20.0.22', user: root}\n    macs:")
+    admin.adds([server(1)])
+    assert admin.nodes["node2"].address == "10.20.0.23"
+
+
+def test_a_node_that_has_a_board_s_address_already_is_named(admin: Admin) -> None:
+    shown = admin.adds([server(1) | {"board": "10.20.0.21"}])
+    assert "10.20.0.21 of node1 is also the address of a management board" in shown

@@ -429,3 +429,22 @@ def test_files_that_cannot_be_read(admin: Admin, case: tuple[str, bytes, str]) -
     name, content, cause = case
     told = admin.refusal(content, name=name)
     assert cause in told and "save it as CSV" in told
+
+
+@table(
+    {
+        "plain": f"node,board,eno1\nnode2,10.20.0.22,{A}\nnode3,10.20.0.23,{B}\n",
+        "URL and prefix": f"node,iLO,eno1\nnode2,https://10.20.0.22/,{A}\nnode3,10.20.0.23/24,{B}\n",
+        "two columns": f"node,iLO IP,iDRAC IP,eno1\nnode2,10.20.0.22,,{A}\nnode3,,10.20.0.23,{B}\n",
+        "a row for each card": f"node,card,mac,ip\nnode2,eno1,{A},\nnode3,eno1,{B},\n"
+        f"node3,iDRAC,{BOARD},10.20.0.22 10.20.0.23\n",
+    }
+)
+def test_no_node_gets_the_address_of_a_listed_board(admin: Admin, case: str) -> None:
+    assert [address for *_, address in admin.added(case).values()] == ["10.20.0.24", "10.20.0.25"]
+
+
+def test_a_listed_address_of_a_board_is_refused_for_a_node(admin: Admin) -> None:
+    rows = f"node2,10.20.0.30,10.20.0.31,{A}\nnode3,10.20.0.31,10.20.0.32,{B}\n"
+    told = admin.refusal(f"node,ip,board,eno1\n{rows}")
+    assert "list.csv:3: 10.20.0.31 is the address of a management board" in told
