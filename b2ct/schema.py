@@ -30,6 +30,10 @@ def schema_text() -> str:
     """Return the schema for editors as JSON text, always the same for one version of b2ct."""
     schema = model_schema()
     _widen(schema)
+    # A node needs roles only if node_defaults has none.
+    needed = {"required": schema["$defs"]["Node"].pop("required")}
+    schema["if"] = {"required": ["node_defaults"], "properties": {"node_defaults": needed}}
+    schema["else"] = {"properties": {"nodes": {"additionalProperties": needed}}}
     head = {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "site.yml of b2ct",

@@ -115,7 +115,8 @@ def control(report: Report) -> None:
 def hardware(report: Report) -> None:
     """Nodes name hardware that is described, and what is described is used."""
     site = report.site
-    used = set()
+    default = site.node_defaults.hardware
+    named: dict[YamlPath, str] = {("node_defaults", "hardware"): default} if default else {}
     for name, node in site.nodes.items():
         if node.hardware is None:
             if not is_described(site, node):
@@ -123,17 +124,22 @@ def hardware(report: Report) -> None:
                     ("nodes", name),
                     "its hardware is not described: it has no disk, volumes or networks",
                     f"add hardware: {' or '.join(site.hardware)}",
-                    depends_on=[("nodes", name, part) for part in ("hardware", "attach", "disk")],
+                    depends_on=[
+                        ("node_defaults",),
+                        *(("nodes", name, part) for part in ("hardware", "attach", "disk")),
+                    ],
                 )
-            continue
-        used.add(node.hardware)
-        if node.hardware not in site.hardware:
+        elif node.hardware != default:
+            named["nodes", name, "hardware"] = node.hardware
+    for path, name in named.items():
+        if name not in site.hardware:
             report.problem(
-                ("nodes", name, "hardware"),
-                f"unknown hardware {node.hardware!r}",
-                did_you_mean(node.hardware, site.hardware),
-                depends_on=[("hardware", node.hardware)],
+                path,
+                f"unknown hardware {name!r}",
+                did_you_mean(name, site.hardware),
+                depends_on=[("hardware", name)],
             )
+    used = set(named.values())
     for name in site.hardware:
         if name not in used:
             report.note(("hardware", name), "no node uses this hardware", "remove it, or use it")

@@ -132,6 +132,13 @@ class Hardware(_Machine):
         return volume_groups(self.disk, self.disks, self.volumes)
 
 
+class NodeDefaults(Model):
+    """What a node is if its entry does not say so."""
+
+    roles: tuple[Role, ...] = Field((), description="Roles of the nodes without this key")
+    hardware: SectionName | None = Field(None, description="Hardware of the nodes without this key")
+
+
 class Node(_Machine):
     """One machine."""
 
@@ -157,7 +164,9 @@ class Node(_Machine):
         description="Logical volumes besides those of its hardware, by name; one of the same name"
         " replaces the hardware's, and none removes it",
     )
-    roles: tuple[Role, ...] = Field(min_length=1, description="What the node does in the site")
+    roles: tuple[Role, ...] = Field(
+        min_length=1, description="What the node does in the site, unless node_defaults says it"
+    )
     hardware: SectionName | None = Field(None, description="Name of a hardware description")
     building: _Building | None = Field(
         None, description="Its building or room: what one fire or power cut can take down"

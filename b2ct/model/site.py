@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Interface
-from typing import TYPE_CHECKING, Final, Literal, get_args
+from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
-from pydantic import Field
+from pydantic import Field, ValidationInfo, field_validator
 
 from b2ct.model.backup import Backup
 from b2ct.model.batch import Batch
@@ -24,7 +24,7 @@ from b2ct.model.lvs import Lvs
 from b2ct.model.monitoring import Monitoring
 from b2ct.model.network import Network, Purpose
 from b2ct.model.nfs import NfsMount
-from b2ct.model.node import Hardware, Node
+from b2ct.model.node import Hardware, Node, NodeDefaults
 from b2ct.model.releases import RELEASES, Release, ReleaseId
 from b2ct.model.rocci import Rocci
 from b2ct.model.san import San, SanTransport
@@ -94,9 +94,20 @@ class Site(Model):
     hardware: dict[SectionName, Hardware] = Field(
         default_factory=dict, description="What identical machines share, by a name for the model"
     )
+    node_defaults: NodeDefaults = section(NodeDefaults, "Roles and hardware of nodes without any")
     nodes: dict[HostName, Node] = Field(
         min_length=1, description="The machines, by short host name"
     )
+
+    @field_validator("nodes", mode="before")
+    @classmethod
+    def _with_defaults(cls, nodes: Any, info: ValidationInfo) -> Any:  # noqa: ANN401 - raw YAML
+        if not isinstance(nodes, dict):
+            return nodes
+        # If the defaults are refused, that is the problem: not each node that then lacks roles.
+        defaults = info.data.get("node_defaults", {"roles": (Role.HYPERVISOR,)})
+        given = {key: value for key, value in dict(defaults).items() if value}
+        return {name: given | one if isinstance(one, dict) else one for name, one in nodes.items()}
 
     @cached_property
     def service_networks(self) -> tuple[str, ...]:
