@@ -14,7 +14,7 @@ from b2ct.yaml_path import YamlPath
 _VERSION: Final[YamlPath] = ("opennebula", "version")
 _REPOSITORIES: Final[YamlPath] = ("install", "repositories")
 #: From elrepo.repo of the package elrepo-release. The key v2 signs what was built since 2025.
-_ELREPO: Final = (
+ELREPO: Final = (
     "{name: elrepo, family: el, url: 'https://elrepo.org/linux/elrepo/el{major}/{arch}',"
     " gpg_key: 'https://www.elrepo.org/RPM-GPG-KEY-v2-elrepo.org'}"
 )
@@ -146,7 +146,7 @@ def drbd(report: Report) -> None:
             ("ha", "volumes"),
             f"{short_list(names)} will look for DRBD in ELRepo, which install.repositories does"
             " not name",
-            f"add {_ELREPO}; for Secure Boot see docs/how-to/run-a-failover-pair.md, DRBD on"
+            f"add {ELREPO}; for Secure Boot see docs/how-to/run-a-failover-pair.md, DRBD on"
             " Enterprise Linux",
             depends_on=[_REPOSITORIES, *RELEASE_PATHS],
         )

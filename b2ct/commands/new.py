@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import click
@@ -11,7 +12,7 @@ import click
 from b2ct.commands._options import Command, site_argument, vault_options
 from b2ct.errors import B2ctError
 from b2ct.inventory import needed_secrets
-from b2ct.inventory.secrets import ADMINS, ROOT
+from b2ct.inventory.secrets import ADMINS, FENCES, ROOT
 from b2ct.load import SITE_FILE, VaultOptions, load_site
 from b2ct.load.vault_passwords import Vault
 from b2ct.model import RELEASES, Family
@@ -24,7 +25,11 @@ from b2ct.new import (
     read_defaults,
     write_site,
 )
+from b2ct.new.answers import BEST_TESTED, Answers
 from b2ct.new.disk import ONLY
+
+#: Only root can open a stick, and sudo does not search the admin's PATH.
+_AS_ROOT = 'sudo "$(command -v b2ct)"'
 
 
 def _field_options(command: Command) -> Command:
@@ -37,7 +42,7 @@ def _field_options(command: Command) -> Command:
 @click.command()
 @site_argument
 @_field_options
-@click.option("--yes", is_flag=True, help="Ask no questions, and use the suggested values.")
+@click.option("--yes", is_flag=True, help="Ask no questions, and use the defaults.")
 @vault_options
 def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None) -> None:
     """Write a commented site.yml for a new site.
@@ -45,6 +50,7 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     SITE is a name, for a folder below ./inventories, or the path of a folder. At a terminal b2ct
     asks for every value that you did not give as an option; press Enter to accept its suggestion.
     The new file passes b2ct check. Add the MAC addresses or serial numbers of your machines to it.
+    A further hypervisor needs only its name, its address and its MAC address.
 
     If a vault password is given, b2ct also writes an encrypted vault.yml with random passwords for
     root, the admin, the boot menu and the cloud's services.
@@ -52,6 +58,7 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     \b
     Example:
       b2ct new torino --release debian-13
+      b2ct new torino --controls 2 --boards 10.20.1.11,10.20.1.12 --dns 192.0.2.53,192.0.2.54
       b2ct new torino --domain example.org --ssh-key ~/.ssh/id_rsa.pub --disk 'ssd 480GB' --yes
     """
     file = site if site.suffix in (".yml", ".yaml") else site / SITE_FILE
@@ -61,23 +68,18 @@ def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None)
     machine = read_defaults(Path.home())
     if not yes and sys.stdin.isatty() and sys.stdout.isatty():
         _ask(values, machine)
-    no_disk = values["disk"] is None
-    if no_disk:
-        values["disk"] = ONLY  # not a guess: the installer refuses a server with several disks
-    answers = check_answers(name, values, machine)
+    # Not a guess: the installer refuses a server with several disks.
+    disk = ONLY if values["disk"] is None else values["disk"]
+    answers = check_answers(name, {**values, "disk": disk}, machine)
     key = Vault(vault, file.parent / "vault.yml")
     if key.failures and not key.has_passwords:
         raise B2ctError(f"cannot get the vault password: {'; '.join(key.failures)}")
-    shown = name if file.parent == Path("inventories") / name else str(site)
+    shown = name if file.parent == Path("inventories") / name else shlex.quote(str(site))
     written = write_site(answers, file, shown, key if key.has_passwords else None)
     for path in written:
         click.echo(f"wrote {path}")
-    if no_disk:
-        click.echo(
-            "note: without --disk, each server must have exactly one fixed disk of 100GB or more,"
-            " or the installer stops and erases nothing; see disk: in site.yml",
-            err=True,
-        )
+    for note in _notes(answers, values):
+        click.echo(f"note: {note}", err=True)
     _next_steps(written, shown)
 
 
@@ -85,9 +87,14 @@ def _ask(values: dict[str, str | None], machine: MachineDefaults) -> None:
     """Ask for the values that have no option; repeat a question until its answer is valid."""
     answers = dict(FIRST_ANSWERS)
     for field in FIELDS:
+        if not field.applies(answers):
+            continue
         value = values.get(field.key)
         if value is None:
-            value = _answer(field, field.default(machine, answers), answers)
+            for line in field.preface:
+                click.echo(line)
+            suggestion = field.suggestion(machine) or field.default(machine, answers)
+            value = _answer(field, suggestion, answers)
             values[field.key] = value
         try:
             answers[field.key] = field.check(value)
@@ -110,29 +117,54 @@ def _answer(field: Field, suggestion: str, before: Mapping[str, str]) -> str:
     return answer
 
 
+def _notes(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
+    """Name the defaults that nobody has chosen, and that may not fit."""
+    if values["release"] is None:
+        yield (
+            f"without --release, the site gets {answers.release}, but Enterprise Linux was never"
+            f" installed in b2ct's tests; {BEST_TESTED} is the best tested release"
+        )
+    if values["disk"] is None:
+        yield (
+            "without --disk, each server must have exactly one fixed disk of 100GB or more,"
+            " or the installer stops and erases nothing; see disk: in site.yml"
+        )
+    if answers.boards and values["boards"] is None:
+        yield (
+            f"without --boards, the pair expects its management boards at"
+            f" {' and '.join(answers.boards.values())}; see fence: in site.yml"
+        )
+
+
 def _next_steps(written: tuple[Path, ...], shown: str) -> None:
-    folder, site = written[0].parent, load_site(written[0])
+    file, site = shlex.quote(str(written[0])), load_site(written[0])
     click.echo("\nNext steps:")
-    click.echo(f"  1. Add the MAC addresses or serial numbers: $EDITOR {written[0]}")
+    click.echo(f"  1. Add the MAC addresses or serial numbers: $EDITOR {file}")
     if len(written) > 1:
         click.echo(f"  2. See the passwords: b2ct vault view {shown}")
+        if site.ha:
+            click.echo(f"     Put those of the boards into {FENCES}: b2ct vault edit {shown}")
     else:
         click.echo("  2. Set the passwords of the console logins and of the cloud's services:")
         click.echo(f"       b2ct vault create {shown}")
         click.echo(f"       {ROOT}: …")
-        click.echo(f"       {ADMINS}: {{NAME: …}}")
+        click.echo(f"       {ADMINS}: {{{site.site.admins[0].name}: …}}")
         for need in needed_secrets(site):
-            click.echo(f"       {need.name}: …")
+            keys = ", ".join(f"{key}: …" for key in need.keys)
+            click.echo(f"       {need.name}: {f'{{{keys}}}' if keys else '…'}")
     click.echo(f"  3. Check the site:    b2ct check {shown}")
     click.echo(f"  4. Look at it:        b2ct show {shown}")
-    image = f"{folder.name}.img"
+    image = f"{site.site.name}.img"
     make = [f"b2ct usb image {shown} --all -o {image}"]
     # A key for Debian carries a system image, which b2ct builds itself.
     if RELEASES[site.install.release].family is Family.EL:
         make.insert(0, f"b2ct base fetch {site.install.release}")
     click.echo("  5. Make a USB key:    " + f"\n{' ' * 24}".join(make))
-    click.echo(f"                        b2ct usb write {image} /dev/disk/by-id/usb-…")
-    click.echo("  6. Boot each server from it.")
-    click.echo(f"     It notes servers whose MAC address is missing: b2ct discover KEY {shown}")
+    click.echo(f"                        {_AS_ROOT} usb write {image} /dev/disk/by-id/usb-…")
+    click.echo("  6. Boot each server from it. It notes servers whose MAC address is missing:")
+    click.echo(f"                        {_AS_ROOT} discover /dev/disk/by-id/usb-… {shown}")
+    first = next(iter(site.resolved.values())).address
+    click.echo("     Log in to each once, to accept its ssh host key:")
+    click.echo(f"                        ssh {site.site.admins[0].name}@{first} hostname")
     click.echo(f"  7. Set up the cloud:  b2ct deploy {shown}")
     click.echo(f"  8. Check it:          b2ct verify {shown}")

@@ -174,6 +174,13 @@ def gateway_problem(answers: Mapping[str, str]) -> str:
     return f"{gateway} is not a host address of {subnet}; write the address of the router"
 
 
+def boards_problem(answers: Mapping[str, str]) -> str:
+    """Return why an address is not that of a board, and what to do; empty if both can be."""
+    others = _used(answers, ("gateway", "dns", "ntp")) | _edges(IPv4Network(answers["subnet"]))
+    taken = sorted(_used(answers, ("boards",)) & others)
+    return f"{taken[0]} is not free; write the address of the board" if taken else ""
+
+
 def range_problem(answers: Mapping[str, str]) -> str:
     """Return why the range for virtual machines is not free, and what to do; empty if it is."""
     subnet, machines = IPv4Network(answers["subnet"]), parse_range(answers["vm_range"])
@@ -218,10 +225,12 @@ def _edges(subnet: IPv4Network) -> set[IPv4Address]:
     return {subnet.network_address, subnet.broadcast_address}
 
 
-def _used(answers: Mapping[str, str]) -> set[IPv4Address]:
+def _used(
+    answers: Mapping[str, str], keys: Collection[str] = ("gateway", "dns", "ntp", "boards")
+) -> set[IPv4Address]:
     """Return the addresses that other machines have according to the answers."""
     used = set()
-    for key in ("gateway", "dns", "ntp"):
+    for word in (word for key in keys for word in answers.get(key, "").split()):
         with contextlib.suppress(ValueError):  # a name
-            used.add(IPv4Address(answers.get(key, "")))
+            used.add(IPv4Address(word))
     return used

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
@@ -29,6 +30,7 @@ from b2ct.new.addresses import (
     Plan,
     PrivateNetwork,
     VmRange,
+    boards_problem,
     free_range,
     gateway_problem,
     parse_range,
@@ -43,6 +45,15 @@ from b2ct.suggest import did_you_mean
 AnswerCheck = Callable[[str], str]
 
 _MIN_ADDRESSES: Final = 16
+#: The number of control nodes that are a failover pair.
+_PAIR: Final = "2"
+BEST_TESTED: Final = ReleaseId.DEBIAN_13.value
+#: What the other releases lack, as docs/evidence/index.md has it.
+OTHER_RELEASES: Final = (
+    "debian-12 was installed, but never ran with the real OpenNebula.",
+    "Enterprise Linux (almalinux-9, rocky-9 and others) was never installed, and b2ct rehearse"
+    " cannot try it.",
+)
 
 
 @dataclass(frozen=True)
@@ -56,14 +67,17 @@ class Answers:
     release: str
     subnet: IPv4Network
     gateway: IPv4Address
-    dns: str
-    ntp: str
+    dns: tuple[str, ...]
+    ntp: tuple[str, ...]
     timezone: str
     keyboard: str
     language: str
     card: str
     disk: str
     controls: int
+    #: The management board of each node of a failover pair; empty without a pair.
+    boards: Mapping[str, str]
+    board_user: str
     hypervisors: int
     vm_range: VmRange | None
     private: PrivateNetwork | None
@@ -90,6 +104,28 @@ def _fits_type(kind: Any) -> AnswerCheck:  # noqa: ANN401 - a type
             raise ValueError(f"{text!r} is not valid; write {fitting}") from None
 
     return check
+
+
+def _several(check: AnswerCheck) -> AnswerCheck:
+    """Take values that commas or blanks separate, each once; the answer has blanks."""
+
+    def each(text: str) -> str:
+        return " ".join(dict.fromkeys(map(check, re.findall(r"[^\s,]+", text) or [text])))
+
+    return each
+
+
+def _boards(text: str) -> str:
+    boards = _several(_fits_type(HostOrAddress))(text)
+    if len(boards.split()) != 2:
+        raise ValueError(f"{text!r} is not two boards; write that of control1, then of control2")
+    return boards
+
+
+def _board_user(text: str) -> str:
+    if not re.fullmatch(r"[\w.@-]+", text, re.ASCII):
+        raise ValueError(f"{text!r} is not a user name; write letters, digits and . _ - @")
+    return text
 
 
 def _ssh_key(text: str) -> str:
@@ -157,7 +193,9 @@ class Field:
     """A question.
 
     ``default`` returns the proposed answer, empty if there is none. ``conflict`` returns why a
-    valid answer does not go together with those before it, empty if it does.
+    valid answer does not go together with those before it, empty if it does. ``suggestion``
+    replaces the default at a terminal, where ``preface`` stands above the question. A question
+    ``of_pair`` is only for a failover pair.
     """
 
     key: str
@@ -166,6 +204,13 @@ class Field:
     check: AnswerCheck
     default: Callable[[MachineDefaults, Mapping[str, str]], str]
     conflict: Callable[[Mapping[str, str]], str] = lambda answers: ""
+    suggestion: Callable[[MachineDefaults], str] = lambda machine: ""
+    preface: tuple[str, ...] = ()
+    of_pair: bool = False
+
+    def applies(self, answers: Mapping[str, str]) -> bool:
+        """Return whether a site with the answers before it needs this one."""
+        return not self.of_pair or answers["controls"] == _PAIR
 
     @property
     def option(self) -> str:
@@ -207,9 +252,12 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "release",
         "Release to install",
-        "Release to install, such as almalinux-9 or debian-13.",
+        f"Release to install. {BEST_TESTED} is the best tested one, and is suggested at a terminal;"
+        " otherwise almalinux-9 if not given.",
         _release,
         lambda machine, answers: ReleaseId.ALMALINUX_9.value,
+        suggestion=lambda machine: BEST_TESTED,
+        preface=(f"{BEST_TESTED} is the best tested release.", *OTHER_RELEASES),
     ),
     Field(
         "subnet",
@@ -228,16 +276,17 @@ FIELDS: Final[tuple[Field, ...]] = (
     ),
     Field(
         "dns",
-        "Name server",
-        "IPv4 address of a name server.",
-        _fits_type(Address4),
-        lambda machine, answers: machine.dns or answers["gateway"],
+        "Name servers, separated by commas",
+        "IPv4 addresses of the name servers, separated by commas.",
+        _several(_fits_type(Address4)),
+        lambda machine, answers: next(iter(machine.name_servers), answers["gateway"]),
+        suggestion=lambda machine: ", ".join(machine.name_servers),
     ),
     Field(
         "ntp",
-        "Time server",
-        "Time server, name or address.",
-        _fits_type(HostOrAddress),
+        "Time servers, separated by commas",
+        "Time servers, names or addresses, separated by commas.",
+        _several(_fits_type(HostOrAddress)),
         lambda machine, answers: "pool.ntp.org",
     ),
     Field(
@@ -281,9 +330,30 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "controls",
         "Number of control nodes (1, or 2 for a pair)",
-        "Number of control nodes.",
+        "Number of control nodes; 2 are a failover pair.",
         _number(1),
         lambda machine, answers: FIRST_ANSWERS["controls"],
+    ),
+    Field(
+        "boards",
+        "Management boards of control1 and control2, separated by a comma",
+        "For a pair: names or addresses of the management boards of its two nodes, separated by a"
+        " comma; bmc-control1 and bmc-control2 in the nodes' domain if not given.",
+        _boards,
+        lambda machine, answers: ", ".join(
+            f"bmc-control{number}.{answers.get('domain') or 'example.org'}" for number in (1, 2)
+        ),
+        boards_problem,
+        preface=("Each node of a pair switches the other one off when it fails, with IPMI.",),
+        of_pair=True,
+    ),
+    Field(
+        "board_user",
+        "User name on these boards",
+        "For a pair: user name on the management boards; b2ct if not given.",
+        _board_user,
+        lambda machine, answers: "b2ct",
+        of_pair=True,
     ),
     Field(
         "hypervisors",
@@ -334,6 +404,10 @@ def check_answers(name: str, values: Mapping[str, str | None], machine: MachineD
     site = take("the site's name", _fits_type(HostName), name)
     for field in FIELDS:
         text = values.get(field.key)
+        if not field.applies(answers):
+            if text is not None:
+                problems.append(Problem(field.option, 0, "is for a pair", "add --controls 2"))
+            continue
         if text is None:
             text = field.default(machine, answers)
             if not text:
@@ -365,14 +439,16 @@ def check_answers(name: str, values: Mapping[str, str | None], machine: MachineD
         release=answers["release"],
         subnet=IPv4Network(answers["subnet"]),
         gateway=IPv4Address(answers["gateway"]),
-        dns=answers["dns"],
-        ntp=answers["ntp"],
+        dns=tuple(answers["dns"].split()),
+        ntp=tuple(answers["ntp"].split()),
         timezone=answers["timezone"],
         keyboard=answers["keyboard"],
         language=answers["language"],
         card=answers["card"],
         disk=answers["disk"],
         controls=int(answers["controls"]),
+        boards={f"control{n}": one for n, one in enumerate(answers.get("boards", "").split(), 1)},
+        board_user=answers.get("board_user", ""),
         hypervisors=int(answers["hypervisors"]),
         vm_range=parse_range(answers["vm_range"]),
         private=private_network(answers),

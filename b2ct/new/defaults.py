@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import socket
+from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -22,7 +23,7 @@ class MachineDefaults:
     domain: str = ""
     login: str = ""
     ssh_key: str = ""
-    dns: str = ""
+    name_servers: tuple[str, ...] = ()
     timezone: str = "Etc/UTC"
     keyboard: str = "us"
     language: str = "en_US.UTF-8"
@@ -38,7 +39,7 @@ def read_defaults(home: Path, etc: Path = Path("/etc")) -> MachineDefaults:
         domain=_domain(),
         login=_login(),
         ssh_key=_ssh_key(home / ".ssh"),
-        dns=_name_server(etc / "resolv.conf"),
+        name_servers=tuple(_name_servers(etc / "resolv.conf")),
         timezone=_timezone(etc / "localtime"),
         keyboard=_keyboard(etc / "default" / "keyboard"),
         language=_language(),
@@ -76,8 +77,8 @@ def _ssh_key(folder: Path) -> str:
     return ""
 
 
-def _name_server(path: Path) -> str:
-    """Return the first IPv4 server: a new site has no IPv6 addresses."""
+def _name_servers(path: Path) -> Iterator[str]:
+    """Iterate over the IPv4 servers: a new site has no IPv6 addresses."""
     for line in _lines(path):
         words = line.split()
         if len(words) > 1 and words[0] == "nameserver":
@@ -86,8 +87,7 @@ def _name_server(path: Path) -> str:
             except ValueError:
                 continue
             if not address.is_loopback and not address.is_link_local:
-                return str(address)
-    return ""
+                yield str(address)
 
 
 def _timezone(path: Path) -> str:

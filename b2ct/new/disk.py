@@ -15,6 +15,8 @@ _BY_PATH: Final = "/dev/disk/by-path/"
 _LEAST: Final = 40 * 10**9
 #: The minimum size in the file where the answer has no size: memory cards are smaller.
 _USUAL_LEAST: Final = "100GB"
+#: Room for root, swap and the boot partitions.
+_SYSTEM_GIB: Final = 28
 _TYPES: Final = tuple(kind.value for kind in DiskType if kind is not DiskType.ANY)
 _HINT: Final = (
     f"write '{ONLY}', type and size such as 'ssd 480GB', or a name below /dev/disk/by-path"
@@ -56,6 +58,17 @@ def disk_lines(answer: str) -> tuple[str, ...]:
         f"rule: {{type: {kind or 'any'}, min_size: {low}GB, max_size: {high}GB}}",
         f"size: {size}",
     )
+
+
+def replicated_gib(answer: str) -> dict[str, int]:
+    """Return the size of each volume of a failover pair that fits on the disk of a checked answer.
+
+    They take only a part of a large disk: the pair's first deployment copies all of them.
+    """
+    size = answer.rpartition(" ")[2]
+    room = (parse_size(size if size[0].isdigit() else _USUAL_LEAST) >> 30) - _SYSTEM_GIB
+    database = min(10, room // 3)
+    return {"database": database, "images": min(100, room - database)}
 
 
 def _is_path(words: list[str]) -> bool:

@@ -5,20 +5,22 @@ from __future__ import annotations
 import json
 import re
 import secrets
+import shlex
 from importlib import resources
 from pathlib import Path
 
 import jinja2
 
+from b2ct.check.sources import ELREPO
 from b2ct.errors import B2ctError
 from b2ct.inventory import needed_secrets
-from b2ct.inventory.secrets import ADMINS, BOOTLOADER, ROOT, rule_for
+from b2ct.inventory.secrets import ADMINS, BOOTLOADER, FENCES, ROOT, rule_for
 from b2ct.load import VAULT_FILE, check_text
 from b2ct.load.vault_passwords import Vault
-from b2ct.model import RELEASES, ReleaseId, Site
+from b2ct.model import RELEASES, Family, ReleaseId, Site
 from b2ct.model.lines import published_for
 from b2ct.new.answers import Answers
-from b2ct.new.disk import disk_lines
+from b2ct.new.disk import disk_lines, replicated_gib
 from iso_builder.atomic import write_atomically
 from iso_builder.errors import MediaError
 
@@ -29,7 +31,7 @@ _IMAGE = "debian-13"
 _PASSWORD_BYTES = 16
 
 
-def site_text(answers: Answers, shown: str) -> str:
+def site_text(answers: Answers, file: Path, shown: str) -> str:
     """Return the text of the new site file; it passes ``b2ct check`` unchanged.
 
     :param shown: the site's folder as the admin typed it.
@@ -43,13 +45,17 @@ def site_text(answers: Answers, shown: str) -> str:
     )
     environment.filters["yaml"] = _scalar
     template = resources.files("b2ct.new").joinpath("site.yml.j2").read_text("utf-8")
+    release = RELEASES[ReleaseId(answers.release)]
     return environment.from_string(template).render(
         answers=answers,
         shown=shown,
+        schema=shlex.quote(str(file.with_name("site.schema.json"))),
         label=_label(answers.name),
         image=_IMAGE,
-        version=published_for(RELEASES[ReleaseId(answers.release)])[-1],
+        version=published_for(release)[-1],
+        elrepo=ELREPO if answers.boards and release.family is Family.EL else "",
         disk=disk_lines(answers.disk),
+        replicated=replicated_gib(answers.disk),
     )
 
 
@@ -66,6 +72,8 @@ def vault_text(site: Site) -> str:
     ]
     for need in needed_secrets(site):
         lines.append(f"# For {rule_for(need.name).purpose}:")
+        if need.name == FENCES:
+            lines.append("# Replace these with the passwords that the boards have.")
         lines.append(f"{need.name}:" if need.keys else f"{need.name}: {_password()}")
         lines += [f"  {key}: {_password()}" for key in need.keys]
     return "\n".join(lines) + "\n"
@@ -80,7 +88,7 @@ def write_site(answers: Answers, file: Path, shown: str, vault: Vault | None) ->
     for existing in (file, *((vault_file,) if vault else ())):
         if existing.exists() or existing.is_symlink():
             raise B2ctError(f"{existing} already exists", "choose another name, or remove it")
-    text = site_text(answers, shown)
+    text = site_text(answers, file, shown)
     site = check_text(text, file)
     cipher = vault.encrypt(vault_text(site)) if vault else None
     try:

@@ -3,19 +3,28 @@
 from __future__ import annotations
 
 import errno
+import json
 import os
+import re
+import shlex
 import sys
 from pathlib import Path
 
+import jsonschema
 import pexpect
 import pytest
+import yaml
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from b2ct.load import VaultOptions, load_secrets, load_site
+from b2ct.errors import ProblemsError
+from b2ct.load import LoadedSite, VaultOptions, load_secrets, load_site, read_site
 from b2ct.model import Disk
 from b2ct.model.cloud_resolved import bridge_of, virtual_networks
+from b2ct.model.pair import pair
+from b2ct.model.paths import DATASTORES
 from b2ct.new import read_defaults
+from b2ct.schema import schema_text
 from tests.unit.site_texts import SSH_KEY
 from tests.vaults import vault_texts
 from tests.waiting import FAR_S
@@ -78,7 +87,9 @@ def test_the_newest_line_of_the_release_is_written(
     done = new("torino", *NEEDED, "--release", release, *more)
     assert load_site(Path("inventories/torino")).opennebula.version == version
     assert (f"b2ct base fetch {release}" in done.output) == (release != "debian-13")
-    assert done.output.index("b2ct usb write") < done.output.index("b2ct deploy torino")
+    assert done.output.index('sudo "$(command -v b2ct)" usb write') < done.output.index(
+        "b2ct deploy torino"
+    )
 
 
 def test_a_virtual_machine_can_start_at_once() -> None:
@@ -325,6 +336,7 @@ def test_the_machine_at_hand_is_asked_first(
     (etc / "default").mkdir(parents=True)
     (etc / "resolv.conf").write_text(
         "search x\nnameserver 127.0.0.53\nnameserver 2001:db8::53\nnameserver 192.0.2.7\n"
+        "nameserver 192.0.2.8\n"
     )
     (etc / "localtime").symlink_to("/usr/share/zoneinfo/Asia/Tokyo")
     (etc / "default" / "keyboard").write_text('XKBMODEL="pc105"\nXKBLAYOUT="jp,us"\n')
@@ -337,7 +349,7 @@ def test_the_machine_at_hand_is_asked_first(
     assert machine.domain == "example.org"
     assert machine.login == "ken"
     assert machine.ssh_key == SSH_KEY
-    assert machine.dns == "192.0.2.7"
+    assert machine.name_servers == ("192.0.2.7", "192.0.2.8")
     assert machine.timezone == "Asia/Tokyo"
     assert machine.keyboard == "jp"
     assert machine.language == "ja_JP.UTF-8"
@@ -355,6 +367,7 @@ def test_questions_at_a_terminal(surroundings: Path) -> None:
     child.sendline("ada")
     child.expect("ssh public key")
     child.sendline(SSH_KEY)
+    child.expect("Enterprise Linux .* was never installed")
     for question in (
         "Release to install",
         "Subnet",
@@ -373,6 +386,12 @@ def test_questions_at_a_terminal(surroundings: Path) -> None:
     child.expect("'sda' does not describe a disk")
     child.sendline("nvme 960GB")
     child.expect("control nodes")
+    child.sendline("2")
+    child.expect("Management boards")
+    child.sendline("10.20.0.249")
+    child.expect("is not two boards")
+    child.sendline("10.20.0.248, 10.20.0.249")
+    child.expect("User name")
     child.sendline("")
     child.expect("hypervisors")
     child.sendline("3")
@@ -386,7 +405,9 @@ def test_questions_at_a_terminal(surroundings: Path) -> None:
     assert child.exitstatus == 0
     site = load_site(surroundings / "inventories" / "torino")
     assert site.site.admins[0].name == "ada"
-    assert len(site.nodes) == 4
+    assert len(site.nodes) == 5
+    assert site.install.release == "debian-13"
+    assert site.resolved["control2"].fence[0].options["ip"] == "10.20.0.249"
 
 
 def test_without_a_disk_the_installer_takes_the_only_one() -> None:
@@ -395,3 +416,114 @@ def test_without_a_disk_the_installer_takes_the_only_one() -> None:
     assert done.exit_code == 0, done.output
     assert "each server must have exactly one fixed disk" in done.stderr
     assert "rule: {type: any, min_size: 100GB}" in Path("inventories/torino/site.yml").read_text()
+
+
+def other_hints(loaded: LoadedSite) -> list[str]:
+    return [note.hint for note in loaded.notes if not note.hint.startswith("add macs:")]
+
+
+def test_without_questions_the_release_stays_and_gets_a_note() -> None:
+    assert "debian-13 is the best tested" in new("torino", *NEEDED, "--yes").stderr
+    assert load_site(Path("inventories/torino")).install.release == "almalinux-9"
+    assert new("chosen", *NEEDED, "--release", "almalinux-9").stderr == ""
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        ("--release", "debian-13", "--disk", "40GB"),
+        ("--release", "rocky-9", "--disk", "40GB"),
+        ("--vm-range", "none"),
+    ],
+    ids=lambda more: more[1],
+)
+def test_two_control_nodes_are_a_pair(more: tuple[str, ...]) -> None:
+    done = new("torino", *NEEDED, "--controls", "2", *more)
+    assert "boards at bmc-control1.cloud.example.org and bmc-control2" in done.stderr
+    assert "vault_fence_passwords: {control1: …, control2: …}" in done.stdout
+    loaded = read_site(Path("inventories/torino"))
+    assert loaded.site.ha_nodes == ("control1", "control2")
+    failover = pair(loaded.site)
+    assert failover and failover.mounts(DATASTORES), "the other node needs the images, too"
+    assert other_hints(loaded) == ["name a second network under links"]
+
+
+def test_nodes_and_machines_keep_clear_of_all_servers_and_boards() -> None:
+    servers = ("--dns", "10.20.0.21, 10.20.0.249", "--ntp", "ntp.example.org 10.20.0.22")
+    done = new("torino", *NEEDED, *servers, "--controls", "2", "--boards", "10.20.0.11,10.20.0.5")
+    assert done.exit_code == 0, done.output
+    site = load_site(Path("inventories/torino"))
+    assert list(map(str, site.site.dns.servers)) == ["10.20.0.21", "10.20.0.249"]
+    assert site.site.time_servers == ("ntp.example.org", "10.20.0.22")
+    ends = [node.address.rpartition(".")[2] for node in site.resolved.values()]
+    assert ends == ["12", "13", "23", "24"]
+    assert CliRunner().invoke(main, ["check", "torino"]).exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("words", "told"),
+    [
+        ("--boards a,b", "--boards: is for a pair; add --controls 2"),
+        ("--controls 2 --boards a,a", "'a,a' is not two boards"),
+        ("--controls 2 --boards a,10.20.0.1", "--boards: 10.20.0.1 is not free"),
+        ("--controls 2 --board-user a:b", "'a:b' is not a user name"),
+        ("--dns 192.0.2.53,ns2", "--dns: 'ns2'"),
+        ("--dns ,", "--dns: ','"),
+    ],
+)
+def test_wrong_servers_and_boards_are_refused(words: str, told: str) -> None:
+    done = new("torino", *NEEDED, *words.split())
+    assert (done.exit_code, told in done.stderr) == (2, True), done.output
+
+
+def with_further_node(*changes: str) -> Path:
+    """Return a new site with a node that has only a name, an address and a MAC address."""
+    new("torino", *NEEDED, "--release", "debian-13")
+    file = Path("inventories/torino/site.yml")
+    node = '  node4: {macs: {eno1: "52:54:00:20:01:41"}, addresses: {service: 10.20.0.24}}\n'
+    file.write_text(file.read_text().replace(*changes or ("", "")) + node)
+    return file
+
+
+def editor_s_messages(file: Path) -> list[str]:
+    validator = jsonschema.Draft202012Validator(json.loads(schema_text()))
+    return [error.message for error in validator.iter_errors(yaml.safe_load(file.read_text()))]
+
+
+def test_a_further_node_needs_only_name_address_and_mac() -> None:
+    file = with_further_node()
+    loaded = read_site(file)
+    node = loaded.site.resolved["node4"]
+    assert (node.roles, node.links[0].bridge) == (("hypervisor",), "br-service")
+    assert (other_hints(loaded), editor_s_messages(file)) == ([], [])
+    Path("more.csv").write_text("node,eno1\nnode5,52:54:00:20:01:51\n")
+    done = CliRunner().invoke(main, ["discover", "more.csv", "torino", "--like", "node4", "--yes"])
+    assert done.exit_code == 0, done.output
+    assert load_site(file).nodes["node5"].hardware == "server"
+
+
+@pytest.mark.parametrize(
+    ("old", "typed", "told"),
+    [
+        ("\n  hardware: server", "\n  hardware: sever", "node_defaults.hardware: unknown hardware"),
+        ("\n  hardware: server", "\n  hardwar: server", "node_defaults"),
+        ("\n  roles: [hypervisor]", "\n  roles: [hypervsor]", "node_defaults.roles"),
+        ("\n  roles: [hypervisor]", "", "nodes.node4"),
+    ],
+)
+def test_a_mistake_in_the_nodes_defaults_is_told_once(old: str, typed: str, told: str) -> None:
+    file = with_further_node(old, typed)
+    with pytest.raises(ProblemsError) as caught:
+        load_site(file)
+    (problem,) = caught.value.problems
+    assert problem.message.startswith(told)
+    assert typed or editor_s_messages(file) == ["'roles' is a required property"]
+
+
+@pytest.mark.parametrize("site", ["torino", "my sites/torino"])
+def test_the_file_s_command_writes_the_schema_where_the_editor_looks(site: str) -> None:
+    file = Path(new(site, *NEEDED).stdout.splitlines()[0].removeprefix("wrote "))
+    for command in re.findall(r"(?m)^#.*  b2ct ((?:schema|check) .*)", file.read_text()):
+        assert CliRunner().invoke(main, shlex.split(command)).exit_code == 0
+    (schema,) = re.findall(r"\$schema=(.*)", file.read_text())
+    assert (file.parent / schema).is_file()
