@@ -58,7 +58,7 @@ def proxy(report: Report) -> None:
                 "put the key on the repository's server",
                 depends_on=[_PROXY, ("networks",), *RELEASE_PATHS],
             )
-    if (site.workers or site.cvmfs.repositories) and not site.with_role(Role.CACHE):
+    if (site.workers or site.cvmfs.clients) and not site.with_role(Role.CACHE):
         report.note(
             _PROXY,
             "CVMFS clients use only cache nodes as proxies, and the site has none",

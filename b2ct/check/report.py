@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import re
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
 from typing import Final, Protocol
 
 from b2ct.errors import Fault, Note, Problem
@@ -19,6 +21,26 @@ def short_list(names: Sequence[str]) -> str:
         return " and ".join(names)
     others = len(names) - 2
     return f"{names[0]}, {names[1]} and {others} other{'s' if others > 1 else ''}"
+
+
+def each_once(notes: Iterable[Note], nodes: Collection[str]) -> tuple[Note, ...]:
+    """Drop repeated notes, and join those that differ only in the name of a node.
+
+    Faults are not joined: like problems, each is reported at its line.
+    """
+    alike: dict[object, dict[str, Note]] = {}
+    for note in notes:
+        words = re.split(r"([\w-]+)", f"{note.message}; {note.hint}")
+        node = next((word for word in words if word in nodes), "")
+        pattern = tuple(None if node and word == node else word for word in words)
+        key = note if isinstance(note, Fault) or not node else pattern
+        alike.setdefault(key, {}).setdefault(node, note)
+    joined = []
+    for by_node in alike.values():
+        first, *others = by_node
+        also = f" (the same for {short_list(others)})" if others else ""
+        joined.append(replace(by_node[first], message=by_node[first].message + also))
+    return tuple(joined)
 
 
 class Lines(Protocol):

@@ -15,6 +15,7 @@ from b2ct.load.site import read_bytes
 from b2ct.load.text import decode
 from b2ct.load.typed import read_document
 from b2ct.model import Site
+from b2ct.model.marks import MEBIBYTES, SECONDS
 from b2ct.model.types import Format, HostName, Model, SectionName, Size, matching
 from b2ct.suggest import did_you_mean
 from b2ct.yaml_path import YamlPath, dotted
@@ -45,11 +46,13 @@ class Settings(Model):
     format: Format = Field(
         1, description="Format of this file; b2ct refuses one newer than its own"
     )
-    memory: Annotated[int, Field(ge=384, le=65536)] = Field(768, description="MiB of each node")
+    memory: Annotated[int, Field(ge=384, le=65536), MEBIBYTES] = Field(
+        768, description="MiB of each node"
+    )
     cpus: Annotated[int, Field(ge=1, le=16)] = Field(1, description="Processors of each node")
     nodes: tuple[HostName, ...] = Field((), description="Only these nodes; all if empty")
     firmware: Firmware = Field("bios", description="Firmware of the servers of b2ct rehearse")
-    self_test: Annotated[int, Field(ge=0, le=600)] = Field(
+    self_test: Annotated[int, Field(ge=0, le=600), SECONDS] = Field(
         0,
         description="Seconds between power-on and boot, like the self-test of a server's firmware",
     )

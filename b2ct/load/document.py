@@ -46,6 +46,9 @@ _CONVERTED: Final = frozenset({f"{_CORE}{kind}" for kind in ("int", "float", "bo
 _TEXT_TAGS: Final = frozenset({"!", f"{_CORE}str"})
 #: ``key:value``, unlike an IPv6 or MAC address, a range of ports or a web address.
 _NO_SPACE: Final = re.compile(r"(?![\da-fA-F]{1,4}:[\da-fA-F:]+$)[^\W\d][\w.-]*:(?!//).")
+#: What follows the first part of a key such as ``cn=a,ou=b,dc=org:``.
+_REST_OF_DN: Final = re.compile(r"(?: *,[^,:{}=]+=[^,:{}]*)+:")
+COMMA_IN_KEY: Final = "between { and } a comma ends the key"
 TagReader = Callable[[str], str]
 
 
@@ -72,6 +75,8 @@ class Document:
         """Return the line of a key or list entry; of its nearest parent if it is not there."""
         here, line = self.written, 1
         for step in path:
+            if step == 0 and isinstance(here, dict):  # the only entry, in place of its list
+                continue
             lines = self._lines.get(id(here), {})
             if step not in lines:
                 break
@@ -83,6 +88,8 @@ class Document:
         """Return the text of a number, truth value or null as it was written; None for others."""
         here = self.written
         for step in path[:-1]:
+            if step == 0 and isinstance(here, dict):
+                continue
             if step not in self._lines.get(id(here), {}):
                 return None
             here = here[step]
@@ -119,6 +126,7 @@ class _Frame:
     merging: bool = False
     merges: list[Any] = field(default_factory=list)
     as_key: bool = False
+    key_parts: list[str] = field(default_factory=list)
 
     @property
     def wants_key(self) -> bool:
@@ -222,14 +230,20 @@ class _Builder:
         self._place(value, line, text)
 
     def _after_comma(self, frame: _Frame) -> bool:
-        """Take a key without a colon, in braces, for the rest of the value before it."""
+        """Take a key without a colon, in braces, for a part of the value or key beside it."""
         end = frame.key_event and frame.key_event.end_mark
-        if not (frame.flow and frame.lines and frame.key and end) or _NO_SPACE.match(frame.key):
+        if not (frame.flow and frame.key and end) or _NO_SPACE.match(frame.key):
             return False
-        if ": " in frame.key or self.rows[end.line][end.column :].lstrip().startswith(":"):
+        rest = self.rows[end.line][end.column :]
+        if ": " in frame.key or rest.lstrip().startswith(":"):
             return False
-        before = str(next(reversed(frame.lines)))
-        self.commas.setdefault(id(frame.container), {}).setdefault(before, []).append(frame.key)
+        if "=" in frame.key and _REST_OF_DN.match(rest):
+            frame.key_parts.append(frame.key)
+        elif frame.lines:
+            before = str(next(reversed(frame.lines)))
+            self.commas.setdefault(id(frame.container), {}).setdefault(before, []).append(frame.key)
+        else:
+            return False
         frame.key = None
         return True
 
@@ -333,6 +347,9 @@ class _Builder:
         else:
             assert frame.key is not None
             key, frame.key = frame.key, None
+            if frame.key_parts:
+                key, frame.key_parts = ",".join([*frame.key_parts, key]), []
+                self.problem(frame.key_line, COMMA_IN_KEY, f'put the key in quotes: "{key}"')
             if frame.merging:
                 self._note_merge(frame, value, line)
                 return

@@ -13,15 +13,18 @@ from b2ct.load import shape
 from b2ct.load.document import Document
 from b2ct.model import Site
 from b2ct.model.bonding import OPTIONS as BOND_OPTIONS
+from b2ct.model.marks import DURATIONS, Unit
 from b2ct.model.releases import ReleaseId, release_hint
 from b2ct.model.types import PATTERNS, decimal_comma
-from b2ct.suggest import did_you_mean, misspelt
+from b2ct.suggest import misspelt
 from b2ct.yaml_path import YamlPath, dotted
 
 _TEXT_TYPES = frozenset({"string_type", "enum", "literal_error", "is_instance_of"})
 _LIST_TYPES = frozenset({"tuple_type", "list_type"})
 _MAP_TYPES = frozenset({"model_type", "dict_type", "model_attributes_type", "dataclass_type"})
-_NUMBER_TYPES = frozenset({"int_type", "int_parsing", "int_from_float", "int_parsing_size"})
+_NOT_NUMBERS = frozenset(
+    {"int_type", "int_parsing", "int_from_float", "int_parsing_size", "float_type", "float_parsing"}
+)
 _TRUTH_TYPES = frozenset({"bool_type", "bool_parsing"})
 _MOST_KEYS = 30
 _OF_MACHINE = "hardware.<name>.{0} or nodes.<name>.{0}".format
@@ -63,8 +66,9 @@ def explain(
     """Turn pydantic's errors into problems, one for each place of the file."""
     problems: dict[YamlPath, Problem] = {}
     meant = {
-        (*path[:-1], misspelt(str(path[-1]), shape.fields(path[:-1], root)))
-        for path in (error["loc"] for error in errors if error["type"] == "extra_forbidden")
+        (*error["loc"][:-1], _meant_key(data_path(error["loc"], document.data), document, root))
+        for error in errors
+        if error["type"] == "extra_forbidden"
     }
     for error in errors:
         if error["type"] == "missing" and error["loc"] in meant:
@@ -90,23 +94,20 @@ def _message(
         name = str(error["loc"][-1])
         return *_missing(path, name, root), (*path, name)
     if kind == "extra_forbidden":
-        return *_unknown(path, error["input"], root), path
+        return *_unknown(path, error["input"], document, root), path
     if error["loc"] and error["loc"][-1] == "[key]":
         return *_bad_key(str(error["input"]), kind, context), path
     if kind == "value_error":
         return *_split(str(context["error"])), path
     if error["input"] is None and path != ("plugin",):
         return *_empty(path, document.raw(path), root), path
-    return *_bad_value(kind, error["input"], context, path, document), path
+    return *_bad_value(error, path, document, root), path
 
 
 def _bad_value(
-    kind: str,
-    value: Any,  # noqa: ANN401 - raw YAML
-    context: Mapping[str, Any],
-    path: YamlPath,
-    document: Document,
+    error: Mapping[str, Any], path: YamlPath, document: Document, root: type[BaseModel]
 ) -> tuple[str, str]:
+    kind, value = error["type"], error["input"]
     if path == ("plugin",):
         return (
             "plugin: this is the name of another inventory plugin",
@@ -114,9 +115,29 @@ def _bad_value(
         )
     if path == ("format",):
         return "this is not a format of this file", "write 'format: 1', or remove the line"
-    if kind in ("int_parsing", "float_parsing") and (comma := decimal_comma(str(value))):
+    if kind in _NOT_NUMBERS:
+        return _not_a_number(kind, value, path, document, root)
+    return _wrong_value(kind, value, error.get("ctx", {}), document.raw(path))
+
+
+def _not_a_number(
+    kind: str, value: object, path: YamlPath, document: Document, root: type[BaseModel]
+) -> tuple[str, str]:
+    shown, text = _shown(value, document.raw(path)), str(value).strip()
+    if comma := decimal_comma(text):
         return comma
-    return _wrong_value(kind, value, context, document.raw(path))
+    if kind.startswith("float"):
+        return f"{shown} is not a number", "write one without a unit, such as 2 or 14.5"
+    message = f"{shown} is not a whole number"
+    for own in shape.marks(shape.marked(shape.at(path[:-1], root)[0], path[-1]), Unit):
+        hint = f"write the number of {own.name}"
+        for unit in DURATIONS if own.seconds else ():
+            number = unit.without(text) or ""
+            if own.seconds and unit.seconds and re.fullmatch(r"\d{1,9}(\.\d+)?", number):
+                converted = round(float(number) * unit.seconds / own.seconds, 6)
+                hint += f", such as {converted:.0f}" if converted.is_integer() else ""
+        return message, hint
+    return message, "write digits only"
 
 
 def _split(text: str) -> tuple[str, str]:
@@ -135,16 +156,36 @@ def _missing(path: YamlPath, name: str, root: type[BaseModel]) -> tuple[str, str
     return "is missing", f"add it: {hint}" if hint else "add it"
 
 
-def _unknown(path: YamlPath, value: object, root: type[BaseModel]) -> tuple[str, str]:
+def _meant_key(path: YamlPath, document: Document, root: type[BaseModel]) -> str | None:
+    """Return the key that an unknown one is a slip of, or the only missing one for its value."""
+    fields, section = shape.fields(path[:-1], root), document.data
+    if near := misspelt(str(path[-1]), fields):
+        return near
+    for step in path[:-1]:
+        section = section[step]
+    fitting = [
+        name
+        for name, field in fields.items()
+        if field.is_required()
+        and name not in section
+        and shape.takes(field.rebuild_annotation(), section[path[-1]])
+    ]
+    return fitting[0] if len(fitting) == 1 else None
+
+
+def _unknown(
+    path: YamlPath, value: object, document: Document, root: type[BaseModel]
+) -> tuple[str, str]:
     name = str(path[-1])
     known = [key for key in shape.fields(path[:-1], root) if key != "plugin"]
     if path[-3:-2] == ("bonds",) and name in BOND_OPTIONS:
         return f"key {name!r} does not belong here", f"write it as options: {{{name}: …}}"
     if instead := _INSTEAD.get(name) if root is Site else None:
         return f"unknown key {name!r}", f"write it as {instead}"
-    near = misspelt(name, known)
-    if near is not None:
-        return f"unknown key {name!r}", f"did you mean {near!r}?"
+    if meant := _meant_key(path, document, root):
+        is_slip = misspelt(name, known)
+        hint = f"did you mean {meant!r}?" if is_slip else f"write {meant} in its place"
+        return f"unknown key {name!r}", hint
     places = [place for place in _places(path, root) if _may_hold(place, value, root)]
     if places:
         return f"key {name!r} does not belong here", f"write it as {' or '.join(places[:3])}"
@@ -182,7 +223,9 @@ def _bad_key(key: str, kind: str, context: Mapping[str, Any]) -> tuple[str, str]
     if kind == "enum":
         return f"{key!r} is not a valid value", _meant(key, _options(context))
     if kind == "string_pattern_mismatch":
-        return f"{key!r} is not a valid name here", f"write {PATTERNS[context['pattern']]}"
+        cases = [one for one in (key.lower(), key.upper()) if re.search(context["pattern"], one)]
+        usual = repr(cases[0]) if cases else PATTERNS[context["pattern"]]
+        return f"{key!r} is not a valid name here", f"write {usual}"
     return f"{key!r} is not a valid name here", ""
 
 
@@ -209,7 +252,11 @@ def _meant(word: str, known: list[str]) -> str:
             f"b2ct has no workers for HTCondor: write {' or '.join(known)}"
             " (see docs/reference/not-supported.md, Other services)"
         )
-    return did_you_mean(word, known, at_most=14)
+    near = misspelt(word, known)
+    # sdd is as near to ssd as to hdd.
+    if near and not misspelt(word, set(known) - {near}):
+        return f"did you mean {near!r}?"
+    return f"choose from: {', '.join(sorted(known))}" if known else ""
 
 
 def _shown(value: Any, raw: str | None) -> str:  # noqa: ANN401 - raw YAML
@@ -252,8 +299,6 @@ def _name_of_entry(entry: Any) -> str:  # noqa: ANN401 - raw YAML
 
 
 def _out_of_bounds(kind: str, shown: str, context: Mapping[str, Any]) -> tuple[str, str]:
-    if kind in _NUMBER_TYPES:
-        return f"{shown} is not a whole number", "write digits only"
     if kind in _TRUTH_TYPES:
         return f"{shown} is neither true nor false", "write true or false"
     describe = {
@@ -266,6 +311,10 @@ def _out_of_bounds(kind: str, shown: str, context: Mapping[str, Any]) -> tuple[s
             f"give at least {context['min_length']}",
         ),
         "greater_than_equal": lambda: (f"{shown} is too small", f"the minimum is {context['ge']}"),
+        "greater_than": lambda: (f"{shown} is too small", f"write more than {context['gt']:g}"),
+        "less_than": lambda: (f"{shown} is too large", f"write less than {context['lt']:g}"),
+        "too_long": lambda: ("has too many entries", f"give {context['max_length']} at most"),
+        "string_too_short": lambda: ("is empty", "give a value"),
         "less_than_equal": lambda: (f"{shown} is too large", f"the maximum is {context['le']}"),
         "string_too_long": lambda: (
             f"{shown} is too long",

@@ -5,12 +5,15 @@ from __future__ import annotations
 import functools
 import types
 from collections.abc import Iterator, Mapping
-from typing import Annotated, Any, Union, get_args, get_origin
+from enum import Enum
+from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin
 
-from pydantic import BaseModel
+from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic.fields import FieldInfo
 
 from b2ct.model import Site
+
+_Mark = TypeVar("_Mark")
 
 
 def alternatives(annotation: Any) -> Iterator[Any]:  # noqa: ANN401 - a type
@@ -44,6 +47,50 @@ def step(annotation: Any, key: str | int) -> tuple[Any, FieldInfo | None]:  # no
         if get_origin(kind) in (tuple, list) and isinstance(key, int):
             return get_args(kind)[0], None
     return None, None
+
+
+def marked(annotation: Any, key: str | int) -> Any:  # noqa: ANN401 - types
+    """Return the type of a key or list entry, with its limits, validators and marks."""
+    kind, field = step(annotation, key)
+    return field.rebuild_annotation() if field else kind
+
+
+def marks(annotation: Any, kind: type[_Mark]) -> list[_Mark]:  # noqa: ANN401 - a type
+    """Return the marks of one kind that a type has."""
+    parts = get_args(annotation)
+    if get_origin(annotation) is Annotated:
+        return [*marks(parts[0], kind), *(one for one in parts[1:] if isinstance(one, kind))]
+    is_union = get_origin(annotation) in (Union, types.UnionType)
+    return [one for part in parts if is_union for one in marks(part, kind)]
+
+
+def entry(annotation: Any) -> Any:  # noqa: ANN401 - types
+    """Return the type of the entries if a type allows only a list, else None."""
+    kinds = list(alternatives(annotation))
+    return get_args(kinds[0])[0] if [get_origin(kind) for kind in kinds] == [tuple] else None
+
+
+def choices(annotation: Any) -> Iterator[str]:  # noqa: ANN401 - a type
+    """Iterate over the fixed words that a type allows."""
+    for kind in alternatives(annotation):
+        if get_origin(kind) is Literal:
+            yield from (word for word in get_args(kind) if isinstance(word, str))
+        elif isinstance(kind, type) and issubclass(kind, Enum):
+            yield from (one.value for one in kind)
+
+
+def takes(annotation: Any, value: object) -> bool:  # noqa: ANN401 - a type
+    """Return whether a value is valid for a type."""
+    try:
+        _adapter(annotation).validate_python(value)
+    except ValidationError:
+        return False
+    return True
+
+
+@functools.cache
+def _adapter(annotation: Any) -> TypeAdapter[Any]:  # noqa: ANN401 - a type
+    return TypeAdapter(annotation)
 
 
 def at(path: tuple[str | int, ...], root: type[BaseModel] = Site) -> tuple[Any, FieldInfo | None]:

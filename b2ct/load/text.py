@@ -79,6 +79,8 @@ _COMMON_MISTAKES: Final = (
     # Within a value it does no harm.
     (re.compile(rf"^(?:[^#\n]*[:,{{\[-])?[ ]*{HARD_BLANK.pattern}", re.MULTILINE), HARD_BLANKS),
 )
+#: These messages repeat nothing of the file.
+COMMON_MESSAGES: Final = frozenset(message for _, (message, _) in _COMMON_MISTAKES)
 
 
 #: Deeper nesting of [ and { is a mistake.

@@ -6,16 +6,20 @@ address. Here a value is the text that was written, unless its key takes a numbe
 
 from __future__ import annotations
 
+import functools
 import re
 from dataclasses import replace
 from typing import Any, Final
 
 from pydantic import BaseModel
+from pydantic.fields import FieldInfo
 
 from b2ct.errors import Fault, NewerFormatError, Note, Problem
 from b2ct.load import shape
 from b2ct.load.document import Document, parse
+from b2ct.load.spellings import respelt
 from b2ct.load.switches import AMOUNT, SWITCH
+from b2ct.model.marks import Doubt
 from b2ct.model.types import FORMAT, decimal_comma
 from b2ct.yaml_path import YamlPath, dotted
 
@@ -31,7 +35,7 @@ def read_document(text: str, file: str, model: type[BaseModel]) -> Document:
     :raises ProblemsError: it is not valid YAML, or has a newer format.
     """
     refuse_newer(text, file, "format")
-    return typed(parse(text, file), model)
+    return respelt(typed(parse(text, file), model), model)
 
 
 def refuse_newer(text: str, file: str, key: str) -> None:
@@ -56,6 +60,11 @@ def typed(document: Document, model: type[BaseModel]) -> Document:
     )
 
 
+@functools.cache
+def _doubts(field: FieldInfo) -> list[Doubt]:
+    return shape.marks(field.rebuild_annotation(), Doubt)
+
+
 class _Reader:
     def __init__(self, document: Document) -> None:
         self.document = document
@@ -65,27 +74,38 @@ class _Reader:
     def read(self, value: Any, kind: Any, path: YamlPath, text: str | None) -> Any:  # noqa: ANN401 - raw YAML
         if not isinstance(value, dict | list):
             return value if text is None or value is None else self._scalar(value, kind, path, text)
-        texts = self.document.texts(value)
-        parts = {
-            key: self.read(part, shape.step(kind, key)[0], (*path, key), texts.get(key))
-            for key, part in (value.items() if isinstance(value, dict) else enumerate(value))
-        }
+        entry = shape.entry(kind) if isinstance(value, dict) else None
+        if entry and any(shape.step(entry, key)[1] for key in value):  # the only one of a list
+            return [self.read(value, entry, (*path, 0), None)]
+        texts, parts = self.document.texts(value), {}
+        for key, part in value.items() if isinstance(value, dict) else enumerate(value):
+            below, field = shape.step(kind, key)
+            parts[key] = self.read(part, below, (*path, key), texts.get(key))
+            if field is not None and isinstance(part, str):
+                self._doubt(part, field, (*path, key))
         if isinstance(value, list):
             return list(parts.values())
         for key, pieces in self.document.after_commas(value).items():
             if all(shape.step(kind, piece)[1] for piece in pieces):  # keys, left empty
                 parts |= {piece: None for piece in pieces if piece not in parts}
             else:
-                takes_text = str in shape.alternatives(shape.step(kind, key)[0])
                 first = texts.get(key, str(value[key]))
-                self._comma((*path, key), [first, *pieces], takes_text=takes_text)
+                self._comma((*path, key), [first, *pieces], shape.step(kind, key)[0])
         return parts
 
-    def _comma(self, path: YamlPath, pieces: list[str], *, takes_text: bool) -> None:
-        whole = ",".join(pieces)
+    def _doubt(self, text: str, field: FieldInfo, path: YamlPath) -> None:
+        for doubt in _doubts(field):
+            if (found := doubt.about(text)) and shape.takes(field.rebuild_annotation(), text):
+                kind = Fault if doubt.is_fault else Note
+                self.notes.append(kind(*self._at(path, found[0]), found[1]))
+
+    def _comma(self, path: YamlPath, pieces: list[str], kind: Any) -> None:  # noqa: ANN401 - a type
+        whole, takes_text = ",".join(pieces), str in shape.alternatives(kind)
         message = f"between {{ and }} a comma ends the value, so {pieces[1]!r} has no key"
         hint = f'put a value with a comma in quotes: "{whole}"'
-        if comma := decimal_comma(whole):
+        if shape.entry(kind):
+            hint = f"put a list in brackets: [{', '.join(pieces)}]"
+        elif comma := decimal_comma(whole):
             message, hint = comma[0], comma[1] + (f", or {hint}" if takes_text else "")
         self.problems[path] = Problem(*self._at(path, message), hint)
 

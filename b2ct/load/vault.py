@@ -29,7 +29,7 @@ from b2ct.inventory.secrets import (
     check_secret,
 )
 from b2ct.leaves import leaves
-from b2ct.load.document import Document, parse
+from b2ct.load.document import COMMA_IN_KEY, Document, parse
 from b2ct.load.hashing import CRYPT_HASH, GRUB_HASH, LIKE_A_HASH, grub_pbkdf2, sha512_crypt
 from b2ct.load.text import decode
 from b2ct.load.typed import refuse_newer
@@ -44,7 +44,7 @@ VAULT_FILE: Final = "vault.yml"
 #: What marks a file that is encrypted as a whole.
 _HEADER: Final = b"$ANSIBLE_VAULT;"
 #: How the messages of the parser begin that quote a value.
-_QUOTING: Final = ("the tag ", "a space is missing")
+_QUOTING: Final = ("the tag ", "a space is missing", COMMA_IN_KEY)
 #: A shorter value of the vault may be in a script by chance.
 _TELLING: Final = 6
 

@@ -11,7 +11,7 @@ import yaml
 from b2ct.errors import NewerFormatError, Problem, ProblemsError
 from b2ct.inventory.secrets import SECRET_RULES
 from b2ct.load.document import parse
-from b2ct.load.text import LINE_END, decode
+from b2ct.load.text import COMMON_MESSAGES, LINE_END, decode
 from b2ct.load.typed import refuse_newer
 
 #: Names the format of the file. It is no secret, so it does not begin with ``vault_``.
@@ -39,7 +39,7 @@ def exact_text(clear: bytes, file: str, needed: Collection[str]) -> str:
     except NewerFormatError:
         raise
     except ProblemsError as error:
-        raise ProblemsError(unreadable(file, one.line) for one in error.problems) from None
+        raise ProblemsError(_without_secrets(one) for one in error.problems) from None
     if not isinstance(root, yaml.MappingNode):
         return text
     secrets = [
@@ -61,6 +61,17 @@ def unreadable(file: str, line: int) -> Problem:
         0,
         f"line {line} of its decrypted text is not valid YAML",
         f"put a password with signs in single quotes; mend it with: b2ct vault edit {file}",
+    )
+
+
+def _without_secrets(problem: Problem) -> Problem:
+    if problem.message not in COMMON_MESSAGES:
+        return unreadable(problem.file, problem.line)
+    return Problem(
+        problem.file,
+        0,
+        f"line {problem.line} of its decrypted text: {problem.message}",
+        f"{problem.hint}; mend it with: b2ct vault edit {problem.file}",
     )
 
 

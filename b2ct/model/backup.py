@@ -6,6 +6,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
+from b2ct.model.marks import DAYS, HOURS, MONTHS, WEEKS
 from b2ct.model.types import NOT_A_BOOLEAN, Model, matching, section
 
 #: The control nodes have this file; its time is that of the last backup of the database.
@@ -19,9 +20,9 @@ class Retention(Model):
     last: Annotated[int, Field(ge=2, le=10000), NOT_A_BOOLEAN] = Field(
         5, description="So many of the last backups are kept, even if they are of one day"
     )
-    daily: _Count = Field(14, description="Days")
-    weekly: _Count = Field(8, description="Weeks")
-    monthly: _Count = Field(12, description="Months")
+    daily: Annotated[_Count, DAYS] = Field(14, description="Days")
+    weekly: Annotated[_Count, WEEKS] = Field(8, description="Weeks")
+    monthly: Annotated[_Count, MONTHS] = Field(12, description="Months")
 
 
 class Backup(Model):
@@ -41,7 +42,7 @@ class Backup(Model):
     images: bool = Field(
         True, description="Whether to save images and undeployed machines on the front-end, too"
     )
-    hours: Annotated[int, Field(ge=1, le=8760), NOT_A_BOOLEAN] = Field(
+    hours: Annotated[int, Field(ge=1, le=8760), NOT_A_BOOLEAN, HOURS] = Field(
         26, description="The last backup is too old after so many hours"
     )
 

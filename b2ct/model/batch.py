@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 from pydantic import Field
 
 from b2ct.model.general import Admin
+from b2ct.model.marks import MINUTES
 from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, Role, SectionName
 from b2ct.model.workers import StartedBy, Workers
 
@@ -35,7 +36,7 @@ class Batch(Model):
         description="Groups and their shares of the workers, such as {belle: 3, theory: 1};"
         " without any, jobs start in the order of their submission",
     )
-    idle_minutes: Annotated[int, Field(ge=1, le=1440), NOT_A_BOOLEAN] = Field(
+    idle_minutes: Annotated[int, Field(ge=1, le=1440), NOT_A_BOOLEAN, MINUTES] = Field(
         10, description="Minutes without a job after which a worker is removed"
     )
     settings: dict[str, str | int] = Field(

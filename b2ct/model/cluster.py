@@ -7,6 +7,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
+from b2ct.model.marks import MILLISECONDS, SECONDS
 from b2ct.model.san import Consents, Lun
 from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, SectionName, matching
 
@@ -23,7 +24,7 @@ WATCHDOG_PATHS_S: Final = 30
 #: Seconds that Pacemaker gives a fencing device, at least.
 FENCE_TIMEOUT_S: Final = 120
 
-_Seconds = Annotated[int, Field(ge=5, le=600), NOT_A_BOOLEAN]
+_Seconds = Annotated[int, Field(ge=5, le=600), NOT_A_BOOLEAN, SECONDS]
 
 
 class Sbd(Model):
@@ -57,7 +58,7 @@ class Sbd(Model):
         description="Seconds after which a poison pill counts as executed; if absent, twice the"
         " watchdog's",
     )
-    fence_timeout: Annotated[int, Field(ge=10, le=3600), NOT_A_BOOLEAN] | None = Field(
+    fence_timeout: Annotated[int, Field(ge=10, le=3600), NOT_A_BOOLEAN, SECONDS] | None = Field(
         None,
         description="Seconds that Pacemaker gives a fencing device (stonith-timeout), more than"
         " 1.2 times msgwait; 120, or 1.5 times msgwait where that is more, if absent",
@@ -108,7 +109,7 @@ class Cluster(Model):
         description="Networks over which the members communicate, the preferred one first;"
         " if empty, the service network",
     )
-    token: Annotated[int, Field(ge=1000, le=300000), NOT_A_BOOLEAN] = Field(
+    token: Annotated[int, Field(ge=1000, le=300000), NOT_A_BOOLEAN, MILLISECONDS] = Field(
         10000, description="Milliseconds of silence after which a member counts as lost"
     )
     sbd: Sbd | None = Field(

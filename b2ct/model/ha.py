@@ -7,6 +7,7 @@ from typing import Annotated
 
 from pydantic import Field
 
+from b2ct.model.marks import BITS, PER_SECOND, SECONDS
 from b2ct.model.storage import FileSystem
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
@@ -43,7 +44,7 @@ UnitName = Annotated[
         128,
     ),
 ]
-Seconds = Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN]
+Seconds = Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN, SECONDS]
 
 
 class HaVolume(Model):
@@ -85,7 +86,7 @@ class Ha(Model):
     units: tuple[UnitName, ...] = Field(
         (), description="Further systemd units of your own, started after the services"
     )
-    resync_rate: Size = Field(
+    resync_rate: Annotated[Size, PER_SECOND, BITS] = Field(
         100 << 20, description="Bytes a second at which a node that was offline is synchronised"
     )
     verify_day: Annotated[

@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, Field
 
 from b2ct.model.cloud import CERTIFICATE_DRIVER, CloudName
+from b2ct.model.marks import DAYS
 from b2ct.model.service import Secret, Service
 from b2ct.model.tls import Pem
 from b2ct.model.types import NOT_A_BOOLEAN, Model, Role, SectionName, Url, matching
@@ -93,7 +94,7 @@ class Authority(Model):
 
     certificate: Pem = Field(description="Its certificate as PEM text")
     revocation_list: Url = Field(description="Web address of its revocation list, in PEM or DER")
-    max_age_days: Annotated[int, Field(ge=1, le=36500), NOT_A_BOOLEAN] = Field(
+    max_age_days: Annotated[int, Field(ge=1, le=36500), NOT_A_BOOLEAN, DAYS] = Field(
         30, description="With a list that is older, or has expired, its users cannot log in"
     )
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 from pydantic import Field
 
+from b2ct.model.marks import BITS, DAYS, MINUTES, PER_HOUR, PERCENT
 from b2ct.model.monitoring import MailServer
 from b2ct.model.service import Secret, Service
 from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, Role, Size, matching
@@ -40,10 +41,10 @@ class Wake(Model):
     window: Annotated[str, matching(rf"^{_TIME} ?- ?{_TIME}$", "two times such as 22:00-05:00")] = (
         Field(description="When they may run, each day, in the site's time zone")
     )
-    after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN] = Field(
+    after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] = Field(
         30, description="Days for which a machine must have been off"
     )
-    minutes: Annotated[int, Field(ge=5, le=720), NOT_A_BOOLEAN] = Field(
+    minutes: Annotated[int, Field(ge=5, le=720), NOT_A_BOOLEAN, MINUTES] = Field(
         90, description="For how long each runs"
     )
     at_once: Annotated[int, Field(ge=1, le=1000), NOT_A_BOOLEAN] = Field(
@@ -67,19 +68,19 @@ class Idle(Service):
         " they are also undeployed after grace_days",
     )
     # Together they stay below the 100 days for which the measurements are kept.
-    days: Annotated[int, Field(ge=1, le=60), NOT_A_BOOLEAN] = Field(
+    days: Annotated[int, Field(ge=1, le=60), NOT_A_BOOLEAN, DAYS] = Field(
         14, description="Days without a busy hour after which a machine is idle"
     )
-    grace_days: Annotated[int, Field(ge=1, le=30), NOT_A_BOOLEAN] = Field(
+    grace_days: Annotated[int, Field(ge=1, le=30), NOT_A_BOOLEAN, DAYS] = Field(
         7, description="Days between the mail and undeploying"
     )
-    cpu_percent: Annotated[int, Field(ge=1, le=50), NOT_A_BOOLEAN] = Field(
+    cpu_percent: Annotated[int, Field(ge=1, le=50), NOT_A_BOOLEAN, PERCENT] = Field(
         5, description="An hour is busy with more than this share of one processor"
     )
-    network_per_hour: Size = Field(
+    network_per_hour: Annotated[Size, PER_HOUR, BITS] = Field(
         20 << 20, description="An hour is also busy with more traffic than this"
     )
-    keep_free_percent: Annotated[int, Field(ge=1, le=99), NOT_A_BOOLEAN] = Field(
+    keep_free_percent: Annotated[int, Field(ge=1, le=99), NOT_A_BOOLEAN, PERCENT] = Field(
         20, description="Share of the front-end's file system that undeployed disks leave free"
     )
     mail: OwnerMail | None = Field(None, description="The mail server; tell and undeploy need it")

@@ -11,6 +11,7 @@ from pydantic import BeforeValidator, Field
 from b2ct.model.cloud import CloudObjects, CloudUser
 from b2ct.model.kernel import SerialConsole
 from b2ct.model.lines import Line, line_of
+from b2ct.model.marks import SECONDS
 from b2ct.model.own_steps import OwnFile
 from b2ct.model.releases import Family, Release, ReleaseId
 from b2ct.model.types import (
@@ -165,10 +166,10 @@ class Install(Model):
         (Question.ROLE, Question.HOSTNAME, Question.NETWORK, Question.DISK),
         description="Questions on a machine that the site file does not know; empty: refuse it",
     )
-    ask_timeout: Annotated[int, Field(ge=10, le=3600), NOT_A_BOOLEAN] = Field(
+    ask_timeout: Annotated[int, Field(ge=10, le=3600), NOT_A_BOOLEAN, SECONDS] = Field(
         120, description="Seconds until an unanswered question takes its default"
     )
-    menu_timeout: Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN] = Field(
+    menu_timeout: Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN, SECONDS] = Field(
         10, description="Seconds until the boot menu starts its first entry"
     )
     serial_console: SerialConsole | None = Field(

@@ -8,6 +8,7 @@ from typing import Annotated, Any, Final
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
+from b2ct.model.marks import Doubt
 from b2ct.model.types import Model, matching
 
 _SERIAL: Final = r"ttyS[0-9](?:,[0-9]{4,6}(?:[noe][78]r?)?)?"
@@ -34,6 +35,11 @@ _REFUSED: Final = {
 IOMMU: Final = ("intel_iommu=on", "iommu=pt")
 #: The kernel takes 2047 characters; the distribution needs some of them.
 _LONGEST: Final = 1500
+_COMMA: Final = Doubt(
+    r"(?:.* )?(\S+,) .*",
+    r"the comma of \1 goes to the kernel as a part of the value",
+    "put only blanks between the arguments",
+)
 
 
 def argument_name(argument: str) -> str:
@@ -81,6 +87,7 @@ class KernelKeys(Model):
         tuple[Annotated[str, AfterValidator(_argument)], ...],
         BeforeValidator(_words, json_schema_input_type=tuple[str, ...] | str),
         AfterValidator(_short),
+        _COMMA,
     ] = Field((), description="Further arguments of the installed kernel, as a list or one line")
     serial_console: (
         Annotated[

@@ -8,6 +8,7 @@ from typing import Annotated
 from pydantic import Field
 
 from b2ct.model.addresses import AnySubnet
+from b2ct.model.marks import SECONDS
 from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, SectionName, matching, section
 
 
@@ -32,7 +33,7 @@ class LvsScheduler(StrEnum):
     SH = "sh"  #: a client always gets the same one
 
 
-Seconds = Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN]
+Seconds = Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN, SECONDS]
 #: A kernel's weight is larger; nobody needs more, and keepalived takes no more.
 Weight = Annotated[int, Field(ge=0, le=65535), NOT_A_BOOLEAN]
 UrlPath = Annotated[
@@ -72,7 +73,7 @@ class LvsService(Model):
     scheduler: LvsScheduler = Field(
         LvsScheduler.WLC, description="wlc gives a connection to the server with the fewest"
     )
-    persistence: Annotated[int, Field(ge=0, le=86400), NOT_A_BOOLEAN] = Field(
+    persistence: Annotated[int, Field(ge=0, le=86400), NOT_A_BOOLEAN, SECONDS] = Field(
         0, description="Seconds for which a client stays with its server; 0 for none"
     )
     clients: tuple[AnySubnet, ...] = Field(
@@ -95,7 +96,7 @@ class Lvs(Model):
     retries: Annotated[int, Field(ge=0, le=10), NOT_A_BOOLEAN] = Field(
         1, description="Repeated checks, a second apart, before a failed server is taken out"
     )
-    advertise: Annotated[int, Field(ge=1, le=40), NOT_A_BOOLEAN] = Field(
+    advertise: Annotated[int, Field(ge=1, le=40), NOT_A_BOOLEAN, SECONDS] = Field(
         1,
         description="Seconds between two signs of life of the active director;"
         " after three without one the other one takes over",

@@ -7,9 +7,10 @@ from typing import Annotated
 from pydantic import Field
 
 from b2ct.model.addresses import AnyAddress, AnySubnet
+from b2ct.model.marks import DAYS, PERCENT
 from b2ct.model.types import NOT_A_BOOLEAN, Model, matching
 
-_Percent = Annotated[int, Field(ge=1, le=99), NOT_A_BOOLEAN]
+_Percent = Annotated[int, Field(ge=1, le=99), NOT_A_BOOLEAN, PERCENT]
 _MailAddress = Annotated[str, matching(r"^[A-Za-z0-9._+=-]+@[A-Za-z0-9.-]+$", "a mail address")]
 
 
@@ -66,13 +67,13 @@ class Monitoring(Model):
         description="Address that gets the alerts in Alertmanager's JSON; if it is secret, the name"
         " of a variable of vault.yml",
     )
-    retention_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN] = Field(
+    retention_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] = Field(
         90, description="For how many days measurements are kept"
     )
     disk_percent: _Percent = Field(90, description="Alert when a file system is fuller than this")
     squid_hit_percent: _Percent = Field(
         20, description="Alert when the hit rate of a cache is lower than this"
     )
-    certificate_days: Annotated[int, Field(ge=1, le=365), NOT_A_BOOLEAN] = Field(
+    certificate_days: Annotated[int, Field(ge=1, le=365), NOT_A_BOOLEAN, DAYS] = Field(
         21, description="Alert this many days before a certificate expires"
     )

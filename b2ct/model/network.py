@@ -19,6 +19,7 @@ from b2ct.model.addresses import (
     Subnet6,
     range_ends,
 )
+from b2ct.model.marks import BYTES
 from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, matching
 
 
@@ -147,7 +148,7 @@ class Network(Model):
         description="With nat: what its machines may reach of the site and of private addresses,"
         " besides what b2ct opens for them",
     )
-    mtu: Annotated[int, Field(ge=1280, le=65520), NOT_A_BOOLEAN] = Field(
+    mtu: Annotated[int, Field(ge=1280, le=65520), NOT_A_BOOLEAN, BYTES] = Field(
         1500, description="MTU in bytes: 9216 at most on Ethernet; 2044 by default on InfiniBand"
     )
     infiniband: Infiniband | None = Field(

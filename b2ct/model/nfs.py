@@ -7,11 +7,18 @@ from typing import Annotated, Final
 
 from pydantic import AfterValidator, Field
 
+from b2ct.model.marks import Doubt
 from b2ct.model.types import HostName, Model, MountPoint, for_editors, matching
 
 _SOURCE: Final = r"^([A-Za-z0-9][A-Za-z0-9.-]*|\[[0-9a-fA-F:]+\]):/[A-Za-z0-9_.,:+@=/-]*$"
 #: With these, mount reports success without having mounted, or systemd is not asked at all.
 _OF_B2CT: Final = re.compile(r"bg|noauto|x-systemd\..*")
+_URL: Final = Doubt(
+    r"((?i:nfs[34]?))://([^/:]+)(?::\d*)?(/.*)?",
+    r"this is read as a folder of a server with the name \1",
+    r"write \2:\3, or only one slash after \1: if that is the server's name",
+    is_fault=True,
+)
 
 
 def _source(value: str) -> str:
@@ -43,9 +50,9 @@ _Option = Annotated[
 class NfsMount(Model):
     """An export of an existing NFS server."""
 
-    source: Annotated[str, AfterValidator(_source), for_editors(_SOURCE, "SERVER:/FOLDER")] = Field(
-        description="Server and exported folder, such as filer:/export/one"
-    )
+    source: Annotated[
+        str, AfterValidator(_source), for_editors(_SOURCE, "SERVER:/FOLDER"), _URL
+    ] = Field(description="Server and exported folder, such as filer:/export/one")
     mount: MountPoint | None = Field(
         None, description="Mount point; the folder of OpenNebula's datastores if absent"
     )

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import BeforeValidator, Field
 
+from b2ct.model.marks import BARE_LETTER
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.types import NOT_A_BOOLEAN, Model, MountPoint, Size, SizeText, matching, parse_size
 
@@ -51,6 +52,7 @@ def _level(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
 
 
 _ONE_DISK = BeforeValidator(_one_disk)
+_DriveSize = Annotated[Size, BARE_LETTER]
 
 
 class Erase(StrEnum):
@@ -74,8 +76,8 @@ class DiskRule(Model):
     """A rule that must match exactly one fixed disk, or as many as ``count`` says."""
 
     type: DiskType = Field(DiskType.ANY, description="What kind of drive matches")
-    min_size: Size | None = Field(None, description="Smallest size that matches")
-    max_size: Size | None = Field(None, description="Largest size that matches")
+    min_size: _DriveSize | None = Field(None, description="Smallest size that matches")
+    max_size: _DriveSize | None = Field(None, description="Largest size that matches")
 
 
 class Drive(Model):
@@ -128,7 +130,7 @@ class Disk(Drive):
     consent_to_unstable_name: bool = Field(
         False, description="Kernel names change between boots; true accepts the risk"
     )
-    size: Size | None = Field(
+    size: _DriveSize | None = Field(
         None,
         description="Size of the disk, or of the smallest member, to check the volumes against",
     )
@@ -182,13 +184,6 @@ def _disk_name(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
     return value
 
 
-def _option_list(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
-    if isinstance(value, str):
-        options = ", ".join(option.strip() for option in value.split(","))
-        raise ValueError(f"mount options are a list; write options: [{options}]")
-    return value
-
-
 _MountOption = Annotated[
     str,
     matching(
@@ -212,7 +207,7 @@ class Volume(Model):
     ] = Field(description="Such as 40GiB, or rest for what is left")
     mount: MountPoint | None = Field(None, description="Mount point; none for swap and drbd")
     filesystem: FileSystem | None = Field(None, description="The release's own default if empty")
-    options: Annotated[tuple[_MountOption, ...], BeforeValidator(_option_list)] = Field(
+    options: tuple[_MountOption, ...] = Field(
         (), description="Mount options, such as noatime or nodev"
     )
     disk: Annotated[DiskName, BeforeValidator(_disk_name)] | None = Field(

@@ -7,6 +7,7 @@ from typing import Annotated
 
 from pydantic import Field
 
+from b2ct.model.marks import DAYS
 from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, matching
 
 Pem = Annotated[
@@ -38,10 +39,10 @@ class Tls(Model):
     """Who signs the certificates of the site's services: its own authority, or the admin's."""
 
     key_type: KeyType = Field(KeyType.EC, description="Type of new keys: ec (P-256) or rsa (3072)")
-    days: Annotated[int, Field(ge=60, le=825), NOT_A_BOOLEAN] = Field(
+    days: Annotated[int, Field(ge=60, le=825), NOT_A_BOOLEAN, DAYS] = Field(
         397, description="Days that a certificate of the site's authority is valid"
     )
-    renew_days: Annotated[int, Field(ge=7, le=365), NOT_A_BOOLEAN] = Field(
+    renew_days: Annotated[int, Field(ge=7, le=365), NOT_A_BOOLEAN, DAYS] = Field(
         30, description="Days before expiry at which it is renewed automatically"
     )
     certificates: dict[SectionName, GivenCertificate] = Field(

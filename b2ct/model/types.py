@@ -16,6 +16,8 @@ from pydantic import (
     StringConstraints,
 )
 
+from b2ct.model.marks import CaseMatters
+
 #: The newest format of site.yml, lab.yml and vault.yml. A file that names none has format 1.
 FORMAT: Final = 1
 #: Binary and decimal units, in bytes. A bare letter is binary, as in LVM and kickstart.
@@ -260,6 +262,7 @@ UserName = Annotated[
         LOGIN,
         "a login name: small letters, digits, -, _ and inner dots, 32 at most, a letter first",
     ),
+    CaseMatters(),
 ]
 #: A network device as the kernel names it: IFNAMSIZ is 16 with the final NUL.
 DeviceName = Annotated[
@@ -288,7 +291,7 @@ MountPoint = Annotated[
     str,
     matching(
         r"^/(?:[A-Za-z0-9._-]+(?:/[A-Za-z0-9._-]+)*)?$",
-        "a mount point such as / or /var/lib/one: absolute, without blanks or a final slash",
+        "a mount point such as / or /var/lib/one: absolute, and without blanks",
     ),
 ]
 

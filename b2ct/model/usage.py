@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 from pydantic import Field
 
 from b2ct.model.cloud import CloudName
+from b2ct.model.marks import DAYS
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.model.proxy import is_among
 from b2ct.model.service import Service
@@ -51,7 +52,7 @@ class Apel(Model):
 class Usage(Service):
     """The front-end counts the wall time, CPU time and memory of all virtual machines."""
 
-    purge_after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN] | None = Field(
+    purge_after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] | None = Field(
         None,
         description="Days after their end at which counted machines are erased from OpenNebula's"
         " database; never if absent",

@@ -9,6 +9,7 @@ from pydantic import Field
 
 from b2ct.model.cache import BELLE_REPOSITORIES, CvmfsRepository
 from b2ct.model.cloud import Attributes, CloudName
+from b2ct.model.marks import HOURS
 from b2ct.model.types import NOT_A_BOOLEAN, Model, Size
 
 #: The CVMFS repositories that the jobs of an organisation need.
@@ -42,7 +43,7 @@ class Workers(Model):
     image: CloudName = Field(description="Image that they boot from, of opennebula.images")
     size: WorkerSize = Field(description="Size of one worker")
     number: _Count = Field(description="How many may exist at a time")
-    lifetime_hours: Annotated[int, Field(ge=1, le=8760), NOT_A_BOOLEAN] = Field(
+    lifetime_hours: Annotated[int, Field(ge=1, le=8760), NOT_A_BOOLEAN, HOURS] = Field(
         96, description="Hours after which a worker is removed, whatever it does"
     )
     started_by: StartedBy = Field(StartedBy.DIRAC, description="What starts them")

@@ -120,8 +120,8 @@ APPLES = [
     Apple(
         "role_no_list",
         "roles: [hypervisor]",
-        "roles: hypervisor #!",
-        "nodes.node1.roles: this must be a list, not 'hypervisor'; write [hypervisor]",
+        "roles: {hypervisor: true} #!",
+        "nodes.node1.roles: this must be a list, not a mapping; begin each entry with '- '",
     ),
     Apple(
         "no_roles",
@@ -196,8 +196,7 @@ APPLES = [
         "section_name",
         "      private: {device: bond0",
         "      Private: {device: bond0 #!\n       ",
-        "hardware.box.attach.Private: 'Private' is not a valid name here;"
-        " write a name of small letters, digits and _, 32 at most, a letter first",
+        "hardware.box.attach.Private: 'Private' is not a valid name here; write 'private'",
     ),
     Apple(
         "pattern",
