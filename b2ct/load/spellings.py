@@ -103,11 +103,8 @@ class _Speller:
         fits = shape.takes(entry, whole)
         pieces = [piece for piece in text.split(",") if piece.strip()]
         entries = [_spelling(piece.strip(), entry, path) for piece in pieces]
-        if len(pieces) < 2 and not fits:
-            words = [_spelling(word, entry, path) for word in text.rstrip(",").split()]
-            return words if words and _all_fit(entry, words) else [whole]
         if len(pieces) < 2 or not _all_fit(entry, entries):
-            return [whole] if fits else entries
+            return [whole] if fits or not entries else entries
         # An entry of this type may have a comma of its own.
         for position in range(len(pieces) - 1):
             joined = ",".join(pieces[position : position + 2]).strip()
@@ -157,7 +154,8 @@ def _forms(text: str, kind: Any, key: str) -> Iterator[str]:  # noqa: ANN401 - a
     for unit in shape.marks(kind, Unit):
         yield unit.without(text) or text
     # RAID1 and VLAN 30
-    if found := re.fullmatch(rf"{re.escape(key)}[ _-]?(\d+)", text, re.IGNORECASE):
+    found = re.fullmatch(rf"{re.escape(key)}[ _-]?(\d+)", text, re.IGNORECASE)
+    if found and shape.takes(kind, int(found[1])):
         yield found[1]
 
 
@@ -171,11 +169,11 @@ def _cases(text: str, kind: Any) -> Iterator[str]:  # noqa: ANN401 - a type
     if colon and scheme.isalnum():
         yield f"{scheme.lower()}:{rest}"
     for other in (text.lower(), text.upper(), text.capitalize()):
-        # A type that takes one of these letters in both cases tells them apart.
+        # A type that takes any letter in both cases tells them apart.
         mixed = (
-            other[:at] + letter + other[at + 1 :]
-            for at, letter in enumerate(text)
-            if letter != other[at]
+            other[:at] + letter.swapcase() + other[at + 1 :]
+            for at, letter in enumerate(other)
+            if letter.isalpha()
         )
         if shape.takes(kind, other) and not any(shape.takes(kind, one) for one in mixed):
             yield other

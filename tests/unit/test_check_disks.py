@@ -42,7 +42,6 @@ REFUSED = [
     ("mount: /}", "mount: /, disk: data}", "/ must be on the system's disk"),
     (IMAGES, IMAGES.replace("rest", "17TB"), "the RAID 6 of 6 disks of 3.6 TiB has 14.6 TiB"),
     ("size: 40GiB", "size: 600GB", "the RAID 1 of 2 disks of 447.0 GiB has 447.0 GiB"),
-    ("[nodev, nosuid]", "'nodev,nosuid'", "write options: [nodev, nosuid]"),
     ("[nodev, nosuid]", "[ro]", "with ro the installer and the services cannot write"),
     ("disk: data", "disk: data, options: [noexec]", "programs in /var/lib/one do not work"),
     ("size: 8GiB", "size: 8GiB, options: [discard]", "a swap volume is not mounted"),

@@ -222,7 +222,7 @@ def test_what_centos_6_cannot(tmp_path: Path) -> None:
         ("  private:\n    purpose: private", "  private:\n    purpose: privat"),
         ("  service:\n    purpose: service", "  service:\n    purpose: servic"),
         ("      subnet: 10.20.0.0/24", "      subnet: 10.20.0.0/33"),
-        ("    hardware: box\n    serial: SN0001", "    hardware: Box\n    serial: SN0001"),
+        ("    hardware: box\n    serial: SN0001", "    hardware: box!\n    serial: SN0001"),
         ("    addresses: {service: 10.20.0.11}", "    addresses: {service: x}"),
         ("      gateway: 10.20.0.1", "      gateway: x"),
         ("attach:\n      service: {device: eno1}", "attach:\n      service: {device: ''}"),

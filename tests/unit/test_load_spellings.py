@@ -146,22 +146,45 @@ def fill(text: str, typed: str) -> str:
     [
         (changed("type: nvme", "type: NVMe"), f"{RULE}.type", "nvme"),
         (changed("size: 40GiB", "size: 40Gi"), "hardware.box.volumes.root.size", 40 << 30),
-        (changed("/var/lib/one", "/var/lib/one/"), "hardware.box.volumes.images.mount", "/var/lib/one"),
-        (changed("active-backup", "Active_Backup"), "hardware.box.bonds.bond0.mode", "active-backup"),
-        (changed("service: 10.20.0.21", "service: DHCP"), "nodes.node1.addresses.service.ipv4", "dhcp"),
-        *((fill(MIRROR, level), "hardware.box.disk.raid", 1) for level in ("RAID1", "raid 1", "'1'")),
+        (
+            changed("/var/lib/one", "/var/lib/one/"),
+            "hardware.box.volumes.images.mount",
+            "/var/lib/one",
+        ),
+        (
+            changed("active-backup", "Active_Backup"),
+            "hardware.box.bonds.bond0.mode",
+            "active-backup",
+        ),
+        (
+            changed("service: 10.20.0.21", "service: DHCP"),
+            "nodes.node1.addresses.service.ipv4",
+            "dhcp",
+        ),
+        *(
+            (fill(MIRROR, level), "hardware.box.disk.raid", 1)
+            for level in ("RAID1", "raid 1", "'1'")
+        ),
         (fill(NFS, "options: ro,vers=4.2"), "nfs.sw.options", ["ro", "vers=4.2"]),
         (fill(NFS, "options: ['ro,hard', sync]"), "nfs.sw.options", ["ro", "hard", "sync"]),
-        (fill(NFS, "nodes: Node1 control1"), "nfs.sw.nodes", ["node1", "control1"]),
+        (fill(NFS, "nodes: Node1, control1"), "nfs.sw.nodes", ["node1", "control1"]),
         (fill(APEL, '"14.5"'), "usage.apel.hepscore", 14.5),
         (fill(APEL, "1"), "usage.apel.since", "2027-01"),
         (BASE + "backup: {repository: 'SFTP:Host:/Srv'}", "backup.repository", "sftp:Host:/Srv"),
-        (changed(f"[{SSH_KEY}]", f"{SSH_KEY}, at home"), "site.admins.0.ssh_keys", [f"{SSH_KEY}, at home"]),
+        (
+            changed(f"[{SSH_KEY}]", f"{SSH_KEY}, at home"),
+            "site.admins.0.ssh_keys",
+            [f"{SSH_KEY}, at home"],
+        ),
         (changed("    - name: ada", "      name: ada"), "site.admins.0.name", "ada"),
-        (BASE + "    kernel_arguments: quiet, splash", "nodes.node1.kernel_arguments", ["quiet", "splash"]),
+        (
+            BASE + "    kernel_arguments: quiet, splash",
+            "nodes.node1.kernel_arguments",
+            ["quiet", "splash"],
+        ),
     ],
     ids=lambda one: one if isinstance(one, str) and len(one) < 50 else "",
-)  # fmt: skip
+)
 def test_one_meaning_is_accepted(text: str, path: str, expected: Any) -> None:
     assert value(text, path) == expected
 

@@ -61,7 +61,7 @@ def test_another_folder_is_no_datastore_and_only_for_its_nodes(tmp_path: Path) -
         (nfs("mount: /"), "would hide /boot"),
         (nfs("mount: /srv/../etc"), "has . or .. in it"),
         (nfs("options: [bg]"), "'bg' disturbs that"),
-        (nfs("options: ['hard,intr']"), "one option in each entry"),
+        (nfs("options: ['hard intr']"), "one option in each entry"),
         (nfs("options: [ro]"), "OpenNebula must write to its datastores"),
         (f"{nfs()}\ntwo: {{source: 'a:/b', mount: {PLACE}/1}}", "one would be inside the other"),
     ],
