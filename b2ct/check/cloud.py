@@ -93,11 +93,18 @@ def images(report: Report) -> None:
         sources = [
             key for key in ("cloud_image", "path", "size") if getattr(image, key) is not None
         ]
+        if image.existing:
+            for key in (*sources, "format", "group", "mode", "attributes"):
+                if getattr(image, key):
+                    message = "b2ct neither makes nor changes an image with existing: true"
+                    report.problem((*path, key), message, "remove one of the two")
+            continue
         if not sources:
             report.problem(
                 path,
                 "has no data: neither cloud_image, path nor size is there",
-                "write for example cloud_image: debian-13-cloud, or size: 20GiB for an empty one",
+                "write for example cloud_image: debian-13-cloud, size: 20GiB for an empty one,"
+                " or existing: true for one that OpenNebula has already",
             )
         for other in sources[1:]:
             report.problem(

@@ -140,7 +140,7 @@ def images(report: Report) -> None:
                 did_you_mean(image.datastore, stores),
                 depends_on=[(_CLOUD,)],
             )
-        elif store.type is not needed:
+        elif store.type is not needed and image.has_known_datastore:
             fitting = [other for other, one in stores.items() if one.type is needed]
             report.fault(
                 path,

@@ -92,7 +92,8 @@ class _Machine:
 
     def _stores_of(self, names: list[Any]) -> dict[str, Datastore]:
         images = self._site.opennebula.images
-        stores = [images[str(name)].datastore for name in names if str(name) in images]
+        named = (images[str(name)] for name in names if str(name) in images)
+        stores = [image.datastore for image in named if image.has_known_datastore]
         return {name: self._stores[name] for name in stores if name in self._stores}
 
     def clusters(self) -> set[str]:

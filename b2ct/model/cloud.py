@@ -231,6 +231,16 @@ class CloudImage(_Owned):
     persistent: bool | None = Field(
         None, description="Whether changes of a virtual machine are kept"
     )
+    existing: bool = Field(
+        False,
+        description="The image was made by hand in OpenNebula: b2ct only checks that it is there."
+        " owner, datastore, type and persistent then describe it",
+    )
+
+    @property
+    def has_known_datastore(self) -> bool:
+        """Whether ``datastore`` holds: its default says nothing about an image made by hand."""
+        return not self.existing or "datastore" in self.model_fields_set
 
 
 class CloudTemplate(_Owned):

@@ -39,6 +39,10 @@ options:
   persistent:
     description: Whether the image keeps the changes that a virtual machine makes.
     type: bool
+  existing:
+    description: Fail unless the image is there already, and belongs to O(owner) if that is given.
+    type: bool
+    default: false
 """
 
 EXAMPLES = r"""
@@ -103,6 +107,12 @@ class Image(Owned):
         return requested
 
     def refuse(self, element: Element) -> None:
+        owner = text_of(element, "UNAME")
+        if self.params["existing"] and self.params["owner"] not in (None, owner):
+            raise OneError(
+                f"{self.label} belongs to {owner}, not to {self.params['owner']}",
+                "correct its owner",
+            )
         for key, tag in (("datastore", "DATASTORE"), ("path", "PATH")):
             present = text_of(element, tag)
             if self.params[key] and self.params[key] != present:
@@ -124,6 +134,11 @@ class Image(Owned):
             self.directory.warn(f"{self.label} keeps its {size} MB: size is only for a new image")
 
     def allocation(self) -> tuple[Any, ...]:
+        if self.params["existing"]:
+            raise OneError(
+                f"{self.label} has existing: true, but OpenNebula does not have it",
+                "make it there and run this again; if it belongs to a user, name its owner",
+            )
         if not self.params["datastore"]:
             raise OneError(f"{self.label} is new and has no datastore", "add datastore:")
         attributes = {
@@ -186,6 +201,7 @@ def main() -> None:
             "size": {"type": "int"},
             "format": {"type": "str"},
             "persistent": {"type": "bool"},
+            "existing": {"type": "bool", "default": False},
         },
     )
 

@@ -62,7 +62,8 @@ APPLES = [
         "image_of_nothing",
         "images: {empty: {}} #!",
         "images.empty: has no data: neither cloud_image, path nor size is there;"
-        " write for example cloud_image: debian-13-cloud, or size: 20GiB for an empty one",
+        " write for example cloud_image: debian-13-cloud, size: 20GiB for an empty one,"
+        " or existing: true for one that OpenNebula has already",
     ),
     apple(
         "image_of_two_sources",

@@ -214,3 +214,12 @@ def test_what_the_network_needs_is_granted(tmp_path: Path) -> None:
         ("#belle", "SECGROUP", "#ssh", "USE"),
     }
     assert "CPU_MODEL" not in found["templates"][0]["attributes"], "only KVM passes it through"
+
+
+def test_workers_boot_from_an_image_made_by_hand(tmp_path: Path) -> None:
+    text = altered(HERE, workers())[0].replace("path: /var/tmp/worker.qcow2", "existing: true")
+    assert [note for note in notes(tmp_path, text) if "image" in note] == []
+    images = inventory(load_site(tmp_path)).site_variables["opennebula_objects_images"]
+    assert images == [{"name": "worker", "existing": True}]
+    (problem,) = told(tmp_path, text.replace("existing: true", "existing: true, mode: 644"))
+    assert "images.worker.mode: b2ct neither makes nor changes an image with existing" in problem

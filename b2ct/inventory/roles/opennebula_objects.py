@@ -163,7 +163,10 @@ def _hosts(site: Site) -> list[dict[str, Any]]:
 
 def _image(name: str, image: CloudImage) -> dict[str, Any]:
     """Return an image, with its size in MiB."""
+    if image.existing:
+        return _plain(name, image, {"existing", "owner"})
     plain = _plain(name, image)
+    del plain["existing"]
     if image.size is not None:
         plain["size"] = image.size >> 20
     if image.cloud_image is not None:

@@ -154,6 +154,6 @@ def _images(compared: Comparison) -> Iterator[tuple[Mapping[str, Any], int, bool
     """Yield the site's images that exist: with ID, and whether the SHA256 differs, if known."""
     for one in compared.objects("image"):
         there = compared.pools.find("image", one["name"], one.get("owner") or "")
-        if there is not None:
+        if there is not None and not one.get("existing"):
             sums = (one.get("sha256"), text_of(there, "TEMPLATE/B2CT_SHA256"))
             yield one, number_of(there, "ID"), sums[0] != sums[1] if all(sums) else None

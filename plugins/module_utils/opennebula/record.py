@@ -106,7 +106,7 @@ class Comparison:
         made |= {key for wish in self.stored.coming for key in self._own(wish)}
         coming = []
         for wish in wishes:
-            if self._is_oneds(wish):
+            if self._is_oneds(wish) or self._is_made_by_hand(wish):
                 continue
             if not self.keys(wish):
                 coming.append(wish)
@@ -277,6 +277,12 @@ class Comparison:
             and rule.get("which", "*") == "*"
             and (list(rule["resources"]), list(rule["rights"])) in _OF_THE_VDC
             and bool(self.keys(wish) or self.pools.find("group", rule["users"][1:]) is None)
+        )
+
+    def _is_made_by_hand(self, wish: Sequence[Any]) -> bool:
+        """Whether a wish is about an image that the site only uses."""
+        return wish[0] in ("image", "origin") and any(
+            one.get("existing") and one["name"] == wish[1] for one in self.objects("image")
         )
 
     def _takes_over(self, wish: Sequence[Any], made: set[tuple[Any, ...]]) -> bool:

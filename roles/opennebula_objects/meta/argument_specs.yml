@@ -75,6 +75,7 @@ argument_specs:
           - The value file is the absolute path of a file on the workstation, and sha256 its SHA256. It is copied to the front-end and imported if OpenNebula
             does not have the image yet, and is not needed afterwards.
           - The value cloud_image names the file in the catalogue of b2ct, for the message if the file is missing.
+          - An image whose value existing is true was made by hand, and has only name and owner. The role fails if it is not there.
       opennebula_objects_templates:
         type: list
         elements: dict

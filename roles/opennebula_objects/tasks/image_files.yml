@@ -6,6 +6,7 @@
     owner: "{{ item.owner | default(omit) }}"
   check_mode: true  # it only looks
   changed_when: false
+  when: not item.existing | default(false)
   loop: "{{ opennebula_objects_images | rejectattr('path', 'defined') | rejectattr('size', 'defined') | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
     label: "{{ item.name }}"
@@ -13,7 +14,7 @@
 
 - name: Import one image
   ansible.builtin.include_tasks: image_file.yml
-  loop: "{{ __opennebula_objects_found.results | selectattr('id', 'none') | map(attribute='item') }}"
+  loop: "{{ __opennebula_objects_found.results | selectattr('id', 'defined') | selectattr('id', 'none') | map(attribute='item') }}"
   loop_control:
     loop_var: __opennebula_objects_image
     label: "{{ __opennebula_objects_image.name }}"

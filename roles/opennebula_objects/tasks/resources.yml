@@ -65,6 +65,7 @@
     size: "{{ item.size | default(omit) }}"
     format: "{{ item.format | default(omit) }}"
     persistent: "{{ item.persistent | default(omit) }}"
+    existing: "{{ item.existing | default(omit) }}"
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
     mode: "{{ item.mode | default(omit) }}"

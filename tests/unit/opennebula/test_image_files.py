@@ -123,6 +123,12 @@ def test_a_wrong_file_is_not_imported(cloud: Cloud, tmp_path: Path, file: Path) 
     assert cloud.one("image", "worker") is None
 
 
+def test_an_image_made_by_hand_needs_no_file(cloud: Cloud, tmp_path: Path) -> None:
+    code, output = play(cloud, tmp_path, {"name": "os", "existing": True})
+    assert code == 2
+    assert "has existing: true, but OpenNebula does not have it" in output
+
+
 def test_a_missing_cloud_image_names_the_command(cloud: Cloud, tmp_path: Path) -> None:
     one = {"name": "debian-13", "datastore": "default", "cloud_image": "debian-13-cloud"}
     code, output = play(cloud, tmp_path, one)

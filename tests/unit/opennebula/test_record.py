@@ -313,6 +313,28 @@ def test_another_cloud_image_under_the_same_name_is_refused(site: Site) -> None:
     assert site.failures() == ""
 
 
+@pytest.mark.parametrize("is_first_run", [True, False])
+def test_an_image_made_by_hand_is_only_looked_for(site: Site, is_first_run: bool) -> None:
+    if not is_first_run:
+        site.deploy()
+    site.write("images: {os: {existing: true, persistent: true}}")
+    (task,) = site.variables["opennebula_objects_images"]
+    assert "but OpenNebula does not have it" in site.cloud.fails("image", **task)
+    assert "images missing in OpenNebula: os" in site.failures()
+    site.cloud.done("image", name="os", datastore="default", size=1)
+    assert [change for change in site.deploy() if "image" in change] == []
+    assert site.failures() == ""
+    assert "belongs to oneadmin, not to" in site.cloud.fails("image", **task, owner="serveradmin")
+    site.write().deploy()
+    assert site.failures() == ""  # it is no leftover
+
+
+def test_an_image_of_b2ct_may_become_an_existing_one(site: Site) -> None:
+    with_image(site, "debian-12-cloud", "a").deploy()
+    assert site.write("images: {os: {existing: true}}").deploy() == []
+    assert site.failures() == ""
+
+
 # -- a restored database
 
 
