@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, get_origin
 
 from pydantic import BaseModel
@@ -301,7 +301,7 @@ def _name_of_entry(entry: Any) -> str:  # noqa: ANN401 - raw YAML
 def _out_of_bounds(kind: str, shown: str, context: Mapping[str, Any]) -> tuple[str, str]:
     if kind in _TRUTH_TYPES:
         return f"{shown} is neither true nor false", "write true or false"
-    describe = {
+    describers: dict[str, Callable[[], tuple[str, str]]] = {
         "string_pattern_mismatch": lambda: (
             f"{shown} is not valid",
             f"write {PATTERNS[context['pattern']]}",
@@ -320,7 +320,8 @@ def _out_of_bounds(kind: str, shown: str, context: Mapping[str, Any]) -> tuple[s
             f"{shown} is too long",
             f"{context['max_length']} characters at most",
         ),
-    }.get(kind)
+    }
+    describe = describers.get(kind)
     return (
         describe()
         if describe
