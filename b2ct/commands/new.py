@@ -16,6 +16,7 @@ from b2ct.inventory.secrets import ADMINS, FENCES, ROOT
 from b2ct.load import SITE_FILE, VaultOptions, load_site
 from b2ct.load.vault_passwords import Vault
 from b2ct.model import RELEASES, Family
+from b2ct.model.marks import BARE_LETTER
 from b2ct.new import (
     FIELDS,
     FIRST_ANSWERS,
@@ -119,6 +120,8 @@ def _answer(field: Field, suggestion: str, before: Mapping[str, str]) -> str:
 
 def _notes(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
     """Name the defaults that nobody has chosen, and that may not fit."""
+    if doubt := BARE_LETTER.about(answers.disk.rpartition(" ")[2]):
+        yield f"{doubt[0]}; the rule at disk: in site.yml has that size"
     if values["release"] is None:
         yield (
             f"without --release, the site gets {answers.release}, but Enterprise Linux was never"

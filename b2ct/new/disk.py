@@ -29,6 +29,7 @@ def check_disk(text: str) -> str:
     :raises ValueError: with what is wrong and what to write.
     """
     words = text.removeprefix(_BY_PATH).split()
+    words = [word.lower() if word.lower() in (ONLY, *_TYPES) else word for word in words]
     if words == [ONLY] or _is_path(words):
         return words[0]
     if len(words) == 1 and re.match(r"wwn-|nvme-|ata-|scsi-|/dev/disk/by-id/", words[0]):

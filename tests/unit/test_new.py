@@ -181,13 +181,14 @@ def test_a_range_that_is_not_free_is_refused(answer: str, told: str) -> None:
     ("answer", "disk"),
     [
         ("only", {"rule": {"min_size": 100 * 10**9}}),
+        ("NVMe", {"rule": {"type": "nvme", "min_size": 100 * 10**9}}),
         ("hdd", {"rule": {"type": "hdd", "min_size": 100 * 10**9}}),
         (
             "480 GB",
             {"rule": {"min_size": 456 * 10**9, "max_size": 505 * 10**9}, "size": 480 * 10**9},
         ),
         (
-            "ssd 480GB",
+            "SSD 480GB",
             {
                 "rule": {"type": "ssd", "min_size": 456 * 10**9, "max_size": 505 * 10**9},
                 "size": 480 * 10**9,
@@ -527,3 +528,8 @@ def test_the_file_s_command_writes_the_schema_where_the_editor_looks(site: str) 
         assert CliRunner().invoke(main, shlex.split(command)).exit_code == 0
     (schema,) = re.findall(r"\$schema=(.*)", file.read_text())
     assert (file.parent / schema).is_file()
+
+
+def test_a_bare_letter_in_the_size_of_the_disk_gets_a_note() -> None:
+    done = new("torino", *NEEDED, "--disk", "ssd 480G")
+    assert "note: 480G is read as 480GiB" in done.stderr
