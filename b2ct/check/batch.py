@@ -6,7 +6,8 @@ from typing import Final
 
 from b2ct.check.report import Report
 from b2ct.model import Family, Network, Role, Site
-from b2ct.model.batch import BATCH_HOMES, batch_node, batch_workers
+from b2ct.model.batch import BATCH_HOMES
+from b2ct.model.batch_resolved import batch_node, batch_workers
 from b2ct.model.cloud import WORKER_IMAGE, CloudNetwork, is_published
 from b2ct.model.cloud_resolved import virtual_networks
 from b2ct.model.ports import SLURMD_PORT

@@ -15,7 +15,7 @@ from b2ct.check.leases import held_addresses
 from b2ct.check.report import Report, short_list
 from b2ct.inventory.virtual_networks import against_spoofing
 from b2ct.model import Site
-from b2ct.model.batch import batch_workers
+from b2ct.model.batch_resolved import batch_workers
 from b2ct.model.cloud_resolved import address_ranges, nat_network
 from b2ct.model.wiring import Wiring, wirings
 from b2ct.model.workers import StartedBy

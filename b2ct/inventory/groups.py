@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from operator import methodcaller
 from typing import Final
 
+from b2ct.inventory.roles import PARTS
 from b2ct.inventory.roles.batch import batch_members
 from b2ct.inventory.roles.cluster import cluster_members, sbd_members
 from b2ct.inventory.roles.mariadb import database_members
@@ -16,7 +17,6 @@ from b2ct.inventory.roles.vm_network import members as vm_network_members
 from b2ct.model import RELEASES, HaEngine, Role, Site
 from b2ct.model.lvs_resolved import lvs_members
 from b2ct.model.pair import pair
-from b2ct.model.site import SERVICES
 from b2ct.old_names import Kind, renamed
 
 #: Prefix of the groups of hardware: ``hardware_control`` must differ from the role ``control``.
@@ -32,11 +32,6 @@ class Group:
     children: tuple[str, ...] = ()
 
 
-def _service_members(name: str, site: Site) -> tuple[str, ...]:
-    section = site.services.get(name)
-    return section.members(site) if section is not None else ()
-
-
 def _pair_members(engine: HaEngine, site: Site) -> tuple[str, ...]:
     found = pair(site)
     if found is None or found.engine is not engine:
@@ -44,6 +39,7 @@ def _pair_members(engine: HaEngine, site: Site) -> tuple[str, ...]:
     return tuple(node.name for node in found.nodes)
 
 
+_SERVICES: Final = {part.group: part.group_members for part in PARTS if part.group}
 _ENGINES: Final = {
     f"pair_{engine.value}": functools.partial(_pair_members, engine)
     for engine in (HaEngine.HEARTBEAT, HaEngine.PACEMAKER)
@@ -57,7 +53,7 @@ _MEMBERS: Final[Mapping[str, Callable[[Site], tuple[str, ...]]]] = {
     **_ENGINES,
     "cluster": cluster_members,
     "sbd": sbd_members,
-    **{name: functools.partial(_service_members, name) for name in SERVICES},
+    **_SERVICES,
     "nfs_client": nfs_members,
     "ceph_client": ceph_members,
     "lvs": lvs_members,
@@ -79,7 +75,7 @@ GROUP_NAMES: Final = frozenset(
 )
 #: The groups of optional services. At a site without the service, a node may have such a name.
 #: Ansible takes a bare name for the host, so plays select these groups with ``all:&NAME``.
-OPTIONAL_GROUPS: Final = frozenset({"batch", "cluster", "ha", "lvs", "sbd", *SERVICES})
+OPTIONAL_GROUPS: Final = frozenset({"batch", "cluster", "ha", "lvs", "sbd", *_SERVICES})
 
 
 def is_group(name: str, site: Site) -> bool:

@@ -26,7 +26,7 @@ from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, open_site,
 from b2ct.maintain.spare import can_spare
 from b2ct.maintain.work import Step, Work
 from b2ct.model import DatabaseMode, Role, Site
-from b2ct.model.batch import batch_node
+from b2ct.model.batch_resolved import batch_node
 from b2ct.operate.cluster import CRM_MON, read_cluster
 from b2ct.remote import life
 from b2ct.remote.fleet import Fleet

@@ -17,7 +17,7 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, step_of, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine
-from b2ct.model.batch import batch_node
+from b2ct.model.batch_resolved import batch_node
 from b2ct.operate import pair
 from b2ct.operate.cluster import CRM_MON, read_cluster
 from b2ct.operate.pair_nodes import PairNodes

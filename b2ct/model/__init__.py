@@ -1,7 +1,7 @@
 """The site model: the sections as frozen pydantic models, and nodes with everything filled in.
 
 One module a section. A new section is one module here and one field of
-:class:`b2ct.model.site.Site`; one that a role sets up is a :class:`b2ct.model.service.Service`.
+:class:`b2ct.model.sections.Sections`.
 """
 
 from b2ct.model.bonding import BondMode
@@ -11,7 +11,7 @@ from b2ct.model.database import DatabaseMode
 from b2ct.model.fencing import AGENTS_WITHOUT_POWER_OFF, BOARD_AGENTS, FENCE_AGENTS, FenceDevice
 from b2ct.model.general import Admin
 from b2ct.model.ha import Ha, HaEngine, HaService
-from b2ct.model.install import OWN_SETTINGS, OpenNebulaDatabase, Question
+from b2ct.model.install import Question
 from b2ct.model.lvs import Lvs, LvsKind, LvsService
 from b2ct.model.network import IPv4, IPv6, Network, Purpose, Range4, Range6
 from b2ct.model.node import Addresses, Attachment, Hardware, Node
@@ -20,6 +20,7 @@ from b2ct.model.resolved import Kind, Link, ResolvedNode, as_addresses, merged_h
 from b2ct.model.rocci import Rocci
 from b2ct.model.san import Lun, San, SanDriver, SanTransport
 from b2ct.model.site import Site
+from b2ct.model.software import OWN_SETTINGS, OpenNebulaDatabase
 from b2ct.model.storage import (
     Disk,
     DiskRule,

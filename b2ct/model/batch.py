@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import Annotated, Final
 
 from pydantic import Field
 
 from b2ct.model.general import Admin
 from b2ct.model.marks import MINUTES
-from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, Role, SectionName
-from b2ct.model.workers import StartedBy, Workers
-
-if TYPE_CHECKING:
-    from b2ct.model.site import Site
+from b2ct.model.types import NOT_A_BOOLEAN, HostName, Model, SectionName
 
 #: Homes of the users of the queue; the controller and its workers share this folder.
 BATCH_HOMES: Final = "/srv/batch"
@@ -42,15 +38,3 @@ class Batch(Model):
     settings: dict[str, str | int] = Field(
         default_factory=dict, description="Further settings of slurm.conf, as Slurm names them"
     )
-
-
-def batch_workers(site: Site) -> dict[str, Workers]:
-    """Return the workers that Slurm starts."""
-    return {name: one for name, one in site.workers.items() if one.started_by is StartedBy.SLURM}
-
-
-def batch_node(site: Site) -> str | None:
-    """Return the node that runs the controller; None if Slurm starts no workers."""
-    if not batch_workers(site):
-        return None
-    return site.batch.node or next(iter(site.with_role(Role.CONTROL)), None)

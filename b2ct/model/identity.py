@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal
 from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field
 
 from b2ct.model.cloud import CERTIFICATE_DRIVER, CloudName
 from b2ct.model.marks import DAYS
-from b2ct.model.service import Secret, Service
 from b2ct.model.tls import Pem
-from b2ct.model.types import NOT_A_BOOLEAN, Model, Role, SectionName, Url, matching
-
-if TYPE_CHECKING:
-    from b2ct.model.resolved import ResolvedNode
-    from b2ct.model.site import Site
+from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, Url, matching
 
 #: AUTHN in the oned.conf of the packages. oned looks for a driver only when somebody uses it.
 _DRIVERS: Final = "ssh,x509,ldap,server_cipher,server_x509,saml"
@@ -31,7 +26,8 @@ def compact(dn: str) -> str:
     return re.sub(r"(\\.)| *(,) *", r"\1\2", dn)
 
 
-def _server(url: str) -> dict[str, Any]:
+def ldap_server(url: str) -> dict[str, Any]:
+    """Return the host, port and encryption of an address, as net-ldap names them."""
     parts = urlsplit(url)
     port, method = _SCHEMES[parts.scheme]
     return {"host": parts.hostname, "port": parts.port or port, "method": method}
@@ -39,7 +35,7 @@ def _server(url: str) -> dict[str, Any]:
 
 def _usable(url: str) -> str:
     try:
-        _server(url)
+        ldap_server(url)
     except ValueError:
         raise ValueError(
             f"{url!r} has a wrong address or port; write ldaps://ldap.example.org:636"
@@ -99,35 +95,13 @@ class Authority(Model):
     )
 
 
-class Identity(Service):
+class Identity(Model):
     """Logins to OpenNebula without a password in the vault."""
 
     ldap: Ldap | None = Field(None, description="The institute's directory; none if absent")
     x509: dict[SectionName, Authority] = Field(
         default_factory=dict, description="Authorities for the users that have a subject, by name"
     )
-
-    def members(self, site: Site) -> tuple[str, ...]:
-        """Return the control nodes."""
-        return site.with_role(Role.CONTROL)
-
-    def variables(self, site: Site, node: ResolvedNode) -> dict[str, Any]:
-        """Return the directory, and the authorities with their users."""
-        variables: dict[str, Any] = {}
-        if self.ldap:
-            variables["ldap"] = self.ldap.model_dump(mode="json", exclude_none=True) | {
-                "servers": [_server(url) for url in self.ldap.servers],
-                "groups": [
-                    {"dn": compact(dn), "name": name} for dn, name in self.ldap.groups.items()
-                ],
-            }
-            if self.ldap.bind_dn:
-                variables["ldap_password"] = Secret("vault_ldap_password")
-        if self.x509:
-            users = site.opennebula.users.items()
-            variables["authorities"] = self.model_dump(mode="json")["x509"]
-            variables["subjects"] = {name: user.subject for name, user in users if user.subject}
-        return variables
 
     def oned_settings(self, own: dict[str, Any]) -> dict[str, Any]:
         """Return the site's own settings of oned.conf, with those that the logins need."""

@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import Annotated, Final
 
 from pydantic import Field
 
 from b2ct.model.marks import BITS, DAYS, MINUTES, PER_HOUR, PERCENT
 from b2ct.model.monitoring import MailServer
-from b2ct.model.service import Secret, Service
-from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, Role, Size, matching
-
-if TYPE_CHECKING:
-    from b2ct.model.resolved import ResolvedNode
-    from b2ct.model.site import Site
+from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, Size, matching
 
 _TIME: Final = "([01]?[0-9]|2[0-3]):[0-5][0-9]"
 
@@ -59,7 +54,7 @@ class Wake(Model):
         return start, (end - start) % 1440
 
 
-class Idle(Service):
+class Idle(Model):
     """Finds idle machines in the measurements of the section ``usage``."""
 
     action: IdleAction = Field(
@@ -85,18 +80,3 @@ class Idle(Service):
     )
     mail: OwnerMail | None = Field(None, description="The mail server; tell and undeploy need it")
     wake: Wake | None = Field(None, description="Wake machines that were off; not if absent")
-
-    def members(self, site: Site) -> tuple[str, ...]:
-        """Return the control nodes; it runs on the one that runs oned."""
-        return site.with_role(Role.CONTROL)
-
-    def variables(self, site: Site, node: ResolvedNode) -> dict[str, Any]:
-        """Return the section's keys, with the sender, the password and the window in minutes."""
-        variables = self.model_dump(mode="json", exclude_none=True) | {"site": site.site.name}
-        if self.wake:
-            variables["wake"]["window"] = list(self.wake.span)
-        if self.mail:
-            variables["mail"].setdefault("sender", f"b2ct@{site.site.domain}")
-            if self.mail.user:
-                variables["mail_password"] = Secret("vault_mail_password")
-        return variables

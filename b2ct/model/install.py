@@ -1,29 +1,25 @@
-"""Sections ``install`` and ``opennebula``: what the media put on a machine."""
+"""Section ``install``: what the media put on a machine."""
 
 from __future__ import annotations
 
 import re
 from enum import StrEnum
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any
 
 from pydantic import BeforeValidator, Field
 
-from b2ct.model.cloud import CloudObjects, CloudUser
 from b2ct.model.kernel import SerialConsole
-from b2ct.model.lines import Line, line_of
 from b2ct.model.marks import SECONDS
 from b2ct.model.own_steps import OwnFile
 from b2ct.model.releases import Family, Release, ReleaseId
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
-    DomainName,
-    Fingerprint,
-    HttpsUrl,
     MinisignKey,
     Model,
     RepositoryUrl,
     SectionName,
     Url,
+    VaultName,
     matching,
 )
 
@@ -43,10 +39,6 @@ _Component = Annotated[
 _Suite = Annotated[
     str, matching(r"^(\.?/|[A-Za-z0-9][A-Za-z0-9._/-]*)$", "a name such as stable, or ./")
 ]
-_VaultName = Annotated[
-    str, matching(r"^vault_[a-z0-9_]+$", "a variable of vault.yml such as vault_repository_login")
-]
-_PUBLIC_REPOSITORY: Final = "https://downloads.opennebula.io/repo"
 
 
 class UrlType(StrEnum):
@@ -85,7 +77,7 @@ class Repository(Model):
     family: Family | None = Field(
         None, description="The family of releases that it is for; both if absent"
     )
-    login: _VaultName | None = Field(
+    login: VaultName | None = Field(
         None, description="Variable of vault.yml with its user:password, if it needs one"
     )
     signed_metadata: bool = Field(
@@ -183,68 +175,3 @@ class Install(Model):
         """Return the base address of a release: its mirror's, else its vendor's."""
         mirror = self.mirrors.get(release.id)
         return mirror.url if mirror else release.url
-
-
-class OpenNebulaDatabase(StrEnum):
-    """What oned keeps its data in."""
-
-    SQLITE = "sqlite"
-    MARIADB = "mariadb"
-
-
-_Value = str | int | float
-#: What the site's own parts decide; a setting must not undo it.
-OWN_SETTINGS: Final = ("DB", "FEDERATION", "GRPC_LISTEN_ADDRESS", "LISTEN_ADDRESS", "PORT")
-_Attribute = Annotated[
-    str, matching(r"^[A-Z][A-Z0-9_]*$", "a name in capital letters, as oned.conf has it")
-]
-_Setting = _Value | dict[_Attribute, _Value]
-
-
-class OpenNebula(CloudObjects):
-    """The cloud's own software and what is kept inside it."""
-
-    version: Annotated[str, matching(r"^(6\.10|7\.\d{1,2})$", "6.10 or 7.x")] = Field(
-        "7.0", description="Release line: 6.10, 7.0, 7.2 or 7.4; `b2ct new` writes 7.4"
-    )
-    repository: HttpsUrl = Field(_PUBLIC_REPOSITORY, description="Base address of the repository")
-    repository_login: _VaultName | None = Field(
-        None,
-        description="Variable of vault.yml with the repository's user:password, such as the token"
-        " of a subscription",
-    )
-    gpg_key: HttpsUrl = Field(
-        "https://downloads.opennebula.io/repo/repo2.key",
-        description="Address of the repository's signing key",
-    )
-    gpg_fingerprint: Fingerprint = Field(
-        "0B2D385C7C9304B11A0367B905A05927906DC27C",
-        description="Fingerprint of that key; another key is refused",
-    )
-    database: OpenNebulaDatabase = Field(
-        OpenNebulaDatabase.MARIADB,
-        description="mariadb, or sqlite for small trials; chosen before the first start",
-    )
-    names: tuple[DomainName, ...] = Field(
-        (), description="Further DNS names of the web interface, the one that users know first"
-    )
-    settings: dict[_Attribute, _Setting | tuple[_Setting, ...]] = Field(
-        default_factory=dict,
-        description="Attributes of oned.conf over the package's, such as LOG: {SYSTEM: file};"
-        " a list for an attribute that occurs several times",
-    )
-    server_accounts: dict[CloudUser, Literal["server_cipher", "server_x509"]] = Field(
-        default_factory=dict,
-        description="Accounts that act for any user past the guard, such as a portal's, each with"
-        " its driver; then every administrator of a group can act as oneadmin",
-    )
-
-    @property
-    def line(self) -> Line:
-        """The facts about the release line."""
-        return line_of(self.version)
-
-    @property
-    def has_own_repository(self) -> bool:
-        """Whether the packages come from another repository than the vendor's public one."""
-        return self.repository != _PUBLIC_REPOSITORY

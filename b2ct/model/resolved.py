@@ -16,7 +16,7 @@ from b2ct.model.kernel import Kernel
 from b2ct.model.network import Network, Purpose, Route
 from b2ct.model.node import Addresses, Attachment, Bond, Hardware, Node
 from b2ct.model.releases import Family, Release
-from b2ct.model.site import Site
+from b2ct.model.sections import Sections
 from b2ct.model.storage import SELECTORS, Disk, Volume, VolumeGroup, group_name, volume_groups
 from b2ct.model.types import Role
 
@@ -216,7 +216,7 @@ def as_addresses(value: Addresses | IPv4Address | IPv6Address | Literal["dhcp"])
     return Addresses(ipv4=value, ipv6=None)
 
 
-def merged_hardware(site: Site, node: Node) -> Hardware:
+def merged_hardware(site: Sections, node: Node) -> Hardware:
     """Return a node's hardware: its description, with what the node itself sets on top."""
     base = (site.hardware.get(node.hardware) if node.hardware else None) or Hardware()
     volumes = {**base.volumes, **node.volumes}
@@ -236,7 +236,7 @@ def merged_hardware(site: Site, node: Node) -> Hardware:
     )
 
 
-def _merged_attachments(site: Site, base: Hardware, node: Node) -> dict[str, Attachment]:
+def _merged_attachments(site: Sections, base: Hardware, node: Node) -> dict[str, Attachment]:
     """A service network that a node attaches itself replaces that of its hardware."""
     service = set(site.service_networks)
     replaced = service - set(node.attach) if service & set(node.attach) else set()
@@ -261,7 +261,7 @@ def _merged_disk(base: Disk | None, own: Disk | None) -> Disk | None:
     return own.model_copy(update={key: getattr(base, key) for key in kept})
 
 
-def resolve(site: Site, name: str, node: Node) -> ResolvedNode:
+def resolve(site: Sections, name: str, node: Node) -> ResolvedNode:
     """Return a node with everything filled in, without unknown names: the rules report those."""
     release = site.release_of(node)
     hardware = merged_hardware(site, node)
@@ -294,7 +294,7 @@ def resolve(site: Site, name: str, node: Node) -> ResolvedNode:
     )
 
 
-def _routes(site: Site, link: Link, links: Sequence[Link]) -> tuple[Route, ...]:
+def _routes(site: Sections, link: Link, links: Sequence[Link]) -> tuple[Route, ...]:
     """Return a network's routes without those that a node on ``links`` has no use for."""
     direct = [
         side.subnet
@@ -311,7 +311,7 @@ def _routes(site: Site, link: Link, links: Sequence[Link]) -> tuple[Route, ...]:
     )
 
 
-def network_routes(site: Site, name: str) -> Iterator[Route]:
+def network_routes(site: Sections, name: str) -> Iterator[Route]:
     """Yield a network's routes, and for a service network those to the others.
 
     Without the latter, a node whose default route is on a public network would answer there.
@@ -325,7 +325,7 @@ def network_routes(site: Site, name: str) -> Iterator[Route]:
                 yield Route(to=far, via=side.gateway)
 
 
-def _trunks(site: Site, hardware: Hardware) -> dict[str, int]:
+def _trunks(site: Sections, hardware: Hardware) -> dict[str, int]:
     taken = {one.device for one in hardware.attach.values()}
     taken |= {card for bond in hardware.bonds.values() for card in bond.members}
     free = {*hardware.nics, *hardware.bonds} - taken

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import re
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from b2ct.model.paths import DATASTORES
-from b2ct.model.service import Secret, Service
 from b2ct.model.storage import size_or_rest
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
@@ -22,10 +21,6 @@ from b2ct.model.types import (
     matching,
     section,
 )
-
-if TYPE_CHECKING:
-    from b2ct.model.resolved import ResolvedNode
-    from b2ct.model.site import Site
 
 #: NAA names of SCSI (multipath's form: type 3 and the number), of NVMe, and serials of virtio.
 _WWID = re.compile(
@@ -159,7 +154,7 @@ class SanFileSystem(Model):
     )
 
 
-class San(Service):
+class San(Model):
     """Shared storage of the hypervisors."""
 
     transport: SanTransport = Field(
@@ -185,37 +180,3 @@ class San(Service):
         description="Consent to lose what a disk holds, in the words with which the stage storage"
         " refuses it. It is for that content only; an empty disk needs none",
     )
-
-    def members(self, site: Site) -> tuple[str, ...]:
-        """Return the nodes that share the disks."""
-        return site.cluster_nodes
-
-    def variables(self, site: Site, node: ResolvedNode) -> dict[str, Any]:
-        """Return the disks, how a member reaches them, and what lies on them."""
-        variables: dict[str, Any] = {
-            "members": list(site.cluster_nodes),
-            **self.model_dump(
-                mode="json", include={"transport", "luns", "driver", "volume_group", "erase"}
-            ),
-        }
-        if site.sbd is not None:
-            variables["named_luns"] = site.sbd.model_dump(mode="json")["disks"]
-        if self.iscsi is not None:
-            variables["portals"] = list(self.iscsi.portals)
-            variables["targets"] = list(self.iscsi.targets)
-            if self.iscsi.initiator is not None:
-                variables["initiator"] = self.iscsi.initiator.replace("{node}", node.name)
-            if self.iscsi.chap_user is not None:
-                variables["chap_user"] = self.iscsi.chap_user
-                variables["chap_password"] = Secret("vault_san_chap_password")
-        if self.driver is SanDriver.GFS2 and site.cluster is not None:
-            files = self.filesystem
-            variables |= {
-                "cluster": site.cluster.name,
-                "filesystem": files.name,
-                "size": 0 if files.size == "rest" else files.size,
-                "journals": site.journals,
-                "journal_size": files.journal_size,
-                "mount": files.mount,
-            }
-        return variables

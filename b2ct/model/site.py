@@ -1,118 +1,23 @@
-"""The whole site file: every section as it is written."""
+"""A site: its sections, its resolved nodes, and what most of b2ct asks about them."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Interface
-from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
-from pydantic import Field, ValidationInfo, field_validator
-
-from b2ct.model.backup import Backup
-from b2ct.model.batch import Batch
-from b2ct.model.cache import Belle2, Cvmfs, Squid
-from b2ct.model.ceph import Ceph
-from b2ct.model.cluster import Cluster, Sbd, SbdTimes, sbd_times
-from b2ct.model.database import DatabaseMode, MariaDb
-from b2ct.model.general import General
-from b2ct.model.ha import Ha, HaService
-from b2ct.model.identity import Identity
-from b2ct.model.idle import Idle
-from b2ct.model.install import Install, OpenNebula
-from b2ct.model.lvs import Lvs
-from b2ct.model.monitoring import Monitoring
-from b2ct.model.network import Network, Purpose
-from b2ct.model.nfs import NfsMount
-from b2ct.model.node import Hardware, Node, NodeDefaults
+from b2ct.model.cluster import Sbd, SbdTimes, sbd_times
+from b2ct.model.database import DatabaseMode
+from b2ct.model.ha import HaService
 from b2ct.model.releases import RELEASES, Release, ReleaseId
-from b2ct.model.rocci import Rocci
-from b2ct.model.san import San, SanTransport
-from b2ct.model.service import Service
-from b2ct.model.tls import Tls
-from b2ct.model.types import Format, HostName, Model, Role, SectionName, section
-from b2ct.model.usage import Usage
-from b2ct.model.workers import Workers
-
-if TYPE_CHECKING:
-    from b2ct.model.resolved import ResolvedNode
+from b2ct.model.resolved import ResolvedNode, resolve
+from b2ct.model.san import SanTransport
+from b2ct.model.sections import Sections
+from b2ct.model.types import Role
 
 
-class Site(Model):
+class Site(Sections):
     """A site: the one source of its media, its inventory and its checks."""
-
-    plugin: Literal["b2ct.cloud.site"] = Field(
-        description="Makes this file an Ansible inventory; always b2ct.cloud.site"
-    )
-    format: Format = Field(
-        1, description="Format of this file; b2ct refuses one newer than its own"
-    )
-    site: General = Field(description="Settings for every machine")
-    networks: dict[SectionName, Network] = Field(min_length=1, description="The networks, by name")
-    install: Install = Field(description="How machines are installed")
-    opennebula: OpenNebula = section(OpenNebula, "The cloud's own software")
-    identity: Identity | None = Field(
-        None, description="Logins with a directory or with certificates; none if absent"
-    )
-    workers: dict[SectionName, Workers] = Field(
-        default_factory=dict,
-        description="Virtual machines that an organisation starts for its jobs, by name",
-    )
-    batch: Batch = section(Batch, "The queue of the workers that Slurm starts")
-    mariadb: MariaDb = section(MariaDb, "OpenNebula's database")
-    squid: Squid = section(Squid, "The cache nodes' squid")
-    cvmfs: Cvmfs = section(Cvmfs, "CernVM-FS repositories")
-    belle2: Belle2 = section(Belle2, "What only the Belle II experiment needs")
-    tls: Tls = section(Tls, "Who signs the certificates of the site's services")
-    monitoring: Monitoring = section(
-        Monitoring, "Metrics, alerts, the status page, and checks for Nagios"
-    )
-    backup: Backup | None = Field(
-        None, description="Where b2ct backup saves what cannot be rebuilt; none if absent"
-    )
-    usage: Usage | None = Field(
-        None, description="Counts what the virtual machines use; nothing is counted if absent"
-    )
-    idle: Idle | None = Field(
-        None, description="Idle and forgotten virtual machines; all are left alone if absent"
-    )
-    rocci: Rocci = section(Rocci, "OCCI, for clients that speak nothing else")
-    cluster: Cluster | None = Field(
-        None, description="The hypervisors as a cluster with fencing; none if absent"
-    )
-    san: San | None = Field(None, description="Disks that the hypervisors share; none if absent")
-    nfs: dict[SectionName, NfsMount] = Field(
-        default_factory=dict, description="Folders of NFS servers that nodes mount, by name"
-    )
-    ceph: Ceph | None = Field(
-        None, description="An existing Ceph cluster for datastores; none if absent"
-    )
-    ha: Ha | None = Field(None, description="The control nodes as a failover pair; none without it")
-    lvs: Lvs | None = Field(
-        None, description="Load balancing over several nodes (LVS); none without it"
-    )
-    hardware: dict[SectionName, Hardware] = Field(
-        default_factory=dict, description="What identical machines share, by a name for the model"
-    )
-    node_defaults: NodeDefaults = section(NodeDefaults, "Roles and hardware of nodes without any")
-    nodes: dict[HostName, Node] = Field(
-        min_length=1, description="The machines, by short host name"
-    )
-
-    @field_validator("nodes", mode="before")
-    @classmethod
-    def _with_defaults(cls, nodes: Any, info: ValidationInfo) -> Any:  # noqa: ANN401 - raw YAML
-        if not isinstance(nodes, dict):
-            return nodes
-        # If the defaults are refused, that is the problem: not each node that then lacks roles.
-        defaults = info.data.get("node_defaults", {"roles": (Role.HYPERVISOR,)})
-        given = {key: value for key, value in dict(defaults).items() if value}
-        return {name: given | one if isinstance(one, dict) else one for name, one in nodes.items()}
-
-    @cached_property
-    def service_networks(self) -> tuple[str, ...]:
-        """Names of the networks of installation, ssh and storage; routers connect them."""
-        return tuple(name for name, one in self.networks.items() if one.purpose is Purpose.SERVICE)
 
     @cached_property
     def service_network(self) -> str | None:
@@ -148,10 +53,6 @@ class Site(Model):
         ]
         return tuple(str(side.subnet) for side in sides if side is not None)
 
-    def release_of(self, node: Node) -> Release:
-        """Return the release that a node runs: its own, or that of the site."""
-        return RELEASES[node.release or self.install.release]
-
     def with_role(self, *roles: Role) -> tuple[str, ...]:
         """Return the names of the nodes that have one of these roles."""
         return tuple(name for name, node in self.nodes.items() if {*roles} & {*node.roles})
@@ -164,11 +65,6 @@ class Site(Model):
             if node.building:
                 found[node.building] = (*found.get(node.building, ()), name)
         return found
-
-    @cached_property
-    def services(self) -> dict[str, Service]:
-        """The sections of services that this site has, by name."""
-        return {name: section for name, section in self if isinstance(section, Service)}
 
     @cached_property
     def database_nodes(self) -> tuple[str, ...]:
@@ -245,8 +141,6 @@ class Site(Model):
     @cached_property
     def resolved(self) -> dict[str, ResolvedNode]:
         """Every node with hardware, release and networks filled in, by name."""
-        from b2ct.model.resolved import resolve
-
         return {name: resolve(self, name, node) for name, node in self.nodes.items()}
 
     @cached_property
@@ -298,14 +192,3 @@ class Site(Model):
         """The releases that the nodes use, in catalogue order."""
         used = {self.release_of(node).id for node in self.nodes.values()}
         return tuple(RELEASES[ident] for ident in ReleaseId if ident in used)
-
-
-#: The names of all sections that are services, also of those that a site may leave out.
-SERVICES: Final = tuple(
-    name
-    for name, field in Site.model_fields.items()
-    if any(
-        isinstance(kind, type) and issubclass(kind, Service)
-        for kind in (field.annotation, *get_args(field.annotation))
-    )
-)

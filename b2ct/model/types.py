@@ -245,6 +245,9 @@ MINISIGN_KEY: Final = r"^RW[Q-T][A-Za-z0-9+/]{53}$"
 MinisignKey = Annotated[
     str, matching(MINISIGN_KEY, "a public key of minisign: the second line of its .pub file")
 ]
+VaultName = Annotated[
+    str, matching(r"^vault_[a-z0-9_]+$", "a variable of vault.yml such as vault_repository_login")
+]
 Fingerprint = Annotated[str, matching(r"^[0-9A-F]{40}$", "the 40 digits of a fingerprint")]
 Url = Annotated[str, AfterValidator(_url), for_editors("^https?://", "a web address")]
 HttpsUrl = Annotated[

@@ -2,20 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import Annotated, Final
 
 from pydantic import Field
 
 from b2ct.model.cloud import CloudName
 from b2ct.model.marks import DAYS
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.model.proxy import is_among
-from b2ct.model.service import Service
-from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, Role, matching
-
-if TYPE_CHECKING:
-    from b2ct.model.resolved import ResolvedNode
-    from b2ct.model.site import Site
+from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, matching
 
 #: The folder of the store, on the active front-end.
 STORE_FOLDER: Final = f"{ONEADMIN_HOME}/b2ct"
@@ -49,7 +43,7 @@ class Apel(Model):
     )
 
 
-class Usage(Service):
+class Usage(Model):
     """The front-end counts the wall time, CPU time and memory of all virtual machines."""
 
     purge_after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] | None = Field(
@@ -58,18 +52,3 @@ class Usage(Service):
         " database; never if absent",
     )
     apel: Apel | None = Field(None, description="Reports to EGI; none if absent")
-
-    def members(self, site: Site) -> tuple[str, ...]:
-        """Return the control nodes; OpenNebula copies the probe to the hypervisors."""
-        return site.with_role(Role.CONTROL)
-
-    def variables(self, site: Site, node: ResolvedNode) -> dict[str, Any]:
-        """Return the section's keys, and the proxy on the way to APEL."""
-        apel, proxy = self.apel, site.site.proxy
-        variables = {
-            "purge_after_days": self.purge_after_days or 0,
-            "apel": apel.model_dump(mode="json", exclude_none=True) if apel else {},
-        }
-        if apel and proxy and not is_among(f"//{apel.server}", (site.site.domain, *proxy.direct)):
-            variables["proxy"] = proxy.url
-        return variables

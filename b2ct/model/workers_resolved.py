@@ -16,8 +16,8 @@ from b2ct.model.cloud import (
     Right,
 )
 from b2ct.model.cloud_resolved import address_ranges, virtual_networks
-from b2ct.model.install import OpenNebula
 from b2ct.model.site import Site
+from b2ct.model.software import OpenNebula
 from b2ct.model.workers import Workers
 
 #: Machines with this attribute are removed when they have finished. The hook reads it, too.

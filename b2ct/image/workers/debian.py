@@ -14,7 +14,7 @@ from b2ct.image.build import build, existing
 from b2ct.image.store import Image, Kind, build_command
 from b2ct.image.workers import cvmfs
 from b2ct.model import DEBIAN_RELEASES, Release, Site
-from b2ct.model.batch import batch_node
+from b2ct.model.batch_resolved import batch_node
 from b2ct.render.debian.facts import SSHD
 from b2ct.render.debian.sources import debian_source
 from b2ct.render.logins import refuse_logins

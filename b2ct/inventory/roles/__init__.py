@@ -1,8 +1,6 @@
 """Derive the variables of the Ansible roles, and the ports that they open, from the site.
 
-Each has its row in ``PARTS``. A section that is a service (``b2ct.model.service``) gets one by
-itself. A role has a module here instead if it takes values of several sections, serves several
-(``cluster`` runs the hypervisors' cluster and the failover pair), or has none (``fence``).
+Each has a module here, and a row in ``PARTS``.
 
 The name of each variable begins with the role's name, and is declared in the role's
 ``meta/argument_specs.yml``; a contract test checks that. Variables without a setting in site.yml
@@ -25,6 +23,8 @@ from b2ct.inventory.roles import (
     cluster,
     fence,
     hardware,
+    identity,
+    idle,
     lvs,
     mariadb,
     monitoring,
@@ -34,47 +34,34 @@ from b2ct.inventory.roles import (
     pair,
     precheck,
     rocci,
+    san,
     storage_clients,
     tls,
+    usage,
     vm_network,
 )
 from b2ct.inventory.secrets import needed_by_hosts
 from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.service import Ports
-from b2ct.model.site import SERVICES
 from b2ct.old_names import Kind, old_names
 
 
 @dataclass(frozen=True)
 class Part:
-    """The functions that give a role's variables on a node, its ports, and the variables of all."""
+    """The functions that give a role's variables on a node, its ports, and the variables of all.
+
+    With ``group``, the inventory has that group, which is empty at a site without the service.
+    """
 
     host_variables: Callable[[Site, ResolvedNode], Mapping[str, Any]]
     ports: Callable[[Site, ResolvedNode], Iterable[Ports]] = lambda site, node: ()
     site_variables: Callable[[Site], Mapping[str, Any]] = lambda site: {}
+    group: str = ""
+    group_members: Callable[[Site], tuple[str, ...]] = lambda site: ()
 
 
-def _section(role: str) -> Part:
-    """Return the part of a section that is a ``Service``: it concerns only its members."""
-
-    def runs(site: Site, node: ResolvedNode) -> bool:
-        return role in site.services and node.name in site.services[role].members(site)
-
-    def variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-        own = site.services[role].variables(site, node) if runs(site, node) else {}
-        return {
-            f"{role}_{name}": shared_list(f"{role}_{name}", value) if name == "members" else value
-            for name, value in own.items()
-        }
-
-    def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
-        return site.services[role].ports(site, node) if runs(site, node) else ()
-
-    return Part(variables, ports)
-
-
-#: In the order of the stages, then the sections that are services.
+#: In the order of the stages, then the roles with a group of their own.
 PARTS: Final = (
     Part(precheck.host_variables),
     Part(base.host_variables, site_variables=base.site_variables),
@@ -94,7 +81,10 @@ PARTS: Final = (
     Part(rocci.host_variables, rocci.ports),
     Part(lvs.host_variables, lvs.ports),
     Part(monitoring.host_variables, monitoring.ports, site_variables=monitoring.site_variables),
-    *map(_section, SERVICES),
+    Part(identity.host_variables, group="identity", group_members=identity.group_members),
+    Part(usage.host_variables, group="usage", group_members=usage.group_members),
+    Part(idle.host_variables, group="idle", group_members=idle.group_members),
+    Part(san.host_variables, group="san", group_members=san.group_members),
 )
 
 

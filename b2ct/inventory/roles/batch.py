@@ -7,7 +7,7 @@ from typing import Any
 from b2ct.inventory.roles.opennebula import control_nodes
 from b2ct.inventory.roles.opennebula_objects import PASSWORDS
 from b2ct.model import ResolvedNode, Site
-from b2ct.model.batch import batch_node, batch_workers
+from b2ct.model.batch_resolved import batch_node, batch_workers
 from b2ct.model.cloud_resolved import virtual_networks
 from b2ct.model.pair import front_end_pair
 from b2ct.model.ports import NFS_PORT, ONED_PORT, SLURMCTLD_PORT, SRUN_PORTS

@@ -1,0 +1,28 @@
+"""The role ``idle``: what happens to virtual machines that do nothing."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from b2ct.model import ResolvedNode, Role, Site
+from b2ct.model.service import Secret
+
+
+def group_members(site: Site) -> tuple[str, ...]:
+    """Return the control nodes; it runs on the one that runs oned."""
+    return site.with_role(Role.CONTROL) if site.idle else ()
+
+
+def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
+    """Return the section's keys, with the sender, the password and the window in minutes."""
+    idle = site.idle
+    if idle is None or Role.CONTROL not in node.roles:
+        return {}
+    variables = idle.model_dump(mode="json", exclude_none=True) | {"site": site.site.name}
+    if idle.wake:
+        variables["wake"]["window"] = list(idle.wake.span)
+    if idle.mail:
+        variables["mail"].setdefault("sender", f"b2ct@{site.site.domain}")
+        if idle.mail.user:
+            variables["mail_password"] = Secret("vault_mail_password")
+    return {f"idle_{name}": value for name, value in variables.items()}

@@ -1,0 +1,48 @@
+"""The role ``san``: disks that all hypervisors reach."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from b2ct.inventory.shared import shared_list
+from b2ct.model import ResolvedNode, SanDriver, Site
+from b2ct.model.service import Secret
+
+
+def group_members(site: Site) -> tuple[str, ...]:
+    """Return the nodes that share the disks."""
+    return site.cluster_nodes if site.san else ()
+
+
+def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
+    """Return the disks, how a member reaches them, and what lies on them."""
+    san = site.san
+    if san is None or node.name not in site.cluster_nodes:
+        return {}
+    variables: dict[str, Any] = {
+        "members": shared_list("san_members", list(site.cluster_nodes)),
+        **san.model_dump(
+            mode="json", include={"transport", "luns", "driver", "volume_group", "erase"}
+        ),
+    }
+    if site.sbd is not None:
+        variables["named_luns"] = site.sbd.model_dump(mode="json")["disks"]
+    if san.iscsi is not None:
+        variables["portals"] = list(san.iscsi.portals)
+        variables["targets"] = list(san.iscsi.targets)
+        if san.iscsi.initiator is not None:
+            variables["initiator"] = san.iscsi.initiator.replace("{node}", node.name)
+        if san.iscsi.chap_user is not None:
+            variables["chap_user"] = san.iscsi.chap_user
+            variables["chap_password"] = Secret("vault_san_chap_password")
+    if san.driver is SanDriver.GFS2 and site.cluster is not None:
+        files = san.filesystem
+        variables |= {
+            "cluster": site.cluster.name,
+            "filesystem": files.name,
+            "size": 0 if files.size == "rest" else files.size,
+            "journals": site.journals,
+            "journal_size": files.journal_size,
+            "mount": files.mount,
+        }
+    return {f"san_{name}": value for name, value in variables.items()}

@@ -1,0 +1,27 @@
+"""The role ``usage``: accounting of the virtual machines."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from b2ct.model import ResolvedNode, Role, Site
+from b2ct.model.proxy import is_among
+
+
+def group_members(site: Site) -> tuple[str, ...]:
+    """Return the control nodes; OpenNebula copies the probe to the hypervisors."""
+    return site.with_role(Role.CONTROL) if site.usage else ()
+
+
+def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
+    """Return the section's keys, and the proxy on the way to APEL."""
+    if site.usage is None or Role.CONTROL not in node.roles:
+        return {}
+    apel, proxy = site.usage.apel, site.site.proxy
+    variables = {
+        "purge_after_days": site.usage.purge_after_days or 0,
+        "apel": apel.model_dump(mode="json", exclude_none=True) if apel else {},
+    }
+    if apel and proxy and not is_among(f"//{apel.server}", (site.site.domain, *proxy.direct)):
+        variables["proxy"] = proxy.url
+    return {f"usage_{name}": value for name, value in variables.items()}

@@ -1,0 +1,114 @@
+"""The whole site file: every section as it is written."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Any, Literal
+
+from pydantic import Field, ValidationInfo, field_validator
+
+from b2ct.model.backup import Backup
+from b2ct.model.batch import Batch
+from b2ct.model.cache import Belle2, Cvmfs, Squid
+from b2ct.model.ceph import Ceph
+from b2ct.model.cluster import Cluster
+from b2ct.model.database import MariaDb
+from b2ct.model.general import General
+from b2ct.model.ha import Ha
+from b2ct.model.identity import Identity
+from b2ct.model.idle import Idle
+from b2ct.model.install import Install
+from b2ct.model.lvs import Lvs
+from b2ct.model.monitoring import Monitoring
+from b2ct.model.network import Network, Purpose
+from b2ct.model.nfs import NfsMount
+from b2ct.model.node import Hardware, Node, NodeDefaults
+from b2ct.model.releases import RELEASES, Release
+from b2ct.model.rocci import Rocci
+from b2ct.model.san import San
+from b2ct.model.software import OpenNebula
+from b2ct.model.tls import Tls
+from b2ct.model.types import Format, HostName, Model, Role, SectionName, section
+from b2ct.model.usage import Usage
+from b2ct.model.workers import Workers
+
+
+class Sections(Model):
+    """The keys of a site file. All other code uses ``Site``, which adds what follows from them."""
+
+    plugin: Literal["b2ct.cloud.site"] = Field(
+        description="Makes this file an Ansible inventory; always b2ct.cloud.site"
+    )
+    format: Format = Field(
+        1, description="Format of this file; b2ct refuses one newer than its own"
+    )
+    site: General = Field(description="Settings for every machine")
+    networks: dict[SectionName, Network] = Field(min_length=1, description="The networks, by name")
+    install: Install = Field(description="How machines are installed")
+    opennebula: OpenNebula = section(OpenNebula, "The cloud's own software")
+    identity: Identity | None = Field(
+        None, description="Logins with a directory or with certificates; none if absent"
+    )
+    workers: dict[SectionName, Workers] = Field(
+        default_factory=dict,
+        description="Virtual machines that an organisation starts for its jobs, by name",
+    )
+    batch: Batch = section(Batch, "The queue of the workers that Slurm starts")
+    mariadb: MariaDb = section(MariaDb, "OpenNebula's database")
+    squid: Squid = section(Squid, "The cache nodes' squid")
+    cvmfs: Cvmfs = section(Cvmfs, "CernVM-FS repositories")
+    belle2: Belle2 = section(Belle2, "What only the Belle II experiment needs")
+    tls: Tls = section(Tls, "Who signs the certificates of the site's services")
+    monitoring: Monitoring = section(
+        Monitoring, "Metrics, alerts, the status page, and checks for Nagios"
+    )
+    backup: Backup | None = Field(
+        None, description="Where b2ct backup saves what cannot be rebuilt; none if absent"
+    )
+    usage: Usage | None = Field(
+        None, description="Counts what the virtual machines use; nothing is counted if absent"
+    )
+    idle: Idle | None = Field(
+        None, description="Idle and forgotten virtual machines; all are left alone if absent"
+    )
+    rocci: Rocci = section(Rocci, "OCCI, for clients that speak nothing else")
+    cluster: Cluster | None = Field(
+        None, description="The hypervisors as a cluster with fencing; none if absent"
+    )
+    san: San | None = Field(None, description="Disks that the hypervisors share; none if absent")
+    nfs: dict[SectionName, NfsMount] = Field(
+        default_factory=dict, description="Folders of NFS servers that nodes mount, by name"
+    )
+    ceph: Ceph | None = Field(
+        None, description="An existing Ceph cluster for datastores; none if absent"
+    )
+    ha: Ha | None = Field(None, description="The control nodes as a failover pair; none without it")
+    lvs: Lvs | None = Field(
+        None, description="Load balancing over several nodes (LVS); none without it"
+    )
+    hardware: dict[SectionName, Hardware] = Field(
+        default_factory=dict, description="What identical machines share, by a name for the model"
+    )
+    node_defaults: NodeDefaults = section(NodeDefaults, "Roles and hardware of nodes without any")
+    nodes: dict[HostName, Node] = Field(
+        min_length=1, description="The machines, by short host name"
+    )
+
+    @field_validator("nodes", mode="before")
+    @classmethod
+    def _with_defaults(cls, nodes: Any, info: ValidationInfo) -> Any:  # noqa: ANN401 - raw YAML
+        if not isinstance(nodes, dict):
+            return nodes
+        # If the defaults are refused, that is the problem: not each node that then lacks roles.
+        defaults = info.data.get("node_defaults", {"roles": (Role.HYPERVISOR,)})
+        given = {key: value for key, value in dict(defaults).items() if value}
+        return {name: given | one if isinstance(one, dict) else one for name, one in nodes.items()}
+
+    @cached_property
+    def service_networks(self) -> tuple[str, ...]:
+        """Names of the networks of installation, ssh and storage; routers connect them."""
+        return tuple(name for name, one in self.networks.items() if one.purpose is Purpose.SERVICE)
+
+    def release_of(self, node: Node) -> Release:
+        """Return the release that a node runs: its own, or that of the site."""
+        return RELEASES[node.release or self.install.release]
