@@ -43,9 +43,11 @@ _FORMS: Final = {
     "#": (r"-?[\d.]+(e[-+]?\d+)?", "write a number, without a unit"),
     "%": (r"-?[\d.]+%?", "write a number without a unit, or a percentage"),
     "0..99": ("[0-9]{1,2}", "write 0 to 99"),
-    "#,#": (r"[\d, ]*", "write IDs, not names, with commas between them"),
+    "#,#": (r"\d+( *, *\d+)*,?", "write IDs, not names, with commas between them"),
     "boot": (r"((disk|nic)\d+,?)+", "write devices such as disk0,nic0"),
 }
+#: VirtualMachineParser.cc.
+_NO_NIC_DEFAULTS: Final = ("NETWORK", "NETWORK_ID", "NETWORK_UID", "NETWORK_UNAME")
 #: By vector: keys that count only beside another, and that key.
 _NEEDS: Final = {
     "template/RAW": ("DATA", "TYPE"),
@@ -153,7 +155,7 @@ class _Rules:
             elif isinstance(value, dict):
                 self._say(path, "has no effect with keys", f"write {name}: VALUE")
             else:
-                self._once(path, value)
+                self._once(path, value, "commas" if read.form == "#,#" else "blanks")
                 self.value(path, read, value)
         elif not _ANYWHERE.fullmatch(name) and (name not in self._used or is_closed):
             self._unknown(path, place, known)
@@ -171,6 +173,10 @@ class _Rules:
 
     def _is_idle(self, path: YamlPath, place: str, vector: Mapping[str, object]) -> bool:
         """Report a key that has no effect because of the others in its vector."""
+        if place == "template/NIC_DEFAULT" and path[-1] in _NO_NIC_DEFAULTS:
+            refusal = "OpenNebula refuses every machine with this default"
+            self._say(path, refusal, "write it in NIC", fault=True)
+            return True
         keys, needed = _NEEDS.get(place, ("", ""))
         if re.fullmatch(keys, str(path[-1])) and needed and needed not in vector:
             self._say(path, f"has no effect without {needed}", "add that, or remove this")
@@ -206,9 +212,9 @@ class _Rules:
         settings = self._cloud.settings
         return set(_words({key: settings[key] for key in settings if key.endswith("_ATTR")}))
 
-    def _once(self, path: YamlPath, value: object) -> None:
+    def _once(self, path: YamlPath, value: object, between: str = "blanks") -> None:
         if isinstance(value, list) and len(value) > 1:
-            hint = "write one value; several hosts or servers go into one text, with blanks"
+            hint = f"write one value; several go into one text, with {between}"
             self._say(path, "OpenNebula reads only the first of these", hint)
 
     def _other_lines(self, path: YamlPath, lines: Iterable[str], instead: str = "") -> None:

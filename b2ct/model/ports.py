@@ -44,7 +44,7 @@ DRBD_PORT: Final = 7788
 HEARTBEAT_PORT: Final = 694
 #: Corosync's first link (UDP); each further one has the next port.
 COROSYNC_PORT: Final = 5405
-#: The lock manager of the kernel; SCTP where there are several links.
+#: The lock manager of the kernel; SCTP if it began with several links.
 DLM_PORT: Final = 21064
 #: The active LVS director sends its connections to the other one (UDP, multicast).
 LVS_SYNC_PORT: Final = 8848

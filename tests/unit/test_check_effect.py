@@ -34,6 +34,7 @@ def job(text: str) -> str:
 
 #: Parts of the section opennebula, and words of the only problem. Other commands take the site.
 FAULTS = {
+    template("NIC_DEFAULT: {NETWORK: private}"): "refuses every machine with this default",
     quota("vm: {VCPU: 80}"):
         "VCPU: limits nothing: OpenNebula 7.4 has no such quota; choose from: VMS",
     quota("clusters: {default: {RAM: 1}}"): "clusters.default.RAM: limits nothing",
@@ -113,7 +114,8 @@ NOTES = {
     template("NIC: {NETWORK: private, BRIDGE: br9}"): "BRIDGE: has no effect beside NETWORK",
     template("DISK: [{IMAGE_ID: 0, DRIVER: qcow2}]"): "DRIVER: has no effect beside IMAGE_ID",
     template("CONTEXT: {NETWORK: true, ETH0_DNS: 192.0.2.1}"): "has no effect beside NETWORK",
-    template("NIC_DEFAULT: {NETWORK: private}"): "does not read it here",
+    given("datastores", "COMPATIBLE_SYS_DS: 0 100", "default"): "with commas between them",
+    given("datastores", "COMPATIBLE_SYS_DS: [0, 100]", "default"): "one text, with commas",
 }  # fmt: skip
 
 

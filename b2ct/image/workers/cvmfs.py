@@ -39,6 +39,8 @@ CVMFS_HTTP_PROXY="{caches};${{CVMFS_FALLBACK_PROXY:+$CVMFS_FALLBACK_PROXY;}}DIRE
 CVMFS_FALLBACK_PROXY=
 # Seconds. With the default of 5, all workers that start together give up a busy cache together.
 CVMFS_TIMEOUT=20
+# Each address of a backup proxy that does not answer costs twice that time.
+CVMFS_MAX_IPADDR_PER_PROXY=2
 """
 
 

@@ -6,9 +6,15 @@
   register: __cluster_installed
 
 - name: Let dlm use SCTP, which Enterprise Linux packs apart and blacklists
-  when: __cluster_wants_sctp | bool and __cluster_sctp_packages | length > 0
+  when: __cluster_wants_sctp | bool and '.el' in ansible_facts.kernel
   block:
-    - name: Install the module of SCTP
+    - name: Find the newest kernel, which may not run yet
+      ansible.builtin.shell: set -o pipefail; find /lib/modules -maxdepth 2 -name vmlinuz | sort -V | tail -n 1 | cut -d/ -f4
+      register: __cluster_newest_kernel
+      changed_when: false
+      check_mode: false
+
+    - name: Install the module of SCTP; if the repository no longer has it, update and restart the node first
       b2ct.cloud.package:
         name: "{{ __cluster_sctp_packages }}"
         state: present

@@ -6,4 +6,3 @@ __cluster_repositories: []
 __cluster_foreign_units: [dlm.service, lvmlockd.service]
 __cluster_sbd_packages: [sbd]
 __cluster_sbd_file: /etc/default/sbd
-__cluster_sctp_packages: []

@@ -7,4 +7,4 @@ __cluster_foreign_units: [dlm.service, lvmlockd.service]
 __cluster_sbd_packages: [sbd]
 __cluster_sbd_file: /etc/sysconfig/sbd
 __cluster_sctp_packages: >-
-  {{ [['kernel-modules-extra', ansible_facts.kernel] | join("-")] if ".el" in ansible_facts.kernel else [] }}
+  {{ [ansible_facts.kernel, __cluster_newest_kernel.stdout] | select | unique | map("regex_replace", "^", "kernel-modules-extra-") | list }}

@@ -6,7 +6,13 @@ case $1 in
 state)
     mariadb --batch --skip-column-names --execute "SHOW STATUS LIKE 'wsrep_local_state_comment'" | cut -f2
     ;;
-votes) systemctl is-active --quiet garb || systemctl is-active --quiet garbd ;;
+votes)
+    # An arbitrator that cannot join ends after 30 seconds and is started again, so only an older process counts.
+    pid=$(pgrep --oldest --exact garbd)
+    age=$(ps -o etimes= -p "$pid")
+    [ "$age" -ge 40 ] || sleep $((40 - age))
+    [ "$(pgrep --oldest --exact garbd)" = "$pid" ]
+    ;;
 leave)
     # After an orderly stop, the others no longer count its vote. Galera has this file while it is a member.
     [ ! -e /var/lib/mysql/gvwstate.dat ] || systemctl stop mariadb
