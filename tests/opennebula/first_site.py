@@ -12,7 +12,7 @@ from tests.containers.session import ADMIN, admin_public_key
 from tests.opennebula import which
 
 FOLDER = Path(os.environ["B2CT_SESSION_FOLDER"]) / "workstation"
-SITE = FOLDER / "inventories/first"
+SITE = FOLDER / "inventories/torino"
 FRONT = "10.89.0.11"
 SETTINGS = {
     "B2CT_VAULT_PASSWORD_FILE": str(FOLDER / "vault-password"),
@@ -53,7 +53,7 @@ def new(vm_range: str, hypervisors: int = 1) -> None:
         " --domain scenario.example.org --subnet 10.89.0.0/24 --dns 10.89.0.1 --ntp 10.89.0.5"
         f" --admin {ADMIN} --hypervisors {hypervisors} --vm-range {vm_range}"
     )
-    run("b2ct", "new", "first", *options.split(), "--ssh-key", admin_public_key())
+    run("b2ct", "new", "torino", *options.split(), "--ssh-key", admin_public_key())
     repository = (
         f"\nopennebula:\n  repository: {which.answer('address')}\n"
         f"  gpg_key: {which.answer('key')}\n  gpg_fingerprint: '{which.fingerprint()}'\n"

@@ -75,19 +75,19 @@ def guest() -> Iterator[Guest]:
 
 def test_a_new_site_has_no_problems() -> None:
     first_site.new(VM_RANGE)
-    run("b2ct", "check", "first")
+    run("b2ct", "check", "torino")
 
 
 def test_it_is_deployed() -> None:
     first_site.add_image()
-    run("b2ct", "deploy", "first")
+    run("b2ct", "deploy", "torino")
     version = yaml.safe_load((SITE / "site.yml").read_text())["opennebula"]["version"]
     assert f"OpenNebula {version}." in oneadmin("oned --version")
 
 
 def test_it_is_accepted() -> None:
-    lines = attempt("b2ct", "verify", "first").stdout.splitlines()
-    assert "first: accepted" in lines[-1], [line for line in lines if "  ok  " not in line]
+    lines = attempt("b2ct", "verify", "torino").stdout.splitlines()
+    assert "torino: accepted" in lines[-1], [line for line in lines if "  ok  " not in line]
     print(lines[-1])
     # Skipped checks would be accepted, too.
     assert len([line for line in lines if line.split()[:2] == ["ok", "vm:"]]) == 2
@@ -134,7 +134,7 @@ def test_a_security_group_closes_a_port(guest: Guest) -> None:
 
 
 def test_a_second_deploy_changes_nothing(guest: Guest) -> None:
-    rows = map(json.loads, run("b2ct", "deploy", "first", "--full", "--json").splitlines())
+    rows = map(json.loads, run("b2ct", "deploy", "torino", "--full", "--json").splitlines())
     results = [row for row in rows if row["event"] == "result"]
     assert {"opennebula_frontend", "opennebula_node"} <= {row["role"] for row in results}
     assert [(row["host"], row["task"]) for row in results if row["status"] == "changed"] == []

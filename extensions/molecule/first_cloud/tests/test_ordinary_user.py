@@ -101,8 +101,8 @@ def test_site_yml_gets_a_user() -> None:
     vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
     text = yaml.safe_dump(vault | {"vault_opennebula_user_passwords": {"ada": PASSWORD}})
     run("ansible-vault", "encrypt", "--output", SITE / "vault.yml", "-", feed=text)
-    run("b2ct", "check", "first")
-    run("b2ct", "deploy", "first")
+    run("b2ct", "check", "torino")
+    run("b2ct", "deploy", "torino")
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", AUTHORITY)
     assert accepting(f"ada:{PASSWORD}") == list(ROUTES)
 
@@ -112,7 +112,7 @@ def browser(request: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
     """A browser in which the user has logged in."""
     if request.param != "as deployed":
         for secret in ("serveradmin", "oneadmin"):
-            run("b2ct", "rotate", "first", secret)
+            run("b2ct", "rotate", "torino", secret)
         until("the services are back", lambda: len(accepting(f"ada:{PASSWORD}")) == len(ROUTES))
         assert [accepting(f"serveradmin:ada:{token}") for token in TOKENS] == [[]]
     with chromium(Path(tmp_path_factory.mktemp("browser")), AUTHORITY) as one:
@@ -234,7 +234,7 @@ def test_an_account_with_a_second_name_gets_no_token() -> None:
 def test_verify_names_a_portal_s_account() -> None:
     oneadmin(f"oneuser create portal {PASSWORD} --driver server_cipher")
     try:
-        done = attempt("b2ct", "verify", "first", "--only", "opennebula_frontend")
+        done = attempt("b2ct", "verify", "torino", "--only", "opennebula_frontend")
         assert done.returncode == 1 and "portal (server_cipher)" in done.stdout
     finally:
         oneadmin("oneuser delete portal")
@@ -248,6 +248,6 @@ def test_without_the_guard_only_the_web_services_fail() -> None:
         assert not by_oneflow(f"ada:{PASSWORD}")
         assert not by_xmlrpc(f"serveradmin:ada:{TOKENS[-1]}")
     finally:
-        run("b2ct", "deploy", "first")
+        run("b2ct", "deploy", "torino")
     assert by_oneflow(f"ada:{PASSWORD}")
-    assert "first: accepted" in run("b2ct", "verify", "first", "--only", "opennebula_frontend")
+    assert "torino: accepted" in run("b2ct", "verify", "torino", "--only", "opennebula_frontend")

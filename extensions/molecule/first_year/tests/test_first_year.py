@@ -161,7 +161,7 @@ def test_the_containers_share_no_control_groups() -> None:
 
 
 def test_it_is_deployed() -> None:
-    enter("b2ct deploy first")
+    enter("b2ct deploy torino")
     assert f"OpenNebula {which.oldest_line()}." in oneadmin("oned --version")
     assert which.oldest_line() != NEWEST.name
     name = OWN_SETTING.partition(" ")[0]
@@ -176,7 +176,7 @@ def test_1_a_machine_counts() -> None:
 
 def test_2_the_site_is_well(page: Reader) -> None:
     said = page.enter()
-    assert said.splitlines()[-1] == page.quotes("first is well.")
+    assert said.splitlines()[-1] == page.quotes("torino is well.")
     assert "backup" in said
 
 
@@ -185,7 +185,7 @@ def test_3_a_backup(page: Reader) -> None:
         file.write(page.take())
     line = f"{page.quotes('vault_backup_password')}: {secrets.token_hex(8)}x"
     editor = shlex.join(["sed", "-i", f"$a {line}"])
-    enter(f"EDITOR={shlex.quote(editor)} {page.quotes('b2ct vault edit first')}")
+    enter(f"EDITOR={shlex.quote(editor)} {page.quotes('b2ct vault edit torino')}")
     assert f"OpenNebula {which.oldest_line()}." in page.enter()
 
 
@@ -209,7 +209,7 @@ def test_6_an_upgrade_and_new_keys(page: Reader) -> None:
     upgrade = page.take()
     assert "nothing to do" in enter(upgrade).lower()
     change_site(f'version: "{which.oldest_line()}"', f'version: "{NEWEST.name}"')
-    assert "b2ct upgrade" in enter(f"! {page.quotes('b2ct deploy')} first")
+    assert "b2ct upgrade" in enter(f"! {page.quotes('b2ct deploy')} torino")
     enter(upgrade)
     assert_it_is_upgraded()
     assert_it_counts()
@@ -243,19 +243,19 @@ def test_8_the_control_node_dies(page: Reader) -> None:
     NEWER.write_text(oneadmin("onevm show --xml newer"))
     lose_the_control_node()
     assert_it_is_restored(page.enter())
-    enter(page.quotes("b2ct backup first"))
+    enter(page.quotes("b2ct backup torino"))
 
 
 def test_the_backup_from_before_the_upgrade_is_restored() -> None:
-    listed = enter("b2ct backups first")
+    listed = enter("b2ct backups torino")
     (backup,) = re.findall(rf"(?m)^(\w+) .*\n.*OpenNebula {which.oldest_line()}\.", listed)
     lose_the_control_node()
-    said = enter(f"b2ct restore first --backup {backup}")
+    said = enter(f"b2ct restore torino --backup {backup}")
     assert "cannot migrate" not in said and "fsck" not in said
     assert_it_is_restored(said)
 
 
 def test_the_restored_cloud_moves_the_machine() -> None:
-    enter("b2ct node drain first node1")
+    enter("b2ct node drain torino node1")
     assert host_of("hello") == guests()["one-0"] == "node2"
     assert_it_counts()
