@@ -12,11 +12,9 @@ from hashlib import sha256
 from ipaddress import ip_address
 from pathlib import Path
 
-import pytest
 import yaml
 
 from b2ct.collection.stages import STAGES
-from b2ct.load import read_site
 from b2ct.load.document import parse
 from b2ct.old_names import Kind, renamed
 
@@ -44,12 +42,14 @@ def test_the_pictures_are_up_to_date() -> None:
         assert found == known, f"{name} has changed, run: make pictures"
 
 
-@pytest.mark.parametrize("page", ["reference/site-file.md", "tutorial/first-cloud.md"])
-def test_the_worked_examples_of_a_site_file_are_sound(page: str, tmp_path: Path) -> None:
-    text = (DOCS / page).read_text()
-    example = text.split("<!-- example:")[1].split("```yaml\n")[1].split("```")[0]
-    (tmp_path / "site.yml").write_text(example)
-    assert read_site(tmp_path).notes == ()
+def test_the_index_pages_link_to_every_page() -> None:
+    """With links that work in the repository, too, where a toctree shows none."""
+    linked = {
+        index.parent / target
+        for index in (DOCS / "index.md", DOCS / "how-to" / "index.md")
+        for target in re.findall(r"\]\(([^)#]+)", index.read_text())
+    }
+    assert set(DOCS.rglob("*.md")) - linked == {DOCS / "index.md"}
 
 
 def test_the_tutorials_promise_no_address_to_a_machine() -> None:

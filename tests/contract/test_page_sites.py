@@ -1,0 +1,273 @@
+"""The YAML of each page, put into a site from `b2ct new`, passes `b2ct check`.
+
+The blocks of a page are added one after the other, as its reader would do.
+"""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from b2ct.cli import main
+from b2ct.errors import Fault, ProblemsError
+from b2ct.load import read_site
+from b2ct.model import Site
+from tests.unit.identity.pki import authority
+from tests.unit.site_texts import HEAD, SSH_KEY
+
+ROOT = Path(__file__).resolve().parents[2]
+DOCS = ROOT / "docs"
+
+
+@dataclass(frozen=True)
+class Reading:
+    """What a page says beside its YAML."""
+
+    #: Options of `b2ct new`, and lines of site.yml, for what the page asks for in words.
+    options: str = ""
+    given: str = ""
+    #: Words of a note of `b2ct check`, with the words of the page that explain it.
+    notes: dict[str, str] = field(default_factory=dict)
+
+
+CACHE = """
+nodes:
+  cache1:
+    roles: [cache]
+    serial: C1
+    addresses: {service: 10.20.0.31}
+    disk: {rule: {min_size: 400GB}, size: 480GB}
+    volumes: {images: {purpose: data, size: 100GiB, mount: /var/spool/squid}}
+"""
+#: Goes on after CACHE: a second cache, and a second link for the pair.
+TWO_OF_EACH = """\
+  cache2:
+    roles: [cache]
+    serial: C2
+    addresses: {service: 10.20.0.32}
+    volumes: {images: {purpose: data, size: rest, mount: /var/spool/squid}}
+  control1: {attach: {replica: {device: eno2}}, addresses: {replica: 10.99.0.1}}
+  control2: {attach: {replica: {device: eno2}}, addresses: {replica: 10.99.0.2}}
+networks: {replica: {purpose: private, ipv4: {subnet: 10.99.0.0/24}}}
+hardware: {server: {nics: [eno1, eno2]}}
+ha: {links: [replica, service]}
+"""
+PAIR = "--controls 2"
+EL = "--release almalinux-9"
+ONE_LINK = "watch each other over one network"
+READINGS = {
+    "explanation/failover-pair.md": Reading(PAIR, notes={ONE_LINK: "With only one link"}),
+    "explanation/service-addresses.md": Reading(PAIR, CACHE + TWO_OF_EACH),
+    "explanation/shared-storage.md": Reading(
+        notes={
+            "needs one shared file system": "there is no shared folder",
+            "the scheduler may choose": "the scheduler may choose `san_system`",
+        }
+    ),
+    "how-to/back-up-and-restore.md": Reading(
+        notes={"does not set up ssh logins": "b2ct does not manage that server"}
+    ),
+    "how-to/install-further-packages.md": Reading(
+        notes={"no node is of this family": "notes an entry for a family that no node has"}
+    ),
+    "how-to/repair-shared-storage.md": Reading(
+        given="""
+        cluster: {name: torino}
+        san: {transport: fc, luns: {disk1: {wwid: "3600508b400105e210000900000490000", paths: 4}}}
+        hardware: {server: {fence: [{agent: fence_ipmilan, options: {ip: "bmc-{node}"}}]}}
+        opennebula:
+          datastores:
+            default: {tm_mad: qcow2, attributes: {BRIDGE_LIST: node1 node2}}
+            system: {tm_mad: qcow2}
+        """
+    ),
+    "how-to/report-usage.md": Reading(
+        notes={"the site has no backup": "Have [a backup](back-up-and-restore.md) first"}
+    ),
+    "how-to/run-a-batch-queue.md": Reading(
+        notes={"the homes of the users are in": "a note until you give them a volume"}
+    ),
+    "how-to/run-a-failover-pair.md": Reading(f"{PAIR} {EL}", notes={ONE_LINK: "With only one,"}),
+    "how-to/set-bond-options.md": Reading(notes={"(LACP)": "groups these ports with LACP"}),
+    "how-to/share-images-of-virtual-machines.md": Reading(given=CACHE),
+    "how-to/use-a-second-subnet.md": Reading(
+        notes={"is missing on node9": "lacks the bridge of the first subnet"}
+    ),
+    "how-to/use-ceph-for-datastores.md": Reading(
+        notes={
+            "the scheduler may choose": "the scheduler may still choose that datastore",
+            "are on the network over which": "are on the network over which",
+            "no node is of this family": "Debian has Ceph's client",
+        }
+    ),
+    "how-to/use-nfs-for-datastores.md": Reading(
+        notes={
+            "are on the network over which": "are on the network over which",
+            "b2ct prepares only": "does not prepare this folder",
+            "does not use the volume": "that OpenNebula no longer uses",
+        }
+    ),
+    "reference/cache.md": Reading(given=CACHE),
+    "reference/database.md": Reading(
+        given=f"{CACHE}  control2:"
+        " {roles: [control], serial: C2, addresses: {service: 10.20.0.12}}",
+        notes={"does not take over": "runs on one control node"},
+    ),
+    "reference/opennebula-objects.md": Reading(
+        notes={
+            "needs one shared file system": "a note for each datastore that needs more",
+            "does not set up ssh logins": "a note for each datastore that needs more",
+        }
+    ),
+    "reference/repositories.md": Reading(EL),
+    "reference/virtual-networks.md": Reading(
+        given="""
+        networks:
+          public: {purpose: public, ipv4: {subnet: 192.0.2.128/25, gateway: 192.0.2.129,
+                   vm_ranges: [192.0.2.130-192.0.2.200]}}
+          external: {purpose: private, vlan: 40,
+                     ipv4: {subnet: 10.40.0.0/24, vm_ranges: [10.40.0.10-10.40.0.200]}}
+        hardware:
+          server:
+            nics: [eno1, eno2]
+            attach: {public: {device: eno2, bridge: br-public}, external: {device: eno2}}
+        """
+    ),
+}
+#: What the pages leave to their reader.
+FILLED: dict[str, str | Callable[[re.Match[str]], str]] = {
+    r"ssh-ed25519 AAAA\w*… \S+?(?=[\]}])": SSH_KEY,
+    r"(?m)^( +)-----BEGIN CERTIFICATE-----\n +…\n(?: +-----END.*\n)?": (
+        lambda gap: textwrap.indent(authority().pem, gap[1])
+    ),
+    r"(?m)^( +)…$": r"\1QUJD",
+    r"RW…": "RWQUT9ZqEINDkf7EfIBSnY86j11hIdu5KCyrOhHSIHuFpC0DdjqhsVU0",
+    r"3F:A0:…:9C": ":".join(["3F"] * 32),
+    r"(?m)^  cache1:\n(?=    roles)": (
+        r"\g<0>    serial: C1\n    nics: [eno1, eno2]\n    addresses: {service: 10.20.0.31}\n"
+    ),
+}
+FILES = {
+    "playbooks/subscribe.yml": "- hosts: all\n",
+    "playbooks/backup-agent.yml": "- hosts: all\n",
+    "inventory-tag.sh": "#!/bin/sh\n",
+}
+
+
+def blocks(page: Path) -> Iterator[str]:
+    """Iterate over the blocks of YAML that have a section of site.yml."""
+    for _, block in re.findall(r"(?ms)^( *)```yaml\n(.*?)^\1```$", page.read_text()):
+        text = textwrap.dedent(block)
+        if Site.model_fields.keys() & re.findall(r"(?m)^(\w+):", text):
+            yield text
+
+
+def filled(block: str) -> str:
+    for gap, filling in FILLED.items():
+        block = re.sub(gap, filling, block)
+    return block
+
+
+PAGES = {
+    str(page.relative_to(DOCS if page.is_relative_to(DOCS) else ROOT)): page
+    for page in (ROOT / "README.md", *sorted(DOCS.rglob("*.md")))
+    # These show a service that b2ct does not have, and lab.yml.
+    if page.name not in {"add-a-service.md", "lab.md"} and any(blocks(page))
+}
+
+
+def merged(old: yaml.Node | None, new: yaml.Node) -> yaml.Node:
+    """Add the keys of a mapping to another. As nodes, the values stay as they were typed."""
+    if not isinstance(old, yaml.MappingNode) or not isinstance(new, yaml.MappingNode):
+        return new
+    entries = {key.value: (key, value) for key, value in old.value}
+    for key, value in new.value:
+        _, before = entries.get(key.value, (key, None))
+        # A disk has one selector.
+        entries[key.value] = key, value if key.value == "disk" else merged(before, value)
+    return yaml.MappingNode(old.tag, list(entries.values()))
+
+
+def findings(site: yaml.Node, folder: Path, explained: list[str]) -> list[str]:
+    """Return the problems of a site, and its notes that have none of the explained words."""
+    (folder / "site.yml").write_text(yaml.serialize(site))
+    try:
+        notes = read_site(folder).notes
+    except ProblemsError as error:
+        return [problem.message for problem in error.problems]
+    return [
+        note.message
+        for note in notes
+        if isinstance(note, Fault) or not any(words in note.message for words in explained)
+    ]
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A site's folder, with the files that the pages name."""
+    folder = tmp_path_factory.mktemp("site")
+    (folder / "playbooks").mkdir()
+    for name, text in (FILES | {"institute-ca.pem": authority().pem}).items():
+        (folder / name).write_text(text)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def new_site(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], yaml.Node]:
+    """What `b2ct new` writes with some options; its nodes have their serial numbers."""
+
+    @cache
+    def written(options: str) -> yaml.Node:
+        site = tmp_path_factory.mktemp("new") / "torino"
+        answers = (
+            "--yes --release debian-13 --domain cloud.example.org --admin ada --disk only"
+            f" --dns 192.0.2.53 {options}"
+        )
+        done = CliRunner().invoke(main, ["new", str(site), *answers.split(), "--ssh-key", SSH_KEY])
+        assert done.exit_code == 0, done.output
+        text = (site / "site.yml").read_text()
+        serials = {name: {"serial": f"SN-{name}"} for name in yaml.safe_load(text)["nodes"]}
+        return merged(yaml.compose(text), yaml.compose(yaml.safe_dump({"nodes": serials})))
+
+    return written
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_the_lines_of_a_page_pass_in_a_new_site(
+    page: str, new_site: Callable[[str], yaml.Node], folder: Path
+) -> None:
+    reading = READINGS.get(page, Reading())
+    assert [words for words in reading.notes.values() if words not in PAGES[page].read_text()] == []
+    site = merged(new_site(reading.options), yaml.compose(reading.given or "{}"))
+    found = []
+    for block in map(filled, blocks(PAGES[page])):
+        site = merged(None if block.startswith("plugin:") else site, yaml.compose(block))
+        found += findings(site, folder, list(reading.notes))
+    assert not found, "\n".join(found)
+
+
+def test_the_lines_of_the_readme_need_only_the_section_site(folder: Path) -> None:
+    (block,) = blocks(ROOT / "README.md")
+    assert findings(yaml.compose(HEAD + block), folder, []) == []
+
+
+@pytest.mark.parametrize(
+    ("lines", "words"),
+    [
+        ("nodes: {node1: {addresses: {service: 10.20.0.11}}}", "10.20.0.11"),
+        ("nodes: {node1: {building: hall-a}}", "is not named"),
+    ],
+)
+def test_a_problem_and_a_note_are_found(
+    lines: str, words: str, new_site: Callable[[str], yaml.Node], folder: Path
+) -> None:
+    assert words in "".join(findings(merged(new_site(""), yaml.compose(lines)), folder, []))
+    assert READINGS.keys() < PAGES.keys()
