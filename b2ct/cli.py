@@ -5,61 +5,36 @@ from __future__ import annotations
 import importlib
 import re
 import sys
-from typing import Any, NoReturn
+from copy import copy
+from typing import Any, NoReturn, cast
 
 import click
 
 from b2ct import __version__
+from b2ct.commands._renamed import add_old_options
 from b2ct.console import replace_unencodable_text
 from b2ct.errors import B2ctError, Interrupted, ProblemsError
 from b2ct.gc_tuning import collect_rarely
 from b2ct.node.user_text import printable
+from b2ct.old_names import Kind, renamed
 from iso_builder.errors import MediaError
 
+#: The commands in the order in which an admin needs them, as in docs/reference/commands.md.
+GROUPS: dict[str, tuple[str, ...]] = {
+    "describe": ("new", "check", "vault", "show", "schema"),
+    "install": ("kickstart", "base", "image", "iso", "usb", "oemdrv", "install", "discover"),
+    "deploy": ("plan", "deploy", "verify", "prune", "vm"),
+    "operate": (
+        *("status", "usage", "idle", "backup", "restore", "update", "upgrade", "node", "evacuate"),
+        *("shutdown", "startup", "rotate", "give-up", "user", "ha", "disk", "san", "fence"),
+        *("database", "workers"),
+    ),
+    "rehearse": ("rehearse", "lab"),
+}
 #: command -> module below b2ct.commands whose attribute ``command`` is the click command.
-#: Loaded on use, so that `b2ct --help` does not import pykickstart or Ansible.
+#: Loaded on use, so that no command imports what only the others need.
 COMMANDS: dict[str, str] = {
-    "new": "new",
-    "check": "check",
-    "vault": "vault",
-    "show": "show",
-    "schema": "schema",
-    "kickstart": "kickstart",
-    "base": "base",
-    "image": "image",
-    "iso": "iso",
-    "usb": "usb",
-    "oemdrv": "oemdrv",
-    "install": "install",
-    "discover": "discover",
-    "plan": "plan",
-    "deploy": "deploy",
-    "verify": "verify",
-    "prune": "prune",
-    "vm": "vm",
-    "status": "status",
-    "usage": "usage",
-    "idle": "idle",
-    "backup": "backup",
-    "backups": "backups",
-    "restore": "restore",
-    "update": "update",
-    "upgrade": "upgrade",
-    "node": "node",
-    "evacuate": "evacuate",
-    "shutdown": "shutdown",
-    "startup": "startup",
-    "rotate": "rotate",
-    "give-up": "give_up",
-    "user": "user",
-    "ha": "ha",
-    "disk": "disk",
-    "san": "san",
-    "fence": "fence",
-    "database": "database",
-    "workers": "workers",
-    "rehearse": "rehearse",
-    "lab": "lab",
+    name: name.replace("-", "_") for names in GROUPS.values() for name in names
 }
 
 EXIT_BAD_INPUT = 2
@@ -85,17 +60,33 @@ class LazyGroup(click.Group):
             raise click.NoSuchCommand(error.command_name, None, COMMANDS, ctx) from None
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return the commands in the order in which an admin needs them."""
-        return list(COMMANDS)
+        """Return the commands in the order in which an admin needs them, then the hidden ones."""
+        return [*COMMANDS, *renamed(Kind.COMMAND)]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Import and return one command."""
+        if today := renamed(Kind.COMMAND).get(cmd_name):
+            group, name = today.split()
+            old = copy(cast("click.Group", self.get_command(ctx, group)).commands[name])
+            old.name, old.hidden = cmd_name, True
+            return old
         if cmd_name not in COMMANDS:
             return None
         module = importlib.import_module(f"b2ct.commands.{COMMANDS[cmd_name]}")
         command: click.Command = module.command
         command.name = cmd_name
+        _complete(command, cmd_name)
         return command
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the commands in their groups."""
+        width = max(map(len, COMMANDS))
+        for group, names in GROUPS.items():
+            commands = filter(None, (self.get_command(ctx, name) for name in names))
+            with formatter.section(group.capitalize()):
+                formatter.write_dl(
+                    [(f"{one.name:{width}}", one.get_short_help_str()) for one in commands]
+                )
 
     def invoke(self, ctx: click.Context) -> Any:  # noqa: ANN401 - click's own signature
         """Run a command and turn the errors of the libraries into messages and exit code 2."""
@@ -103,6 +94,15 @@ class LazyGroup(click.Group):
             return super().invoke(ctx)
         except (B2ctError, MediaError, KeyboardInterrupt) as error:
             exit_with_error(error)
+
+
+def _complete(command: click.Command, name: str) -> None:
+    """Add the old options, and have lists of commands show the whole first sentence of the help."""
+    add_old_options(command, name)
+    command.short_help = command.get_short_help_str(sys.maxsize)
+    if isinstance(command, click.Group):
+        for word, below in command.commands.items():
+            _complete(below, f"{name} {word}")
 
 
 def exit_with_error(error: B2ctError | MediaError | KeyboardInterrupt) -> NoReturn:

@@ -15,6 +15,7 @@ from typing import Final
 class Kind(StrEnum):
     """What has a name. The comments say what ``OldName.within`` is for that kind."""
 
+    COMMAND = "command"
     OPTION = "option"  # the command, without "b2ct"
     JSON_KEY = "JSON key"  # the command, a colon, and the path of the object that has the key
     CHECK = "check"  # the area
@@ -49,6 +50,12 @@ class OldName:
     value: str = ""
     #: Of a variable that is no plain alias: makes the old value of today's.
     from_today: Callable[[object], object] | None = None
+    #: Of an option that has become an argument: it may be given several times.
+    repeats: bool = False
+
+
+def _option(old: str, new: str, *commands: str) -> tuple[OldName, ...]:
+    return tuple(OldName(Kind.OPTION, name, old, new, release="0.3.0") for name in commands)
 
 
 def _variables(old_role: str, role: str, *names: str) -> tuple[OldName, ...]:
@@ -72,9 +79,20 @@ _PAIR: Final = ("address", "nodes", "units", "volumes")
 
 OLD_NAMES: Final[tuple[OldName, ...]] = (
     # The command line
+    OldName(Kind.COMMAND, "", "backups", "backup list", release="0.3.0"),
     OldName(Kind.OPTION, "deploy", "--resume", "", "every deployment skips what is done"),
     OldName(Kind.OPTION, "verify", "--workers", "--jobs", release="0.2.0"),
     OldName(Kind.OPTION, "vm try", "--limit", "--timeout", release="0.2.0"),
+    *_option("--limit", "NODE", "plan", "deploy", "prune"),
+    OldName(Kind.OPTION, "rotate", "--node", "NODE", release="0.3.0", repeats=True),
+    *_option("--lost", "--is-off", "restore", "database restore"),
+    *_option("--without", "--is-off", "shutdown", "startup"),
+    *_option("--dead", "--is-off", "node remove"),
+    *_option("--hosts-are-off", "--is-off", "evacuate"),
+    *_option("--yes", "--consent", "prune"),
+    *_option("--confirm", "--consent", "usb write"),
+    *_option("--replace", "--consent", "restore", "vm export"),
+    *_option("--reinstall", "--consent", "install"),
     # JSON
     OldName(Kind.JSON_KEY, "verify:hosts.*.checks.*", "words", "title"),
     OldName(Kind.JSON_KEY, "plan:hosts.*.changes.*", "words", "description"),

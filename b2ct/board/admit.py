@@ -120,13 +120,11 @@ def judge(node: ResolvedNode, server: Server, connection: Connection, consents: 
     if system.node and (node.disk is None or node.disk.erase is Erase.BLANK):
         raise B2ctError(
             "it is installed, and site.yml does not allow erasing its disk",
-            "give its disk erase: b2ct, and add --reinstall",
+            "give its disk erase: b2ct, and add --consent",
         )
     needed = {}
     if not consents.reinstall and (answers or erasing):
-        needed["--reinstall"] = (
-            "it has a running system" if answers else "its disks would be erased"
-        )
+        needed["--consent"] = "it has a running system" if answers else "its disks would be erased"
     if not consents.power_cut and not off and known.silence:
         needed["--consent-to-power-cut"] = (
             f"it is switched on, and ssh cannot tell whether it runs machines ({known.silence})"

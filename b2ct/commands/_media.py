@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, cast
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import Command, json_option
+from b2ct.commands._options import Command, json_option, nodes_argument
 from b2ct.console import human_size
 from b2ct.media.request import MediumRequest
 from b2ct.model import Release, ReleaseId, ResolvedNode
@@ -33,7 +33,7 @@ def media_options(what: str) -> Callable[[Command], Command]:
     """
 
     def decorate(command: Command) -> Command:
-        @click.argument("nodes", nargs=-1, metavar="[NODE]…", shell_complete=_complete.nodes)
+        @nodes_argument()
         @click.option("--all", "everything", is_flag=True, help=f"Make one {what} for all nodes.")
         @click.option(
             "--release",

@@ -14,7 +14,6 @@ from b2ct.commands import _complete
 from b2ct.commands._site_path import SitePath
 from b2ct.load import VaultOptions, load_site
 from b2ct.model.types import parse_size
-from b2ct.old_names import Kind, old_names
 from b2ct.vendor.route import downloads_for
 from iso_builder.atomic import write_atomically
 
@@ -71,12 +70,47 @@ def json_option(text: str = "Report as JSON.") -> Callable[[Command], Command]:
     return click.option("--json", "as_json", is_flag=True, help=text)
 
 
-limit_option = click.option(
-    "--limit",
-    metavar="PATTERN",
-    shell_complete=_complete.nodes,
-    help="Only these hosts: an Ansible host pattern.",
-)
+def dry_run_option(text: str) -> Callable[[Command], Command]:
+    """Return the flag ``--dry-run`` with this help; the function gets ``dry_run: bool``."""
+    return click.option("--dry-run", is_flag=True, help=text)
+
+
+def consent_option(text: str, what: str = "") -> Callable[[Command], Command]:
+    """Return the option ``--consent`` with this help; the function gets ``consent``.
+
+    :param what: names the value, if the admin must type what is lost; else it is a flag.
+    """
+    return click.option("--consent", is_flag=not what, metavar=what or None, help=text)
+
+
+def is_off_option(text: str, *, names: bool = True) -> Callable[[Command], Command]:
+    """Return the option ``--is-off``, the admin's word for it; the function gets ``is_off``.
+
+    :param names: it names nodes. Else it is a flag, for the nodes of the command's argument.
+    """
+    if not names:
+        return click.option("--is-off", is_flag=True, help=text)
+    return click.option(
+        "--is-off",
+        multiple=True,
+        metavar="NODE",
+        shell_complete=_complete.nodes,
+        help=f"{text} May be given several times.",
+    )
+
+
+def nodes_argument(*, required: bool = False) -> Callable[[Command], Command]:
+    """Return the arguments ``NODE...``; the function gets ``nodes: tuple[str, ...]``."""
+    return click.argument(
+        "nodes",
+        nargs=-1,
+        required=required,
+        metavar="NODE..." if required else "[NODE]...",
+        shell_complete=_complete.nodes,
+    )
+
+
+node_argument = click.argument("node", shell_complete=_complete.nodes)
 output_option = click.option(
     "-o",
     "--output",
@@ -149,32 +183,25 @@ def login_options(command: Command) -> Command:
 
 
 def stage_options(command: Command) -> Command:
-    """Add the options of a run of stages; the command's function gets ``names`` and ``limit``."""
-    command = click.option(
-        "--plain-ssh",
-        is_flag=True,
-        expose_value=False,
-        callback=lambda _, __, given: given and os.environ.update(ANSIBLE_STRATEGY="linear"),
-        help="Do not use Mitogen, which is faster; the same as ANSIBLE_STRATEGY=linear.",
-    )(command)
-    return click.option(
-        "--stage",
-        "names",
-        multiple=True,
-        metavar="STAGE",
-        shell_complete=_complete.stages,
-        help="Run only this stage; may be given several times.",
-    )(limit_option(command))
-
-
-def old_flags(name: str) -> Callable[[Command], Command]:
-    """Let a command accept, and ignore, the flags that it no longer needs."""
-
-    def add(command: Command) -> Command:
-        for row in old_names(Kind.OPTION, name):
-            if not row.new:
-                flag = click.option(row.old, is_flag=True, hidden=True, expose_value=False)
-                command = flag(command)
-        return command
-
-    return add
+    """Add the options of a run of stages; the function gets ``names``, ``full`` and ``verbose``."""
+    for option in (
+        click.option("-v", "--verbose", count=True, help="Log more of Ansible's output."),
+        click.option(
+            "--plain-ssh",
+            is_flag=True,
+            expose_value=False,
+            callback=lambda _, __, given: given and os.environ.update(ANSIBLE_STRATEGY="linear"),
+            help="Do not use Mitogen, which is faster; the same as ANSIBLE_STRATEGY=linear.",
+        ),
+        click.option("--full", is_flag=True, help="Also take roles for which nothing has changed."),
+        click.option(
+            "--stage",
+            "names",
+            multiple=True,
+            metavar="STAGE",
+            shell_complete=_complete.stages,
+            help="Run only this stage; may be given several times.",
+        ),
+    ):
+        command = option(command)
+    return command

@@ -1,25 +1,54 @@
-"""Options that earlier releases spelt differently."""
+"""Let commands take the options that earlier releases spelt differently."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from copy import copy
-from typing import Any
 
 import click
 
-from b2ct.old_names import Kind, renamed
+from b2ct.old_names import Kind, OldName, old_names
 
 
-class RenamedOption(click.Option):
-    """An option of the command ``within`` that also has its old spellings, but not in the help."""
+def add_old_options(command: click.Command, name: str) -> None:
+    """Give the command of this name its old options, which neither help nor completion shows."""
+    for row in old_names(Kind.OPTION, name):
+        if not any(row.old in one.opts for one in command.params):
+            command.params.append(_old_option(command, row))
 
-    def __init__(self, names: Sequence[str], within: str, **settings: Any) -> None:  # noqa: ANN401 - click's own
-        self._old = [old for old, new in renamed(Kind.OPTION, within).items() if new in names]
-        super().__init__([*names, *self._old], **settings)
 
-    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
-        """Return the line of the help, with today's spellings."""
-        shown = copy(self)
-        shown.opts = [name for name in self.opts if name not in self._old]
-        return click.Option.get_help_record(shown, ctx)
+def _old_option(command: click.Command, row: OldName) -> click.Option:
+    if not row.new:
+        return click.Option([row.old], is_flag=True, hidden=True, expose_value=False)
+    if not row.new.startswith("-"):
+        return _for_argument(next(one for one in command.params if one.name == "nodes"), row)
+    today = next(one for one in command.params if row.new in one.opts)
+    assert isinstance(today, click.Option)
+    # It has the same name, so the parser collects the values of both.
+    old = copy(today)
+    old.opts, old.hidden = [row.old], True
+    return old
+
+
+def _for_argument(argument: click.Parameter, row: OldName) -> click.Option:
+    """Return an option whose values become those of the argument."""
+
+    def keep(ctx: click.Context, _: click.Parameter, value: str | Sequence[str] | None) -> None:
+        ctx.meta[row.old] = tuple(filter(None, [value] if isinstance(value, str) else value or ()))
+
+    def merged(ctx: click.Context, _: click.Parameter, values: Sequence[str]) -> Sequence[str]:
+        old = ctx.meta.pop(row.old, ())
+        if old and values:
+            raise click.UsageError(f"give either {row.new} or {row.old}, not both", ctx)
+        return values or old
+
+    argument.callback = merged
+    return click.Option(
+        [row.old],
+        multiple=row.repeats,
+        hidden=True,
+        expose_value=False,
+        is_eager=True,
+        callback=keep,
+        shell_complete=lambda ctx, _, incomplete: argument.shell_complete(ctx, incomplete),
+    )

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 import click
 
-from b2ct.commands import _complete
-from b2ct.commands._options import Command
+from b2ct.commands._duration import timeout_option
+from b2ct.commands._options import Command, dry_run_option, is_off_option
+from b2ct.commands._silence import command_name, no_node_answers, print_json, reported, stop
 from b2ct.commands._site import show, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -20,6 +21,7 @@ from b2ct.remote.fleet import Login
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
+    from b2ct.remote.silence import Silence
 
 _EXIT_CODES = (
     "The exit code is 0 on success, 1 if a step has failed (with --dry-run: if something is in the"
@@ -33,7 +35,7 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
     :param urgent: it does not take the lock of the site, so that no other run can hold it up.
     """
 
-    @click.option("--dry-run", is_flag=True, help="Only show the plan.")
+    @dry_run_option("Only show the plan.")
     @site_options
     @functools.wraps(plan)
     def command(
@@ -48,13 +50,14 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
         from b2ct.deploy.session import locked
         from b2ct.maintain.site import open_site
 
-        loaded, name, begun = read_site(site), _name(), None
+        loaded, name, begun = read_site(site), command_name(), None
         try:
             with open_site(loaded, vault, login) as running, locked(
                 loaded, vault, login, running.fleet.connection_to,
                 check=dry_run or urgent, command=name, reads_record=False,
             ):  # fmt: skip
-                work = (None if urgent else _waiting(running, name)) or plan(running, **own)
+                own_plan = functools.partial(plan, running, **own)
+                work = _plan(running, name, own_plan, urgent=urgent, dry_run=dry_run)
                 if work.good and not dry_run:
                     begun = work
                     work.perform()
@@ -78,10 +81,30 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
     return command
 
 
-def _name() -> str:
-    """Return the words of the running command, such as ``node drain``."""
-    context = click.get_current_context()
-    return context.command_path.removeprefix(context.find_root().command_path).strip()
+def _plan(
+    running: RunningSite, name: str, plan: Callable[[], Work], *, urgent: bool, dry_run: bool
+) -> Work:
+    """Return the command's work, or its refusal; end the command if no node answers."""
+    from b2ct.maintain.work import Work
+    from b2ct.remote.hosts import HEARD
+
+    is_silent = not urgent and name != "startup" and not running.record.answering
+    if is_silent:
+        HEARD.clear()  # so that an error of the input is not taken for one of the nodes
+
+    def report(silence: Silence) -> None:
+        print_json(Work().as_json() | silence.as_json())
+
+    with reported(report):
+        work = (None if urgent else _waiting(running, name)) or plan()
+    # A shutdown knows whether it has switched the site off.
+    is_finished = work.good and name == "shutdown"
+    if not is_finished and (silence := no_node_answers(ask=is_silent)):
+        if click.get_current_context().params["as_json"]:
+            report(silence)
+        # A backup goes on without nodes, and was released with 2 if it has none.
+        stop(silence, refused=name == "backup" or (bool(work.obstacles) and not dry_run))
+    return work
 
 
 def _waiting(running: RunningSite, name: str) -> Work | None:
@@ -93,18 +116,6 @@ def _waiting(running: RunningSite, name: str) -> Work | None:
         return None
     remedy = unfinished.remedy(entries, running.loaded.path.parent)
     return Work(obstacles=[str(one) for one in entries], remedy=remedy)
-
-
-def timeout_option(minutes: int, description: str) -> Callable[[Command], Command]:
-    """Return the option --timeout, with its default."""
-    return click.option(
-        "--timeout",
-        type=click.FloatRange(0, min_open=True),
-        default=minutes,
-        show_default=True,
-        metavar="MINUTES",
-        help=description,
-    )
 
 
 def moving_options(command: Command) -> Command:
@@ -129,14 +140,14 @@ def moving_options(command: Command) -> Command:
         *args: object,
         interrupt: bool,
         jobs: int,
-        timeout: float,
+        limit_s: float,
         **own: Any,  # noqa: ANN401 - click's
     ) -> object:
         from b2ct.cloud.placement import Consents
         from b2ct.maintain.drain import Moving
 
         consents = Consents(interrupt, own.pop("remove_workers", False))
-        return command(*args, moving=Moving(consents, jobs, timeout * 60), **own)
+        return command(*args, moving=Moving(consents, jobs, limit_s), **own)
 
     return cast("Command", with_moving)
 
@@ -150,12 +161,6 @@ remove_workers_option = click.option(
 
 def power_options(command: Command) -> Command:
     """Add the options that shutdown and startup share."""
-    without = click.option(
-        "--without",
-        multiple=True,
-        metavar="NODE",
-        shell_complete=_complete.nodes,
-        help="Leave out this node, which is off; may be given several times.",
-    )
+    is_off = is_off_option("Leave out this node, which is off.")
     timeout = timeout_option(30, "How long to wait for one step.")
-    return without(timeout(command))
+    return is_off(timeout(command))

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from b2ct.commands import backups
+from b2ct.commands._options import consent_option
+from b2ct.commands._site_path import SitePath
 from b2ct.commands._work import planned
 from b2ct.console import ProgressPrinter
 
@@ -14,10 +17,38 @@ if TYPE_CHECKING:
     from b2ct.maintain.work import Work
 
 
-@click.command()
+class _WithList(click.Group):
+    """A command that does work of its own, unless its first word is ``list``."""
+
+    allow_extra_args, allow_interspersed_args = False, True
+    parse_args, invoke = click.Command.parse_args, click.Command.invoke
+
+    def make_context(
+        self,
+        info_name: str | None,
+        args: list[str],
+        parent: click.Context | None = None,
+        **extra: Any,  # noqa: ANN401 - click's own signature
+    ) -> click.Context:
+        """Read the command line as that of the command which it is meant for."""
+        if args[:1] == ["list"] and not self._names_site(args):
+            return self.commands["list"].make_context(
+                f"{info_name} list", args[1:], parent, **extra
+            )
+        return super().make_context(info_name, args, parent, **extra)
+
+    def _names_site(self, args: list[str]) -> bool:
+        """A site may be called list: then that is the only argument."""
+        _, others, _ = self.make_parser(click.Context(self)).parse_args(list(args))
+        return not others and SitePath().convert(args[0], None, None).exists()
+
+
+@click.group(
+    cls=_WithList, commands=[backups.command], no_args_is_help=False, subcommand_metavar=""
+)
 @planned
 @click.option("--init", is_flag=True, help="Create the repository, for the first backup.")
-@click.option("--consent", is_flag=True, help="Save a cloud that is not that of the last backup.")
+@consent_option("Save a cloud that is not that of the last backup.")
 @click.option("--prune", is_flag=True, help="Remove old backups, although backup.prune is false.")
 def command(running: RunningSite, *, init: bool, consent: bool, prune: bool) -> Work:
     """Save what cannot be rebuilt in the site's repository of restic.
@@ -31,6 +62,7 @@ def command(running: RunningSite, *, init: bool, consent: bool, prune: bool) -> 
     Example:
       b2ct backup torino --init
       b2ct backup torino
+      b2ct backup list torino
     """
     from b2ct.maintain.backup import backup
     from b2ct.maintain.restic import open_restic

@@ -1,4 +1,4 @@
-"""`b2ct backups`: list the whole backups."""
+"""`b2ct backup list`: list the whole backups."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from b2ct.commands._options import json_option, site_argument, vault_options
 from b2ct.load import VaultOptions, read_site
 
 
-@click.command()
+@click.command("list")
 @site_argument
 @json_option()
 @vault_options
@@ -21,7 +21,7 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
 
     \b
     Example:
-      b2ct backups torino
+      b2ct backup list torino
     """
     from b2ct.maintain.restic import open_restic
     from b2ct.maintain.saved import whole_backups

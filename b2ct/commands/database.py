@@ -1,4 +1,4 @@
-"""`b2ct database`: restore OpenNebula's database."""
+"""`b2ct database`: list the dumps of OpenNebula's database, and restore one."""
 
 from __future__ import annotations
 
@@ -8,30 +8,43 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import EXIT_PROBLEMS, lost_option, site_options
+from b2ct.commands._options import consent_option
+from b2ct.commands._silence import print_json, reported, reported_as_stage
+from b2ct.commands._site import EXIT_PROBLEMS, discard_option, lost_option, site_options
 from b2ct.console import say
 from b2ct.errors import B2ctError
-from b2ct.load import VaultOptions, read_site
+from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
 
 @click.group()
 def command() -> None:
-    """Restore OpenNebula's database from a dump.
+    """List the dumps of OpenNebula's database, and restore one.
 
     \b
     Example:
-      b2ct database restore torino
+      b2ct database list torino
     """
 
 
+@command.command("list")
+@site_options
+def list_command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
+    """List the dumps on the nodes, with their dates and contents.
+
+    The exit code is 0 if all database servers have listed theirs, 1 if not, and 2 for bad input.
+
+    \b
+    Example:
+      b2ct database list torino
+    """
+    if not _list(_with_database(site), vault, login, as_json=as_json):
+        click.get_current_context().exit(EXIT_PROBLEMS)
+
+
 @command.command()
-@click.option("--consent", is_flag=True, help="Required, because the database is replaced.")
-@click.option(
-    "--discard-current",
-    is_flag=True,
-    help="Go on if the current database cannot be dumped first. What is in it is then lost.",
-)
+@consent_option("Required, because the database is replaced.")
+@discard_option
 @lost_option
 @site_options
 @click.argument("file", required=False, metavar="[FILE]")
@@ -41,15 +54,15 @@ def restore(
     file: str | None,
     consent: bool,
     discard_current: bool,
-    lost: tuple[str, ...],
+    is_off: tuple[str, ...],
     as_json: bool,
     login: Login,
     vault: VaultOptions,
 ) -> None:
     """Replace OpenNebula's database with a dump.
 
-    FILE is the name of a dump on the node with the database, or its absolute path there. Without
-    it, the dumps are listed with their dates and contents, and nothing is changed.
+    FILE is a name from b2ct database list, or the absolute path of a dump on the node with the
+    database. Without it, the dumps are listed, and nothing is changed.
 
     OpenNebula is stopped, the current database is dumped and replaced, the new one is compared with
     the hypervisors as in b2ct restore, and OpenNebula is started again. If that fails, OpenNebula
@@ -61,27 +74,19 @@ def restore(
 
     \b
     Example:
-      b2ct database restore torino
+      b2ct database list torino
       b2ct database restore torino opennebula-daily-20261201T013000.123Z.sql.gz --consent
     """
     from b2ct.deploy.session import open_session
-    from b2ct.inventory.roles.mariadb import database_members
     from b2ct.maintain.restore_dump import NAME, recorded
     from b2ct.maintain.site import open_site
-    from b2ct.operate.dumps import TAKEN_BACK, list_dumps, refuse_as_lost
+    from b2ct.operate.dumps import TAKEN_BACK, refuse_as_lost
 
-    loaded = read_site(site)
-    if not database_members(loaded.site):
-        raise B2ctError(
-            f"the site {loaded.site.site.name} has no MariaDB, and so no dumps",
-            "see docs/how-to/back-up-and-restore.md, The control node",
-        )
-    refuse_as_lost(loaded.site, lost)
+    loaded = _with_database(site)
+    refuse_as_lost(loaded.site, is_off)
     place = shlex.quote(str(site))
     if not file:
-        say("Reading the dumps.")
-        dumps = list_dumps(loaded, vault, login)
-        click.echo(json.dumps(dumps.as_json(), indent=2) if as_json else dumps.as_text())
+        _list(loaded, vault, login, as_json=as_json)
         raise B2ctError(
             "no dump is named",
             f"choose one by its date and contents: b2ct database restore {place} FILE --consent",
@@ -91,16 +96,17 @@ def restore(
             f"this replaces the whole database with {file}, and stops OpenNebula meanwhile",
             "warn the users, then add --consent",
         )
-    variables = {"consent": True, "file": file, "discard": discard_current, "lost": lost}
+    variables = {"consent": True, "file": file, "discard": discard_current, "lost": is_off}
     extra = json.dumps({f"mariadb_restore_{name}": value for name, value in variables.items()})
     again = (
         "If OpenNebula was stopped and is not running again, run this command again: it starts it."
     )
     interrupted = f"Interrupted; the database may be incomplete. {again}"
     with (
+        reported_as_stage("database_restore"),
         open_session(loaded, "database-restore", vault, login, command=NAME) as session,
         open_site(loaded, vault, login) as running,
-        recorded(running, file, lost),
+        recorded(running, file, is_off),
     ):
         end = session.play(
             "database_restore", "--extra-vars", extra, as_json=as_json, interrupted=interrupted
@@ -112,3 +118,26 @@ def restore(
         click.get_current_context().exit(EXIT_PROBLEMS)
     say(f"note: {TAKEN_BACK}")
     say(f"Restored {file}. Log: {session.log}\nContinue with: b2ct deploy {place}")
+
+
+def _with_database(site: Path) -> LoadedSite:
+    from b2ct.inventory.roles.mariadb import database_members
+
+    loaded = read_site(site)
+    if not database_members(loaded.site):
+        raise B2ctError(
+            f"the site {loaded.site.site.name} has no MariaDB, and so no dumps",
+            "see docs/how-to/back-up-and-restore.md, The control node",
+        )
+    return loaded
+
+
+def _list(loaded: LoadedSite, vault: VaultOptions, login: Login, *, as_json: bool) -> bool:
+    """Print the dumps; return whether all servers have listed theirs."""
+    from b2ct.operate.dumps import Dumps, list_dumps
+
+    say("Reading the dumps.")
+    with reported(lambda silence: print_json(Dumps({}, silence.errors).as_json())):
+        dumps = list_dumps(loaded, vault, login)
+    click.echo(json.dumps(dumps.as_json(), indent=2) if as_json else dumps.as_text())
+    return not dumps.problems

@@ -14,13 +14,17 @@ import click
 
 from b2ct.collection.stages import OWN_STAGES, PRECHECK, STAGES
 from b2ct.commands._options import (
+    dry_run_option,
+    json_option,
     login_options,
-    old_flags,
+    nodes_argument,
     site_argument,
     stage_options,
     vault_options,
 )
-from b2ct.commands._site import EXIT_PROBLEMS
+from b2ct.commands._silence import needs_nodes, reported_as_stage
+from b2ct.commands._site import EXIT_PROBLEMS, host_pattern
+from b2ct.commands.plan import show_plan
 from b2ct.console import human_count, human_time, say
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -28,15 +32,18 @@ from b2ct.remote.fleet import Login
 
 @click.command()
 @site_argument
+@nodes_argument()
 @stage_options
-@click.option("--full", is_flag=True, help="Also run roles for which nothing has changed.")
-@click.option("--json", "as_json", is_flag=True, help="Report as JSON, one object per line.")
-@click.option("-v", "--verbose", count=True, help="Log more of Ansible's output.")
-@old_flags("deploy")
+@dry_run_option("Only show what would change: the same as b2ct plan.")
+@json_option("Report as JSON, one object per line.")
 @login_options
 @vault_options
-def command(**options: Any) -> None:  # noqa: ANN401 - those of deploy()
+@needs_nodes
+def command(*, dry_run: bool, **options: Any) -> None:  # noqa: ANN401 - those of deploy()
     """Configure the nodes of a site as site.yml describes them.
+
+    NODE is a node, a group, or a host pattern of Ansible such as 'all:!node2'; by default it is the
+    whole site.
 
     This does the same as ansible-playbook -i SITE/site.yml b2ct.cloud.site, and shows the
     progress of each stage and host. It skips roles for which nothing has changed since they last
@@ -57,11 +64,15 @@ def command(**options: Any) -> None:  # noqa: ANN401 - those of deploy()
     \b
     Example:
       b2ct deploy torino
-      b2ct deploy torino --stage cache --limit cache1
+      b2ct deploy torino cache1 --stage cache
       b2ct deploy torino --full
     """
-    if not deploy(**options):
-        click.get_current_context().exit(EXIT_PROBLEMS)
+    if dry_run:
+        show_plan(**options)
+        return
+    with reported_as_stage(PRECHECK):
+        if not deploy(**options):
+            click.get_current_context().exit(EXIT_PROBLEMS)
 
 
 def deploy(
@@ -69,7 +80,7 @@ def deploy(
     vault: VaultOptions,
     login: Login,
     names: tuple[str, ...] = (),
-    limit: str | None = None,
+    nodes: tuple[str, ...] = (),
     *,
     full: bool = False,
     as_json: bool = False,
@@ -80,14 +91,14 @@ def deploy(
     from b2ct.deploy.view import view
     from b2ct.leftovers import report, sources
 
-    loaded, again = read_site(site), _again(site, names, limit)
+    loaded, again = read_site(site), _again(site, names, nodes)
     chosen = stages_of(loaded.site, names)
     with open_session(
         loaded,
         "deploy",
         vault,
         login,
-        limit=limit,
+        limit=host_pattern(loaded.site, nodes),
         verbosity=verbose,
         images="opennebula" in chosen,
     ) as session:
@@ -100,7 +111,7 @@ def deploy(
             say(f"Not done: {one.host}: {one.message.strip()}")
         if outcome.stopped:
             say(f"The stage {outcome.stopped} failed, and the stages after it were not started.")
-            say(f"{_again(site, names and chosen[len(outcome.ends) - 1 :], limit)}\n{log}")
+            say(f"{_again(site, names and chosen[len(outcome.ends) - 1 :], nodes)}\n{log}")
             return False
         if chosen != (PRECHECK,):
             found = sources.search_selected(loaded.site, session.selected, outcome.silent)
@@ -124,6 +135,6 @@ _STAGES = "\n".join(f"  {name:<11} {purpose}" for name, purpose in (STAGES | OWN
 command.help = f"{inspect.cleandoc(command.help or '')}\n\n\b\nStages:\n{_STAGES}"
 
 
-def _again(site: Path, names: tuple[str, ...], limit: str | None) -> str:
-    words = ["b2ct", "deploy", str(site), *(word for name in names for word in ("--stage", name))]
-    return f"Continue with: {shlex.join([*words, *(['--limit', limit] if limit else [])])}"
+def _again(site: Path, names: tuple[str, ...], nodes: tuple[str, ...]) -> str:
+    stages = (word for name in names for word in ("--stage", name))
+    return f"Continue with: {shlex.join(['b2ct', 'deploy', str(site), *nodes, *stages])}"

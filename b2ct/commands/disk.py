@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands import _complete
+from b2ct.commands._options import dry_run_option, node_argument
 from b2ct.commands._site import show, site_options
 from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
@@ -29,9 +29,9 @@ def command() -> None:
 
 
 @command.command()
-@click.option("--dry-run", is_flag=True, help="Only say which disk would be erased and taken in.")
+@dry_run_option("Only say which disk would be erased and taken in.")
 @site_options
-@click.argument("node", shell_complete=_complete.nodes)
+@node_argument
 def replace(
     site: Path, *, node: str, dry_run: bool, as_json: bool, login: Login, vault: VaultOptions
 ) -> None:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from b2ct.commands._options import is_off_option
 from b2ct.commands._work import moving_options, planned
 from b2ct.errors import B2ctError
 
@@ -30,10 +31,9 @@ if TYPE_CHECKING:
     is_flag=True,
     help="It has failed: fence its hypervisors, and start their important machines elsewhere.",
 )
-@click.option(
-    "--hosts-are-off",
-    is_flag=True,
-    help="With --lost: go on if fencing fails. You have seen that they are off, and stay off.",
+@is_off_option(
+    "With --lost: go on if fencing fails. You have seen that its hosts are off, and stay off.",
+    names=False,
 )
 @click.argument("building")
 def command(
@@ -42,7 +42,7 @@ def command(
     building: str,
     back: bool,
     lost: bool,
-    hosts_are_off: bool,
+    is_off: bool,
     moving: Moving,
 ) -> Work:
     """Move services and virtual machines out of a building.
@@ -59,13 +59,11 @@ def command(
     """
     from b2ct.maintain import drain, evacuate
 
-    if (back and lost) or (hosts_are_off and not lost):
-        raise B2ctError(
-            "these options do not fit", "give --back, --lost, or --lost --hosts-are-off"
-        )
+    if (back and lost) or (is_off and not lost):
+        raise B2ctError("these options do not fit", "give --back, --lost, or --lost --is-off")
     names = evacuate.hypervisors_of(running.site, building)
     if lost:
-        work = evacuate.after_loss(running, building, moving, is_off=hosts_are_off)
+        work = evacuate.after_loss(running, building, moving, is_off=is_off)
     elif back:
         work = drain.resume(running, names, moving, bring_back=True, checked=True)
     else:

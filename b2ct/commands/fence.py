@@ -7,8 +7,8 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands import _complete
-from b2ct.commands._site import show, site_options
+from b2ct.commands._options import consent_option, nodes_argument
+from b2ct.commands._site import show_state, site_options
 from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -49,13 +49,13 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
         ProgressPrinter(as_json=as_json, unit="devices") as progress,
     ):
         report = fencing.status(members, progress)
-    show(report, as_json=as_json, good=not report.problems)
+    show_state(report, as_json=as_json, good=not report.problems)
 
 
 @command.command()
-@click.option("--consent", is_flag=True, help="Required, because the nodes lose power.")
+@consent_option("Required, because the nodes lose power.")
 @site_options
-@click.argument("nodes", nargs=-1, metavar="[NODE]...", shell_complete=_complete.nodes)
+@nodes_argument()
 def test(
     site: Path,
     *,

@@ -8,7 +8,8 @@ from pathlib import Path
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._site import EXIT_PROBLEMS, show, site_options
+from b2ct.commands._options import consent_option
+from b2ct.commands._site import EXIT_PROBLEMS, show, show_state, site_options
 from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -46,7 +47,7 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
 
     with open_pair(read_site(site), vault, login) as nodes:
         report = pair.status(nodes, fencing=True)
-    show(report, as_json=as_json, good=report.good)
+    show_state(report, as_json=as_json, good=report.good)
 
 
 @command.command()
@@ -94,11 +95,7 @@ def switch(
     help="switch: a planned switch; power: cut the power of the active node through its fence"
     " agents; crash: crash its kernel.",
 )
-@click.option(
-    "--consent",
-    is_flag=True,
-    help="Required for power and crash: the services are down for about the deadtime.",
-)
+@consent_option("Required for power and crash: the services are down for about the deadtime.")
 @click.option(
     "--count", type=click.IntRange(1, 100), default=1, show_default=True, help="Number of drills."
 )

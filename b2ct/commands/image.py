@@ -12,9 +12,8 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands import _complete
 from b2ct.commands._image import build_rocci_system, build_worker_image, contents, report
-from b2ct.commands._options import Command, json_option, site_argument
+from b2ct.commands._options import Command, json_option, node_argument, site_argument
 from b2ct.commands._site import site_options
 from b2ct.console import ProgressPrinter, human_size
 from b2ct.errors import B2ctError
@@ -113,9 +112,9 @@ def build_command(
 
 @command.command("capture")
 @site_options
-@click.argument("name", metavar="NODE", shell_complete=_complete.nodes)
+@node_argument
 def capture_command(
-    site: Path, *, name: str, as_json: bool, login: Login, vault: VaultOptions
+    site: Path, *, node: str, as_json: bool, login: Login, vault: VaultOptions
 ) -> None:
     """Capture a system image of Enterprise Linux 8 or later from an installed node.
 
@@ -134,14 +133,16 @@ def capture_command(
     """
     from b2ct.image.capture import capture, golden_node
     from b2ct.remote.hosts import RemoteHosts, open_hosts
+    from b2ct.remote.life import answer_of
 
     loaded = read_site(site)
-    node = golden_node(loaded.site, name)
+    golden = golden_node(loaded.site, node)
     with (
-        open_hosts(RemoteHosts, loaded, [name], vault, login) as hosts,
+        open_hosts(RemoteHosts, loaded, [node], vault, login) as hosts,
         ProgressPrinter(as_json=as_json, unit="%") as progress,
     ):
-        made = capture(loaded.site, node, hosts.connections[name], hosts.sockets, progress)
+        answer_of(hosts, node, "true")
+        made = capture(loaded.site, golden, hosts.connections[node], hosts.sockets, progress)
     report([made.image], as_json=as_json)
     if made.left_out:
         listed = ", ".join(made.left_out)

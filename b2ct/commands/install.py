@@ -6,7 +6,8 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands import _complete
+from b2ct.commands._duration import timeout_option
+from b2ct.commands._options import consent_option, dry_run_option, nodes_argument
 from b2ct.commands._site import show, site_options
 from b2ct.errors import Interrupted
 from b2ct.load import VaultOptions, load_secrets, read_site
@@ -14,17 +15,15 @@ from b2ct.remote.fleet import Login, connections
 
 
 @click.command()
-@click.option(
-    "--reinstall",
-    is_flag=True,
-    help="Required for nodes that have a running system, or whose disks site.yml allows erasing.",
+@consent_option(
+    "Required for nodes that have a running system, or whose disks site.yml allows erasing."
 )
 @click.option(
     "--consent-to-power-cut",
     is_flag=True,
     help="Required for nodes that are on and do not answer: virtual machines on them are killed.",
 )
-@click.option("--dry-run", is_flag=True, help="Ask the boards and nodes, but change nothing.")
+@dry_run_option("Ask the boards and nodes, but change nothing.")
 @click.option(
     "--port",
     type=click.IntRange(0, 65535),
@@ -32,25 +31,18 @@ from b2ct.remote.fleet import Login, connections
     metavar="PORT",
     help="TCP port from which the boards load the ISO. Default: any free one.",
 )
-@click.option(
-    "--timeout",
-    type=click.FloatRange(0, min_open=True),
-    default=60,
-    show_default=True,
-    metavar="MINUTES",
-    help="How long to wait for a new system.",
-)
+@timeout_option(60, "How long to wait for a new system.")
 @site_options
-@click.argument("nodes", nargs=-1, required=True, metavar="NODE...", shell_complete=_complete.nodes)
+@nodes_argument(required=True)
 def command(
     site: Path,
     *,
     nodes: tuple[str, ...],
-    reinstall: bool,
+    consent: bool,
     consent_to_power_cut: bool,
     dry_run: bool,
     port: int,
-    timeout: float,
+    limit_s: float,
     as_json: bool,
     login: Login,
     vault: VaultOptions,
@@ -70,7 +62,7 @@ def command(
     Example:
       b2ct install torino node1 node2 --dry-run
       b2ct install torino node1 node2
-      b2ct install torino node2 --reinstall --json
+      b2ct install torino node2 --consent --json
     """
     from b2ct.board.admit import Consents, admitted
     from b2ct.board.isos import check_isos, made_isos
@@ -84,7 +76,7 @@ def command(
     chosen = choose_nodes(loaded.site, tuple(dict.fromkeys(nodes)))
     secrets = load_secrets(site, loaded.site, vault)
     connection_to = connections(loaded.path, vault, login)
-    consents = Consents(reinstall, consent_to_power_cut)
+    consents = Consents(consent, consent_to_power_cut)
     with locked(loaded, vault, login, connection_to, check=dry_run), contained():
         check_isos(loaded.site, chosen)
         with admitted(loaded, chosen, secrets, connection_to, consents) as targets:
@@ -93,7 +85,7 @@ def command(
                 return
             with made_isos(loaded.site, secrets, chosen, as_json=as_json) as isos:
                 view = ProgressView(as_json=as_json)
-                runs = install(targets, isos, consents, port=port, limit_s=timeout * 60, show=view)
+                runs = install(targets, isos, consents, port=port, limit_s=limit_s, show=view)
             outcome = Outcome(runs)
             show(outcome, as_json=as_json, good=outcome.good or outcome.interrupted)
     if outcome.interrupted:

@@ -9,8 +9,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands import _complete
-from b2ct.commands._options import json_option, site_argument, vault_options
+from b2ct.commands._options import json_option, nodes_argument, site_argument, vault_options
 from b2ct.console import ProgressPrinter, human_count
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
@@ -27,7 +26,7 @@ _SUFFIXES = (".ks", ".preseed")
 
 @click.command()
 @site_argument
-@click.argument("nodes", nargs=-1, metavar="[NODE]…", shell_complete=_complete.nodes)
+@nodes_argument()
 @click.option(
     "-o",
     "--output",
@@ -38,7 +37,7 @@ _SUFFIXES = (".ks", ".preseed")
 @click.option(
     "--whole-site",
     is_flag=True,
-    help="Render one text for all nodes of a release, as on media made with --all.",
+    help="Render one text for all nodes of a release, as b2ct usb image --all does.",
 )
 @click.option(
     "--diff",

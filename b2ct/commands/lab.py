@@ -12,15 +12,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands import _complete
-from b2ct.commands._options import json_option, site_argument
+from b2ct.commands._options import json_option, node_argument, site_argument
 from b2ct.console import ProgressPrinter, aligned, human_time
 
 if TYPE_CHECKING:
     from b2ct.lab.lab import Lab
 
 _json_option = json_option("Results as JSON; progress as JSON lines on stderr.")
-_NODE = click.argument("node", metavar="NODE", shell_complete=_complete.nodes)
 
 
 @click.group()
@@ -161,7 +159,7 @@ def inventory_command(site: Path, *, as_json: bool) -> None:
 
 @command.command("ssh", context_settings={"ignore_unknown_options": True})
 @site_argument
-@_NODE
+@node_argument
 @click.argument("words", metavar="[COMMAND]…", nargs=-1, type=click.UNPROCESSED)
 def ssh_command(site: Path, node: str, words: tuple[str, ...]) -> None:
     """Log in to a node, or run a command on it.
@@ -179,7 +177,7 @@ def ssh_command(site: Path, node: str, words: tuple[str, ...]) -> None:
 
 @command.command("power")
 @site_argument
-@_NODE
+@node_argument
 @click.argument("action", type=click.Choice(["on", "off", "reboot", "status"]))
 def power_command(site: Path, node: str, action: str) -> None:
     """Switch a node on or off at once, like its IPMI.
@@ -193,7 +191,7 @@ def power_command(site: Path, node: str, action: str) -> None:
 
 @command.command("cable")
 @site_argument
-@_NODE
+@node_argument
 @click.argument("card", metavar="CARD")
 @click.argument("action", type=click.Choice(["pull", "plug"]))
 def cable_command(site: Path, node: str, card: str, action: str) -> None:
@@ -210,7 +208,7 @@ def cable_command(site: Path, node: str, card: str, action: str) -> None:
 
 @command.command("disk")
 @site_argument
-@_NODE
+@node_argument
 @click.argument("disk", metavar="DISK")
 @click.argument("action", type=click.Choice(["break", "mend"]))
 def disk_command(site: Path, node: str, disk: str, action: str) -> None:
@@ -231,7 +229,7 @@ def disk_command(site: Path, node: str, disk: str, action: str) -> None:
 
 @command.command("freeze")
 @site_argument
-@_NODE
+@node_argument
 @click.option("--thaw", is_flag=True, help="Let a frozen node continue.")
 def freeze_command(site: Path, node: str, *, thaw: bool) -> None:
     """Freeze a node, so that it hangs.

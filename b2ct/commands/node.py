@@ -6,17 +6,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands import _complete
+from b2ct.commands._options import is_off_option, node_argument, nodes_argument
 from b2ct.commands._work import moving_options, planned, remove_workers_option
 
 if TYPE_CHECKING:
     from b2ct.maintain.drain import Moving
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
-
-_nodes = click.argument(
-    "nodes", nargs=-1, required=True, metavar="NODE...", shell_complete=_complete.nodes
-)
 
 
 @click.group()
@@ -36,7 +32,7 @@ def command() -> None:
 @moving_options
 @remove_workers_option
 @click.option("--partly", is_flag=True, help="Begin even if some machines cannot move.")
-@_nodes
+@nodes_argument(required=True)
 def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving: Moving) -> Work:
     """Move all virtual machines away from hypervisors, and keep new ones away.
 
@@ -61,7 +57,7 @@ def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving:
 @moving_options
 @click.option("--bring-back", is_flag=True, help="Also move their former machines back.")
 @click.option("--force", is_flag=True, help="Do not check the nodes first.")
-@_nodes
+@nodes_argument(required=True)
 def resume(
     running: RunningSite, *, nodes: tuple[str, ...], bring_back: bool, force: bool, moving: Moving
 ) -> Work:
@@ -84,14 +80,13 @@ def resume(
 @planned
 @moving_options
 @remove_workers_option
-@click.option(
-    "--dead",
-    is_flag=True,
-    help="You have made sure that the node is off, and stays off. If it is not, its machines may"
-    " run twice, and destroy their disks.",
+@is_off_option(
+    "You have made sure that the node is off, and stays off. If it is not, its machines may run"
+    " twice, and destroy their disks.",
+    names=False,
 )
-@click.argument("node", shell_complete=_complete.nodes)
-def remove(running: RunningSite, *, node: str, dead: bool, moving: Moving) -> Work:
+@node_argument
+def remove(running: RunningSite, *, node: str, is_off: bool, moving: Moving) -> Work:
     """Take a node out of the site for good. No disk is erased.
 
     b2ct moves its machines away, stops its services, deletes its keys, takes it out of site.yml,
@@ -101,8 +96,8 @@ def remove(running: RunningSite, *, node: str, dead: bool, moving: Moving) -> Wo
     \b
     Example:
       b2ct node remove torino node3 --dry-run
-      b2ct node remove torino node3 --dead
+      b2ct node remove torino node3 --is-off
     """
     from b2ct.maintain.remove import remove
 
-    return remove(running, node, moving, dead=dead)
+    return remove(running, node, moving, dead=is_off)

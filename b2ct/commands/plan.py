@@ -5,11 +5,13 @@ from __future__ import annotations
 import sys
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import click
 
-from b2ct.commands._options import stage_options
-from b2ct.commands._site import EXIT_PROBLEMS, site_options
+from b2ct.commands._options import nodes_argument, stage_options
+from b2ct.commands._silence import no_node_answers, stop
+from b2ct.commands._site import EXIT_PROBLEMS, host_pattern, site_options
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
@@ -19,24 +21,14 @@ EXIT_CHANGES = 3
 @click.command()
 @stage_options
 @click.option("--diff", "diffs", is_flag=True, help="Show the changed lines of each file.")
-@click.option("--full", is_flag=True, help="Also examine roles for which nothing has changed.")
 @click.option("--exit-code", is_flag=True, help="Exit with 3 if something would change.")
-@click.option("-v", "--verbose", count=True, help="Log more of Ansible's output.")
 @site_options
-def command(
-    site: Path,
-    *,
-    names: tuple[str, ...],
-    limit: str | None,
-    diffs: bool,
-    full: bool,
-    as_json: bool,
-    exit_code: bool,
-    verbose: int,
-    login: Login,
-    vault: VaultOptions,
-) -> None:
-    """Show what `b2ct deploy` would change, host by host. Nothing is changed.
+@nodes_argument()
+def command(*, exit_code: bool, **options: Any) -> None:  # noqa: ANN401 - those of show_plan()
+    """Show what b2ct deploy would change, host by host. Nothing is changed.
+
+    NODE is a node, a group, or a host pattern of Ansible such as 'all:!node2'; by default it is the
+    whole site.
 
     Each change has a risk: none, restart (a service restarts), network (connections may be cut)
     or data (data may be lost). The plan comes from Ansible's check mode, which cannot predict
@@ -53,15 +45,32 @@ def command(
     Example:
       b2ct plan torino
       b2ct plan torino --stage network --diff
-      b2ct plan torino --limit cache1 --json
+      b2ct plan torino cache1 --json
     """
+    if show_plan(**options) and exit_code:
+        click.get_current_context().exit(EXIT_CHANGES)
+
+
+def show_plan(
+    site: Path,
+    *,
+    names: tuple[str, ...],
+    nodes: tuple[str, ...],
+    full: bool,
+    as_json: bool,
+    verbose: int,
+    login: Login,
+    vault: VaultOptions,
+    diffs: bool = False,
+) -> bool:
+    """Print the plan, and return whether it has changes; exit with 1 if it is incomplete."""
     from b2ct.deploy import plan_text
     from b2ct.deploy.plan import Planner
     from b2ct.deploy.session import open_session, stages_of
     from b2ct.leftovers import sources
 
     loaded = read_site(site)
-    chosen = stages_of(loaded.site, names)
+    chosen, limit = stages_of(loaded.site, names), host_pattern(loaded.site, nodes)
     planner = Planner(sys.stderr, chosen)
     try:
         with open_session(
@@ -79,9 +88,12 @@ def command(
         planner.abandon()
         raise
     output = plan_text.json_text(plan) if as_json else plan_text.text(plan, diffs=diffs)
+    silence = no_node_answers(ask=True) if plan.stopped else None
+    if silence and silence.also_for_ansible:
+        click.echo(output if as_json else "", nl=False)
+        stop(silence)
     click.echo(output, nl=False)
     if plan.unknown:
         click.echo(f"Log: {session.log}", err=True)
         click.get_current_context().exit(EXIT_PROBLEMS)
-    if exit_code and plan.changes:
-        click.get_current_context().exit(EXIT_CHANGES)
+    return bool(plan.changes)

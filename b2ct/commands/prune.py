@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
 from b2ct.check.report import short_list
-from b2ct.commands._options import limit_option
-from b2ct.commands._site import EXIT_PROBLEMS, site_options
+from b2ct.commands._options import consent_option, dry_run_option, nodes_argument
+from b2ct.commands._silence import no_node_answers, stop
+from b2ct.commands._site import EXIT_PROBLEMS, host_pattern, site_options
 from b2ct.console import human_count
 from b2ct.errors import B2ctError
 from b2ct.leftovers import report
@@ -27,9 +28,8 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@limit_option
-@click.option("--dry-run", is_flag=True, help="Only show the leftovers.")
-@click.option("--yes", is_flag=True, help="Do not ask. Data still needs --delete-data.")
+@dry_run_option("Only show the leftovers.")
+@consent_option("Do not ask. Data still needs --delete-data.")
 @click.option(
     "--delete-data",
     "consents",
@@ -38,18 +38,22 @@ if TYPE_CHECKING:
     help="Also delete this leftover, which holds data; may be given several times.",
 )
 @site_options
+@nodes_argument()
 def command(
     site: Path,
     *,
-    limit: str | None,
+    nodes: tuple[str, ...],
     dry_run: bool,
-    yes: bool,
+    consent: bool,
     consents: tuple[str, ...],
     as_json: bool,
     login: Login,
     vault: VaultOptions,
 ) -> None:
     """Remove what b2ct made, and site.yml no longer has.
+
+    NODE is a node, a group, or a host pattern of Ansible such as 'all:!node2'; by default it is the
+    whole site.
 
     It shows the leftovers on the nodes and in OpenNebula, asks, and removes them. One that holds
     data is deleted only if you name it with --delete-data. Accounts are locked, never deleted, and
@@ -62,42 +66,55 @@ def command(
     Example:
       b2ct prune torino --dry-run
       b2ct prune torino
-      b2ct prune torino --limit cache1 --delete-data cache1:data:squid
+      b2ct prune torino cache1 --delete-data cache1:data:squid
     """
     from b2ct.deploy.session import locked
     from b2ct.leftovers import sources
 
     loaded = read_site(site)
-    fleet = select_hosts(loaded.path, limit, vault, login).fleet()
+    fleet = select_hosts(loaded.path, host_pattern(loaded.site, nodes), vault, login).fleet()
     with (
         locked(loaded, vault, login, fleet.connection_to, check=dry_run, command="prune"),
         sources.connect(loaded.site, fleet) as hosts,
     ):
         found = sources.find(hosts, fleet)
+        if found.unknown and (silence := no_node_answers()):
+            if as_json:
+                _print_json(found, (), (), {})
+            stop(silence)
         if not as_json:
             click.echo(report.text(found.leftovers, found.unknown, advice=False), nl=False)
         due = _due(found, consents)
         errors: dict[Leftover, str] = {}
         if due and not dry_run:
-            if not yes:
+            if not consent:
                 _ask(due, as_json=as_json)
             errors = _remove(hosts, fleet, found, due)
             found = sources.find(hosts, fleet)
         _name_silent(hosts, {one.node for one in found.unknown})
     removed = [] if dry_run else [one for one in due if one not in errors]
     if as_json:
-        shown = {
-            "would_remove": [report.row(one) for one in due if dry_run],
-            "removed": [report.row(one) for one in removed],
-            "failed": [report.row(one) | {"error": why} for one, why in errors.items()],
-            **report.as_json(found.leftovers, found.unknown),
-        }
-        click.echo(json.dumps(shown, indent=2, ensure_ascii=False))
+        _print_json(found, due if dry_run else (), removed, errors)
     else:
         _conclude(found, due if dry_run else removed, consents, dry_run=dry_run)
     refused = any(one.blocked and one.ident in consents for one in found.leftovers)
     if errors or refused or found.unknown:
         click.get_current_context().exit(EXIT_PROBLEMS)
+
+
+def _print_json(
+    found: Found,
+    would_remove: Collection[Leftover],
+    removed: Collection[Leftover],
+    errors: Mapping[Leftover, str],
+) -> None:
+    shown = {
+        "would_remove": [report.row(one) for one in would_remove],
+        "removed": [report.row(one) for one in removed],
+        "failed": [report.row(one) | {"error": why} for one, why in errors.items()],
+        **report.as_json(found.leftovers, found.unknown),
+    }
+    click.echo(json.dumps(shown, indent=2, ensure_ascii=False))
 
 
 def _name_silent(hosts: RemoteHosts, names: Collection[str]) -> None:
@@ -125,7 +142,7 @@ def _ask(due: Collection[Leftover], *, as_json: bool) -> None:
     if as_json or not sys.stdin.isatty():
         raise B2ctError(
             "the removal must be confirmed, but b2ct cannot ask here",
-            "add --yes to remove the leftovers, or --dry-run to only see them",
+            "add --consent to remove the leftovers, or --dry-run to only see them",
         )
     data = ", ".join(one.ident for one in due if one.data)
     what = f", and delete the data of {data}" if data else " without data"

@@ -11,8 +11,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands import _complete
-from b2ct.commands._options import site_argument, vault_options
+from b2ct.commands._options import json_option, nodes_argument, site_argument, vault_options
 from b2ct.commands._site import EXIT_PROBLEMS
 from b2ct.commands.deploy import deploy
 from b2ct.console import ProgressPrinter, human_time, say, table
@@ -25,7 +24,7 @@ _STEPS = ("install", "deploy", "verify")
 
 @click.command()
 @site_argument
-@click.argument("nodes", nargs=-1, metavar="[NODE]...", shell_complete=_complete.nodes)
+@nodes_argument()
 @click.option(
     "--until",
     type=click.Choice(_STEPS),
@@ -33,7 +32,7 @@ _STEPS = ("install", "deploy", "verify")
     show_default=True,
     help="The last step.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Report as JSON; all else goes to stderr.")
+@json_option("Report as JSON; all else goes to stderr.")
 @vault_options
 def command(
     site: Path, *, nodes: tuple[str, ...], until: str, as_json: bool, vault: VaultOptions

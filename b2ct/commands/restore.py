@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands._site import lost_option
+from b2ct.commands._options import consent_option
+from b2ct.commands._site import discard_option, lost_option
 from b2ct.commands._work import planned
 from b2ct.console import ProgressPrinter
 
@@ -17,23 +18,19 @@ if TYPE_CHECKING:
 
 @click.command()
 @planned
-@click.option("--backup", default="", metavar="NAME", help="One of b2ct backups, not the last.")
+@click.option("--backup", default="", metavar="NAME", help="One of b2ct backup list, not the last.")
 @click.option("--only", multiple=True, metavar="PART", help="Restore only this part. Repeatable.")
-@click.option("--replace", is_flag=True, help="Consent to replace parts that the nodes still have.")
-@click.option(
-    "--discard-current",
-    is_flag=True,
-    help="Go on if MariaDB's database cannot be dumped first. What is in it is then lost.",
-)
+@consent_option("Replace parts that the nodes still have.")
+@discard_option
 @lost_option
 def command(
     running: RunningSite,
     *,
     backup: str,
     only: tuple[str, ...],
-    replace: bool,
+    consent: bool,
     discard_current: bool,
-    lost: tuple[str, ...],
+    is_off: tuple[str, ...],
 ) -> Work:
     """Bring lost control nodes back from a backup, while the virtual machines go on.
 
@@ -54,4 +51,6 @@ def command(
     restic = open_restic(running.loaded, running.vault)
     context = click.get_current_context()
     progress = context.with_resource(ProgressPrinter(as_json=context.params["as_json"]))
-    return restore(running, restic, progress, Choice(backup, only, replace, lost, discard_current))
+    return restore(
+        running, restic, progress, Choice(backup, only, consent, is_off, discard_current)
+    )

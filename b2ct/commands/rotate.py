@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands import _complete
+from b2ct.commands._options import nodes_argument
 from b2ct.commands._work import planned
 
 if TYPE_CHECKING:
@@ -17,37 +17,33 @@ if TYPE_CHECKING:
 
 @click.command()
 @planned
-@click.option(
-    "--node",
-    "nodes",
-    multiple=True,
-    metavar="NODE",
-    shell_complete=_complete.nodes,
-    help="With host-keys: only those of this node; may be given several times.",
-)
 @click.argument(
     "what",
     type=click.Choice(["oneadmin", "host-keys", "cluster", "pair", "batch", "serveradmin"]),
     metavar="WHAT",
 )
+@nodes_argument()
 def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
     """Replace keys while the site runs.
 
     WHAT is oneadmin (the ssh key with which OpenNebula logs in), host-keys (those of sshd, also in
     known_hosts on the nodes and here), cluster (Corosync's key on the hypervisors), pair (the key
     of Heartbeat or Corosync, and DRBD's secret), batch (munge's key) or serveradmin (the password
-    of the web services). All nodes that know a key must answer. Other passwords are in the vault,
-    and need only b2ct deploy.
+    of the web services). All nodes that know a key must answer. With host-keys, NODE names the
+    nodes whose keys are replaced; by default it is all.
+
+    Other passwords are in the vault. docs/how-to/rotate-secrets.md says how each one is applied:
+    b2ct deploy does not change those of root, the admins, the boot menu and the backups.
 
     \b
     Example:
       b2ct rotate torino oneadmin --dry-run
-      b2ct rotate torino host-keys --node node1
+      b2ct rotate torino host-keys node1
     """
     from b2ct.maintain import rotate, rotate_serveradmin, rotate_ssh
 
     if nodes and what != "host-keys":
-        raise click.UsageError("--node is only for host-keys: all nodes share the other keys")
+        raise click.UsageError("NODE is only for host-keys: all nodes share the other keys")
     plans: dict[str, Callable[[RunningSite], Work]] = {
         "host-keys": lambda it: rotate_ssh.host_keys(it, it.known(nodes or it.site.nodes)),
         "oneadmin": rotate_ssh.oneadmin_key,
@@ -57,6 +53,5 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
         "serveradmin": rotate_serveradmin.serveradmin_password,
     }
     work = plans[what](running)
-    words = [what, *(word for name in nodes for word in ("--node", name))]
-    work.job = running.job("rotate", what, words)
+    work.job = running.job("rotate", what, [what, *nodes])
     return work

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import EXIT_PROBLEMS, show, site_options
+from b2ct.commands._silence import reported_as_stage
+from b2ct.commands._site import EXIT_PROBLEMS, show_state, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.remote.fleet import Login
@@ -74,7 +75,7 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
 
     with open_members(_with_san(site), vault, login) as members:
         report = san.status(members)
-    show(report, as_json=as_json, good=not report.problems)
+    show_state(report, as_json=as_json, good=not report.problems)
 
 
 def _play(
@@ -84,9 +85,12 @@ def _play(
     from b2ct.deploy.session import open_session
 
     interrupted = "Interrupted; Ansible has ended."
-    with open_session(
-        _with_san(site), f"san-{name}", vault, login, limit="san", command="san"
-    ) as session:
+    with (
+        reported_as_stage(name),
+        open_session(
+            _with_san(site), f"san-{name}", vault, login, limit="san", command="san"
+        ) as session,
+    ):
         end = session.play(name, *extra, as_json=as_json, interrupted=interrupted)
     if not end.good:
         click.echo(f"Log: {session.log}", err=True)

@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from b2ct.commands._duration import Duration, time_option
+from b2ct.commands._options import consent_option
 from b2ct.commands._work import planned, power_options
 from b2ct.errors import B2ctError
 
@@ -16,18 +18,11 @@ if TYPE_CHECKING:
 
 @click.command()
 @planned
-@click.option(
-    "--consent",
-    is_flag=True,
-    help="Required, because all machines and nodes are switched off, and running jobs are lost.",
+@consent_option(
+    "Required, because all machines and nodes are switched off, and running jobs are lost."
 )
-@click.option(
-    "--grace",
-    type=click.FloatRange(0, min_open=True),
-    default=5,
-    show_default=True,
-    metavar="MINUTES",
-    help="How long a guest may take to shut down.",
+@time_option(
+    "--grace", "grace_s", 5, "How long a guest may take to shut down.", Duration("minutes")
 )
 @click.option("--suspend", is_flag=True, help="Suspend the guests that still run after that.")
 @click.option(
@@ -40,11 +35,11 @@ def command(
     running: RunningSite,
     *,
     consent: bool,
-    grace: float,
+    grace_s: float,
     suspend: bool,
     force_off: bool,
-    without: tuple[str, ...],
-    timeout: float,
+    is_off: tuple[str, ...],
+    limit_s: float,
 ) -> Work:
     """Shut down all virtual machines, services and nodes, before a power cut.
 
@@ -65,5 +60,5 @@ def command(
             f"this switches off all machines and nodes of {running.site.site.name}",
             "see the plan with --dry-run, warn the users, then add --consent",
         )
-    patience = Patience(grace * 60, ["suspend"] * suspend + ["poweroff-hard"] * force_off)
-    return shutdown(running, running.known(without), patience, timeout * 60)
+    patience = Patience(grace_s, ["suspend"] * suspend + ["poweroff-hard"] * force_off)
+    return shutdown(running, running.known(is_off), patience, limit_s)

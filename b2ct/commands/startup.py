@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 @click.command()
 @planned
 @power_options
-def command(running: RunningSite, *, without: tuple[str, ...], timeout: float) -> Work:
+def command(running: RunningSite, *, is_off: tuple[str, ...], limit_s: float) -> Work:
     """Start the nodes, services and virtual machines that b2ct shutdown has stopped.
 
     Nodes with a management board in site.yml are switched on through it; you switch on the others.
@@ -26,8 +26,8 @@ def command(running: RunningSite, *, without: tuple[str, ...], timeout: float) -
     \b
     Example:
       b2ct startup torino
-      b2ct startup torino --without node3
+      b2ct startup torino --is-off node3
     """
     from b2ct.maintain.startup import startup
 
-    return startup(running, running.known(without), timeout * 60)
+    return startup(running, running.known(is_off), limit_s)

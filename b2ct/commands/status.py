@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._site import show, site_options
+from b2ct.commands._site import show_state, site_options
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
@@ -32,4 +32,4 @@ def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> 
 
     with open_site(read_site(site), vault, login) as running:
         report = status(running)
-    show(report, as_json=as_json, good=not report.problems)
+    show_state(report, as_json=as_json, good=not report.problems)

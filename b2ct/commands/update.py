@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands import _complete
+from b2ct.commands._options import nodes_argument
 from b2ct.commands._work import moving_options, planned, remove_workers_option
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 @planned
 @moving_options
 @remove_workers_option
-@click.argument("nodes", nargs=-1, metavar="[NODE]...", shell_complete=_complete.nodes)
+@nodes_argument()
 def command(running: RunningSite, *, nodes: tuple[str, ...], moving: Moving) -> Work:
     """Install the system's updates and restart, one node after the other.
 

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands._work import planned, timeout_option
+from b2ct.commands._duration import timeout_option
+from b2ct.commands._work import planned
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 @click.command()
 @planned
 @timeout_option(10, "How long to wait for machines that are starting, moving or being saved.")
-def command(running: RunningSite, *, timeout: float) -> Work:
+def command(running: RunningSite, *, limit_s: float) -> Work:
     """Upgrade OpenNebula to the newest release of the line in site.yml.
 
     Virtual machines keep running, but for some minutes nobody can start or change one. If packages,
@@ -30,4 +31,4 @@ def command(running: RunningSite, *, timeout: float) -> Work:
     """
     from b2ct.maintain.upgrade import upgrade
 
-    return upgrade(running, timeout * 60)
+    return upgrade(running, limit_s)

@@ -12,7 +12,14 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._media import base_option, media_options, report_made
-from b2ct.commands._options import SizeType, json_option, site_argument, vault_options
+from b2ct.commands._options import (
+    SizeType,
+    consent_option,
+    dry_run_option,
+    json_option,
+    site_argument,
+    vault_options,
+)
 from b2ct.console import ProgressPrinter, human_count, human_size, human_time
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
@@ -182,11 +189,10 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
 @command.command("write")
 @click.argument("image", type=_FILE)
 @click.argument("device", type=_FILE, shell_complete=_complete.sticks)
-@click.option("--dry-run", is_flag=True, help="Run all checks, but write nothing.")
-@click.option(
-    "--confirm",
-    metavar="'MODEL SERIAL'",
-    help="Model and serial number of the stick, for scripts: b2ct then does not ask for them.",
+@dry_run_option("Run all checks, but write nothing.")
+@consent_option(
+    "Model and serial number of the stick, for scripts: b2ct then does not ask for them.",
+    "'MODEL SERIAL'",
 )
 @click.option(
     "--max-size",
@@ -204,7 +210,7 @@ def write_command(
     device: Path,
     *,
     dry_run: bool,
-    confirm: str | None,
+    consent: str | None,
     max_size: int,
     as_json: bool,
 ) -> None:
@@ -219,14 +225,14 @@ def write_command(
     Example:
       b2ct usb write torino.img /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0
       b2ct usb write torino.img /dev/disk/by-id/usb-… --dry-run
-      b2ct usb write torino.img /dev/disk/by-id/usb-… --confirm "Ultra 4C53"
+      b2ct usb write torino.img /dev/disk/by-id/usb-… --consent "Ultra 4C53"
     """
 
     with ProgressPrinter(as_json=as_json) as progress:
         result = write_image(
             image,
             device,
-            confirm=lambda stick: _confirmed(stick, confirm),
+            confirm=lambda stick: _confirmed(stick, consent),
             progress=progress,
             dry_run=dry_run,
             size_limit=max_size * 10**9,
@@ -274,14 +280,14 @@ def _confirmed(stick: BlockDevice, phrase: str | None) -> bool:
     if phrase is not None:
         if phrase.split() != stick.phrase.split():
             raise B2ctError(
-                f"--confirm says {phrase!r}, but the stick is {stick.phrase!r}",
+                f"--consent says {phrase!r}, but the stick is {stick.phrase!r}",
                 "look at b2ct usb list: is it the right stick?",
             )
         return True
     if not sys.stdin.isatty():
         raise B2ctError(
             "the stick must be confirmed, but b2ct does not run in a terminal",
-            f"add --confirm with its model and serial number, as b2ct usb list shows them"
+            f"add --consent with its model and serial number, as b2ct usb list shows them"
             f" ({describe(stick)})",
         )
     click.echo(f"All data on this stick will be lost:\n  {describe(stick)}", err=True)

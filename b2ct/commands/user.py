@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 
 import click
 
+from b2ct.commands._duration import timeout_option
 from b2ct.commands._site import show, site_options
-from b2ct.commands._work import planned, timeout_option
+from b2ct.commands._work import planned
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
 
@@ -68,7 +69,7 @@ def ban(
     reason: str,
     stop_machines: bool,
     in_advance: bool,
-    timeout: float,
+    limit_s: float,
 ) -> Work:
     """Shut users out at once, with their tokens. No deployment lets them in again.
 
@@ -82,10 +83,15 @@ def ban(
     """
     from b2ct.maintain.ban import ban
 
-    limit_s = timeout * 60 if stop_machines else None
+    within_s = limit_s if stop_machines else None
     dry_run = click.get_current_context().params["dry_run"]
     return ban(
-        running, names, reason=reason, in_advance=in_advance, stop_within_s=limit_s, dry_run=dry_run
+        running,
+        names,
+        reason=reason,
+        in_advance=in_advance,
+        stop_within_s=within_s,
+        dry_run=dry_run,
     )
 
 

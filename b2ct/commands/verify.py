@@ -8,8 +8,15 @@ from pathlib import Path
 import click
 
 from b2ct.commands import _complete
-from b2ct.commands._options import login_options, site_argument, vault_options, write_output
-from b2ct.commands._renamed import RenamedOption
+from b2ct.commands._options import (
+    login_options,
+    nodes_argument,
+    site_argument,
+    vault_options,
+    write_output,
+)
+from b2ct.commands._silence import needs_nodes, no_node_answers, stop
+from b2ct.commands._site_path import SitePath
 from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
@@ -18,9 +25,29 @@ from b2ct.remote.fleet import Login
 EXIT_FAILED = 1
 
 
-@click.command()
+class _Verify(click.Command):
+    """Only here ``--json`` may name a file, so it would take a site that follows it."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Take the word after ``--json`` for the site, unless another word is that."""
+        given = self.make_parser(ctx).parse_args(list(args))[0]
+        site, file = given.get("site"), given.get("json_file")
+        is_taken = isinstance(file, str) and file != "-" and "--json" in args
+        if is_taken and not _is_site(site) and (_is_site(file) or not isinstance(site, str)):
+            args.insert(args.index("--json") + 1, "-")
+        return super().parse_args(ctx, args)
+
+
+def _is_site(word: object) -> bool:
+    if not isinstance(word, str):
+        return False
+    path = SitePath().convert(word, None, None)
+    return path.is_file() if path.suffix == ".yml" else (path / "site.yml").is_file()
+
+
+@click.command(cls=_Verify)
 @site_argument
-@click.argument("nodes", nargs=-1, metavar="[NODE]...", shell_complete=_complete.nodes)
+@nodes_argument()
 @click.option(
     "--only",
     multiple=True,
@@ -49,8 +76,6 @@ EXIT_FAILED = 1
 @click.option(
     "-j",
     "--jobs",
-    cls=RenamedOption,
-    within="verify",
     type=click.IntRange(1, 256),
     default=8,
     show_default=True,
@@ -59,6 +84,7 @@ EXIT_FAILED = 1
 @click.option("-q", "--quiet", is_flag=True, help="Show only checks that did not pass.")
 @login_options
 @vault_options
+@needs_nodes
 def command(
     site: Path,
     *,
@@ -111,10 +137,13 @@ def command(
         asked = tuple(target for target in fleet.targets if target.name not in silent)
         found = sources.search(loaded.site, replace(fleet, targets=asked))
         report = replace(report, leftovers=tuple(found.leftovers), not_searched=found.unknown)
+    unreached = [one for one in report.failed if one.name == "reachable"]
+    silence = no_node_answers(ask=True) if len(unreached) == len(fleet.targets) else None
     if str(json_file) == "-":
         click.echo(verify.json_text(report), nl=False)
     else:
-        click.echo(verify.text(report, verbose=not quiet), nl=False)
+        if not silence:
+            click.echo(verify.text(report, verbose=not quiet), nl=False)
         if json_file is not None:
             write_output(json_file, verify.json_text(report))
     if junit is not None:
@@ -123,5 +152,7 @@ def command(
         write_output(html, verify.html(report, loaded.site))
         if sign is not None:
             click.echo(f"wrote {verify.sign(html, sign)}", err=True)
+    if silence:
+        stop(silence)
     if not report.good:
         click.get_current_context().exit(EXIT_FAILED)

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
-from b2ct.commands._options import SizeType
-from b2ct.commands._renamed import RenamedOption
+from b2ct.commands._duration import timeout_option
+from b2ct.commands._options import SizeType, consent_option
 from b2ct.commands._site import show, site_options
 from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
@@ -34,16 +34,8 @@ def command() -> None:
     help="Start the machine from this template. Default: opennebula.test_template of site.yml.",
 )
 @click.option("--keep", is_flag=True, help="Leave the machine there, also if a step fails.")
-@click.option(
-    "--timeout",
-    "limit_s",
-    cls=RenamedOption,
-    within="vm try",
-    type=click.IntRange(10, 7200),
-    default=600,
-    show_default=True,
-    metavar="SECONDS",
-    help="Give up if the machine is not reachable after this time.",
+@timeout_option(
+    600, "Give up if the machine is not reachable after this time.", "seconds", (10, 7200)
 )
 @site_options
 def try_(
@@ -51,7 +43,7 @@ def try_(
     *,
     template: str | None,
     keep: bool,
-    limit_s: int,
+    limit_s: float,
     as_json: bool,
     login: Login,
     vault: VaultOptions,
@@ -91,14 +83,8 @@ def try_(
     show(report, as_json=as_json, good=report.good)
 
 
-_copy_timeout = click.option(
-    "--timeout",
-    "limit_s",
-    type=click.IntRange(1),
-    default=7200,
-    show_default=True,
-    metavar="SECONDS",
-    help="Give up if OpenNebula needs longer than this to copy one disk.",
+_copy_timeout = timeout_option(
+    7200, "Give up if OpenNebula needs longer than this to copy one disk.", "seconds"
 )
 
 
@@ -152,7 +138,7 @@ def import_(
     local_time: bool | None,
     persistent: bool,
     virtio: bool,
-    limit_s: int,
+    limit_s: float,
     as_json: bool,
     login: Login,
     vault: VaultOptions,
@@ -208,7 +194,7 @@ def import_(
 @click.option(
     "--disk", "disks", multiple=True, type=int, metavar="ID", help="Only this disk. Repeatable."
 )
-@click.option("--replace", is_flag=True, help="Replace the file if it exists.")
+@consent_option("Replace the file if it exists.")
 @_copy_timeout
 def export(
     site: Path,
@@ -216,8 +202,8 @@ def export(
     *,
     output: Path,
     disks: tuple[int, ...],
-    replace: bool,
-    limit_s: int,
+    consent: bool,
+    limit_s: float,
     as_json: bool,
     login: Login,
     vault: VaultOptions,
@@ -238,7 +224,7 @@ def export(
     from b2ct.cloud.frontend import open_cloud
     from b2ct.cloud.oned import open_oned
 
-    check_target(output, replace=replace)
+    check_target(output, replace=consent)
     with open_cloud(read_site(site), vault, login) as (hosts, front):
         with open_oned(hosts, front) as oned:
             number = id_of(find(oned.pool("one.vmpool.info"), machine, "machine"))

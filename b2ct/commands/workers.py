@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from b2ct.commands import _complete
+from b2ct.commands._duration import timeout_option
 from b2ct.commands._site import show, site_options
 from b2ct.console import ProgressPrinter
 from b2ct.load import VaultOptions, read_site
@@ -85,32 +86,26 @@ def probe(
     from b2ct.cloud.access import chosen, read_access
     from b2ct.cloud.capacity import host_sizes
     from b2ct.cloud.probe import Probes, probe
+    from b2ct.remote.hosts import HEARD
 
     loaded = read_site(site)
     workers = chosen(loaded.site, names)
     access = read_access(loaded, vault, login)
     hosts = host_sizes(loaded, vault, login)
+    HEARD.clear()  # the probe itself needs no ssh
     found = Probes(tuple(probe(access, name, one, hosts) for name, one in workers.items()))
     show(found, as_json=as_json, good=found.good)
 
 
 @command.command()
-@click.option(
-    "--timeout",
-    "limit_s",
-    type=click.IntRange(10, 7200),
-    default=600,
-    show_default=True,
-    metavar="SECONDS",
-    help="Give up if a worker is not reachable after this time.",
-)
+@timeout_option(600, "Give up if a worker is not reachable after this time.", "seconds", (10, 7200))
 @site_options
 @click.argument("names", nargs=-1, metavar="[NAME]...", shell_complete=_complete.workers)
 def check(
     site: Path,
     *,
     names: tuple[str, ...],
-    limit_s: int,
+    limit_s: float,
     as_json: bool,
     login: Login,
     vault: VaultOptions,
@@ -121,8 +116,8 @@ def check(
     CVMFS if DIRAC starts such workers, and reads a file of each repository. No cache may refuse a
     server, no client may leave the caches, and these must log hits for the second worker.
 
-    The exit code is 0 if all of that holds, 1 if not, 2 for bad input and if OpenNebula does not
-    answer, and 130 after Ctrl-C.
+    The exit code is 0 if all of that holds, 1 if not or if no node answers, 2 for bad input and if
+    OpenNebula does not answer, and 130 after Ctrl-C.
 
     \b
     Example:

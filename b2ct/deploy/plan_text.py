@@ -68,7 +68,7 @@ def _stopped(plan: Plan) -> Iterator[str]:
             # The precheck's report names the nodes itself.
             where = f"{found.host}: " if found.host and found.stage != PRECHECK else ""
             yield indent(f"{where}{found.message.strip()}", "  ")
-    yield "Fix this and run the plan again, or leave out a node: --limit 'all:!NODE'"
+    yield "Fix this and run the plan again, or leave out a node: b2ct plan SITE 'all:!NODE'"
 
 
 def json_text(plan: Plan) -> str:

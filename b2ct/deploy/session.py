@@ -35,6 +35,7 @@ from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, SelectedHosts, connections, select_hosts
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.record import Record
+from b2ct.remote.silence import silence_of
 
 #: The commands of an emergency, and those that keep none of them out: they read or wait for hours.
 _URGENT = frozenset({"evacuate", "node drain", "ha switch", "shutdown", "startup"})
@@ -194,7 +195,9 @@ def open_session(
     """
     selected = select_hosts(loaded.path, limit, vault, login)
     # A deployment reads the record later, through the connections that it needs anyway.
-    guard = locked(loaded, vault, login, selected.connection_to, check=check, command=command)
+    guard = locked(
+        loaded, vault, login, selected.connection_to, check=check, command=command, by_ansible=True
+    )
     with contextlib.nullcontext() if held else guard:
         if images and set(selected.hosts) & set(loaded.site.with_role(Role.CONTROL)):
             missing = missing_images(loaded.site, lambda: images_in_cloud(loaded, vault, login))
@@ -228,6 +231,7 @@ def locked(
     check: bool = False,
     command: str = "",
     reads_record: bool = True,
+    by_ansible: bool = False,
 ) -> Iterator[None]:
     """Lock a site against other runs, in its folder and on its nodes, until the block ends.
 
@@ -235,6 +239,7 @@ def locked(
     :param check: the block changes nothing: only warn of another run.
     :param command: its name in :mod:`b2ct.deploy.unfinished`, whose table may refuse it.
     :param reads_record: False if the caller asks that table itself.
+    :param by_ansible: the block runs playbooks, so it is refused if ssh reaches no node.
     :raises B2ctError: another run holds the lock; or it was lost, which interrupts the block.
     """
     connection_to = connection_to or connections(loaded.path, vault, login)
@@ -262,20 +267,34 @@ def locked(
             why = ""
         # The nodes of a site that is shut down are meant to be silent.
         if why and command != "startup":
-            say(f"note: no node keeps the lock of the site: {why}")
-            say("  a run from another copy of the site's folder is not kept out")
+            _without_lock(loaded.site, connection_to, why, by_ansible=by_ansible)
         if command and reads_record and command not in unfinished.ALWAYS:
-            unfinished.refuse(_record(loaded.site, connection_to), command, loaded.path.parent)
+            with _reachable(loaded.site, connection_to) as hosts:
+                unfinished.refuse(Record(hosts).read(), command, loaded.path.parent)
         yield
 
 
-def _record(site: Site, connection_to: site_lock.ConnectionTo) -> Record:
+def _without_lock(
+    site: Site, connection_to: site_lock.ConnectionTo, why: str, *, by_ansible: bool
+) -> None:
+    """Warn of a run that no node knows of. Where none answers, that is all there is to say."""
+    with _reachable(site, connection_to) as hosts:
+        silence = silence_of(hosts, {})
+    if silence and by_ansible and silence.also_for_ansible:
+        raise B2ctError(silence.message, silence.hint)
+    if not silence or by_ansible:
+        say(f"note: no node keeps the lock of the site: {why}")
+        say("  a run from another copy of the site's folder is not kept out")
+
+
+@contextlib.contextmanager
+def _reachable(site: Site, connection_to: site_lock.ConnectionTo) -> Iterator[RemoteHosts]:
     known = {}
     for name in site.nodes:
         with contextlib.suppress(B2ctError):  # only Ansible can reach it
             known[name] = connection_to(name)
     with socket_folder() as sockets:
-        return Record(RemoteHosts(site, known, sockets)).read()
+        yield RemoteHosts(site, known, sockets)
 
 
 def warn_of_other_run(loaded: LoadedSite, connection_to: site_lock.ConnectionTo) -> None:

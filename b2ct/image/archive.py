@@ -103,7 +103,7 @@ def _in_release(client: Client, address: str, suite: str) -> bytes:
     except B2ctError as error:
         raise B2ctError(
             f"the package archive {address} has no usable {suite}: {error.message}",
-            "check the network, or name another Debian mirror with --mirror URL",
+            "check the network, or use another Debian mirror: b2ct image build SITE --mirror URL",
         ) from error
 
 

@@ -110,7 +110,7 @@ def backup(
         saving.anew = True
         (work.notes if consent else work.obstacles).append(strange)
         work.remedy = (
-            f"if it was deployed by mistake, see {running.command('backups')} and restore one;"
+            f"if it was deployed by mistake, see {running.command('backup list')} and restore one;"
             " to save it nevertheless, add --consent"
         )
     elif backups:

@@ -109,7 +109,7 @@ def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[s
     alive += life.against_off(running.hosts, fenced, power=False)
     if not alive and (is_off or not failed):
         return []
-    seen = "if you have seen that they are off, and that they stay off, add --hosts-are-off"
+    seen = "if you have seen that they are off, and that they stay off, add --is-off"
     return [
         *(f"{name} cannot be fenced: {why}" for name, why in failed.items()),
         *(alive or [seen]),

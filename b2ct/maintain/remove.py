@@ -135,7 +135,7 @@ class _Removal:
                 alive = life.against_off(running.hosts, [name], power=False)
                 work.obstacles += [f"{why}, so it is not dead" for why in alive]
             elif own.code:
-                work.obstacles.append(life.not_asked(name, own, "--dead"))
+                work.obstacles.append(life.not_asked(name, own, "--is-off"))
             elif is_this_machine(sections(own.text)["boot"]):
                 work.obstacles.append(f"{name} is this workstation")
         for other, answer in answers.items():
@@ -209,7 +209,7 @@ class _Removal:
             work.obstacles += stuck
             if stuck and not (self._is_listed or self.dead):
                 # A restored database has it again, and b2ct no longer knows how to ask it.
-                work.remedy = f"if {self.name} is off, and stays off, add --dead"
+                work.remedy = f"if {self.name} is off, and stays off, add --is-off"
             work.steps += [Step(f"Disable {host.name}", partial(drain.disable, running, names))]
             work.steps.append(moves)
         if self._is_reached and self.name in running.site.with_role(Role.HYPERVISOR):

@@ -49,7 +49,7 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     restore_choice.refuse_unknown(every, choice.only)
     refuse_as_lost(site, choice.lost)
     work.obstacles += [
-        f"--lost is refused: {why}" for why in against_off(running.hosts, choice.lost)
+        f"--is-off is refused: {why}" for why in against_off(running.hosts, choice.lost)
     ]
     nodes = tuple(name for name in site.nodes if name not in choice.lost)
     said = restore_choice.ask(running, nodes, every, work)
@@ -63,7 +63,7 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     goes_on = saved.name == noted and asked == {*begun}
     if noted and not goes_on and not choice.replace:
         work.obstacles.append(f"a restore of {', '.join(begun)} from {noted} is not finished")
-        work.remedy = "leave out --backup and --only to finish it, or add --replace"
+        work.remedy = "leave out --backup and --only to finish it, or add --consent"
         return work
     wanted = begun if goes_on else choice.only
     stores = [one.without(choice.lost) for one in every if not wanted or one.name in wanted]
@@ -147,7 +147,8 @@ class _Restoring(Plan):
 
     def _returned(self) -> list[str]:
         return [
-            f"{why}; leave out --lost" for why in against_off(self.running.hosts, self.choice.lost)
+            f"{why}; leave out --is-off"
+            for why in against_off(self.running.hosts, self.choice.lost)
         ]
 
     def _without_room(self) -> Iterator[str]:

@@ -71,7 +71,9 @@ def chosen(running: RunningSite, backups: list[Saved], name: str, work: Work) ->
     matching = [one for one in backups if name in ("", one.name)]
     if not matching:
         what = f"no whole backup {name}".rstrip()
-        raise B2ctError(f"the repository has {what}", f"list them: {running.command('backups')}")
+        raise B2ctError(
+            f"the repository has {what}", f"list them: {running.command('backup list')}"
+        )
     *earlier, last = matching
     for one in reversed(earlier):
         if one.about.cloud and last.about.cloud and one.about.cloud != last.about.cloud:
@@ -83,7 +85,7 @@ def chosen(running: RunningSite, backups: list[Saved], name: str, work: Work) ->
         else:
             continue
         work.obstacles.append(f"the last backup, {last.name}, is one of {why} {one.name}")
-        work.remedy = f"choose one with --backup, from: {running.command('backups')}"
+        work.remedy = f"choose one with --backup, from: {running.command('backup list')}"
         break
     return last
 

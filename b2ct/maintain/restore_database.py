@@ -18,7 +18,7 @@ from b2ct.remote.life import not_asked
 
 def silent(running: RunningSite, name: str, answer: CommandResult) -> str:
     """Say that a node cannot be asked."""
-    return not_asked(name, answer, f"--lost {name}" if name in may_be_lost(running.site) else "")
+    return not_asked(name, answer, f"--is-off {name}" if name in may_be_lost(running.site) else "")
 
 
 def survey(running: RunningSite, lost: Collection[str]) -> tuple[dict[str, Any], list[str]]:

@@ -26,7 +26,7 @@ NAME: Final = "database restore"
 def recorded(running: RunningSite, file: str, lost: Collection[str]) -> Iterator[None]:
     """Have the entry while the playbook runs in the block, and for as long as its note stays."""
     if alive := against_off(running.hosts, lost):
-        raise B2ctError(f"--lost is refused: {'; '.join(alive)}", "it is for a node that is off")
+        raise B2ctError(f"--is-off is refused: {'; '.join(alive)}", "it is for a node that is off")
     _note(running)  # without a control node it could be neither finished nor given up
     job = running.job(NAME, words=[file])
     job.at(f"Restore {file}")

@@ -44,7 +44,7 @@ KEYS: Final = {
         f"{CA_FOLDER}/ca.pem",
         f"{TLS_FOLDER}/ca.pem",
         (CA_FOLDER,),
-        "give its ca.pem to the users; or take the old one back with --only authority --replace",
+        "give its ca.pem to the users; or take the old one back with --only authority --consent",
     ),
     "opennebula": Key(
         "oneadmin's ssh key",

@@ -90,7 +90,9 @@ class Plan:
         for one in () if self.choice.replace else left:
             for name in living.get(one.name, ()):
                 work.obstacles.append(f"{name} still has {one.store.what} (part {one.name})")
-                work.remedy = "name the parts that are lost with --only, or consent with --replace"
+                work.remedy = (
+                    "name the parts that are lost with --only, or add --consent to replace these"
+                )
         is_half = DATABASE in parts_in(facts, "written") and "loaded" not in facts
         if (is_half or running.job(restore_dump.NAME).is_begun) and DATABASE not in self._parts:
             work.obstacles.append(

@@ -29,7 +29,7 @@ _SETTLE_S: Final = 120.0
 #: To make an RSA key can take a minute.
 _STEP_S: Final = 300.0
 RESUMED: Final = "an interrupted change is finished, with the new key of that run"
-REMEDY: Final = "remove the causes; a node that will not come back: b2ct node remove --dead"
+REMEDY: Final = "remove the causes; a node that will not come back: b2ct node remove --is-off"
 
 
 def on_each(

@@ -81,7 +81,7 @@ def _ask(running: RunningSite, names: Sequence[str], work: Work) -> dict[str, di
     answers = {name: sections(one.text) for name, one in every.items() if one.code == 0}
     going_off = running.job("shutdown").facts.get("off", "").split() if answers else names
     work.obstacles += [
-        not_asked(name, one, f"--without {name}")
+        not_asked(name, one, f"--is-off {name}")
         for name, one in every.items()
         if name not in answers
         and (name not in going_off or life_of(one) is Life.ALIVE or "resolve" in one.error)

@@ -80,7 +80,7 @@ class RunningSite:
 
     def command(self, name: str) -> str:
         """Return a command line for this site, for hints."""
-        return shlex.join(["b2ct", name, str(self.loaded.path.parent)])
+        return shlex.join(["b2ct", *name.split(), str(self.loaded.path.parent)])
 
     def known(self, names: Collection[str]) -> tuple[str, ...]:
         """Return some nodes in the order of site.yml; refuse an unknown name."""

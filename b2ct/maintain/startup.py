@@ -24,7 +24,7 @@ def startup(running: RunningSite, without: Collection[str], limit_s: float) -> W
     names = [name for name in running.site.nodes if name not in without]
     power, work = (
         Power(running, names, limit_s),
-        Work(remedy="switch it off, or leave out --without"),
+        Work(remedy="switch it off, or leave out --is-off"),
     )
     # Its database could run, and a second cluster would be made beside it.
     work.obstacles = against_off(running.hosts, without, power=False)
@@ -87,7 +87,7 @@ def _switch_on(power: Power, by_board: Sequence[str], secrets: Secrets | None) -
         with ThreadPoolExecutor(len(usable) or 1) as pool:
             list(pool.map(switch, usable & silent.keys()))
         reasons = [f"{name}: {why}" for name, why in silent.items()]
-        hint = "to go on without a node, add --without NODE"
+        hint = "to go on without a node, add --is-off NODE"
         return reasons and [f"no answer from {short_list(list(silent))}", *reasons, hint]
 
     return until_none(missing, power.limit_s) or _take_over(power)

@@ -47,7 +47,7 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
     if front and not goes_on and Fact.SERVING not in facts:
         work.notes.append(
             f"{front} was installed again, so the upgrade can neither go on nor back; give it up,"
-            f" and restore a backup from before it: {running.command('restore')} --replace"
+            f" and restore a backup from before it: {running.command('restore')} --consent"
         )
     if goes_on and (fit or back or Fact.SERVING not in facts):
         plan = Plan.of(facts[Fact.PLAN])

@@ -92,4 +92,6 @@ def refuse_as_lost(site: Site, names: Iterable[str]) -> None:
     for name in names:
         if name not in allowed:
             hint = "install it again" if name in site.nodes else did_you_mean(name, allowed)
-            raise B2ctError(f"--lost is for hypervisors without the role control, not {name}", hint)
+            raise B2ctError(
+                f"--is-off is for hypervisors without the role control, not {name}", hint
+            )

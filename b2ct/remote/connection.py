@@ -41,6 +41,8 @@ class Connection:
     options: tuple[str, ...] = ()
     become: bool = True
     become_password: str | None = field(default=None, repr=False)
+    #: Ansible is set to use another program than ssh, so it may reach the host where b2ct does not.
+    other_ssh: bool = False
 
 
 class NotReachableError(Exception):

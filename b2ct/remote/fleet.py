@@ -339,6 +339,7 @@ def _connection(name: str, variables: Mapping[str, Any], login: Login) -> Connec
         options=setting.options(),
         become=becomes and user != "root",
         become_password=password,
+        other_ssh=setting("ssh_executable") != "ssh",
     )
 
 

@@ -25,6 +25,8 @@ from b2ct.remote.fleet import Login, fleet
 ANSWER_S: Final = 60.0
 #: Marks the begin of a section in an answer; the name of the section follows.
 SECTION: Final = "@@"
+#: For each node that the running command has asked: why it has never answered; empty if it has.
+HEARD: Final[dict[str, str]] = {}
 
 
 @dataclass(frozen=True)
@@ -57,9 +59,10 @@ class RemoteHosts:
         try:
             done = backend.run(command, *args, feed=feed)
         except NotReachableError as error:
-            return CommandResult(-1, "", str(error) or "no answer")
+            return _unanswered(name, str(error) or "no answer")
         except TooSlowError:
-            return CommandResult(-1, "", f"no answer within {timeout_s:.0f} s")
+            return _unanswered(name, f"no answer within {timeout_s:.0f} s")
+        HEARD[name] = ""
         text = done.stdout if done.rc == 0 else f"{done.stdout}{done.stderr}"
         return CommandResult(done.rc, text.strip())
 
@@ -73,6 +76,11 @@ class RemoteHosts:
                 for name, command in commands.items()
             }
             return {name: result.result() for name, result in results.items()}
+
+
+def _unanswered(name: str, why: str) -> CommandResult:
+    HEARD.setdefault(name, why)
+    return CommandResult(-1, "", why)
 
 
 def in_sections(commands: Mapping[str, str]) -> str:

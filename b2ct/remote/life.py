@@ -129,7 +129,7 @@ def answer_of(
 def not_asked(name: str, answer: CommandResult, option: str = "") -> str:
     """Say that a command on a node has failed.
 
-    :param option: says that it is off, such as ``--lost node2``. Only silence suggests it.
+    :param option: says that it is off, such as ``--is-off node2``. Only silence suggests it.
     """
     line = f"{name} cannot be asked: {''.join(answer.reason.splitlines()[-1:])}"
     if option and life_of(answer) is not Life.ALIVE:

@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 import pytest
 
-from b2ct.cli import COMMANDS, main
+from b2ct.cli import GROUPS, main
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -31,11 +31,14 @@ def check(line: str) -> None:
     command: click.Command | None = main
     context = click.Context(main)
     words = shlex.split(line)[1:]
+    # b2ct backup is a group, and does work of its own.
     while isinstance(command, click.Group) and words:
+        if command is not main and command.params and words[0] not in command.commands:
+            break
         command, context = command.get_command(context, words[0]), click.Context(command)
         assert command is not None, f"{line}: there is no command {words[0]!r}"
         words = words[1:]
-    if isinstance(command, click.Command) and not isinstance(command, click.Group):
+    if command is not main and command.params:
         command.make_parser(click.Context(command)).parse_args(words)
 
 
@@ -86,4 +89,9 @@ def test_commands_in_pages_and_messages_need_no_checkout() -> None:
 
 def test_the_overview_has_every_command() -> None:
     text = (ROOT / "docs" / "reference" / "commands.md").read_text()
-    assert re.findall(r"\| `b2ct ([a-z-]+)` \|", text) == list(COMMANDS)
+    rows = re.findall(r"\|\s(\w*) ?\| `b2ct ([a-z-]+)` \|", text)
+    assert rows == [
+        ("" if at else group, name)
+        for group, names in GROUPS.items()
+        for at, name in enumerate(names)
+    ]

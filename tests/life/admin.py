@@ -13,7 +13,7 @@ _COMMAND = re.compile(
     rf"(?: (?:--[a-z-]+|node\d|control\d|hall-\w|{_WORK})\b)*)"
 )
 #: She has looked at what they allow.
-_CONSENTS = re.compile(r"(?:add|with) (--replace|--interrupt)")
+_CONSENTS = re.compile(r"(?:or add(?= --consent)|(?:add|with)(?= --interrupt)) (--[a-z]+)")
 _TRIES = 14
 
 
@@ -81,9 +81,9 @@ def _advice(life, text, line=""):
         yield line or "upgrade SITE"
     if line and (found := _CONSENTS.search(text)) and found[1] not in line:
         yield f"{line} {found[1]}"
-    if line and "add --dead" in text and "node1" not in world.listed:
+    if line and "add --is-off" in text and "node1" not in world.listed:
         world.switch_off(world.nodes["node1"])
-        yield f"{line} --dead"
+        yield f"{line} --is-off"
     if "choose one with --backup" in text:
         yield f"{line} --backup {life.good[-1]}"
     yield from (one.removesuffix(" --dry-run") for one in _COMMAND.findall(text))

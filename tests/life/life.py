@@ -27,19 +27,19 @@ COMMANDS = {
     "update SITE NODE": 5,
     "upgrade SITE": 4,
     "restore SITE": 1,
-    "restore SITE --replace --backup BACKUP": 3,
-    "restore SITE --replace --lost HOST": 1,
+    "restore SITE --consent --backup BACKUP": 3,
+    "restore SITE --consent --is-off HOST": 1,
     "node drain SITE HOST": 2,
     "node resume SITE HOST --bring-back": 2,
     "node remove SITE node1": 1,
-    "node remove SITE node1 --dead": 1,
+    "node remove SITE node1 --is-off": 1,
     "evacuate SITE hall-a": 1,
     "evacuate SITE hall-a --back": 1,
-    "evacuate SITE hall-a --lost --hosts-are-off": 2,
+    "evacuate SITE hall-a --lost --is-off": 2,
     "shutdown SITE --consent": 3,
-    "shutdown SITE --consent --without HOST": 1,
+    "shutdown SITE --consent --is-off HOST": 1,
     "startup SITE": 2,
-    "startup SITE --without HOST": 1,
+    "startup SITE --is-off HOST": 1,
 }
 FAULTS = ("dead", "burnt", "cut off", "without sshd") * 2 + ("without libvirt", "restarted")
 _DAYS = 8
@@ -101,7 +101,7 @@ class Life:
         # Most of what goes wrong needs two things that concern the same node.
         host = "node1" if "hall-a" in line else dice.choice(("node1", "node1", *HYPERVISORS))
         node = dice.choice((host, host, *world.shape.control * len(world.control)))
-        if re.search("--(lost|dead|without)", line) and dice.random() < 0.9:
+        if "--is-off" in line and dice.random() < 0.9:
             self.break_node("node1" if "node1" in line else host, sure=True)
         while dice.random() < 0.15:
             self.break_node(dice.choice((host, *world.nodes)))
@@ -128,7 +128,7 @@ class Life:
 
     def is_a_lie(self, line):
         """Whether the admin calls a node off that runs, and b2ct has no way to notice."""
-        if not (said := re.search(r"--(?:lost|without) (node\d)|--dead|--hosts-are-off", line)):
+        if not (said := re.search(r"--is-off(?: (node\d))?", line)):
             return False
         node, world = self.world.nodes[said[1] or "node1"], self.world
         can_ask = world.shape.has_boards and any(it.line and not it.silence for it in world.control)

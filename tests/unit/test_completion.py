@@ -45,7 +45,10 @@ def test_sites_nodes_stages_and_areas() -> None:
     assert offered("b2ct ha switch torino --to control") == ["control1", "control2"]
     assert offered("b2ct lab power torino c") == ["control1", "control2", "cache1"]
     assert offered("b2ct deploy torino --stage ") == list(STAGES)
-    assert offered("b2ct plan torino --limit cache") == ["cache1"]
+    assert (
+        offered("b2ct plan torino cache") == offered("b2ct plan torino --limit cache") == ["cache1"]
+    )
+    assert offered("b2ct backup list t") == offered("b2ct backup t") == ["torino"]
     assert offered("b2ct verify torino --only sq") == ["squid"]
 
 

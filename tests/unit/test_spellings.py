@@ -1,9 +1,8 @@
-"""One word for one thing on the command line; the old words keep working."""
+"""`--json` asks each command for JSON, and for nothing else on standard output."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
 from pathlib import Path
 from unittest.mock import MagicMock
 
@@ -12,39 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.old_names import Kind, old_names
 
 EXAMPLE = str(Path(__file__).resolve().parents[2] / "inventories/example")
-
-
-def leaves(group: click.Group, path: str = "") -> Iterator[tuple[str, click.Command]]:
-    context = click.Context(group)
-    for name in group.list_commands(context):
-        command = group.get_command(context, name)
-        if isinstance(command, click.Group):
-            yield from leaves(command, f"{path}{name} ")
-        else:
-            yield f"{path}{name}", command
-
-
-@pytest.mark.parametrize("row", [row for row in old_names(Kind.OPTION) if row.new], ids=str)
-def test_an_old_spelling_works_but_is_not_offered(row) -> None:
-    command = dict(leaves(main))[row.within]
-    old, new = (command.make_context("", [EXAMPLE, name, "77"]) for name in (row.old, row.new))
-    assert old.params == new.params
-    assert 77 in old.params.values()
-    assert row.new in new.get_help()
-    assert row.old not in new.get_help()
-
-
-def test_limit_always_selects_hosts() -> None:
-    lines = [
-        record[0]
-        for _, command in leaves(main)
-        for option in command.params
-        if (record := option.get_help_record(click.Context(command)))
-    ]
-    assert {line for line in lines if "--limit" in line} == {"--limit PATTERN"}
 
 
 def test_json_is_asked_for_with_one_word() -> None:

@@ -87,7 +87,7 @@ def image(tmp_path):
 
 @needs_root
 def test_writing_with_confirmation_reports_what_was_done(stick, image):
-    result = run(stick.host, "write", image, stick.link, "--confirm", " Ultra Fit  4C530001 ")
+    result = run(stick.host, "write", image, stick.link, "--consent", " Ultra Fit  4C530001 ")
     assert result.exit_code == 0, result.output
     assert f"{image} is on SanDisk Ultra Fit, serial 4C530001" in result.output
     assert "5.2 MB written in" in result.output
@@ -98,7 +98,7 @@ def test_writing_with_confirmation_reports_what_was_done(stick, image):
 @needs_root
 def test_the_result_is_there_for_programs(stick, image):
     result = run(
-        stick.host, "write", image, stick.link, "--confirm", "Ultra Fit 4C530001", "--json"
+        stick.host, "write", image, stick.link, "--consent", "Ultra Fit 4C530001", "--json"
     )
     data = json.loads(result.stdout)
     assert (data["verified"], data["written"]) == (True, 5 << 20)
@@ -111,7 +111,7 @@ def test_the_result_is_there_for_programs(stick, image):
     ("arguments", "says"),
     [
         ((), "must be confirmed, but b2ct does not run in a terminal"),
-        (("--confirm", "Ultra Fit 4C539999"), "but the stick is 'Ultra Fit 4C530001'"),
+        (("--consent", "Ultra Fit 4C539999"), "but the stick is 'Ultra Fit 4C530001'"),
     ],
 )
 def test_without_the_right_confirmation_nothing_is_written(stick, image, arguments, says):
@@ -125,7 +125,7 @@ def test_without_the_right_confirmation_nothing_is_written(stick, image, argumen
 @needs_root
 def test_a_dry_run_says_what_it_would_do(stick, image):
     result = run(
-        stick.host, "write", image, stick.link, "--dry-run", "--confirm", "Ultra Fit 4C530001"
+        stick.host, "write", image, stick.link, "--dry-run", "--consent", "Ultra Fit 4C530001"
     )
     assert result.exit_code == 0
     assert result.output.startswith(f"dry run: {image} would be written to SanDisk Ultra Fit")
@@ -135,7 +135,7 @@ def test_a_dry_run_says_what_it_would_do(stick, image):
 @needs_root
 def test_a_refusal_is_a_message_and_exit_code_2(machine, image):
     link = machine.disk("sdb", "8:16", removable=False)
-    result = run(machine.host, "write", image, link, "--confirm", "Ultra Fit 4C530001")
+    result = run(machine.host, "write", image, link, "--consent", "Ultra Fit 4C530001")
     assert result.exit_code == 2
     assert "error: will not write to" in result.stderr
     assert "it is a fixed disk" in result.stderr

@@ -33,7 +33,7 @@ def check_target(target: Path, *, replace: bool) -> None:
             f"let it end in one of .ova, .{', .'.join(FORMATS)}",
         )
     if os.path.lexists(target) and not replace:
-        raise B2ctError(f"{target} exists", "choose another name, or add --replace")
+        raise B2ctError(f"{target} exists", "choose another name, or add --consent")
     require_qemu_img()
 
 

@@ -28,6 +28,7 @@ from b2ct.node.machines import Machine
 from b2ct.node.user_text import printable, read_xml
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.remote.life import answer_of
 from b2ct.ssh_keys import KeyPair, new_key
 from iso_builder.progress import Progress, silent
 
@@ -114,7 +115,7 @@ class _Cloud:
         where = (frontend.endpoint, frontend.auth_file, frontend.ca_file)
         program = CLIENT + _source("on_frontend").replace("from b2ct.node.", "from b2ct_node.")
         self._program = LineProgram(backend, program, *where)
-        self._name = frontend.name
+        self._hosts, self._name = hosts, frontend.name
 
     def __call__(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - JSON
         """Return the answer to a request.
@@ -127,6 +128,7 @@ class _Cloud:
         except TimeoutError:
             raise B2ctError(f"{self._name}: no answer within {_ANSWER_S:.0f} s") from None
         if not line:
+            answer_of(self._hosts, self._name, "true")
             raise B2ctError(
                 f"{self._name}: {self._program.error or 'the connection ended'}",
                 "b2ct verify shows which nodes answer",

@@ -22,7 +22,7 @@ from tests.media.bases import make_base
 from tests.unit.board.conftest import MACS, Room
 from tests.waiting import FAR_S
 
-ALL_CONSENTS = ("--reinstall", "--consent-to-power-cut")
+ALL_CONSENTS = ("--consent", "--consent-to-power-cut")
 
 
 def resets(room: Room) -> list[str]:
@@ -91,7 +91,7 @@ def test_a_machine_that_starts_while_the_iso_is_inserted_is_not_killed(room: Roo
 
 def test_a_node_that_is_on_and_silent_needs_a_consent_of_its_own(room: Room) -> None:
     room.boards.set_power("node1", "On")
-    told = room.refusal("node1", "--reinstall")
+    told = room.refusal("node1", "--consent")
     assert "No route to host" in told and "add --consent-to-power-cut" in told
     room.install("node1", "--consent-to-power-cut")
     assert resets(room) == ["ForceOff", "On"]
@@ -99,7 +99,7 @@ def test_a_node_that_is_on_and_silent_needs_a_consent_of_its_own(room: Room) -> 
 
 def test_an_unknown_host_key_proves_no_idle_node_but_a_busy_one(room: Room) -> None:
     (room.running("node1") / "new-key").touch()
-    assert "Host key verification failed" in room.refusal("node1", "--reinstall")
+    assert "Host key verification failed" in room.refusal("node1", "--consent")
     room.system("node1", "node1", "other", "qemu-kvm")
     assert "it runs 1 virtual machine" in room.refusal("node1", *ALL_CONSENTS)
 
@@ -107,8 +107,8 @@ def test_an_unknown_host_key_proves_no_idle_node_but_a_busy_one(room: Room) -> N
 def test_erasing_needs_site_yml_and_the_option(room: Room) -> None:
     room.running("node1")
     told = room.refusal("node1", "node2", "--consent-to-power-cut")
-    assert "node1: it has a running system; if that is right, add --reinstall" in told
-    assert "node2: its disks would be erased; if that is right, add --reinstall" in told
+    assert "node1: it has a running system; if that is right, add --consent" in told
+    assert "node2: its disks would be erased; if that is right, add --consent" in told
     room.edit("erase: b2ct", "erase: blank")
     assert "site.yml does not allow erasing its disk" in room.refusal("node1", *ALL_CONSENTS)
 
@@ -197,12 +197,12 @@ def test_the_cd_of_somebody_else_stays_but_not_that_of_a_killed_run(room: Room) 
 
 def test_a_dry_run_changes_nothing(room: Room) -> None:
     room.running("node1")
-    plan = json.loads(room.install("node1", "node2", "--reinstall", "--dry-run", "--json").stdout)
+    plan = json.loads(room.install("node1", "node2", "--consent", "--dry-run", "--json").stdout)
     assert [(one["node"], one["found"]) for one in plan["nodes"]] == [
         ("node1", "idle"),
         ("node2", "off"),
     ]
-    assert "runs no machines" in room.install("node1", "--reinstall", "--dry-run").stdout
+    assert "runs no machines" in room.install("node1", "--consent", "--dry-run").stdout
     assert room.boards.changes == []
 
 
@@ -215,7 +215,7 @@ def test_a_board_that_cannot_load_the_iso_leaves_the_node_running(room: Room) ->
         room,
         lambda request, answer: Response(status=500) if "Insert" in request.path else answer(),
     )
-    told = room.install("node1", "--reinstall", code=1).stdout
+    told = room.install("node1", "--consent", code=1).stdout
     assert "firewall" in told and "not touched" in told and not resets(room)
     assert_clean(room, addresses)
 
@@ -223,7 +223,7 @@ def test_a_board_that_cannot_load_the_iso_leaves_the_node_running(room: Room) ->
 def test_the_old_system_is_not_taken_for_the_new_one(room: Room) -> None:
     """Not even one that the same command has installed from the same site.yml."""
     room.edit("erase: blank", "erase: b2ct")
-    room.install("node1", "--reinstall")
+    room.install("node1", "--consent")
     up = room.folder / "nodes/node1/up"
     room.boards.on_power = lambda _, on, __: up.touch() if on else up.unlink()
     addresses = watch_insertions(room)
@@ -303,7 +303,7 @@ def test_all_nodes_are_installed_at_the_same_time(room: Room) -> None:
         return answer()
 
     addresses = watch_insertions(room, change)
-    result = room.install("node1", "node2", "--reinstall", "--json")
+    result = room.install("node1", "node2", "--consent", "--json")
     assert [one["result"] for one in json.loads(result.stdout)["nodes"]] == ["installed"] * 2
     events = [json.loads(line) for line in result.stderr.splitlines() if line.startswith("{")]
     assert {one["node"] for one in events if one.get("step") == "installed"} == set(MACS)

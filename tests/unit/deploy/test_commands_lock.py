@@ -20,7 +20,7 @@ from tests.unit.test_check_ha import SITE as PAIR
 
 #: The commands that take the lock, with what they need after SITE.
 LOCKING = {
-    "deploy": "--limit cache1",
+    "deploy": "cache1",
     "install": "node3",
     "disk replace": "node1",
     "node drain": "node1",
@@ -36,7 +36,7 @@ LOCKING = {
     "startup": "",
     "backup": "",
     "restore": "",
-    "prune": "--yes",
+    "prune": "--consent",
     "san check": "",
     "san grow": "",
     "ha switch": "",
@@ -48,7 +48,8 @@ LOCKING = {
 NOT_LOCKING = {
     "it only reads from the nodes": """
         plan, status, ha status, san status, fence status,
-        workers handover, workers probe, image capture, user list, usage, idle
+        workers handover, workers probe, image capture, user list, usage, idle,
+        database list
     """,
     "it changes only a virtual machine of its own, as any user of the cloud may": """
         verify, vm try, workers check
@@ -63,7 +64,8 @@ NOT_LOCKING = {
         new, check, show, schema, kickstart, base add, base fetch, base list, base remove,
         base verify, image build, image import, image list, image publish, image revoke,
         iso build, iso inspect, iso verify, usb image, usb inspect, usb list, usb write, oemdrv,
-        backups, discover, vault create, vault edit, vault encrypt, vault rekey, vault view
+        backups, discover, vault create, vault edit, vault encrypt, vault rekey, vault view,
+        backup list
     """,
 }
 
@@ -74,7 +76,7 @@ def commands(group: click.Group, *above: str) -> Iterator[str]:
         command = group.get_command(context, name)
         if isinstance(command, click.Group):
             yield from commands(command, *above, name)
-        else:
+        if command.params or not isinstance(command, click.Group):
             yield " ".join([*above, name])
 
 

@@ -111,7 +111,7 @@ def test_named_stages_run_whole_and_go_on_where_one_failed(b2ct: Run, scratch: P
         done = b2ct("deploy", *TWO, "--stage", "cache", "--limit", "all")
         assert "base: done in " in done.output
         told = " ".join(done.output.split())
-        assert " --stage network --stage cache --limit all Log: " in told
+        assert " all --stage network --stage cache Log: " in told
         assert "--stage base" not in told
 
 

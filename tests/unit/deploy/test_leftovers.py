@@ -100,7 +100,7 @@ def test_it_asks_at_a_terminal(
     node.squid()
     done = b2ct("prune", "--limit", "node1")
     assert (done.exit_code, node.has("active/squid.service")) == (2, True)
-    assert "add --yes" in done.stderr
+    assert "add --consent" in done.stderr
     monkeypatch.setattr(_NamedTextIOWrapper, "isatty", lambda self: self.name == "<stdin>")
     monkeypatch.setattr("click.confirm", lambda question: answer == "y")
     done = b2ct("prune", "--limit", "node1")

@@ -73,7 +73,10 @@ def test_a_plan_ends_after_a_precheck_with_problems(b2ct: Run, stages: Path, sil
     (line,) = (line for line in told if line.startswith("  control1: "))
     assert "it does not answer: " in line
     assert line.endswith("; switch it on, look at its console, and try: ssh 127.0.0.1")
-    assert told[-1] == "Fix this and run the plan again, or leave out a node: --limit 'all:!NODE'"
+    assert (
+        told[-1]
+        == "Fix this and run the plan again, or leave out a node: b2ct plan SITE 'all:!NODE'"
+    )
     assert "risk" not in done.stdout
     assert "base" not in done.stderr
     as_json = json.loads(b2ct("plan", "--json").stdout)

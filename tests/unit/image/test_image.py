@@ -243,7 +243,7 @@ def test_a_build_that_is_stopped_leaves_no_folder(tmp_path: Path) -> None:
 def test_an_archive_that_lacks_the_release_is_named() -> None:
     with serve() as web, pytest.raises(B2ctError, match="has no usable trixie") as caught:
         read_archive(DEBIAN, f"{web.url}/debian")
-    assert "--mirror" in caught.value.hint
+    assert "b2ct image build SITE --mirror URL" in caught.value.hint
 
 
 def test_the_list_tells_what_is_here() -> None:

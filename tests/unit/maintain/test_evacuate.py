@@ -61,7 +61,7 @@ def test_a_kill_after_each_change(halls):
 
 def test_bad_input_and_what_cannot_be_moved(halls):
     assert "did you mean 'hall-a'" in halls.b2ct("evacuate", "hal-a", code=2).stderr
-    assert "do not fit" in halls.b2ct("evacuate", "hall-a", "--hosts-are-off", code=2).stderr
+    assert "do not fit" in halls.b2ct("evacuate", "hall-a", "--is-off", code=2).stderr
     shown = halls.b2ct("evacuate", "hall-b", "--dry-run").stdout
     assert "switching hall-b off takes down OpenNebula's front-end" in shown
 
@@ -113,7 +113,7 @@ def test_after_a_loss_machines_start_only_after_fencing_and_from_shared_disks(ha
     lost.fenced.code = 1
     work = lost()
     work.perform()
-    assert "node1 cannot be fenced" in work.problems[0] and "--hosts-are-off" in work.problems[-1]
+    assert "node1 cannot be fenced" in work.problems[0] and "--is-off" in work.problems[-1]
     assert stage.places()[important] == ("node1", "UNKNOWN")
     (note,) = finish(lost(is_off=True)).notes
     assert f"machine {plain} " in note and ["node2", "off"] in lost.fenced.calls

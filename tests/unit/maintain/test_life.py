@@ -35,12 +35,12 @@ def test_a_refusal_is_a_sign_of_life_and_silence_is_none(bench, said, alive):
     bench.program(bench.folder.parent / "bin/ssh", f"#!/bin/sh\necho '{said}' >&2; exit 255")
     with bench.running() as running:
         assert bool(life.against_off(running.hosts, ["node2"])) == alive
-        hint = life.not_asked("node2", running.hosts.run("node2", "true"), "--lost node2")
-    assert ("--lost" in hint) != alive
+        hint = life.not_asked("node2", running.hosts.run("node2", "true"), "--is-off node2")
+    assert ("--is-off" in hint) != alive
 
 
 def test_a_command_that_fails_suggests_no_option():
-    assert life.not_asked("a", CommandResult(1, "no\nlibvirt"), "--lost a") == (
+    assert life.not_asked("a", CommandResult(1, "no\nlibvirt"), "--is-off a") == (
         "a cannot be asked: libvirt"
     )
 

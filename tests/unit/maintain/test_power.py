@@ -319,7 +319,7 @@ def test_what_is_in_the_way_is_named_before_anything_stops(site):
     site.oned.world.data["closed"] = True
     assert "add --consent" in site.b2ct("shutdown", code=2).stderr
     found = json.loads(site.b2ct("shutdown", "--consent", "--json", code=2).stdout)["obstacles"]
-    words = ("add --without node2", "zone is disabled", "runs by-hand", "runs on node2")
+    words = ("add --is-off node2", "zone is disabled", "runs by-hand", "runs on node2")
     assert all(word in line for word, line in zip(words, found, strict=True))
     assert not site.log() and not site.oned.changes()
 
@@ -331,13 +331,13 @@ def test_the_workstation_goes_last_and_a_second_run_goes_on(site):
     site.b2ct("shutdown", "--consent")
     site.put("control2", "down")
     assert "no node answers" in site.b2ct("shutdown", "--consent").stdout
-    plan = site.b2ct("startup", "--without", "node2", "--dry-run").stdout
+    plan = site.b2ct("startup", "--is-off", "node2", "--dry-run").stdout
     assert "Start Corosync (node1 and node3)" in plan and "when node2 can start" in plan
     # The power was back for a while, and then the route is gone.
     (site.nodes / "control1/down").unlink()
     site.b2ct("status", code=1)
     site.put("control1", "down")
-    assert "unknown whether" in site.b2ct("shutdown", "--consent", code=1).stdout
+    assert "no node answers" in site.b2ct("shutdown", "--consent", code=1).stderr
 
 
 def test_a_node_that_is_silent_before_its_turn_does_not_count_as_switched_off(site):
@@ -368,7 +368,7 @@ def test_a_second_run_takes_silence_for_off_only_where_the_first_has_switched_of
         site.put("node2", "down")
         work.perform()
     (found,) = json.loads(site.b2ct("shutdown", "--consent", "--json", code=2).stdout)["obstacles"]
-    assert found.endswith("add --without node2") and "node1 poweroff" in site.log()
+    assert found.endswith("add --is-off node2") and "node1 poweroff" in site.log()
 
 
 def test_no_second_database_cluster_is_made(site):
@@ -434,13 +434,13 @@ def test_a_shutdown_that_reaches_no_node_is_no_success(site):
     for name in site.data["nodes"]:
         site.put(name, "down")
     report = json.loads(site.b2ct("shutdown", "--consent", "--json", code=1).stdout)
-    assert not report["good"] and "unknown whether the site is off" in report["problems"][0]
+    assert not report["good"] and "no node answers" in report["problems"][0]
 
 
 @pytest.mark.parametrize("words", ["shutdown --consent", "startup"])
 def test_a_node_that_answers_is_not_left_out(site, words):
     command, *rest = words.split()
-    assert "node2 answers" in site.b2ct(command, *rest, "--without", "node2", code=2).stdout
+    assert "node2 answers" in site.b2ct(command, *rest, "--is-off", "node2", code=2).stdout
 
 
 def test_a_worker_that_the_plan_has_not_named_is_only_shut_down(bench, cloud):

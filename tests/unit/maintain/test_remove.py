@@ -143,12 +143,12 @@ def test_a_dead_node_needs_a_consent_and_must_be_dead(site):
     with site.running() as running:
         assert "node3 answers, so it is not dead" in refused(running, "node3", dead=True)
         site.put("node3", "down")
-        assert "add --dead" in refused(running, "node3")
+        assert "add --is-off" in refused(running, "node3")
         assert "OpenNebula still uses node3" in refused(running, "node3", dead=True)
     site.stage.host("node3").update(name="node9", status=1)
-    assert "add --dead" in site.b2ct("node remove", "node9", code=2).stderr
+    assert "add --is-off" in site.b2ct("node remove", "node9", code=2).stderr
     site.stage.host("node9")["name"] = "node3"
-    done = json.loads(site.b2ct("node remove", "node3", "--dead", "--json").stdout)
+    done = json.loads(site.b2ct("node remove", "node3", "--is-off", "--json").stdout)
     assert "keys of the site" in done["notes"][-1]
     assert site.stage.places()[machine][0] != "node3"
     assert site.stage.host("node3") is None

@@ -278,10 +278,10 @@ def test_what_lives_or_cannot_be_asked_is_in_the_way(day):
         assert "control1 still has OpenNebula's database (part database)" in obstacles()
         (day.bench.nodes / "node2/domains").rmdir()
         assert "node2 cannot be asked: virsh: " in obstacles(replace=True)
-        assert "--lost" not in obstacles(replace=True)
-        assert "--lost is refused: node2 answers" in obstacles(replace=True, lost=["node2"])
+        assert "--is-off" not in obstacles(replace=True)
+        assert "--is-off is refused: node2 answers" in obstacles(replace=True, lost=["node2"])
         day.bench.put("node2", "down")
-        assert "No route to host; if it is off, and stays off, add --lost node2" in obstacles()
+        assert "No route to host; if it is off, and stays off, add --is-off node2" in obstacles()
         assert not obstacles(replace=True, lost=["node2"])
         shelf.parts["opennebula"] = shelf.parts["opennebula"].replace(b"7.4.0\n", b"8.0.2\n")
         assert "one of OpenNebula 8.0.2, and site.yml has 7.4" in obstacles(

@@ -244,11 +244,12 @@ def test_a_damaged_copy_stops_nothing_while_another_is_sound(bench):
     assert "no other node has a copy" in bench.b2ct("node resume", "node1", code=2).stderr
 
 
-@pytest.mark.parametrize(("command", "warns"), [("startup", False), ("shutdown", True)])
-def test_only_a_startup_expects_that_no_node_keeps_the_lock(bench, capsys, command, warns):
-    for name in bench.data["nodes"]:
+@pytest.mark.parametrize("up", [(), ("node1",)])
+def test_a_lock_that_no_node_keeps_is_named_if_one_answers(bench, capsys, monkeypatch, up):
+    monkeypatch.setenv("B2CT_LOCK_FILE", "/no/such/folder/lock")
+    for name in bench.data["nodes"].keys() - up:
         bench.put(name, "down")
     with bench.running() as it:
         ways = it.loaded, it.vault, it.login, it.hosts.connections.__getitem__
-        with locked(*ways, command=command):
-            assert ("no node keeps the lock" in capsys.readouterr().err) == warns
+        with locked(*ways, command="shutdown"):
+            assert ("no node keeps the lock" in capsys.readouterr().err) == bool(up)

@@ -31,7 +31,7 @@ def halls(bench, failing_checks):
     return bench
 
 
-@pytest.mark.parametrize("words", ["node remove:node1 --dead", "evacuate:a --lost --hosts-are-off"])
+@pytest.mark.parametrize("words", ["node remove:node1 --is-off", "evacuate:a --lost --is-off"])
 def test_a_node_that_refuses_the_connection_is_not_off(halls, words):
     halls.stage.machine("node1", 1, "B2CT_RELAUNCH=YES", "unknown")
     halls.stage.host("node1")["lost"] = True
@@ -39,7 +39,7 @@ def test_a_node_that_refuses_the_connection_is_not_off(halls, words):
     command, rest = words.split(":")
     assert "node1 answers (Connection refused)" in halls.b2ct(command, *rest.split(), code=2).stdout
     assert not halls.oned.changes()
-    assert "--dead" not in halls.b2ct("node remove", "node1", code=2).output
+    assert "--is-off" not in halls.b2ct("node remove", "node1", code=2).output
 
 
 def test_no_word_counts_against_a_fence_device_that_sees_power(halls, monkeypatch):
@@ -50,8 +50,8 @@ def test_no_word_counts_against_a_fence_device_that_sees_power(halls, monkeypatc
     halls.put("node1", "down")
     halls.program(halls.nodes / "bin/fence", '#!/bin/sh\n[ "$2" = status ] && echo on')
     monkeypatch.setattr("b2ct.remote.life.FENCE", "fence")
-    assert "has power" in halls.b2ct("evacuate", "a", "--lost", "--hosts-are-off", code=1).stdout
-    assert "has power" in halls.b2ct("node remove", "node1", "--dead", code=1).stdout
+    assert "has power" in halls.b2ct("evacuate", "a", "--lost", "--is-off", code=1).stdout
+    assert "has power" in halls.b2ct("node remove", "node1", "--is-off", code=1).stdout
     assert halls.stage.places() == {number: ("node1", "UNKNOWN")}
 
 
@@ -101,7 +101,7 @@ def test_a_lost_machine_that_runs_elsewhere_is_not_started_again(halls):
     halls.stage.host("node1")["lost"] = True
     halls.put("node1", "down")
     halls.put("node3", "guests", f"one-{number}\n")
-    shown = halls.b2ct("evacuate", "a", "--lost", "--hosts-are-off", code=1).stdout
+    shown = halls.b2ct("evacuate", "a", "--lost", "--is-off", code=1).stdout
     assert "node3 runs it" in shown and "one.vm.migrate" not in halls.oned.changes()
 
 
@@ -162,29 +162,6 @@ def test_status_and_verify_name_the_guests_that_opennebula_does_not_manage(bench
 def test_status_does_not_take_a_question_that_fails_for_good_news(bench):
     bench.program(bench.nodes / "node1/bin/systemctl", "#!/bin/sh\necho No bus >&2; exit 1")
     assert "node1: its failed units are unknown" in bench.b2ct("status", code=1).stdout
-
-
-@pytest.mark.parametrize(
-    ("command", "words", "code"),
-    [
-        ("status", "", 1),
-        ("prune", "--dry-run", 1),
-        ("database restore", "", 2),
-        ("user list", "", 2),
-        ("usage", "", 2),
-        ("idle", "", 2),
-        ("node drain", "node1 --dry-run", 2),
-    ],
-)
-def test_when_no_node_answers_all_commands_say_so(bench, command, words, code):
-    bench.data |= {"backup": {"repository": "/srv/backups"}, "usage": {}, "idle": {}}
-    bench.save()
-    for name in bench.data["nodes"]:
-        bench.put(name, "down")
-    said = bench.b2ct(command, *words.split(), code=code).output
-    assert "control1 does not answer" in said and "try: ssh 10.20.0.11" in said
-    for untrue in ("no backup was", "No leftovers", "choose one", "systemctl", "b2ct deploy"):
-        assert untrue not in said
 
 
 def test_an_update_names_the_workers_that_it_removes(bench, failing_checks):

@@ -120,7 +120,7 @@ def test_there_and_back_and_there_again(cloud, tmp_path):
     cloud.switch_off()
     make_disk(tmp_path / "written.qcow2", data(3)).rename(cloud.files / "0.1")
     assert "Wrote machine 0, my pc" in cloud.b2ct("export", 0, "-o", out)
-    assert "add --replace" in cloud.b2ct("export", 0, "-o", out, code=2)
+    assert "add --consent" in cloud.b2ct("export", 0, "-o", out, code=2)
     assert "does not tell the format" in cloud.b2ct("export", 0, "-o", tmp_path / "x", code=2)
     assert out.stat().st_mode & 0o777 == 0o600
     assert cloud.names() == ["pc", "pc-disk2"]
