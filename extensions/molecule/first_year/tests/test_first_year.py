@@ -247,7 +247,7 @@ def test_8_the_control_node_dies(page: Reader) -> None:
 
 
 def test_the_backup_from_before_the_upgrade_is_restored() -> None:
-    listed = enter("b2ct backups torino")
+    listed = enter("b2ct backup list torino")
     (backup,) = re.findall(rf"(?m)^(\w+) .*\n.*OpenNebula {which.oldest_line()}\.", listed)
     lose_the_control_node()
     said = enter(f"b2ct restore torino --backup {backup}")
