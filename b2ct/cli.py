@@ -12,11 +12,11 @@ import click
 
 from b2ct import __version__
 from b2ct.commands._renamed import add_old_options
-from b2ct.console import replace_unencodable_text
+from b2ct.compat.old_names import Kind, renamed
 from b2ct.errors import B2ctError, Interrupted, ProblemsError
-from b2ct.gc_tuning import collect_rarely
 from b2ct.node.user_text import printable
-from b2ct.old_names import Kind, renamed
+from b2ct.system.gc_tuning import collect_rarely
+from b2ct.text.console import replace_unencodable_text
 from iso_builder.errors import MediaError
 
 #: The commands in the order in which an admin needs them, as in docs/reference/commands.md.

@@ -23,10 +23,10 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from b2ct.clusters import drill as drills  # noqa: E402
+from b2ct.clusters.drill import Disruption, DrillReport  # noqa: E402
 from b2ct.lab.lab import Lab  # noqa: E402
 from b2ct.lab.open import find  # noqa: E402
-from b2ct.operate import drill as drills  # noqa: E402
-from b2ct.operate.drill import Disruption, DrillReport  # noqa: E402
 from tests.lab.pairs import MOUNT, PATIENCE_S, LabPair, install_unit, open_lab_pair  # noqa: E402
 from tests.lab.runs import lab_of  # noqa: E402
 

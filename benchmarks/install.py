@@ -23,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from b2ct.image.store import Manifest  # noqa: E402
-from b2ct.ssh_keys import new_key, write_private  # noqa: E402
+from b2ct.system.ssh_keys import new_key, write_private  # noqa: E402
 from tests.boot import test_mirror_install as several  # noqa: E402
 from tests.boot.installer import archive  # noqa: E402
 from tests.boot.qemu import Drive, Firmware, Machine, free_port  # noqa: E402

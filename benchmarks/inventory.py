@@ -21,10 +21,10 @@ from statistics import fmean
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from b2ct.gc_tuning import collect_rarely  # noqa: E402
 from b2ct.inventory import inventory  # noqa: E402
 from b2ct.load import VaultOptions, load_site  # noqa: E402
 from b2ct.remote.fleet import fleet  # noqa: E402
+from b2ct.system.gc_tuning import collect_rarely  # noqa: E402
 from benchmarks.sites import site_text  # noqa: E402
 
 COUNTS = (50, 500)

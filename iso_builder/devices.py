@@ -295,5 +295,5 @@ def _lines(path: Path) -> Iterable[str]:
         return []
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 aliases.added_arguments(BlockDevice, "__init__", slot="", by_path=())

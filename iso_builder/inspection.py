@@ -370,7 +370,7 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
         )
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 BootWay = BootMethod
 aliases.old_member(IsoReport, "ways", "boot_methods")
 aliases.old_argument(IsoReport, "__init__", "ways", "boot_methods")

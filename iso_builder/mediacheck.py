@@ -158,5 +158,5 @@ def check_medium(image: Image, *, progress: Progress = silent) -> CheckState:
     return CheckState.VALID if same else CheckState.WRONG
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 sum_up = compute_implant

@@ -191,5 +191,5 @@ def copy_and_sum(
     return implant
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 between = gaps_between

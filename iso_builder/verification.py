@@ -271,6 +271,6 @@ def verify_against_base(iso: Path, base: Path, *, progress: Progress = silent) -
         )
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 aliases.old_member(FileChange, "is_meant", "is_expected")
 aliases.old_value(Change.BOOT, "own place noted anew")

@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from b2ct.cloud.frontend import Frontend
 from b2ct.load import load_site
+from b2ct.opennebula.frontend import Frontend
 from b2ct.remote.connection import Connection, socket_folder
 from b2ct.remote.hosts import RemoteHosts
 from tests.debs import unpack

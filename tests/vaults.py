@@ -6,7 +6,7 @@ from pathlib import Path
 
 import yaml
 
-from b2ct.leaves import leaves
+from b2ct.documents.leaves import leaves
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
 
 

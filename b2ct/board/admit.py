@@ -10,13 +10,13 @@ from pathlib import Path
 
 from b2ct.board import systems
 from b2ct.board.redfish import Server, open_server
-from b2ct.console import human_count
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.inventory.secrets import BOARDS
 from b2ct.load import VAULT_FILE, LoadedSite, Secrets
 from b2ct.model import Erase, ResolvedNode
 from b2ct.node.user_text import printable
 from b2ct.remote.connection import Connection
+from b2ct.text.console import human_count
 
 
 @dataclass(frozen=True)

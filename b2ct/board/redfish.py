@@ -25,7 +25,7 @@ from b2ct.board import idrac
 from b2ct.board.serve import is_served_address
 from b2ct.errors import B2ctError
 from b2ct.model import ResolvedNode, Site
-from b2ct.model.board import ResolvedBoard
+from b2ct.model.machines.board import ResolvedBoard
 
 CONNECT_S: Final = 10.0
 #: Some boards answer an insertion only when they have downloaded the whole ISO.

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from b2ct.board.admit import Target
 from b2ct.board.run import Installation
-from b2ct.console import human_size, human_time, say, table
+from b2ct.text.console import human_size, human_time, say, table
 
 #: A step that lasts is shown again after this time.
 _AGAIN_S: Final = 30.0

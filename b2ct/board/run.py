@@ -14,10 +14,10 @@ from b2ct.board import systems
 from b2ct.board.admit import Consents, Target, judge
 from b2ct.board.isos import Iso
 from b2ct.board.serve import IsoServer, Offer
-from b2ct.console import human_time
 from b2ct.errors import B2ctError
 from b2ct.model import ReleaseId
 from b2ct.node.user_text import printable
+from b2ct.text.console import human_time
 
 #: The pause between two questions to a board or a node.
 PAUSE_S: Final = 5.0

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from typing import Literal
 
 from b2ct.check.report import Report
-from b2ct.suggest import did_you_mean
-from b2ct.yaml_path import YamlPath
+from b2ct.documents.yaml_path import YamlPath
+from b2ct.text.suggest import did_you_mean
 
 
 def check_names(

@@ -8,10 +8,10 @@ from typing import Final
 from pydantic import BaseModel
 
 from b2ct.check.report import Report
+from b2ct.derived.datastores import BUILT_IN, DEFAULT_CLUSTER
+from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
-from b2ct.model.cloud import OWN_GROUPS, OWN_USERS
-from b2ct.model.datastores import BUILT_IN, DEFAULT_CLUSTER
-from b2ct.yaml_path import YamlPath
+from b2ct.model.opennebula.cloud import OWN_GROUPS, OWN_USERS
 
 #: Names, each with the path at which it stands.
 _Names = list[tuple[str, YamlPath]]

@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import Final, Protocol
 
+from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.errors import Fault, Note, Problem
 from b2ct.model import Site
-from b2ct.yaml_path import YamlPath, dotted
 
 #: The keys that choose the nodes' releases, for ``depends_on``.
 RELEASE_PATHS: Final[tuple[YamlPath, ...]] = (("nodes",), ("install", "release"))

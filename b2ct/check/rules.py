@@ -5,59 +5,59 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from b2ct.check import (
-    addresses,
-    attributes,
-    backup,
-    batch,
+from b2ct.check import namesakes
+from b2ct.check.clusters import cluster, database, ha, san, sbd, storage_clients, storage_reach
+from b2ct.check.machines import (
     boards,
     buildings,
-    cache,
-    cloud,
-    cluster,
-    database,
-    datastores,
-    devices,
     disks,
     fencing,
-    frontend,
     general,
-    ha,
     hypervisors,
     identity,
-    idle,
-    infiniband,
     kernel,
-    leases,
-    logins,
-    lvs,
-    monitoring,
-    namesakes,
-    nat,
-    neighbours,
-    networks,
-    placement,
     proxy,
     releases,
     repositories,
-    rocci,
-    routes,
-    san,
-    sbd,
-    security_groups,
-    services,
     sources,
-    storage_clients,
-    storage_reach,
+    volumes,
+)
+from b2ct.check.networks import (
+    addresses,
+    devices,
+    infiniband,
+    leases,
+    lvs,
+    nat,
+    neighbours,
+    networks,
+    routes,
+    virtual_networks,
+)
+from b2ct.check.opennebula import (
+    attributes,
+    cloud,
+    datastores,
+    frontend,
+    placement,
+    security_groups,
     templates,
     unread,
+)
+from b2ct.check.report import Report
+from b2ct.check.services import (
+    backup,
+    batch,
+    cache,
+    idle,
+    logins,
+    monitoring,
+    rocci,
+    services,
     usage,
-    virtual_networks,
-    volumes,
     worker_reach,
     workers,
 )
-from b2ct.check.report import Report
 
 RULES: Final[tuple[Callable[[Report], None], ...]] = (
     general.timezone,

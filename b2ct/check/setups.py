@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import RELEASES, Hardware, Node, Release, Site, merged_hardware
-from b2ct.yaml_path import YamlPath
 
 #: Keys of ``hardware`` that a node can override.
 _OWN = frozenset({"bonds", "attach", "disk", "disks", "volumes"})

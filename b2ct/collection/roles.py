@@ -11,11 +11,11 @@ from typing import Any, Final, Literal
 import yaml
 from pydantic import Field, ValidationError
 
+from b2ct.compat.old_names import Kind, old_names
 from b2ct.data import collection_folder
 from b2ct.errors import B2ctError
 from b2ct.model.types import Model
-from b2ct.old_names import Kind, old_names
-from b2ct.suggest import did_you_mean
+from b2ct.text.suggest import did_you_mean
 
 #: The variables of the inventory that a role may read although no role declares them.
 OF_INVENTORY: Final = frozenset(

@@ -8,11 +8,11 @@ from dataclasses import asdict
 
 import click
 
-from b2ct.console import ProgressPrinter, human_count, human_size
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image, Kind, Manifest
 from b2ct.image.vulnerabilities import summary
 from b2ct.model import RELEASES, ReleaseId, Site
+from b2ct.text.console import ProgressPrinter, human_count, human_size
 
 
 def build_worker_image(

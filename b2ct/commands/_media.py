@@ -10,9 +10,9 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._options import Command, json_option, nodes_argument
-from b2ct.console import human_size
 from b2ct.media.request import MediumRequest
 from b2ct.model import Release, ReleaseId, ResolvedNode
+from b2ct.text.console import human_size
 
 if TYPE_CHECKING:
     from b2ct.media.make import FinishedMedium

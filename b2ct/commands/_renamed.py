@@ -7,7 +7,7 @@ from copy import copy
 
 import click
 
-from b2ct.old_names import Kind, OldName, old_names
+from b2ct.compat.old_names import Kind, OldName, old_names
 
 
 def add_old_options(command: click.Command, name: str) -> None:

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
 import click
 
 from b2ct.commands._options import Command
-from b2ct.console import say
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
+from b2ct.text.console import say
 
 if TYPE_CHECKING:
     from b2ct.remote.silence import Silence

@@ -21,7 +21,7 @@ from b2ct.commands._silence import needs_nodes, no_node_answers, stop
 from b2ct.errors import B2ctError
 from b2ct.inventory.groups import groups
 from b2ct.model import Site
-from b2ct.suggest import did_you_mean
+from b2ct.text.suggest import did_you_mean
 
 EXIT_PROBLEMS = 1
 

@@ -143,8 +143,8 @@ def moving_options(command: Command) -> Command:
         limit_s: float,
         **own: Any,  # noqa: ANN401 - click's
     ) -> object:
-        from b2ct.cloud.placement import Consents
-        from b2ct.maintain.drain import Moving
+        from b2ct.maintain.evacuation.drain import Moving
+        from b2ct.opennebula.machines.placement import Consents
 
         consents = Consents(interrupt, own.pop("remove_workers", False))
         return command(*args, moving=Moving(consents, jobs, limit_s), **own)

@@ -10,7 +10,7 @@ from b2ct.commands import backups
 from b2ct.commands._options import consent_option
 from b2ct.commands._site_path import SitePath
 from b2ct.commands._work import planned
-from b2ct.console import ProgressPrinter
+from b2ct.text.console import ProgressPrinter
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -64,8 +64,8 @@ def command(running: RunningSite, *, init: bool, consent: bool, prune: bool) -> 
       b2ct backup torino
       b2ct backup list torino
     """
-    from b2ct.maintain.backup import backup
-    from b2ct.maintain.restic import open_restic
+    from b2ct.maintain.backups.backup import backup
+    from b2ct.maintain.backups.restic import open_restic
 
     restic = open_restic(running.loaded, running.vault)
     context = click.get_current_context()

@@ -23,8 +23,8 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
     Example:
       b2ct backup list torino
     """
-    from b2ct.maintain.restic import open_restic
-    from b2ct.maintain.saved import whole_backups
+    from b2ct.maintain.backups.restic import open_restic
+    from b2ct.maintain.backups.saved import whole_backups
 
     loaded = read_site(site)
     backups = whole_backups(open_restic(loaded, vault), loaded.site.site.name)

@@ -11,8 +11,8 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._options import json_option, route_option
-from b2ct.console import ProgressPrinter, aligned, human_size
 from b2ct.errors import B2ctError
+from b2ct.text.console import ProgressPrinter, aligned, human_size
 from b2ct.vendor.catalogue import (
     Entry,
     FileEntry,

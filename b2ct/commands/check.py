@@ -12,13 +12,13 @@ from typing import Any
 import click
 
 from b2ct.commands._options import json_option, site_argument, vault_options
-from b2ct.console import human_count
 from b2ct.errors import Fault, NewerFormatError, Note, Problem, ProblemsError
 from b2ct.image.age import age_notes
 from b2ct.lab.settings import check_settings
 from b2ct.load import LoadedSite, VaultOptions, check_vault, read_site, site_file
 from b2ct.load.site import SITE_FILE
 from b2ct.load.variable_files import variable_notes
+from b2ct.text.console import human_count
 
 EXIT_PROBLEMS = 2
 

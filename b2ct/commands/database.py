@@ -11,10 +11,10 @@ import click
 from b2ct.commands._options import consent_option
 from b2ct.commands._silence import print_json, reported, reported_as_stage
 from b2ct.commands._site import EXIT_PROBLEMS, discard_option, lost_option, site_options
-from b2ct.console import say
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.remote.fleet import Login
+from b2ct.text.console import say
 
 
 @click.group()
@@ -78,9 +78,9 @@ def restore(
       b2ct database restore torino opennebula-daily-20261201T013000.123Z.sql.gz --consent
     """
     from b2ct.deploy.session import open_session
-    from b2ct.maintain.restore_dump import NAME, recorded
+    from b2ct.maintain.backups.dumps import TAKEN_BACK, refuse_as_lost
+    from b2ct.maintain.backups.restore_dump import NAME, recorded
     from b2ct.maintain.site import open_site
-    from b2ct.operate.dumps import TAKEN_BACK, refuse_as_lost
 
     loaded = _with_database(site)
     refuse_as_lost(loaded.site, is_off)
@@ -134,7 +134,7 @@ def _with_database(site: Path) -> LoadedSite:
 
 def _list(loaded: LoadedSite, vault: VaultOptions, login: Login, *, as_json: bool) -> bool:
     """Print the dumps; return whether all servers have listed theirs."""
-    from b2ct.operate.dumps import Dumps, list_dumps
+    from b2ct.maintain.backups.dumps import Dumps, list_dumps
 
     say("Reading the dumps.")
     with reported(lambda silence: print_json(Dumps({}, silence.errors).as_json())):

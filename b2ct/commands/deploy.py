@@ -25,9 +25,9 @@ from b2ct.commands._options import (
 from b2ct.commands._silence import needs_nodes, reported_as_stage
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern
 from b2ct.commands.plan import show_plan
-from b2ct.console import human_count, human_time, say
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
+from b2ct.text.console import human_count, human_time, say
 
 
 @click.command()

@@ -13,12 +13,12 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._options import json_option, site_argument
-from b2ct.console import table
 from b2ct.errors import B2ctError, Note, ProblemsError
 from b2ct.inventory import needed_secrets
 from b2ct.load import check_text, site_file
 from b2ct.model import Site
 from b2ct.new.disk import check_disk
+from b2ct.text.console import table
 
 if TYPE_CHECKING:
     from b2ct.discover import Finding, Plan, ServerList, ServerRecord

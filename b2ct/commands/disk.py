@@ -8,11 +8,11 @@ import click
 
 from b2ct.commands._options import dry_run_option, node_argument
 from b2ct.commands._site import show, site_options
-from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
-from b2ct.suggest import did_you_mean
+from b2ct.text.console import ProgressPrinter
+from b2ct.text.suggest import did_you_mean
 
 #: The time limit of one step on the node: a dying disk makes each look at the disks slow.
 _STEP_S = 600.0
@@ -50,8 +50,8 @@ def replace(
       b2ct disk replace torino node1
     """
     from b2ct.deploy.session import locked
-    from b2ct.operate.raid.node import RunningNode
-    from b2ct.operate.raid.replace import replace as take_in
+    from b2ct.raid.node import RunningNode
+    from b2ct.raid.replace import replace as take_in
     from b2ct.remote.hosts import RemoteHosts, open_hosts
 
     loaded = read_site(site)

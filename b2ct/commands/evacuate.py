@@ -11,7 +11,7 @@ from b2ct.commands._work import moving_options, planned
 from b2ct.errors import B2ctError
 
 if TYPE_CHECKING:
-    from b2ct.maintain.drain import Moving
+    from b2ct.maintain.evacuation.drain import Moving
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
 
@@ -57,7 +57,7 @@ def command(
       b2ct evacuate torino hall-a
       b2ct evacuate torino hall-a --back
     """
-    from b2ct.maintain import drain, evacuate
+    from b2ct.maintain.evacuation import drain, evacuate
 
     if (back and lost) or (is_off and not lost):
         raise B2ctError("these options do not fit", "give --back, --lost, or --lost --is-off")

@@ -9,10 +9,10 @@ import click
 
 from b2ct.commands._options import consent_option, nodes_argument
 from b2ct.commands._site import show_state, site_options
-from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
+from b2ct.text.console import ProgressPrinter
 
 
 @click.group()
@@ -41,8 +41,8 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
       b2ct fence status torino
       b2ct fence status torino --json
     """
-    from b2ct.operate import fencing
-    from b2ct.operate.cluster import open_members
+    from b2ct.clusters import fencing
+    from b2ct.clusters.cluster import open_members
 
     with (
         open_members(read_site(site), vault, login) as members,
@@ -76,9 +76,9 @@ def test(
       b2ct fence test torino node2 --consent
       b2ct fence test torino --consent --json
     """
+    from b2ct.clusters import fencing
+    from b2ct.clusters.cluster import open_members
     from b2ct.deploy.session import locked
-    from b2ct.operate import fencing
-    from b2ct.operate.cluster import open_members
 
     if not consent:
         raise B2ctError(

@@ -10,10 +10,10 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands._options import consent_option
 from b2ct.commands._site import EXIT_PROBLEMS, show, show_state, site_options
-from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
+from b2ct.text.console import ProgressPrinter
 
 
 @click.group()
@@ -42,8 +42,8 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
       b2ct ha status torino
       b2ct ha status torino --json
     """
-    from b2ct.operate import pair
-    from b2ct.operate.pair_nodes import open_pair
+    from b2ct.clusters import pair
+    from b2ct.clusters.pair_nodes import open_pair
 
     with open_pair(read_site(site), vault, login) as nodes:
         report = pair.status(nodes, fencing=True)
@@ -72,9 +72,9 @@ def switch(
       b2ct ha switch torino
       b2ct ha switch torino --to control1
     """
+    from b2ct.clusters.pair_nodes import open_pair
+    from b2ct.clusters.switch import switch as move
     from b2ct.deploy.session import locked
-    from b2ct.operate.pair_nodes import open_pair
-    from b2ct.operate.switch import switch as move
 
     loaded = read_site(site)
     with (
@@ -125,9 +125,9 @@ def drill(
       b2ct ha drill torino --kind power --consent
       b2ct ha drill torino --kind crash --consent --count 5 --json
     """
+    from b2ct.clusters import drill as drills
+    from b2ct.clusters.pair_nodes import open_pair
     from b2ct.deploy.session import locked
-    from b2ct.operate import drill as drills
-    from b2ct.operate.pair_nodes import open_pair
 
     if kind != "switch" and not consent:
         raise B2ctError(

@@ -27,8 +27,8 @@ def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> 
     Example:
       b2ct idle torino
     """
-    from b2ct.cloud.frontend import open_cloud
-    from b2ct.cloud.idle import read_idle
+    from b2ct.opennebula.frontend import open_cloud
+    from b2ct.opennebula.idle import read_idle
 
     loaded = read_site(site)
     if loaded.site.idle is None:

@@ -15,12 +15,12 @@ import click
 from b2ct.commands._image import build_rocci_system, build_worker_image, contents, report
 from b2ct.commands._options import Command, json_option, node_argument, site_argument
 from b2ct.commands._site import site_options
-from b2ct.console import ProgressPrinter, human_size
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image, images
 from b2ct.load import VaultOptions, load_site, read_site
 from b2ct.model import DEBIAN_RELEASES, ReleaseId
 from b2ct.remote.fleet import Login
+from b2ct.text.console import ProgressPrinter, human_size
 
 _DEBIAN = [release.id.value for release in DEBIAN_RELEASES]
 _key_option = click.option(

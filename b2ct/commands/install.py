@@ -69,8 +69,8 @@ def command(
     from b2ct.board.report import Outcome, Plan, ProgressView
     from b2ct.board.run import install
     from b2ct.deploy.session import locked
-    from b2ct.process import contained
     from b2ct.render import choose_nodes
+    from b2ct.system.process import contained
 
     loaded = read_site(site)
     chosen = choose_nodes(loaded.site, tuple(dict.fromkeys(nodes)))

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import click
 
-from b2ct.aliases import with_old_keys
 from b2ct.commands import _complete
 from b2ct.commands._media import base_option, media_options, report_made
 from b2ct.commands._options import json_option, site_argument, vault_options
-from b2ct.console import ProgressPrinter, human_count, human_size
+from b2ct.compat.aliases import with_old_keys
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.media.request import MediumRequest
+from b2ct.text.console import ProgressPrinter, human_count, human_size
 from iso_builder.image import SECTOR
 from iso_builder.inspection import IsoReport, inspect_iso
 from iso_builder.verification import Change, VerifyReport, verify_against_base

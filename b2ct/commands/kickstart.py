@@ -10,12 +10,12 @@ from pathlib import Path
 import click
 
 from b2ct.commands._options import json_option, nodes_argument, site_argument, vault_options
-from b2ct.console import ProgressPrinter, human_count
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.model import Site
 from b2ct.render import Rendered, choose_nodes, render_all, render_site
 from b2ct.render.debian.storage import beyond_preseed
+from b2ct.text.console import ProgressPrinter, human_count
 from iso_builder.atomic import write_atomically
 
 EXIT_DIFFERS = 1

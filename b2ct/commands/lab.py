@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import json_option, node_argument, site_argument
-from b2ct.console import ProgressPrinter, aligned, human_time
+from b2ct.text.console import ProgressPrinter, aligned, human_time
 
 if TYPE_CHECKING:
     from b2ct.lab.lab import Lab

@@ -10,7 +10,7 @@ from b2ct.commands._options import is_off_option, node_argument, nodes_argument
 from b2ct.commands._work import moving_options, planned, remove_workers_option
 
 if TYPE_CHECKING:
-    from b2ct.maintain.drain import Moving
+    from b2ct.maintain.evacuation.drain import Moving
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
 
@@ -45,7 +45,7 @@ def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving:
       b2ct node drain torino node1 --dry-run
       b2ct node drain torino node1 node2 --remove-workers
     """
-    from b2ct.maintain import drain
+    from b2ct.maintain.evacuation import drain
 
     names = drain.hypervisors(running, nodes)
     job = running.job("node drain", " ".join(names), [*names, *["--partly"] * partly])
@@ -68,7 +68,7 @@ def resume(
       b2ct node resume torino node1
       b2ct node resume torino node1 --bring-back
     """
-    from b2ct.maintain import drain
+    from b2ct.maintain.evacuation import drain
 
     names = drain.hypervisors(running, nodes)
     job = running.job("node resume", " ".join(names), [*names, *["--bring-back"] * bring_back])
@@ -98,6 +98,6 @@ def remove(running: RunningSite, *, node: str, is_off: bool, moving: Moving) -> 
       b2ct node remove torino node3 --dry-run
       b2ct node remove torino node3 --is-off
     """
-    from b2ct.maintain.remove import remove
+    from b2ct.maintain.evacuation.remove import remove
 
     return remove(running, node, moving, dead=is_off)

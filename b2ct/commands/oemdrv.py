@@ -8,10 +8,10 @@ import click
 
 from b2ct.commands._media import media_options, report_made
 from b2ct.commands._options import site_argument, vault_options
-from b2ct.console import ProgressPrinter
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, ReleaseId
+from b2ct.text.console import ProgressPrinter
 
 
 @click.command()

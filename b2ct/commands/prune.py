@@ -14,12 +14,12 @@ from b2ct.check.report import short_list
 from b2ct.commands._options import consent_option, dry_run_option, nodes_argument
 from b2ct.commands._silence import no_node_answers, stop
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern, site_options
-from b2ct.console import human_count
 from b2ct.errors import B2ctError
 from b2ct.leftovers import report
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Fleet, Login, select_hosts
-from b2ct.suggest import did_you_mean
+from b2ct.text.console import human_count
+from b2ct.text.suggest import did_you_mean
 
 if TYPE_CHECKING:
     from b2ct.leftovers.model import Leftover

@@ -14,10 +14,10 @@ import click
 from b2ct.commands._options import json_option, nodes_argument, site_argument, vault_options
 from b2ct.commands._site import EXIT_PROBLEMS
 from b2ct.commands.deploy import deploy
-from b2ct.console import ProgressPrinter, human_time, say, table
 from b2ct.errors import Interrupted
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import Login
+from b2ct.text.console import ProgressPrinter, human_time, say, table
 
 _STEPS = ("install", "deploy", "verify")
 

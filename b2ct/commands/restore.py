@@ -9,7 +9,7 @@ import click
 from b2ct.commands._options import consent_option
 from b2ct.commands._site import discard_option, lost_option
 from b2ct.commands._work import planned
-from b2ct.console import ProgressPrinter
+from b2ct.text.console import ProgressPrinter
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -44,9 +44,9 @@ def command(
       b2ct restore torino
       b2ct restore torino --only authority
     """
-    from b2ct.maintain.restic import open_restic
-    from b2ct.maintain.restore import restore
-    from b2ct.maintain.restore_choice import Choice
+    from b2ct.maintain.backups.restic import open_restic
+    from b2ct.maintain.backups.restore import restore
+    from b2ct.maintain.backups.restore_choice import Choice
 
     restic = open_restic(running.loaded, running.vault)
     context = click.get_current_context()

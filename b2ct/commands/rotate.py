@@ -40,7 +40,7 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
       b2ct rotate torino oneadmin --dry-run
       b2ct rotate torino host-keys node1
     """
-    from b2ct.maintain import rotate, rotate_serveradmin, rotate_ssh
+    from b2ct.maintain.access import rotate, rotate_serveradmin, rotate_ssh
 
     if nodes and what != "host-keys":
         raise click.UsageError("NODE is only for host-keys: all nodes share the other keys")

@@ -70,8 +70,8 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
     Example:
       b2ct san status torino --json
     """
-    from b2ct.operate import san
-    from b2ct.operate.cluster import open_members
+    from b2ct.clusters import san
+    from b2ct.clusters.cluster import open_members
 
     with open_members(_with_san(site), vault, login) as members:
         report = san.status(members)

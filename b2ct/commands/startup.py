@@ -28,6 +28,6 @@ def command(running: RunningSite, *, is_off: tuple[str, ...], limit_s: float) ->
       b2ct startup torino
       b2ct startup torino --is-off node3
     """
-    from b2ct.maintain.startup import startup
+    from b2ct.maintain.switching.startup import startup
 
     return startup(running, running.known(is_off), limit_s)

@@ -10,7 +10,7 @@ from b2ct.commands._options import nodes_argument
 from b2ct.commands._work import moving_options, planned, remove_workers_option
 
 if TYPE_CHECKING:
-    from b2ct.maintain.drain import Moving
+    from b2ct.maintain.evacuation.drain import Moving
     from b2ct.maintain.site import RunningSite
     from b2ct.maintain.work import Work
 
@@ -34,6 +34,6 @@ def command(running: RunningSite, *, nodes: tuple[str, ...], moving: Moving) -> 
       b2ct update torino
       b2ct update torino node1 node2
     """
-    from b2ct.maintain.update import update
+    from b2ct.maintain.updates.update import update
 
     return update(running, running.known(nodes or running.site.nodes), moving)

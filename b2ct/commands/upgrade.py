@@ -29,6 +29,6 @@ def command(running: RunningSite, *, limit_s: float) -> Work:
       b2ct upgrade torino --dry-run
       b2ct upgrade torino
     """
-    from b2ct.maintain.upgrade import upgrade
+    from b2ct.maintain.updates.upgrade import upgrade
 
     return upgrade(running, limit_s)

@@ -9,11 +9,11 @@ from pathlib import Path
 import click
 
 from b2ct.commands._site import show, site_options
-from b2ct.console import say
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
-from b2ct.model.usage import MONTH
+from b2ct.model.services.usage import MONTH
 from b2ct.remote.fleet import Login
+from b2ct.text.console import say
 
 _FILE = click.Path(dir_okay=False, path_type=Path)
 
@@ -64,9 +64,9 @@ def command(
       b2ct usage torino --by organisation --from 2027-01 --to 2027-03
       b2ct usage torino --from 2027 --csv usage.csv --html usage.html
     """
-    from b2ct.cloud.frontend import open_cloud
-    from b2ct.cloud.usage.page import html
-    from b2ct.cloud.usage.report import KEYS, STALE_S, fetch
+    from b2ct.opennebula.frontend import open_cloud
+    from b2ct.opennebula.usage.page import html
+    from b2ct.opennebula.usage.report import KEYS, STALE_S, fetch
     from iso_builder.atomic import write_atomically
 
     if first > last:

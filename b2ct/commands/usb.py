@@ -20,10 +20,10 @@ from b2ct.commands._options import (
     site_argument,
     vault_options,
 )
-from b2ct.console import ProgressPrinter, human_count, human_size, human_time
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
 from b2ct.media.request import MediumRequest
+from b2ct.text.console import ProgressPrinter, human_count, human_size, human_time
 from iso_builder.devices import BlockDevice, Host, list_devices
 from iso_builder.errors import MediaError
 from iso_builder.keyinspect import KeyReport, inspect_key

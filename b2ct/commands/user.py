@@ -42,8 +42,8 @@ def list_users(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) 
     Example:
       b2ct user list torino
     """
-    from b2ct.cloud.accounts import AccountList, read_accounts
     from b2ct.maintain.site import open_site
+    from b2ct.opennebula.accounts import AccountList, read_accounts
 
     with open_site(read_site(site), vault, login) as running, running.oned() as oned:
         show(AccountList(read_accounts(oned)), as_json=as_json)
@@ -81,7 +81,7 @@ def ban(
       b2ct user ban torino mallory --reason "ticket 4711"
       b2ct user ban torino mallory --stop-machines
     """
-    from b2ct.maintain.ban import ban
+    from b2ct.maintain.access.ban import ban
 
     within_s = limit_s if stop_machines else None
     dry_run = click.get_current_context().params["dry_run"]
@@ -105,6 +105,6 @@ def unban(running: RunningSite, *, names: tuple[str, ...]) -> Work:
     Example:
       b2ct user unban torino mallory
     """
-    from b2ct.maintain.ban import unban
+    from b2ct.maintain.access.ban import unban
 
     return unban(running, names)

@@ -17,10 +17,10 @@ from b2ct.commands._options import (
 )
 from b2ct.commands._silence import needs_nodes, no_node_answers, stop
 from b2ct.commands._site_path import SitePath
-from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
+from b2ct.text.console import ProgressPrinter
 
 EXIT_FAILED = 1
 

@@ -9,10 +9,10 @@ import click
 from b2ct.commands._duration import timeout_option
 from b2ct.commands._options import SizeType, consent_option
 from b2ct.commands._site import show, site_options
-from b2ct.console import ProgressPrinter
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
+from b2ct.text.console import ProgressPrinter
 
 
 @click.group()
@@ -65,8 +65,8 @@ def try_(
       b2ct vm try torino
       b2ct vm try torino --template worker --keep
     """
-    from b2ct.cloud.frontend import open_cloud
-    from b2ct.cloud.trial.machine import try_machine
+    from b2ct.opennebula.frontend import open_cloud
+    from b2ct.opennebula.trial.machine import try_machine
 
     loaded = read_site(site)
     chosen = template or loaded.site.opennebula.test_template
@@ -154,10 +154,10 @@ def import_(
       b2ct vm import torino windows.ova --owner anna --persistent
       b2ct vm import torino system.vhdx data.vhdx --name lab --memory 8GiB
     """
-    from b2ct.cloud.desktop.importing import Request, import_machine
-    from b2ct.cloud.desktop.transfer import open_transfer
-    from b2ct.cloud.frontend import open_cloud
     from b2ct.image.desktop.ovf import Hardware
+    from b2ct.opennebula.desktop.importing import Request, import_machine
+    from b2ct.opennebula.desktop.transfer import open_transfer
+    from b2ct.opennebula.frontend import open_cloud
 
     if networks and no_network:
         raise click.UsageError("--network and --no-network exclude each other")
@@ -218,11 +218,11 @@ def export(
       b2ct vm export torino 42 -o analysis.ova
       b2ct vm export torino analysis --disk 1 -o data.vhdx
     """
-    from b2ct.cloud.desktop.exporting import check_target, export_machine
-    from b2ct.cloud.desktop.lookup import find, id_of
-    from b2ct.cloud.desktop.transfer import open_transfer
-    from b2ct.cloud.frontend import open_cloud
-    from b2ct.cloud.oned import open_oned
+    from b2ct.opennebula.desktop.exporting import check_target, export_machine
+    from b2ct.opennebula.desktop.lookup import find, id_of
+    from b2ct.opennebula.desktop.transfer import open_transfer
+    from b2ct.opennebula.frontend import open_cloud
+    from b2ct.opennebula.oned import open_oned
 
     check_target(output, replace=consent)
     with open_cloud(read_site(site), vault, login) as (hosts, front):

@@ -9,10 +9,10 @@ import click
 from b2ct.commands import _complete
 from b2ct.commands._duration import timeout_option
 from b2ct.commands._site import show, site_options
-from b2ct.console import ProgressPrinter
 from b2ct.load import VaultOptions, read_site
 from b2ct.model import Role
 from b2ct.remote.fleet import Login
+from b2ct.text.console import ProgressPrinter
 
 
 @click.group()
@@ -53,8 +53,8 @@ def handover(
     Example:
       b2ct workers handover torino belle > for-belle.txt
     """
-    from b2ct.cloud.access import chosen, read_access
-    from b2ct.cloud.handover import Handover, Handovers
+    from b2ct.opennebula.workers.access import chosen, read_access
+    from b2ct.opennebula.workers.handover import Handover, Handovers
 
     loaded = read_site(site)
     workers = chosen(loaded.site, names)
@@ -83,9 +83,9 @@ def probe(
     Example:
       b2ct workers probe torino --ask-vault-pass
     """
-    from b2ct.cloud.access import chosen, read_access
-    from b2ct.cloud.capacity import host_sizes
-    from b2ct.cloud.probe import Probes, probe
+    from b2ct.opennebula.workers.access import chosen, read_access
+    from b2ct.opennebula.workers.capacity import host_sizes
+    from b2ct.opennebula.workers.probe import Probes, probe
     from b2ct.remote.hosts import HEARD
 
     loaded = read_site(site)
@@ -123,9 +123,9 @@ def check(
     Example:
       b2ct workers check torino belle
     """
-    from b2ct.cloud.access import chosen
-    from b2ct.cloud.frontend import open_cloud
-    from b2ct.cloud.software import SoftwareChecks, check_workers
+    from b2ct.opennebula.frontend import open_cloud
+    from b2ct.opennebula.workers.access import chosen
+    from b2ct.opennebula.workers.software import SoftwareChecks, check_workers
 
     loaded = read_site(site)
     workers = chosen(loaded.site, names)

@@ -11,11 +11,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from b2ct.console import human_time, say
 from b2ct.deploy.receipts import CHECK_FAILS, Due
 from b2ct.deploy.run import Failure
 from b2ct.load import LoadedSite
 from b2ct.remote.fleet import Fleet
+from b2ct.text.console import human_time, say
 
 if TYPE_CHECKING:
     from b2ct.verify import Check

@@ -25,8 +25,8 @@ from b2ct.deploy import mitogen
 from b2ct.deploy.events import Event, parse
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.own_playbooks import WATCH
-from b2ct.process import ansible_locale, tied
-from b2ct.redact import Redactor
+from b2ct.system.process import ansible_locale, tied
+from b2ct.text.redact import Redactor
 
 #: How long a playbook may take to end after Ctrl-C, in seconds.
 _PATIENCE_S: Final = 15.0

@@ -25,11 +25,11 @@ from b2ct.collection.roles import declaration, inputs
 from b2ct.collection.stages import AFTER, OWN_ROLE, PRECHECK, StageRole, stage_roles
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
+from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
 from b2ct.inventory.shared import SITE_FILE, Shared
-from b2ct.leaves import leaves
-from b2ct.model.lines import TABLE
+from b2ct.model.opennebula.lines import TABLE
 from b2ct.remote.fleet import Fleet
 from b2ct.remote.hosts import ANSWER_S, RemoteHosts
 from iso_builder.formats import refuse_newer

@@ -15,13 +15,13 @@ from typing import IO, Final
 
 from b2ct.collection import stages
 from b2ct.collection.stages import OWN_ROLE, PRECHECK
-from b2ct.console import say
 from b2ct.deploy import mitogen, playbook
 from b2ct.deploy.catch_up import WRITING
 from b2ct.deploy.events import Event, PlayBegun, ReadOutside, Result, Status, TaskBegun
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.receipts import Due, Receipts
-from b2ct.redact import Redactor
+from b2ct.text.console import say
+from b2ct.text.redact import Redactor
 
 #: Ansible's code for a run that a Ctrl-C ended.
 _INTERRUPTED: Final = 99

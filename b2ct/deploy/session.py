@@ -15,9 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
-from b2ct.cloud.images import fetch_image, images_in_cloud, missing_images
 from b2ct.collection.stages import PRECHECK, STAGES, select_stages
-from b2ct.console import ProgressPrinter, say
 from b2ct.deploy import installed, lock, playbook, site_lock, state, unfinished
 from b2ct.deploy.checks import Checks
 from b2ct.deploy.own_playbooks import folder_digest
@@ -28,14 +26,16 @@ from b2ct.errors import B2ctError, Interrupted, Problem, ProblemsError
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.load.own_steps import check_playbook
 from b2ct.model import Role, Site
-from b2ct.model.cloud import WORKER_IMAGE
-from b2ct.process import contained
-from b2ct.redact import Redactor
+from b2ct.model.opennebula.cloud import WORKER_IMAGE
+from b2ct.opennebula.images import fetch_image, images_in_cloud, missing_images
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, SelectedHosts, connections, select_hosts
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.record import Record
 from b2ct.remote.silence import silence_of
+from b2ct.system.process import contained
+from b2ct.text.console import ProgressPrinter, say
+from b2ct.text.redact import Redactor
 
 #: The commands of an emergency, and those that keep none of them out: they read or wait for hours.
 _URGENT = frozenset({"evacuate", "node drain", "ha switch", "shutdown", "startup"})

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 from b2ct.data import collection_folder
 from b2ct.deploy import catch_up, own_playbooks
-from b2ct.gc_tuning import collect_rarely
+from b2ct.system.gc_tuning import collect_rarely
 
 #: Ansible forks for each task and host, and each of these processes would import them again.
 _IMPORTED_ONCE = (

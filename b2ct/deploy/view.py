@@ -12,9 +12,9 @@ from datetime import UTC, datetime
 from textwrap import indent
 from typing import Any, Final, TextIO
 
-from b2ct.console import human_time
 from b2ct.deploy.events import Event, Result, Status, TaskBegun
 from b2ct.deploy.run import Failure, StageEnd, View
+from b2ct.text.console import human_time
 
 #: Name of the task that Ansible adds to each role.
 _OF_ANSIBLE: Final = "Validating arguments against arg spec"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from b2ct.check.leases import held_addresses
-from b2ct.check.networks import Address, Side, sides
+from b2ct.check.networks.leases import held_addresses
+from b2ct.check.networks.networks import Address, Side, sides
 from b2ct.errors import B2ctError
 from b2ct.model import Site, as_addresses
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from ipaddress import ip_address
 from typing import Final
 
-from b2ct.check.networks import Address
+from b2ct.check.networks.networks import Address
 from b2ct.errors import Note
 from b2ct.model import Site
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 
-from b2ct.check.leases import held_addresses
-from b2ct.check.networks import Address, sides
+from b2ct.check.networks.leases import held_addresses
+from b2ct.check.networks.networks import Address, sides
 from b2ct.discover.columns import names_no_card, port_number
 from b2ct.discover.compare import Finding
 from b2ct.discover.record import ListedServer, ServerRecord

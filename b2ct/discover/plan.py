@@ -8,9 +8,8 @@ from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from b2ct.check.networks import Address
+from b2ct.check.networks.networks import Address
 from b2ct.check.report import short_list
-from b2ct.console import human_count
 from b2ct.discover import disks
 from b2ct.discover.addresses import FreeAddresses
 from b2ct.discover.compare import Comparison
@@ -18,6 +17,7 @@ from b2ct.discover.listed import MisfitError, listed_addresses, listed_cards, ma
 from b2ct.discover.record import ListedServer, RecordedDisk, ServerRecord
 from b2ct.errors import ProblemsError
 from b2ct.model import Disk, Erase, ResolvedNode, Role, Site, as_addresses
+from b2ct.text.console import human_count
 
 #: Chooses one of several options: question, options, and the position of the suggested one.
 Choose = Callable[[str, Sequence[str], int], int]

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 from pydantic import AfterValidator, ConfigDict, Field, ValidationError
 
+from b2ct.documents.yaml_path import dotted
 from b2ct.errors import Problem, ProblemsError
 from b2ct.model import DiskType, Role
 from b2ct.model.types import PATTERNS, DeviceName, HostName, Mac, Model
-from b2ct.yaml_path import dotted
 
 if TYPE_CHECKING:
     from pydantic_core import ErrorDetails

@@ -21,9 +21,9 @@ from openpyxl.worksheet._reader import CELL_TAG, FORMULA_TAG, ROW_TAG, WorkSheet
 from openpyxl.xml.constants import ARC_STYLE, SHARED_STRINGS
 from openpyxl.xml.functions import fromstring
 
-from b2ct import xml_limits
 from b2ct.discover.cells import NOT_CALCULATED, cleaned
 from b2ct.discover.size import LARGEST_WORKBOOK, demand_at_most, demand_small_table, too_large
+from b2ct.documents import xml_limits
 
 _MOST_PARTS: Final = 5000
 _MOST_ELEMENTS: Final = 1_000_000

@@ -14,10 +14,10 @@ from b2ct.discover.boards import IN_COMMENT, addresses_in
 from b2ct.discover.compare import Comparison
 from b2ct.discover.plan import Plan
 from b2ct.discover.record import ServerRecord
+from b2ct.documents.yaml_path import YamlPath
 from b2ct.errors import B2ctError
 from b2ct.load.edit import add_entries, remove_entry, replace_value
 from b2ct.model import Site
-from b2ct.yaml_path import YamlPath
 from iso_builder.atomic import atomic_output
 
 #: A later server of the same chassis may come alone on its key: the site file must remember.

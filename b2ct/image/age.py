@@ -19,7 +19,7 @@ def age_notes(site: Site, now: datetime | None = None) -> tuple[Note, ...]:
     if not stored and not site.opennebula.publishers:
         return ()
     # Most sites do not need it: it loads the network's modules.
-    from b2ct.image.sharing.revocations import published_names, revocation, revocations
+    from b2ct.image.revocations import published_names, revocation, revocations
 
     # The name ends with the beginning of the SHA256. Another machine may have the image itself.
     revoked = {sha256[:12]: reason for sha256, reason in revocations().items()}

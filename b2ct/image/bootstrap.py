@@ -13,7 +13,7 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Archive
-from b2ct.process import contained, tied
+from b2ct.system.process import contained, tied
 from b2ct.vendor.route import route
 from iso_builder.progress import Progress
 

@@ -12,7 +12,7 @@ from b2ct import __version__
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Archive, read_archive
 from b2ct.image.bootstrap import bootstrap, demand_programs, demand_room, workplace
-from b2ct.image.sharing.revocations import refuse_revoked
+from b2ct.image.revocations import refuse_revoked
 from b2ct.image.store import (
     Image,
     Kind,

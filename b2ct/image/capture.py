@@ -20,9 +20,9 @@ from b2ct import __version__
 from b2ct.errors import B2ctError
 from b2ct.image.store import ARCHIVE, Image, Manifest, images_folder, store
 from b2ct.model import Family, Release, ResolvedNode, Site
-from b2ct.process import tied
 from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.render import choose_nodes
+from b2ct.system.process import tied
 from b2ct.vendor.store import disk_errors, locked
 from iso_builder.progress import Progress
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from b2ct.errors import B2ctError
 from b2ct.inventory import ROCCI_SYSTEM, LocalFile
 from b2ct.model import Site
-from b2ct.model.cloud import WORKER_IMAGE, is_published
+from b2ct.model.opennebula.cloud import WORKER_IMAGE, is_published
 from b2ct.vendor.store import stored_image
 
 
@@ -36,7 +36,7 @@ def _cloud_image(site: Site, ident: str) -> LocalFile | None:
             return None
         return LocalFile(file=str(worker.system), sha256=worker.sha256)
     if is_published(ident):
-        from b2ct.image.sharing.revocations import published_image
+        from b2ct.image.revocations import published_image
 
         image = published_image(ident)
         return LocalFile(file=str(image.system), sha256=image.sha256) if image else None

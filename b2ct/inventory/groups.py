@@ -8,6 +8,9 @@ from dataclasses import dataclass
 from operator import methodcaller
 from typing import Final
 
+from b2ct.compat.old_names import Kind, renamed
+from b2ct.derived.lvs_resolved import lvs_members
+from b2ct.derived.pair import pair
 from b2ct.inventory.roles import PARTS
 from b2ct.inventory.roles.batch import batch_members
 from b2ct.inventory.roles.cluster import cluster_members, sbd_members
@@ -15,9 +18,6 @@ from b2ct.inventory.roles.mariadb import database_members
 from b2ct.inventory.roles.storage_clients import ceph_members, nfs_members
 from b2ct.inventory.roles.vm_network import members as vm_network_members
 from b2ct.model import RELEASES, HaEngine, Role, Site
-from b2ct.model.lvs_resolved import lvs_members
-from b2ct.model.pair import pair
-from b2ct.old_names import Kind, renamed
 
 #: Prefix of the groups of hardware: ``hardware_control`` must differ from the role ``control``.
 HARDWARE_PREFIX = "hardware_"

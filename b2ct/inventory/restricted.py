@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from itertools import product
 from typing import Any, Final
 
+from b2ct.derived.datastores import datastores
 from b2ct.model import Site
-from b2ct.model.datastores import datastores
 
 #: tm_mad/common/mkimage evaluates FS, and FORMAT is a part of the transfer manager's script.
 _DISK: Final = ("FS", "FORMAT")

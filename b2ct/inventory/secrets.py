@@ -11,10 +11,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from b2ct.console import human_count
+from b2ct.documents.leaves import leaves
 from b2ct.inventory.shared import Shared
-from b2ct.leaves import leaves
 from b2ct.model.service import Secret
+from b2ct.text.console import human_count
 
 ROOT: Final = "vault_root_password"
 ADMINS: Final = "vault_admin_passwords"

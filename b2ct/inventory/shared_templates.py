@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.model import Site
-from b2ct.model.cloud import OWN_USERS, CloudTemplate
-from b2ct.model.cloud_resolved import virtual_networks
+from b2ct.model.opennebula.cloud import OWN_USERS, CloudTemplate
 
 
 def with_owners(site: Site, template: CloudTemplate) -> CloudTemplate:

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Sequence
 from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
+from b2ct.derived.cloud_resolved import address_ranges, guest_mtu
+from b2ct.derived.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, options, wiring
 from b2ct.model import Network, Site
-from b2ct.model.cloud import FILTERING, CloudNetwork, CloudRange, SecurityRule
-from b2ct.model.cloud_resolved import address_ranges, guest_mtu
-from b2ct.model.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, options, wiring
+from b2ct.model.opennebula.cloud import FILTERING, CloudNetwork, CloudRange, SecurityRule
 
 
 def group_rules(rules: Iterable[SecurityRule]) -> list[dict[str, Any]]:

@@ -11,7 +11,7 @@ from typing import Final
 
 from b2ct.lab.image import Say
 from b2ct.lab.qemu import PROGRAM
-from b2ct.process import tied
+from b2ct.system.process import tied
 
 _DEVICE: Final = Path("/dev/kvm")
 #: Seconds to wait for the kernel's first line, which KVM prints within one second.

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.lab.translate import Frames, Translator
-from b2ct.process import tied
+from b2ct.system.process import tied
 
 #: How the MAC addresses begin that QEMU's network has: with IPv4, and with IPv6.
 _GATEWAY_MACS: Final = (b"\x52\x55", b"\x52\x56")

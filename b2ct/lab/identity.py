@@ -10,14 +10,14 @@ import json
 import uuid
 from typing import Any, Final
 
+from b2ct.derived.interfaces import interfaces
 from b2ct.lab.networks import lab_networks
 from b2ct.lab.plan import OWN_DISK, Guest
 from b2ct.lab.running import HOST
 from b2ct.model import Site
-from b2ct.model.interfaces import interfaces
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.render.debian.network import hosts, network_files, node_addresses
-from b2ct.ssh_keys import KeyPair
+from b2ct.system.ssh_keys import KeyPair
 
 #: The settings of the fence agent in a guest.
 POWER_FILE: Final = "/etc/b2ctlab/power.json"

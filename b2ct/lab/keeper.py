@@ -29,7 +29,7 @@ from b2ct.lab.cables import keep_pulled
 from b2ct.lab.monitor import qmp
 from b2ct.lab.qemu import QMP
 from b2ct.lab.running import Running, RunningGuest
-from b2ct.process import process, tied
+from b2ct.system.process import process, tied
 
 #: The actions of fence agents.
 FENCE_ACTIONS: Final = ("on", "off", "reboot", "status", "monitor", "list")

@@ -24,7 +24,7 @@ from b2ct.lab.monitor import qmp
 from b2ct.lab.port import ask
 from b2ct.lab.qemu import PORT, QMP
 from b2ct.lab.running import Running, RunningGuest
-from b2ct.process import Deadline, Process, tied
+from b2ct.system.process import Deadline, Process, tied
 from iso_builder import aliases
 from iso_builder.progress import Progress
 
@@ -365,5 +365,5 @@ class Lab:
         return answer
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 aliases.old_argument(Lab, "run", "typed", "stdin")

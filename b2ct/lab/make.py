@@ -23,7 +23,7 @@ from b2ct.lab.plan import Guest, Plan, SharedDisk
 from b2ct.lab.qemu import OVMF_VARIABLES, PROGRAM, GuestResources, Wire, argv
 from b2ct.lab.running import Running, RunningGuest
 from b2ct.model import Site
-from b2ct.ssh_keys import new_key, write_private
+from b2ct.system.ssh_keys import new_key, write_private
 
 IDENTITY_FILE: Final = "identity.json"
 LUNS: Final = "luns"

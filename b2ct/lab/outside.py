@@ -8,9 +8,9 @@ from ipaddress import IPv4Interface, IPv6Interface, ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from b2ct.derived.datastores import ceph_datastores
+from b2ct.derived.equipment import SERVER_ATTRIBUTE
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.datastores import ceph_datastores
-from b2ct.model.equipment import SERVER_ATTRIBUTE
 
 #: Stands for a server that a driver cannot do without. No name server resolves it (RFC 2606).
 _NOWHERE: Final = "is-not-in-the-lab.invalid"

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from b2ct.errors import B2ctError
-from b2ct.process import Deadline
+from b2ct.system.process import Deadline
 
 
 def ask(path: Path, request: Mapping[str, Any], deadline: Deadline, *, what: str) -> None:

@@ -30,7 +30,7 @@ from b2ct.lab.settings import read_settings
 from b2ct.lab.site import AGENT, lab_site
 from b2ct.load import LoadedSite, VaultOptions, load_secrets, read_site
 from b2ct.model import Role
-from b2ct.suggest import did_you_mean
+from b2ct.text.suggest import did_you_mean
 from b2ct.vendor.download import Client, Retries
 from iso_builder.progress import Progress
 

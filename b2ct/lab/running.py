@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from b2ct.errors import B2ctError
-from b2ct.process import Process
+from b2ct.system.process import Process
 from iso_builder.atomic import atomic_output
 from iso_builder.formats import refuse_newer
 

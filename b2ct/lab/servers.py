@@ -10,8 +10,8 @@ from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
 from typing import Final
 
-from b2ct.check.leases import held_addresses
-from b2ct.check.networks import Address
+from b2ct.check.networks.leases import held_addresses
+from b2ct.check.networks.networks import Address
 from b2ct.errors import B2ctError
 from b2ct.image.bootstrap import demand_room
 from b2ct.image.build import ensure
@@ -41,10 +41,10 @@ from b2ct.media.image_key import fetch_keys
 from b2ct.media.make import make_usb_from_image
 from b2ct.media.request import MediumRequest
 from b2ct.model import DEBIAN_RELEASES, Disk, DiskType, Drive, ResolvedNode, Site, VolumeGroup
-from b2ct.model.storage import SELECTORS
+from b2ct.model.machines.storage import SELECTORS
 from b2ct.render.debian.storage import needed_mib
 from b2ct.render.parts import OVERHEAD, member_mib, volumes_mib
-from b2ct.ssh_keys import new_key, write_private
+from b2ct.system.ssh_keys import new_key, write_private
 from iso_builder.progress import Progress
 
 #: The releases that can be rehearsed: those with system images.

@@ -7,12 +7,12 @@ import shlex
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
-from b2ct.cloud.frontend import ASK_ONED, Frontend
-from b2ct.cloud.objects import compare, probe, read_answer
+from b2ct.derived.pair import address_query
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
-from b2ct.model.pair import address_query
 from b2ct.node.user_text import printable
+from b2ct.opennebula.frontend import ASK_ONED, Frontend
+from b2ct.opennebula.objects import compare, probe, read_answer
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import RemoteHosts
 

@@ -12,11 +12,11 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Any, Final
 
+from b2ct.compat.old_names import Kind, renamed
 from b2ct.data import collection_folder
+from b2ct.derived.sources import PINNED
 from b2ct.errors import B2ctError
 from b2ct.leftovers.model import Leftover, Unknown
-from b2ct.model.sources import PINNED
-from b2ct.old_names import Kind, renamed
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 

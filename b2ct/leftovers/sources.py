@@ -12,10 +12,10 @@ from b2ct.errors import B2ctError
 from b2ct.leftovers import cloud, nodes
 from b2ct.leftovers.model import Leftover, Source, Unknown
 from b2ct.model import Site
-from b2ct.process import contained
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Fleet, SelectedHosts
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.system.process import contained
 
 #: In the order in which their leftovers are removed.
 SOURCES: Final[tuple[Source, ...]] = (cloud, nodes)

@@ -24,6 +24,7 @@ from yaml.events import (
     SequenceStartEvent,
 )
 
+from b2ct.documents.yaml_path import YamlPath
 from b2ct.errors import Note, Problem, ProblemsError
 from b2ct.load.text import (
     CLOSING_QUOTES,
@@ -36,7 +37,6 @@ from b2ct.load.text import (
     TOO_DEEP,
     syntax_problems,
 )
-from b2ct.yaml_path import YamlPath
 
 #: Most values that a file may have after its aliases and merge keys are expanded.
 MAX_VALUES: Final = 1_000_000

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import yaml
 
-from b2ct.yaml_path import YamlPath
+from b2ct.documents.yaml_path import YamlPath
 
 _TEXT: Final = "tag:yaml.org,2002:str"
 #: Text that needs no quotes, in a list or mapping on one line either.

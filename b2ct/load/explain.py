@@ -8,16 +8,16 @@ from typing import Any, get_origin
 
 from pydantic import BaseModel
 
+from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.errors import Problem
 from b2ct.load import shape
 from b2ct.load.document import Document
 from b2ct.model import Site
-from b2ct.model.bonding import OPTIONS as BOND_OPTIONS
+from b2ct.model.machines.releases import ReleaseId, release_hint
 from b2ct.model.marks import DURATIONS, Unit
-from b2ct.model.releases import ReleaseId, release_hint
+from b2ct.model.networks.bonding import OPTIONS as BOND_OPTIONS
 from b2ct.model.types import PATTERNS, decimal_comma
-from b2ct.suggest import misspelt
-from b2ct.yaml_path import YamlPath, dotted
+from b2ct.text.suggest import misspelt
 
 _TEXT_TYPES = frozenset({"string_type", "enum", "literal_error", "is_instance_of"})
 _LIST_TYPES = frozenset({"tuple_type", "list_type"})

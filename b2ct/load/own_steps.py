@@ -9,12 +9,12 @@ from typing import Final
 
 import yaml
 
+from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.errors import B2ctError, Fault, Problem, ProblemsError
 from b2ct.load.document import Document
 from b2ct.load.text import decode, syntax_problems
 from b2ct.model import Site
-from b2ct.model.own_steps import read_own_file, read_script
-from b2ct.yaml_path import YamlPath, dotted
+from b2ct.model.machines.own_steps import read_own_file, read_script
 
 _LARGEST: Final = 8 << 20
 _OF_A_PLAY: Final = frozenset({"hosts", "import_playbook", "ansible.builtin.import_playbook"})

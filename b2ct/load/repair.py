@@ -10,9 +10,9 @@ from typing import Any, Final
 
 from pydantic import ValidationError
 
+from b2ct.documents.yaml_path import YamlPath
 from b2ct.load.explain import data_path
 from b2ct.model import Site
-from b2ct.yaml_path import YamlPath
 
 _ROUNDS: Final = 12
 #: Replacements for faulty values that a site needs.

@@ -13,12 +13,12 @@ from typing import Any, Final
 
 from pydantic import BaseModel, BeforeValidator, ValidationError
 
+from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.errors import Problem
 from b2ct.load import shape
 from b2ct.load.document import Document
 from b2ct.load.explain import data_path
 from b2ct.model.marks import CaseMatters, Unit
-from b2ct.yaml_path import YamlPath, dotted
 
 #: A longer value is a key or a certificate, which nobody types.
 _LONGEST: Final = 255

@@ -6,10 +6,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from b2ct.documents.yaml_path import dotted
 from b2ct.errors import Problem
 from b2ct.load.document import Document
-from b2ct.model.proxy import PEM_BEGIN
-from b2ct.yaml_path import dotted
+from b2ct.model.machines.proxy import PEM_BEGIN
 
 _MAX_BYTES: Final = 1 << 20
 

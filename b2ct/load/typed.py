@@ -14,6 +14,7 @@ from typing import Any, Final
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
+from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.errors import Fault, NewerFormatError, Note, Problem
 from b2ct.load import shape
 from b2ct.load.document import Document, parse
@@ -21,7 +22,6 @@ from b2ct.load.spellings import respelt
 from b2ct.load.switches import AMOUNT, SWITCH
 from b2ct.model.marks import Doubt
 from b2ct.model.types import FORMAT, decimal_comma
-from b2ct.yaml_path import YamlPath, dotted
 
 _LEADING_ZERO: Final = re.compile(r"[-+]?0[0-9_]+")
 _GROUPED: Final = re.compile(r"[1-9]\d{0,2}(?:_\d{3})+")

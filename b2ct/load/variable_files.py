@@ -13,13 +13,13 @@ import yaml
 
 from b2ct.check.report import short_list
 from b2ct.collection.roles import arguments
+from b2ct.compat.old_names import Kind, old_names, renamed
 from b2ct.errors import Note, ProblemsError
 from b2ct.inventory import Inventory, inventory
 from b2ct.load.vault_passwords import Vault, VaultOptions
 from b2ct.model import Site
 from b2ct.model.service import Secret
-from b2ct.old_names import Kind, old_names, renamed
-from b2ct.suggest import did_you_mean, nearest
+from b2ct.text.suggest import did_you_mean, nearest
 
 _GROUPS: Final = "group_vars"
 _HOSTS: Final = "host_vars"

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from pydantic import SecretStr
 
+from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError, Note, Problem, ProblemsError
 from b2ct.inventory import NeededSecret, needed_secrets
 from b2ct.inventory.secrets import (
@@ -28,7 +29,6 @@ from b2ct.inventory.secrets import (
     check_needed,
     check_secret,
 )
-from b2ct.leaves import leaves
 from b2ct.load.document import COMMA_IN_KEY, Document, parse
 from b2ct.load.hashing import CRYPT_HASH, GRUB_HASH, LIKE_A_HASH, grub_pbkdf2, sha512_crypt
 from b2ct.load.text import decode
@@ -36,9 +36,9 @@ from b2ct.load.typed import refuse_newer
 from b2ct.load.vault_passwords import HOW_TO_GIVE, Vault, VaultOptions
 from b2ct.load.vault_text import FORMAT_KEY, exact_text, unreadable
 from b2ct.model import Site
-from b2ct.model.own_steps import NO_SECRETS, read_script
-from b2ct.model.releases import Family
-from b2ct.suggest import did_you_mean, distance, nearest
+from b2ct.model.machines.own_steps import NO_SECRETS, read_script
+from b2ct.model.machines.releases import Family
+from b2ct.text.suggest import did_you_mean, distance, nearest
 
 VAULT_FILE: Final = "vault.yml"
 #: What marks a file that is encrypted as a whole.

@@ -10,12 +10,12 @@ from typing import Any
 
 import yaml
 
+from b2ct.documents.yaml_path import YamlPath
 from b2ct.errors import Fault, Problem, ProblemsError
 from b2ct.load.edit import node_at
 from b2ct.load.site import check_document, parse_site, read_bytes
 from b2ct.load.text import decode
 from b2ct.model import Site
-from b2ct.yaml_path import YamlPath
 
 
 @dataclass(frozen=True)

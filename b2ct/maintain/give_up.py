@@ -6,8 +6,11 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from b2ct.errors import B2ctError
-from b2ct.maintain import remove, restore, restore_dump, rotate, update, upgrade
+from b2ct.maintain.access import rotate
+from b2ct.maintain.backups import restore, restore_dump
+from b2ct.maintain.evacuation import remove
 from b2ct.maintain.site import RunningSite
+from b2ct.maintain.updates import update, upgrade
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.record import Job
 

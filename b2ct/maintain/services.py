@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from b2ct.cloud.oned import RefusedError, open_oned
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, step_of, until_none
 from b2ct.model import Role
-from b2ct.model.lines import LINES, Line
+from b2ct.model.opennebula.lines import LINES, Line
+from b2ct.opennebula.oned import RefusedError, open_oned
 
 #: A control node has this file from :func:`stop_opennebula` until :func:`start_opennebula`.
 STOPPED: Final = "/var/lib/b2ct/opennebula-stopped"

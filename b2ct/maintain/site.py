@@ -12,20 +12,20 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from b2ct.cloud.frontend import Frontend, active_frontend
-from b2ct.cloud.oned import Oned, open_oned
-from b2ct.console import human_time, say
 from b2ct.data import role_program
 from b2ct.deploy import lock, state
 from b2ct.errors import B2ctError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.model import Site
-from b2ct.process import contained
+from b2ct.opennebula.frontend import Frontend, active_frontend
+from b2ct.opennebula.oned import Oned, open_oned
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Fleet, Login, Target, fleet
 from b2ct.remote.hosts import ANSWER_S, Hosts, RemoteHosts
 from b2ct.remote.record import Job, Record
-from b2ct.suggest import did_you_mean
+from b2ct.system.process import contained
+from b2ct.text.console import human_time, say
+from b2ct.text.suggest import did_you_mean
 
 if TYPE_CHECKING:
     from b2ct.deploy.run import StageEnd

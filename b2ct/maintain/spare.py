@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from b2ct.clusters import pair
+from b2ct.clusters.cluster import CRM_MON, read_cluster
+from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.model import DatabaseMode
-from b2ct.operate import pair
-from b2ct.operate.cluster import CRM_MON, read_cluster
-from b2ct.operate.pair_nodes import PairNodes
 
 
 def can_spare(running: RunningSite, name: str) -> list[str]:

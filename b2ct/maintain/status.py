@@ -11,24 +11,24 @@ from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
 from b2ct.check.report import short_list
-from b2ct.cloud.guests import unmanaged
-from b2ct.cloud.software import read_logs
-from b2ct.cloud.state import Host, State, count_machines, read_hosts
-from b2ct.console import human_count, human_size, table
+from b2ct.clusters import pair, san
+from b2ct.clusters.cluster import ClusterMembers
+from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.deploy.unfinished import in_order
 from b2ct.errors import B2ctError
-from b2ct.maintain.power import HELD
-from b2ct.maintain.power_machines import is_closed, is_shut_down, noted
 from b2ct.maintain.site import RunningSite, step_of
+from b2ct.maintain.switching.power import HELD
+from b2ct.maintain.switching.power_machines import is_closed, is_shut_down, noted
 from b2ct.model import Role, Site
-from b2ct.model.backup import BACKUP_NOTE, overdue
-from b2ct.model.lines import line_name
+from b2ct.model.opennebula.lines import line_name
 from b2ct.model.paths import TLS_FOLDER
-from b2ct.operate import pair, san
-from b2ct.operate.cluster import ClusterMembers
-from b2ct.operate.pair_nodes import PairNodes
+from b2ct.model.services.backup import BACKUP_NOTE, overdue
+from b2ct.opennebula.machines.guests import unmanaged
+from b2ct.opennebula.machines.state import Host, State, count_machines, read_hosts
+from b2ct.opennebula.workers.software import read_logs
 from b2ct.remote.hosts import CommandResult, in_sections, sections
 from b2ct.remote.life import no_answer
+from b2ct.text.console import human_count, human_size, table
 
 _DAY_S: Final = 86400
 _CACHE_LOG_S: Final = 3600

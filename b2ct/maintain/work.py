@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from b2ct.cloud.placement import Move
-from b2ct.console import say
 from b2ct.errors import B2ctError, Interrupted
+from b2ct.opennebula.machines.placement import Move
 from b2ct.remote.record import Job
+from b2ct.text.console import say
 
 
 @dataclass(frozen=True)

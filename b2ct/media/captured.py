@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from b2ct.derived.sources import distribution_packages
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.image.capture import BOOT_LOADERS
 from b2ct.image.store import Image, captured_images
@@ -11,7 +12,6 @@ from b2ct.media.image_key import image_path
 from b2ct.media.plan import Selection, render_selection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Family, Role, Site
-from b2ct.model.sources import distribution_packages
 from b2ct.render import Hashes, Rendered, el
 from b2ct.render.el.facts import FACTS
 from b2ct.render.el.view import LiveImage

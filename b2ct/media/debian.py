@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from b2ct.derived.sources import proxy_for, security_mirror
 from b2ct.errors import B2ctError
 from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import RELEASES, Release, Site
-from b2ct.model.sources import proxy_for, security_mirror
 from b2ct.render import Rendered
 from b2ct.render.debian.facts import INSTALLER_ARGUMENTS, PRESEED_PATH, RESCUE_ARGUMENTS
 from b2ct.vendor.resolve import NetbootFiles, VerifiedBase

@@ -11,15 +11,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
+from b2ct.derived.sources import media_sources
 from b2ct.errors import B2ctError
 from b2ct.image.build import ensure
 from b2ct.image.recipe import RAID_PACKAGE, has_raid, recipe
-from b2ct.image.sharing.revocations import refuse_revoked
+from b2ct.image.revocations import refuse_revoked
 from b2ct.image.store import Image
 from b2ct.media.plan import KICKSTART_DIR, Selection, select_nodes
 from b2ct.media.request import MediumRequest
 from b2ct.model import DEBIAN_RELEASES, RELEASES, Family, ReleaseId, Site
-from b2ct.model.sources import media_sources
 from b2ct.render import Rendered, choose_nodes
 from b2ct.render.debian.facts import BOOT_MIB, EFI_MIB, PRESEED_PATH
 from b2ct.render.debian.sources import key_addresses

@@ -4,24 +4,21 @@ One module a section. A new section is one module here and one field of
 :class:`b2ct.model.sections.Sections`.
 """
 
-from b2ct.model.bonding import BondMode
-from b2ct.model.cache import SquidFlavour
-from b2ct.model.cluster import SBD_AGENT, WATCHDOG_PATHS_S, Sbd
-from b2ct.model.database import DatabaseMode
-from b2ct.model.fencing import AGENTS_WITHOUT_POWER_OFF, BOARD_AGENTS, FENCE_AGENTS, FenceDevice
-from b2ct.model.general import Admin
-from b2ct.model.ha import Ha, HaEngine, HaService
-from b2ct.model.install import Question
-from b2ct.model.lvs import Lvs, LvsKind, LvsService
-from b2ct.model.network import IPv4, IPv6, Network, Purpose, Range4, Range6
-from b2ct.model.node import Addresses, Attachment, Hardware, Node
-from b2ct.model.releases import DEBIAN_RELEASES, RELEASES, Family, Release, ReleaseId
-from b2ct.model.resolved import Kind, Link, ResolvedNode, as_addresses, merged_hardware
-from b2ct.model.rocci import Rocci
-from b2ct.model.san import Lun, San, SanDriver, SanTransport
-from b2ct.model.site import Site
-from b2ct.model.software import OWN_SETTINGS, OpenNebulaDatabase
-from b2ct.model.storage import (
+from b2ct.model.clusters.cluster import SBD_AGENT, WATCHDOG_PATHS_S, Sbd
+from b2ct.model.clusters.database import DatabaseMode
+from b2ct.model.clusters.ha import Ha, HaEngine, HaService
+from b2ct.model.clusters.san import Lun, San, SanDriver, SanTransport
+from b2ct.model.machines.fencing import (
+    AGENTS_WITHOUT_POWER_OFF,
+    BOARD_AGENTS,
+    FENCE_AGENTS,
+    FenceDevice,
+)
+from b2ct.model.machines.general import Admin
+from b2ct.model.machines.install import Question
+from b2ct.model.machines.node import Addresses, Attachment, Hardware, Node
+from b2ct.model.machines.releases import DEBIAN_RELEASES, RELEASES, Family, Release, ReleaseId
+from b2ct.model.machines.storage import (
     Disk,
     DiskRule,
     DiskType,
@@ -32,6 +29,14 @@ from b2ct.model.storage import (
     VolumeGroup,
     VolumePurpose,
 )
+from b2ct.model.networks.bonding import BondMode
+from b2ct.model.networks.lvs import Lvs, LvsKind, LvsService
+from b2ct.model.networks.network import IPv4, IPv6, Network, Purpose, Range4, Range6
+from b2ct.model.opennebula.software import OWN_SETTINGS, OpenNebulaDatabase
+from b2ct.model.resolved import Kind, Link, ResolvedNode, as_addresses, merged_hardware
+from b2ct.model.services.cache import SquidFlavour
+from b2ct.model.services.rocci import Rocci
+from b2ct.model.site import Site
 from b2ct.model.types import Role, format_size
 
 __all__ = [

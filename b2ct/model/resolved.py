@@ -8,16 +8,23 @@ from enum import StrEnum
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
 from typing import Literal
 
-from b2ct.model.board import ResolvedBoard, merged_board, resolved_board
-from b2ct.model.cloud import BRIDGING, VLAN
-from b2ct.model.cluster import SBD_AGENT
-from b2ct.model.fencing import ResolvedDevice, resolved_devices
-from b2ct.model.kernel import Kernel
-from b2ct.model.network import Network, Purpose, Route
-from b2ct.model.node import Addresses, Attachment, Bond, Hardware, Node
-from b2ct.model.releases import Family, Release
+from b2ct.model.clusters.cluster import SBD_AGENT
+from b2ct.model.machines.board import ResolvedBoard, merged_board, resolved_board
+from b2ct.model.machines.fencing import ResolvedDevice, resolved_devices
+from b2ct.model.machines.kernel import Kernel
+from b2ct.model.machines.node import Addresses, Attachment, Bond, Hardware, Node
+from b2ct.model.machines.releases import Family, Release
+from b2ct.model.machines.storage import (
+    SELECTORS,
+    Disk,
+    Volume,
+    VolumeGroup,
+    group_name,
+    volume_groups,
+)
+from b2ct.model.networks.network import Network, Purpose, Route
+from b2ct.model.opennebula.cloud import BRIDGING, VLAN
 from b2ct.model.sections import Sections
-from b2ct.model.storage import SELECTORS, Disk, Volume, VolumeGroup, group_name, volume_groups
 from b2ct.model.types import Role
 
 #: IFNAMSIZ less the final NUL: the longest name that the kernel takes.

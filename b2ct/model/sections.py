@@ -7,30 +7,30 @@ from typing import Any, Literal
 
 from pydantic import Field, ValidationInfo, field_validator
 
-from b2ct.model.backup import Backup
-from b2ct.model.batch import Batch
-from b2ct.model.cache import Belle2, Cvmfs, Squid
-from b2ct.model.ceph import Ceph
-from b2ct.model.cluster import Cluster
-from b2ct.model.database import MariaDb
-from b2ct.model.general import General
-from b2ct.model.ha import Ha
-from b2ct.model.identity import Identity
-from b2ct.model.idle import Idle
-from b2ct.model.install import Install
-from b2ct.model.lvs import Lvs
-from b2ct.model.monitoring import Monitoring
-from b2ct.model.network import Network, Purpose
-from b2ct.model.nfs import NfsMount
-from b2ct.model.node import Hardware, Node, NodeDefaults
-from b2ct.model.releases import RELEASES, Release
-from b2ct.model.rocci import Rocci
-from b2ct.model.san import San
-from b2ct.model.software import OpenNebula
-from b2ct.model.tls import Tls
+from b2ct.model.clusters.ceph import Ceph
+from b2ct.model.clusters.cluster import Cluster
+from b2ct.model.clusters.database import MariaDb
+from b2ct.model.clusters.ha import Ha
+from b2ct.model.clusters.nfs import NfsMount
+from b2ct.model.clusters.san import San
+from b2ct.model.machines.general import General
+from b2ct.model.machines.install import Install
+from b2ct.model.machines.node import Hardware, Node, NodeDefaults
+from b2ct.model.machines.releases import RELEASES, Release
+from b2ct.model.networks.lvs import Lvs
+from b2ct.model.networks.network import Network, Purpose
+from b2ct.model.opennebula.software import OpenNebula
+from b2ct.model.services.backup import Backup
+from b2ct.model.services.batch import Batch
+from b2ct.model.services.cache import Belle2, Cvmfs, Squid
+from b2ct.model.services.identity import Identity
+from b2ct.model.services.idle import Idle
+from b2ct.model.services.monitoring import Monitoring
+from b2ct.model.services.rocci import Rocci
+from b2ct.model.services.tls import Tls
+from b2ct.model.services.usage import Usage
+from b2ct.model.services.workers import Workers
 from b2ct.model.types import Format, HostName, Model, Role, SectionName, section
-from b2ct.model.usage import Usage
-from b2ct.model.workers import Workers
 
 
 class Sections(Model):

@@ -6,12 +6,12 @@ from collections.abc import Collection, Iterable
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Interface
 
-from b2ct.model.cluster import Sbd, SbdTimes, sbd_times
-from b2ct.model.database import DatabaseMode
-from b2ct.model.ha import HaService
-from b2ct.model.releases import RELEASES, Release, ReleaseId
+from b2ct.model.clusters.cluster import Sbd, SbdTimes, sbd_times
+from b2ct.model.clusters.database import DatabaseMode
+from b2ct.model.clusters.ha import HaService
+from b2ct.model.clusters.san import SanTransport
+from b2ct.model.machines.releases import RELEASES, Release, ReleaseId
 from b2ct.model.resolved import ResolvedNode, resolve
-from b2ct.model.san import SanTransport
 from b2ct.model.sections import Sections
 from b2ct.model.types import Role
 

@@ -9,7 +9,7 @@ from ipaddress import IPv4Address, IPv4Network
 from typing import Final
 
 from b2ct.errors import Problem, ProblemsError
-from b2ct.model.addresses import range_ends
+from b2ct.model.networks.addresses import range_ends
 
 #: The answer of a site without a range.
 NO_RANGE: Final = "none"

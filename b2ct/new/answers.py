@@ -11,12 +11,12 @@ from typing import Any, Final
 
 from pydantic import TypeAdapter, ValidationError
 
-from b2ct.check.general import keyboards, locales
+from b2ct.check.machines.general import keyboards, locales
 from b2ct.errors import Problem, ProblemsError
 from b2ct.model import RELEASES, ReleaseId
-from b2ct.model.addresses import Address4, Subnet4
-from b2ct.model.public_keys import SshKey
-from b2ct.model.releases import release_hint
+from b2ct.model.machines.public_keys import SshKey
+from b2ct.model.machines.releases import release_hint
+from b2ct.model.networks.addresses import Address4, Subnet4
 from b2ct.model.types import (
     PATTERNS,
     DeviceName,
@@ -40,7 +40,7 @@ from b2ct.new.addresses import (
 )
 from b2ct.new.defaults import MachineDefaults, read_text
 from b2ct.new.disk import ONLY, check_disk
-from b2ct.suggest import did_you_mean
+from b2ct.text.suggest import did_you_mean
 
 AnswerCheck = Callable[[str], str]
 

@@ -11,14 +11,14 @@ from pathlib import Path
 
 import jinja2
 
-from b2ct.check.sources import ELREPO
+from b2ct.check.machines.sources import ELREPO
 from b2ct.errors import B2ctError
 from b2ct.inventory import needed_secrets
 from b2ct.inventory.secrets import ADMINS, BOOTLOADER, FENCES, ROOT, rule_for
 from b2ct.load import VAULT_FILE, check_text
 from b2ct.load.vault_passwords import Vault
 from b2ct.model import RELEASES, Family, ReleaseId, Site
-from b2ct.model.lines import published_for
+from b2ct.model.opennebula.lines import published_for
 from b2ct.new.answers import Answers
 from b2ct.new.disk import disk_lines, replicated_gib
 from iso_builder.atomic import write_atomically

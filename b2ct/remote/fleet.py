@@ -17,12 +17,12 @@ from pathlib import Path
 from typing import Any
 
 from b2ct.data import collection_folder
+from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.inventory.shared import SITE_FILE, STORES
-from b2ct.leaves import leaves
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
 from b2ct.remote.connection import Connection
-from b2ct.suggest import did_you_mean
+from b2ct.text.suggest import did_you_mean
 
 #: Names of variables that hold secrets, besides those of the vault.
 _SECRET_NAMES = ("ansible_become_password", "ansible_become_pass", "ansible_password")

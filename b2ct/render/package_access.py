@@ -6,8 +6,8 @@ from functools import cache
 from pprint import pformat
 
 from b2ct.data import collection_folder
+from b2ct.derived.sources import package_access
 from b2ct.model import Release, Site
-from b2ct.model.sources import package_access
 
 
 @cache

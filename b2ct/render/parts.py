@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from b2ct.derived.interfaces import Interface
 from b2ct.errors import B2ctError
 from b2ct.model import Disk, Drive, Erase, Family, ResolvedNode, Volume
-from b2ct.model.interfaces import Interface
 from b2ct.model.resolved import vlan_name
 
 MIB = 1 << 20

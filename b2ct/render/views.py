@@ -10,6 +10,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from b2ct import __version__
+from b2ct.derived.interfaces import name_servers
 from b2ct.errors import B2ctError
 from b2ct.model import (
     Kind,
@@ -23,9 +24,8 @@ from b2ct.model import (
     VolumeGroup,
     VolumePurpose,
 )
-from b2ct.model.interfaces import name_servers
-from b2ct.model.network import Route
-from b2ct.model.own_steps import read_script
+from b2ct.model.machines.own_steps import read_script
+from b2ct.model.networks.network import Route
 from b2ct.model.paths import VOLUME_GROUP
 from b2ct.model.resolved import network_routes
 from b2ct.render.parts import (

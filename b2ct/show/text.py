@@ -6,8 +6,8 @@ import textwrap
 from collections.abc import Sequence
 from enum import IntEnum
 
-from b2ct.console import GAP, table, text_width
 from b2ct.show.picture import Bus, Picture, Row
+from b2ct.text.console import GAP, table, text_width
 
 
 class _Detail(IntEnum):

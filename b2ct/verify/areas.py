@@ -22,9 +22,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from b2ct.compat.old_names import Kind, renamed
 from b2ct.errors import B2ctError
-from b2ct.old_names import Kind, renamed
-from b2ct.suggest import did_you_mean
+from b2ct.text.suggest import did_you_mean
 
 #: The folder of the checks that come with b2ct.
 BUILTIN_CHECKS = Path(__file__).parent / "checks"

@@ -10,7 +10,7 @@ from typing import Final
 
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import CLIENT
+from b2ct.opennebula.frontend import CLIENT
 
 #: The beginning of a client of the front-end. Its arguments: a URL, the address to connect to
 #: instead of the URL's host, and oneadmin's home.

@@ -16,12 +16,12 @@ from typing import Final
 from testinfra.host import Host
 
 from b2ct import __version__
+from b2ct.compat.old_names import successors
 from b2ct.errors import B2ctError
 from b2ct.model import Site
-from b2ct.old_names import successors
-from b2ct.process import contained, lead_group
 from b2ct.remote.connection import NodeBackend, SessionBackend, socket_folder
 from b2ct.remote.fleet import Fleet
+from b2ct.system.process import contained, lead_group
 from b2ct.verify import reach, worker
 from b2ct.verify.areas import BUILTIN_CHECKS, SITE_CHECKS, Area, areas, select_areas
 from b2ct.verify.job import Job

@@ -9,11 +9,11 @@ from dataclasses import asdict
 from textwrap import indent, wrap
 from xml.etree import ElementTree as Xml
 
-from b2ct.aliases import with_old_keys
-from b2ct.cloud.trial.report import step_lines
-from b2ct.console import human_count, human_time
+from b2ct.compat.aliases import with_old_keys
+from b2ct.compat.old_names import successors
 from b2ct.leftovers import report as leftovers
-from b2ct.old_names import successors
+from b2ct.opennebula.trial.report import step_lines
+from b2ct.text.console import human_count, human_time
 from b2ct.verify.model import Check, HostResult, Outcome, Report
 
 _MARKS = {Outcome.PASSED: "ok    ", Outcome.FAILED: "FAILED", Outcome.SKIPPED: "skipped"}

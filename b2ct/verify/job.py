@@ -40,7 +40,7 @@ class Job:
             yield kind(self.site, connections, sockets)
 
 
-#: The property with which a check records a :class:`b2ct.cloud.trial.report.Step`.
+#: The property with which a check records a :class:`b2ct.opennebula.trial.report.Step`.
 STEP = "step"
 #: The property with which a check that passes records what the admin should know.
 WARNING = "warning"

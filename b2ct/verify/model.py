@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
-from b2ct.cloud.trial.report import Step
 from b2ct.leftovers.model import Leftover, Unknown
+from b2ct.opennebula.trial.report import Step
 
 #: The area of the check that a host can be reached at all.
 CONNECTION = "connection"

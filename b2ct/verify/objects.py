@@ -7,8 +7,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element
 
-from b2ct.cloud.objects import compare
 from b2ct.errors import B2ctError
+from b2ct.opennebula.objects import compare
 
 if TYPE_CHECKING:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools

@@ -8,12 +8,12 @@ from html import escape
 from pathlib import Path
 from typing import Final
 
-from b2ct.cloud.trial.report import Step
-from b2ct.console import human_time
 from b2ct.errors import B2ctError
 from b2ct.model import Site
+from b2ct.opennebula.trial.report import Step
 from b2ct.show import picture, svg
 from b2ct.show.page import page_template
+from b2ct.text.console import human_time
 from b2ct.verify.model import Check, HostResult, Outcome, Report
 from iso_builder.atomic import atomic_output
 

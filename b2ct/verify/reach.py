@@ -6,12 +6,12 @@ from collections.abc import Iterable
 from ipaddress import ip_network
 from typing import Final
 
+from b2ct.derived.equipment import SSH_PORT
+from b2ct.derived.reach import network_below
+from b2ct.derived.wiring import wirings
 from b2ct.inventory.roles import all_open_ports, vm_network
 from b2ct.model import ResolvedNode, Site
-from b2ct.model.equipment import SSH_PORT
-from b2ct.model.reach import network_below
 from b2ct.model.service import Ports
-from b2ct.model.wiring import wirings
 from b2ct.verify.model import HostResult, Opening, Reach
 
 #: The area of the check that tries it.

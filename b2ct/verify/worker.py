@@ -20,13 +20,13 @@ from typing import Any, Final, cast
 
 import pytest
 
-from b2ct.cloud.trial.report import Step
+from b2ct.compat.old_names import successors
 from b2ct.errors import B2ctError
 from b2ct.node.client import OneError
 from b2ct.node.user_text import printable
-from b2ct.old_names import successors
-from b2ct.redact import Redactor
+from b2ct.opennebula.trial.report import Step
 from b2ct.remote.connection import NotReachableError, TooSlowError
+from b2ct.text.redact import Redactor
 from b2ct.verify.areas import BUILTIN_CHECKS
 from b2ct.verify.job import JOB, STEP, TRIAL, WARNING, Job
 from b2ct.verify.model import CONNECTION, Check, Outcome, Trial

@@ -190,6 +190,6 @@ def with_default(entry: MenuEntry, is_default: bool) -> MenuEntry:
     return replace(entry, is_default=is_default)
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 plain = printable_title
 superfluous = duplicate_checks

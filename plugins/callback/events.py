@@ -29,7 +29,7 @@ from typing import Any
 
 from ansible.plugins.callback import CallbackBase
 
-from b2ct.aliases import with_old_keys
+from b2ct.compat.aliases import with_old_keys
 
 #: Arguments of modules that say what is changed; nothing else of them is passed on.
 _REPORTED_ARGUMENTS = ("dest", "path", "name", "unit", "state", "enabled", "src", "key", "regexp")

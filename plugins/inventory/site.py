@@ -99,6 +99,7 @@ except ImportError:  # before 2.19
 
 
 try:
+    from b2ct.compat.old_names import Kind, renamed
     from b2ct.errors import B2ctError, ProblemsError
     from b2ct.image.local import local_files
     from b2ct.inventory import Inventory, Secret, needed_secrets
@@ -108,7 +109,6 @@ try:
     from b2ct.load.typed import refuse_newer
     from b2ct.load.vault_text import FORMAT_KEY, exact_text
     from b2ct.model import Site
-    from b2ct.old_names import Kind, renamed
 except ImportError as error:
     MISSING: ImportError | None = error
 else:

@@ -32,7 +32,7 @@ from typing import Any, Literal, Self
 from b2ct.errors import B2ctError
 from b2ct.lab import monitor
 from b2ct.lab.make import free_ports
-from b2ct.process import Deadline, process, tied
+from b2ct.system.process import Deadline, process, tied
 
 #: "uefi-secure" enforces Secure Boot with the keys that servers are delivered with.
 Firmware = Literal["bios", "uefi", "uefi-secure"]

@@ -66,7 +66,7 @@ def test_from_the_board_to_ssh(tmp_path: Path, ssh_key: Path, monkeypatch) -> No
     secrets = Secrets("lab", board_passwords={"server1": SecretStr(PASSWORD)})
     monkeypatch.setattr("b2ct.commands.install.load_secrets", lambda *_: secrets)
     # It would end the virtual server, which this process starts while the command runs.
-    monkeypatch.setattr("b2ct.process.contained", contextlib.nullcontext)
+    monkeypatch.setattr("b2ct.system.process.contained", contextlib.nullcontext)
     site = tmp_path / "site"
     (site / "group_vars").mkdir(parents=True)
     known = tmp_path / "known_hosts"

@@ -22,7 +22,7 @@ from b2ct.cli import main
 from b2ct.image.build import ensure
 from b2ct.image.recipe import recipe
 from b2ct.load import load_site
-from b2ct.ssh_keys import new_key, write_private
+from b2ct.system.ssh_keys import new_key, write_private
 from iso_builder.progress import silent
 from tests.boot.diskview import gpt
 from tests.boot.installer import digest, read_volume_group

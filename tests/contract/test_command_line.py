@@ -16,9 +16,9 @@ from click.testing import CliRunner
 from b2ct.cli import GROUPS, main
 from b2ct.commands._duration import Duration
 from b2ct.commands._site import host_pattern
+from b2ct.compat.old_names import Kind, OldName, old_names
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
-from b2ct.old_names import Kind, OldName, old_names
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLE = str(ROOT / "inventories/example")
@@ -221,12 +221,12 @@ MEDIA = "usb image, iso build"
 #: Modules whose hints name options without a command, and all commands that can show these hints.
 SHOWN_BY = {
     "b2ct/board/": "install",
-    "b2ct/cloud/access.py": "workers handover, workers probe",
-    "b2ct/cloud/desktop/exporting.py": "vm export",
-    "b2ct/cloud/desktop/importing.py": "vm import",
-    "b2ct/cloud/desktop/transfer.py": "vm import, vm export",
-    "b2ct/cloud/images.py": "deploy",
-    "b2ct/cloud/placement.py": MOVING,
+    "b2ct/opennebula/workers/access.py": "workers handover, workers probe",
+    "b2ct/opennebula/desktop/exporting.py": "vm export",
+    "b2ct/opennebula/desktop/importing.py": "vm import",
+    "b2ct/opennebula/desktop/transfer.py": "vm import, vm export",
+    "b2ct/opennebula/images.py": "deploy",
+    "b2ct/opennebula/machines/placement.py": MOVING,
     "b2ct/commands/_image.py": "image build",
     "b2ct/deploy/receipts.py": "plan, deploy",
     "b2ct/discover/": "discover",
@@ -234,20 +234,20 @@ SHOWN_BY = {
     "b2ct/image/sharing/minisign.py": "image publish, image revoke",
     "b2ct/lab/site.py": "rehearse",
     "b2ct/load/vault_passwords.py": "check, deploy, vault, kickstart, oemdrv, backup list",
-    "b2ct/maintain/backup.py": "backup",
-    "b2ct/maintain/ban.py": "user ban",
-    "b2ct/maintain/drain.py": "node drain",
-    "b2ct/maintain/evacuate.py": "evacuate",
-    "b2ct/maintain/power_machines.py": "shutdown",
-    "b2ct/maintain/remove.py": "node remove",
-    "b2ct/maintain/restore_dump.py": "database restore",
-    "b2ct/maintain/restore": "restore",
-    "b2ct/maintain/startup.py": "startup",
-    "b2ct/maintain/update.py": "update",
+    "b2ct/maintain/backups/backup.py": "backup",
+    "b2ct/maintain/access/ban.py": "user ban",
+    "b2ct/maintain/evacuation/drain.py": "node drain",
+    "b2ct/maintain/evacuation/evacuate.py": "evacuate",
+    "b2ct/maintain/switching/power_machines.py": "shutdown",
+    "b2ct/maintain/evacuation/remove.py": "node remove",
+    "b2ct/maintain/backups/restore_dump.py": "database restore",
+    "b2ct/maintain/backups/restore": "restore",
+    "b2ct/maintain/switching/startup.py": "startup",
+    "b2ct/maintain/updates/update.py": "update",
     "b2ct/media/debian.py": "usb image",
     "b2ct/media/": MEDIA,
     "b2ct/new/": "new",
-    "b2ct/operate/dumps.py": "restore, database restore",
+    "b2ct/maintain/backups/dumps.py": "restore, database restore",
     "b2ct/vendor/add.py": "base add",
     "b2ct/vendor/netboot.py": "base fetch",
     "b2ct/vendor/proof.py": "base",

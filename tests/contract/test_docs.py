@@ -15,8 +15,8 @@ from pathlib import Path
 import yaml
 
 from b2ct.collection.stages import STAGES
+from b2ct.compat.old_names import Kind, renamed
 from b2ct.load.document import parse
-from b2ct.old_names import Kind, renamed
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"

@@ -11,9 +11,11 @@ from typing import Any
 import pytest
 import yaml
 
-from b2ct.check import monitoring, san, sources
+from b2ct.check.clusters import san
 from b2ct.check.el import MAJORS, facts, repository
+from b2ct.check.machines import sources
 from b2ct.check.rules import RULES
+from b2ct.check.services import monitoring
 from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS, Kind
 from tests.templates import evaluate
 from tests.unit.render.cases import rendered

@@ -16,13 +16,18 @@ ROOT = Path(__file__).resolve().parents[2]
 #: A file, what is added to it, and what import-linter must say of it.
 FAULTS = [
     ("b2ct/inventory/groups.py", "import b2ct.image.local", "inventory.groups -> b2ct.image.local"),
-    ("b2ct/cloud/access.py", "from b2ct import verify", "b2ct.cloud.access -> b2ct.verify"),
+    (
+        "b2ct/opennebula/workers/access.py",
+        "from b2ct import verify",
+        "b2ct.opennebula.workers.access -> b2ct.verify",
+    ),
     ("b2ct/image/age.py", "def late():\n    import b2ct.deploy", "image.age -> b2ct.deploy"),
     ("b2ct/errors.py", "if TYPE_CHECKING:\n    import b2ct.model", "b2ct.errors -> b2ct.model"),
     ("b2ct/render/run.py", "from ..inventory import facts", "render.run -> b2ct.inventory.facts"),
+    ("b2ct/model/clusters/san.py", "import b2ct.model.site", "No circles BROKEN"),
     ("b2ct/attic.py", "", "- b2ct.attic"),
     ("b2ct/deploy/run.py", "import click", "b2ct.deploy.run -> click"),
-    ("iso_builder/pe.py", "from b2ct import leaves", "iso_builder.pe -> b2ct.leaves"),
+    ("iso_builder/pe.py", "from b2ct import errors", "iso_builder.pe -> b2ct.errors"),
     ("iso_builder/mbr.py", "import iso_builder.usb", "iso_builder.mbr -> iso_builder.usb"),
 ]
 

@@ -9,7 +9,7 @@ import yaml
 
 from b2ct.inventory.groups import GROUP_NAMES
 from b2ct.leftovers.nodes import VARIABLES
-from b2ct.model.lines import LINES
+from b2ct.model.opennebula.lines import LINES
 from plugins.module_utils.leftovers.services import SERVICES
 
 ROOT = Path(__file__).resolve().parents[2]

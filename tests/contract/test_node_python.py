@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import vermin
 
-from b2ct.cloud.objects import probe
+from b2ct.opennebula.objects import probe
 
 ROOT = Path(__file__).resolve().parents[2]
 SYSTEM, ANSIBLE = (3, 6), (3, 9)
@@ -31,7 +31,7 @@ def role_scripts() -> Iterator[tuple[str, str, tuple[int, int]]]:
 
 def sent_programs() -> Iterator[tuple[str, str, tuple[int, int]]]:
     """Yield what b2ct gives to ``python3 -c``: its constants that are Python, and some files."""
-    yield "b2ct/cloud/objects.py", probe(), SYSTEM
+    yield "b2ct/opennebula/objects.py", probe(), SYSTEM
     for file in sorted(ROOT.glob("b2ct/**/*.py")):
         name, text = str(file.relative_to(ROOT)), file.read_text()
         tree = ast.parse(text)
@@ -87,7 +87,7 @@ def too_new(text: str, oldest: tuple[int, int]) -> str:
     ("programs", "example"),
     [
         (role_scripts, "roles/usage/files/b2ct-cpu-probe"),
-        (sent_programs, "b2ct/cloud/trial/on_frontend.py"),
+        (sent_programs, "b2ct/opennebula/trial/on_frontend.py"),
         (shell_programs, "roles/network/files/network-transaction"),
         (ansible_programs, "plugins/modules/network_stage.py"),
     ],

@@ -16,10 +16,10 @@ from typing import Any
 import pytest
 import yaml
 
+from b2ct.clusters import fencing, pair, san, sbd
+from b2ct.compat.old_names import OLD_NAMES, Kind, old_names, renamed
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.old_names import OLD_NAMES, Kind, old_names, renamed
-from b2ct.operate import fencing, pair, san, sbd
 from iso_builder import inspection, verification
 from iso_builder.devices import BlockDevice
 from tests.releases.interface import check_names
@@ -47,7 +47,7 @@ def test_the_product_knows_only_today_s_names() -> None:
         f"{file.relative_to(ROOT)}: {name}"
         for folder in PRODUCT
         for file in (ROOT / folder).rglob("*")
-        if file.is_file() and file.suffix != ".pyc" and file != ROOT / "b2ct/old_names.py"
+        if file.is_file() and file.suffix != ".pyc" and file != ROOT / "b2ct/compat/old_names.py"
         for own in [file.read_text(errors="replace").partition(TOOL["MARK"])[0]]
         for name in pattern.findall(re.sub(r"(?m)^ *tags: .*", "", own))
     ]

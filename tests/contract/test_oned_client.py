@@ -32,7 +32,7 @@ def test_the_active_node_is_found_in_one_way() -> None:
     query = re.compile(r"\baddr(ess)?\W+show\W+to\b")
     asking = [name for name, text in PRODUCT.items() if query.search(text)]
     assert [name for name in asking if not name.startswith("roles/pair_heartbeat/")] == [
-        "b2ct/model/pair.py",
+        "b2ct/derived/pair.py",
         "plugins/modules/pair_active.py",
     ]
 

@@ -49,7 +49,7 @@ def test_today_s_version_is_later(release: Path) -> None:
 def test_its_interface_is_kept(release: Path, today: set[str]) -> None:
     offered = stored(release / "interface.txt")
     assert offered
-    assert sorted(offered - today - CORRECTED) == [], "keep it: see b2ct/old_names.py"
+    assert sorted(offered - today - CORRECTED) == [], "keep it: see b2ct/compat/old_names.py"
 
 
 def test_only_what_is_lost_is_listed_as_corrected(today: set[str]) -> None:

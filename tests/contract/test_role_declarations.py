@@ -11,10 +11,10 @@ import yaml
 
 from b2ct.collection import roles
 from b2ct.collection.stages import STAGES, playbook
+from b2ct.compat.old_names import Kind, old_names, renamed
 from b2ct.errors import B2ctError
 from b2ct.inventory import inventory
 from b2ct.load import load_site
-from b2ct.old_names import Kind, old_names, renamed
 from tests.contract.role_text import RoleText, role_text
 
 # Ansible, unlike Jinja, takes a backslash in a quoted text as it is.

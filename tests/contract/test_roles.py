@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 import yaml
 
+from b2ct.compat.old_names import Kind, old_names
 from b2ct.inventory import Secret, inventory
 from b2ct.load import load_site
-from b2ct.old_names import Kind, old_names
 
 ROOT = Path(__file__).resolve().parents[2]
 ROLES = sorted(path.name for path in (ROOT / "roles").iterdir() if path.is_dir())

@@ -12,9 +12,9 @@ import yaml
 from ansible.inventory.manager import InventoryManager
 from ansible.parsing.dataloader import DataLoader
 
+from b2ct.compat.old_names import Kind, renamed
 from b2ct.inventory import Inventory, inventory
 from b2ct.load import load_site
-from b2ct.old_names import Kind, renamed
 from tests.containers import el, runner, verify
 from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import admin_public_key

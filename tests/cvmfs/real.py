@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.model.stratum_ones import CONFIG_REPOSITORY
+from b2ct.derived.stratum_ones import CONFIG_REPOSITORY
 from tests.containers import vendor
 from tests.containers.places import CACHE
 from tests.containers.vendor import File, Package, run

@@ -9,12 +9,12 @@ from contextlib import ExitStack
 
 import pytest
 
-from b2ct.cloud import software
 from b2ct.collection.roles import role_variables
+from b2ct.derived.stratum_ones import BY_DOMAIN, BY_REPOSITORY, servers
 from b2ct.inventory.roles.cache import site_variables, stratum_ones
 from b2ct.load import load_site
 from b2ct.model import Site
-from b2ct.model.stratum_ones import BY_DOMAIN, BY_REPOSITORY, servers
+from b2ct.opennebula.workers import software
 from b2ct.render.role import role_file
 from tests.containers.vendor import File
 from tests.cvmfs import real

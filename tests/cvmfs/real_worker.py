@@ -9,9 +9,9 @@ from pathlib import Path
 
 import yaml
 
-from b2ct.cloud import software
-from b2ct.cloud.trial.on_hypervisor import run_script
 from b2ct.inventory import inventory
+from b2ct.opennebula.trial.on_hypervisor import run_script
+from b2ct.opennebula.workers import software
 from tests.boot.qemu import Drive, Machine, MachineSpec
 from tests.boot.test_worker_image import MAC, build_image, context
 from tests.containers.vendor import run

@@ -24,13 +24,13 @@ from urllib.parse import urlsplit
 
 import yaml
 
+from b2ct.derived.stratum_ones import CONFIG_REPOSITORY
 from b2ct.image.workers import cvmfs
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Site
-from b2ct.model.stratum_ones import CONFIG_REPOSITORY
 from b2ct.node.packing import script
-from b2ct.process import tied
+from b2ct.system.process import tied
 from tests.containers.vendor import File, run
 from tests.cvmfs import real
 from tests.debs import unpack_with_needs

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO, get_args
 
-from b2ct.console import human_time
 from b2ct.model import ResolvedNode
+from b2ct.text.console import human_time
 from tests.boot.qemu import Bus, Drive, Firmware, Machine, MachineError, MachineSpec, Network
 from tests.el.site import MEMORY_MIB, NAME_SERVER
 

@@ -9,12 +9,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from b2ct.clusters.pair import PairStatus, status
+from b2ct.clusters.pair_nodes import PairNodes, open_pair
+from b2ct.clusters.recorder import FOLDER
 from b2ct.lab.inventory import write_inventory
 from b2ct.lab.lab import Lab
 from b2ct.load import VaultOptions, read_site
-from b2ct.operate.pair import PairStatus, status
-from b2ct.operate.pair_nodes import PairNodes, open_pair
-from b2ct.operate.recorder import FOLDER
 from b2ct.remote.fleet import Login
 from tests.lab.runs import ROOT, played, until
 

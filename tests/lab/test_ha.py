@@ -17,12 +17,12 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.clusters import drill as drills
+from b2ct.clusters.pair import status
+from b2ct.clusters.recorder import Recorder
+from b2ct.clusters.switch import switch
 from b2ct.errors import B2ctError
 from b2ct.model import HaEngine
-from b2ct.operate import drill as drills
-from b2ct.operate.pair import status
-from b2ct.operate.recorder import Recorder
-from b2ct.operate.switch import switch
 from tests.lab.life import life_of
 from tests.lab.pairs import MOUNT, PATIENCE_S, LabPair, install_unit, open_lab_pair
 from tests.lab.runs import SITES, b2ct, lab_of, unplugged

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.operate import drill as drills
+from b2ct.clusters import drill as drills
 from tests.lab.pairs import PATIENCE_S, LabPair, open_lab_pair
 from tests.lab.runs import ROOT, SITES, b2ct, changed, lab_of, play, played, until, with_vault
 

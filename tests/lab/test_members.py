@@ -16,8 +16,8 @@ import pytest
 
 from b2ct.data import collection_folder
 from b2ct.load import read_site
-from b2ct.maintain import rotate
-from b2ct.maintain.remove import remove
+from b2ct.maintain.access import rotate
+from b2ct.maintain.evacuation.remove import remove
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from tests.debs import unpack_with_needs
@@ -252,7 +252,7 @@ def test_a_dead_member_that_cannot_be_fenced_is_removed(cluster):
 def test_heartbeat_rejects_no_packet_while_its_key_changes(members, monkeypatch):
     pair, start = HYPERVISORS[:2], "systemctl start heartbeat"
     state = SimpleNamespace(active=SimpleNamespace(name="node1"))
-    monkeypatch.setattr("b2ct.operate.pair.status", lambda _: state)
+    monkeypatch.setattr("b2ct.clusters.pair.status", lambda _: state)
 
     def log(*names):
         return "".join(members.run(name, "cat /var/log/ha.log", check=False) for name in names)

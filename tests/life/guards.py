@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 
 from b2ct.deploy import unfinished
-from b2ct.maintain import backup_cloud, retention, spare, status
+from b2ct.maintain import spare, status
+from b2ct.maintain.backups import backup_cloud, retention
 from b2ct.node.programs.reconcile.compare import Reconciler
 from b2ct.remote import life
 from tests.life.wiring import everywhere

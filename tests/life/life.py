@@ -11,7 +11,7 @@ from random import Random
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.maintain.backup import whole_backups
+from b2ct.maintain.backups.backup import whole_backups
 from tests.life.admin import advised, heal
 from tests.life.programs import DUMP
 from tests.life.repository import unpacked

@@ -13,24 +13,27 @@ from concurrent.futures import Future
 from functools import cache, partial, partialmethod
 from importlib import import_module
 from pathlib import Path
-from pkgutil import iter_modules
+from pkgutil import walk_packages
 from types import SimpleNamespace
 
 import pytest
 
 import b2ct.maintain
 from b2ct import data, load
-from b2ct.cloud import oned as relay
 from b2ct.collection.stages import STAGES
 from b2ct.commands import deploy as deploy_command
-from b2ct.console import say
 from b2ct.deploy import lock, session, site_lock
 from b2ct.errors import B2ctError
 from b2ct.load import without
-from b2ct.maintain import archive, known_hosts, remove, restic, restore_files, site, work
+from b2ct.maintain import site, work
+from b2ct.maintain.access import known_hosts
+from b2ct.maintain.backups import archive, restic, restore_files
+from b2ct.maintain.evacuation import remove
 from b2ct.node import packing
+from b2ct.opennebula import oned as relay
 from b2ct.remote import connection
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.text.console import say
 from tests.life import shell
 from tests.life.cloud import empty_database
 from tests.life.repository import packed
@@ -88,8 +91,8 @@ class Wiring:
     def connect(self, patch):
         self.file.write_text(site_text(Shape(False, False, False, NEW)))
         site.fleet(self.file, (), load.VaultOptions())  # Ansible's first start runs ldconfig
-        for module in iter_modules(b2ct.maintain.__path__):
-            import_module(f"b2ct.maintain.{module.name}")
+        for module in walk_packages(b2ct.maintain.__path__, "b2ct.maintain."):
+            import_module(module.name)
 
         for real in (load.read_site, site.fleet, without.without_node):
             everywhere(patch, real, self._for_each_text(real))

@@ -2,7 +2,7 @@
 
 from xml.etree.ElementTree import fromstring
 
-from b2ct.cloud.oned import Oned, RefusedError
+from b2ct.opennebula.oned import Oned, RefusedError
 
 
 class Direct(Oned):

@@ -66,7 +66,7 @@ def guest_image() -> Path:
 
 def oldest_line() -> str:
     """Return the oldest line for Debian 13: of the folder, or else of the vendor's repository."""
-    from b2ct.model.lines import LINES
+    from b2ct.model.opennebula.lines import LINES
 
     if packages := folder():
         return next(name for name in LINES if (packages / name / "Debian/13").is_dir())

@@ -1,6 +1,7 @@
-"""Give pytest, Ansible and molecule the settings of b2ct/gc_tuning.py; `make test` sets the path.
+"""Give pytest, Ansible and molecule the settings of b2ct/system/gc_tuning.py.
 
-That module is not imported, because some tests start a Python that must not find this b2ct.
+`make test` sets the path. That module is not imported, because some tests start a Python that must
+not find this b2ct.
 """
 
 import atexit

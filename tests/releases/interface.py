@@ -226,9 +226,9 @@ def runs() -> Iterator[str]:
 
 def reports() -> Iterator[str]:
     """Write the reports of the commands that need nodes, from examples."""
+    from b2ct.clusters import drill, fencing, pair, pair_nodes, san, sbd
     from b2ct.deploy import events, plan, plan_text, run, view
     from b2ct.lab import status as lab
-    from b2ct.operate import drill, fencing, pair, pair_nodes, san, sbd
     from b2ct.verify import formats, model
 
     stream = io.StringIO()
@@ -271,7 +271,7 @@ def check_names() -> Iterator[tuple[str, str]]:
     for file in ROOT.glob("b2ct/verify/checks/test_*.py"):
         pattern = r'(?m)^(?:@pytest.mark.parametrize\("name", (\w+)\.CHECKS\)\n)?def (test_\w+)'
         for table, name in re.findall(pattern, file.read_text()):
-            cases = importlib.import_module(f"b2ct.operate.{table}").CHECKS if table else ()
+            cases = importlib.import_module(f"b2ct.clusters.{table}").CHECKS if table else ()
             for full in [f"{name}[{case}]" for case in cases] or [name]:
                 yield file.stem.removeprefix("test_"), full
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import yaml
 
+from b2ct.derived.interfaces import interfaces
 from b2ct.lab import make, running
 from b2ct.lab.accel import accelerator
 from b2ct.lab.lab import Lab
@@ -16,7 +17,6 @@ from b2ct.lab.plan import Guest, plan
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
 from b2ct.model import ReleaseId, Site
-from b2ct.model.interfaces import interfaces
 from b2ct.render.debian.network import network_files
 from b2ct.render.el.network_files import keyfiles
 from tests.lab.runs import told

@@ -17,9 +17,10 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.cloud import frontend, software
 from b2ct.load import load_site
 from b2ct.node.programs import cache_log, metrics
+from b2ct.opennebula import frontend
+from b2ct.opennebula.workers import software
 from tests.unit.test_monitoring import _wishes
 
 EXAMPLE = Path(__file__).parents[2] / "inventories/example"

@@ -7,8 +7,8 @@ import json
 
 import pytest
 
-from b2ct import console
-from b2ct.console import ProgressPrinter, human_size, human_time
+from b2ct.text import console
+from b2ct.text.console import ProgressPrinter, human_size, human_time
 
 
 class Clock:

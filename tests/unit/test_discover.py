@@ -17,8 +17,8 @@ from b2ct.cli import main
 from b2ct.discover import plan_nodes
 from b2ct.load import load_site
 from iso_builder.oemdrv import build_oemdrv
+from tests.unit.check.networks.test_check_real_networks import TWO_HALLS, text_of
 from tests.unit.site_texts import BASE
-from tests.unit.test_check_real_networks import TWO_HALLS, text_of
 from tests.waiting import FAR_S
 
 EXAMPLE = Path(__file__).parents[2] / "inventories/example"

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from b2ct.cli import exit_with_error
+from b2ct.clusters.fencing import DeviceStatus
 from b2ct.discover.cells import cleaned
 from b2ct.errors import B2ctError
-from b2ct.operate.fencing import DeviceStatus
 
 TEXT = "a\x1b[2J\x9bb"
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.derived.equipment import equipment
+from b2ct.derived.reach import closed_subnets
 from b2ct.load import load_site, read_site
-from b2ct.model.equipment import equipment
-from b2ct.model.reach import closed_subnets
 from tests.unit.cloud_sites import checked, write_site
 from tests.unit.test_storage_clients import CEPH, FENCED, IN_CEPH, SAN, SHARED
 

@@ -7,7 +7,7 @@ from dataclasses import asdict
 
 import pytest
 
-from b2ct.model.lines import NEWEST, TABLE, line_of
+from b2ct.model.opennebula.lines import NEWEST, TABLE, line_of
 from plugins.filter.opennebula_line import opennebula_line
 
 

@@ -109,7 +109,9 @@ def test_hints_name_only_keys_that_exist() -> None:
     }  # words, a variable
     wrong = set()
     for file in (
-        one for part in ("check", "load", "model") for one in package.glob(f"{part}/**/*.py")
+        one
+        for part in ("check", "derived", "load", "model")
+        for one in package.glob(f"{part}/**/*.py")
     ):
         for node in ast.walk(ast.parse(file.read_text())):
             text = node.value if isinstance(node, ast.Constant) else None

@@ -15,7 +15,7 @@ from jinja2 import Environment
 from b2ct.inventory import Inventory, inventory
 from b2ct.load import load_site
 from b2ct.verify.checks.test_base import _of_rule, _rules
-from tests.unit.test_check_lvs import PORTAL, SITE
+from tests.unit.check.networks.test_check_lvs import PORTAL, SITE
 
 ROLE = Path(__file__).parents[2] / "roles/lvs"
 MARK = "/usr/libexec/keepalived/b2ct-lvs-mark"

@@ -13,7 +13,7 @@ import pytest
 from ansible.errors import AnsibleFilterError
 
 from b2ct.inventory import inventory
-from b2ct.model.bonding import OPTIONS
+from b2ct.model.networks.bonding import OPTIONS
 from b2ct.verify.checks import test_network as checks
 from tests.unit.network_sites import site_of
 from tests.unit.render.network_manager import refused

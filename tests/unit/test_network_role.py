@@ -10,9 +10,9 @@ import pytest
 from ansible.errors import AnsibleFilterError
 from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_files
 
+from b2ct.derived.interfaces import interfaces
 from b2ct.inventory import inventory
 from b2ct.model import Family
-from b2ct.model.interfaces import interfaces
 from b2ct.render.debian.network import network_files as debian_files
 from b2ct.render.el.network_files import keyfiles
 from tests.unit.network_sites import SHAPES, site_of

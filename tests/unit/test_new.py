@@ -17,11 +17,11 @@ import yaml
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
+from b2ct.derived.cloud_resolved import bridge_of, virtual_networks
+from b2ct.derived.pair import pair
 from b2ct.errors import ProblemsError
 from b2ct.load import LoadedSite, VaultOptions, load_secrets, load_site, read_site
 from b2ct.model import Disk
-from b2ct.model.cloud_resolved import bridge_of, virtual_networks
-from b2ct.model.pair import pair
 from b2ct.model.paths import DATASTORES
 from b2ct.new import read_defaults
 from b2ct.schema import schema_text

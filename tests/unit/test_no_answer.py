@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from b2ct.maintain.saved import Saved
+from b2ct.maintain.backups.saved import Saved
 from tests.contract.test_command_line import SHOWN
 from tests.unit.deploy.conftest import EXAMPLE, PASSWORD, ROOT
 from tests.unit.site_texts import BASE
@@ -82,10 +82,12 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def repository(monkeypatch: pytest.MonkeyPatch) -> None:
     """Stand in for a repository with one backup."""
     restic = type("Restic", (), {"repository": "sftp:b:/c"})
-    monkeypatch.setattr("b2ct.maintain.restic.open_restic", lambda *_: restic)
+    monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: restic)
     for module in ("backup", "restore"):
         saved = [Saved("a", "2026-12-01", {})]
-        monkeypatch.setattr(f"b2ct.maintain.{module}.whole_backups", lambda *_, it=saved: it)
+        monkeypatch.setattr(
+            f"b2ct.maintain.backups.{module}.whole_backups", lambda *_, it=saved: it
+        )
 
 
 def command_of(line: str) -> str:

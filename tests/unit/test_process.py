@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from b2ct import process as processes
-from b2ct.process import Process, contained, process
+from b2ct.system import process as processes
+from b2ct.system.process import Process, contained, process
 from tests.waiting import until
 
 #: A daemon: its parent has ended, and it has a session of its own.

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.process import process
+from b2ct.system.process import process
 from iso_builder import programs
 from iso_builder.errors import MediaError
 from iso_builder.programs import run_limited, run_program

@@ -11,6 +11,7 @@ import trustme
 import yaml
 from ansible_collections.b2ct.cloud.plugins.module_utils import package_access
 
+from b2ct.derived.sources import proxy_for
 from b2ct.errors import B2ctError
 from b2ct.image.recipe import recipe
 from b2ct.inventory import inventory
@@ -18,8 +19,7 @@ from b2ct.lab.site import lab_site
 from b2ct.load import load_site, read_site
 from b2ct.media.debian import _refuse_proxy_and_trust
 from b2ct.model import RELEASES, ReleaseId, Site
-from b2ct.model.proxy import is_among
-from b2ct.model.sources import proxy_for
+from b2ct.model.machines.proxy import is_among
 from b2ct.render import NoHashes, render_node
 from tests.unit.site_texts import BASE, notes, told
 

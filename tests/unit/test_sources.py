@@ -15,9 +15,9 @@ from b2ct.image.workers.el import worker_kickstart
 from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site, read_site
 from b2ct.model import RELEASES, Release, ReleaseId, Site
-from b2ct.model.lines import LINES
-from b2ct.redact import Redactor
+from b2ct.model.opennebula.lines import LINES
 from b2ct.render import NoHashes, render_all, render_node, render_site
+from b2ct.text.redact import Redactor
 from iso_builder.progress import silent
 from tests.opennebula.build import PUBLISHED
 from tests.opennebula.content import CONFIGURATIONS, packages

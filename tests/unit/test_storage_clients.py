@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
+from b2ct.derived.reach import closed_subnets
 from b2ct.inventory import inventory, needed_secrets
 from b2ct.inventory.secrets import check_secret
 from b2ct.lab.site import lab_site
 from b2ct.load import check_text, load_site, read_site
-from b2ct.model.reach import closed_subnets
 from tests.unit.cloud_sites import checked, write_site
 
 SHARED = "datastores: {system: {tm_mad: qcow2}, default: {tm_mad: qcow2}}"

@@ -13,7 +13,7 @@ import pytest
 from b2ct.inventory import inventory
 from b2ct.verify.checks.test_base import _of_rule
 from b2ct.verify.checks.test_security_groups import RULES
-from tests.unit.test_check_virtual_networks import OVERLAY, loaded
+from tests.unit.check.networks.test_check_virtual_networks import OVERLAY, loaded
 from tests.unit.test_vm_network import Namespaces, ping, unit_commands
 from tests.waiting import until
 

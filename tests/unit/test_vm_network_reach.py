@@ -16,13 +16,13 @@ from typing import Any
 import pytest
 import yaml
 
+from b2ct.derived.equipment import equipment
+from b2ct.derived.reach import closed_subnets, spare_address
 from b2ct.load import load_site
 from b2ct.model import Site
-from b2ct.model.equipment import equipment
-from b2ct.model.reach import closed_subnets, spare_address
 from b2ct.verify.reach import reaches
+from tests.unit.check.clusters.test_check_san import GOOD as WITH_SAN
 from tests.unit.site_texts import BASE, altered, notes, told
-from tests.unit.test_check_san import GOOD as WITH_SAN
 from tests.unit.test_vm_network import (
     ROLE,
     SITE,

@@ -20,7 +20,7 @@ from b2ct.errors import B2ctError
 from b2ct.image.desktop.headers import SECTOR, damaged, disk_format
 from b2ct.image.desktop.limits import demand_possible_disk, too_large
 from b2ct.image.desktop.scratch import size_of
-from b2ct.process import tied
+from b2ct.system.process import tied
 from iso_builder.progress import Progress
 
 #: The suffixes of disk files, which are also qemu-img's names of their formats.

@@ -9,7 +9,7 @@ from typing import Final
 from xml.etree.ElementTree import Element, ParseError, TreeBuilder, XMLParser
 from xml.sax.saxutils import escape, quoteattr
 
-from b2ct import xml_limits
+from b2ct.documents import xml_limits
 from b2ct.errors import B2ctError
 from b2ct.image.desktop.limits import MOST_DISKS
 

@@ -6,14 +6,14 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from b2ct.console import human_count
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.image.build import is_sound
+from b2ct.image.revocations import published_image, published_names, publishers
 from b2ct.image.sharing.folder import Place, place
 from b2ct.image.sharing.import_systems import fetch_files, importing, read_trusted
-from b2ct.image.sharing.revocations import published_image, published_names, publishers
 from b2ct.image.store import Image, Kind, Manifest, store_by_name
 from b2ct.model import Site
+from b2ct.text.console import human_count
 from b2ct.vendor.download import Client, Retries
 from iso_builder.progress import Progress, silent
 

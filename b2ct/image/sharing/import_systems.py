@@ -11,8 +11,8 @@ from typing import Final
 from b2ct.errors import B2ctError, Problem, ProblemsError
 from b2ct.image.build import digest, existing, is_sound
 from b2ct.image.recipe import Recipe, differences, recipes
+from b2ct.image.revocations import Publisher, publishers, remember
 from b2ct.image.sharing.folder import Place, read_images, read_list
-from b2ct.image.sharing.revocations import Publisher, publishers, remember
 from b2ct.image.store import Image, Manifest, images_folder, locked_images, store
 from b2ct.model import ReleaseId, Site
 from b2ct.vendor.checksums import sha256_of

@@ -13,7 +13,7 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.model.types import MINISIGN_KEY
-from b2ct.process import tied
+from b2ct.system.process import tied
 from b2ct.vendor.proof import read_small_file
 from b2ct.vendor.signature import SignatureError
 

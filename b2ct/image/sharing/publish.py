@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.errors import B2ctError
+from b2ct.image.revocations import Publisher, remember, revocation
 from b2ct.image.sharing.folder import (
     LIST,
     SIGNATURE,
@@ -29,9 +30,8 @@ from b2ct.image.sharing.folder import (
 from b2ct.image.sharing.marketplace import LIST as MARKETPLACE
 from b2ct.image.sharing.marketplace import marketplace
 from b2ct.image.sharing.minisign import public_key, sign, verify
-from b2ct.image.sharing.revocations import Publisher, remember, revocation
 from b2ct.image.store import DISK, Image, Manifest, manifest_text
-from b2ct.suggest import did_you_mean
+from b2ct.text.suggest import did_you_mean
 from b2ct.vendor.add import copy_verified
 from b2ct.vendor.checksums import sha256_of
 from b2ct.vendor.signature import SignatureError

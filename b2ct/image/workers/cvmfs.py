@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from b2ct.collection.roles import role_variables
+from b2ct.derived.stratum_ones import CONFIG_REPOSITORY, domain_of, site_servers
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Vendor
 from b2ct.inventory.roles.cache import site_variables
 from b2ct.model import Release, Site
-from b2ct.model.stratum_ones import CONFIG_REPOSITORY, domain_of, site_servers
 from b2ct.render.parts import TargetFile
 from b2ct.render.role import role_file, role_value
 from b2ct.vendor.download import Client, Retries

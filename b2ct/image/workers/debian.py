@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import ClassVar, Final
 
+from b2ct.derived.batch_resolved import batch_node
 from b2ct.errors import B2ctError
 from b2ct.image.archive import read_archive
 from b2ct.image.bootstrap import as_root, mmdebstrap
@@ -14,7 +15,6 @@ from b2ct.image.build import build, existing
 from b2ct.image.store import Image, Kind, build_command
 from b2ct.image.workers import cvmfs
 from b2ct.model import DEBIAN_RELEASES, Release, Site
-from b2ct.model.batch_resolved import batch_node
 from b2ct.render.debian.facts import SSHD
 from b2ct.render.debian.sources import debian_source
 from b2ct.render.logins import refuse_logins

@@ -7,7 +7,7 @@ The name of each variable begins with the role's name, and is declared in the ro
 are left to the role's defaults, so that ``group_vars`` and ``host_vars`` can set them.
 
 ``host_variables`` and ``ports`` run for each node, so they must not go through all nodes
-themselves: ``b2ct.model.once`` is for that, and ``b2ct.inventory.shared`` for the long values.
+themselves: ``b2ct.derived.once`` is for that, and ``b2ct.inventory.shared`` for the long values.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from b2ct.compat.old_names import Kind, old_names
 from b2ct.inventory.roles import (
     base,
     batch,
@@ -44,7 +45,6 @@ from b2ct.inventory.secrets import needed_by_hosts
 from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.service import Ports
-from b2ct.old_names import Kind, old_names
 
 
 @dataclass(frozen=True)

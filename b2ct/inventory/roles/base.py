@@ -5,12 +5,12 @@ from __future__ import annotations
 from itertools import count, filterfalse
 from typing import Any, Final
 
+from b2ct.derived.once import once
+from b2ct.derived.reach import guest_bridges, guest_links
+from b2ct.derived.sources import PINNED, needs_opennebula, own_packages, own_sources, package_access
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.inventory.shared import shared_list
 from b2ct.model import Family, ResolvedNode, Role, Site
-from b2ct.model.once import once
-from b2ct.model.reach import guest_bridges, guest_links
-from b2ct.model.sources import PINNED, needs_opennebula, own_packages, own_sources, package_access
 
 #: Time windows for updates in one night. Members of a larger cluster share a window, but never
 #: a majority of them.

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived.batch_resolved import batch_node, batch_workers
+from b2ct.derived.cloud_resolved import virtual_networks
+from b2ct.derived.pair import front_end_pair
+from b2ct.derived.workers_resolved import leased
 from b2ct.inventory.roles.opennebula import control_nodes
 from b2ct.inventory.roles.opennebula_objects import PASSWORDS
 from b2ct.model import ResolvedNode, Site
-from b2ct.model.batch_resolved import batch_node, batch_workers
-from b2ct.model.cloud_resolved import virtual_networks
-from b2ct.model.pair import front_end_pair
 from b2ct.model.ports import NFS_PORT, ONED_PORT, SLURMCTLD_PORT, SRUN_PORTS
 from b2ct.model.service import Ports, Secret
-from b2ct.model.workers import Workers
-from b2ct.model.workers_resolved import leased
+from b2ct.model.services.workers import Workers
 
 
 def batch_members(site: Site) -> tuple[str, ...]:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived.once import once
+from b2ct.derived.sources import direct, proxy_for
+from b2ct.derived.stratum_ones import DELIVERY_NETWORK, covers, host_of, site_servers
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.once import once
 from b2ct.model.ports import HTTP_PORT, SQUID_ICP_PORT, SQUID_PORT, SQUID_SNMP_PORT
 from b2ct.model.service import Ports
-from b2ct.model.sources import direct, proxy_for
-from b2ct.model.stratum_ones import DELIVERY_NETWORK, covers, host_of, site_servers
 
 
 @once

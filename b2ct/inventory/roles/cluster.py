@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from ipaddress import IPv4Interface
 from typing import Any
 
+from b2ct.derived.once import once
+from b2ct.derived.pair import FENCE_DELAY_S, pair_of
 from b2ct.inventory.facts import fence_levels
 from b2ct.inventory.roles.fence import passwords
 from b2ct.inventory.shared import shared_list, shared_mapping
 from b2ct.model import HaEngine, ResolvedNode, SanDriver, Site
-from b2ct.model.once import once
-from b2ct.model.pair import FENCE_DELAY_S, pair_of
 from b2ct.model.ports import COROSYNC_PORT, DLM_PORT
 from b2ct.model.service import Ports
 

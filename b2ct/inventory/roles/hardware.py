@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from b2ct.derived.once import once
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.once import once
 
 #: No device has this ID. An empty filter would let all pass.
 _NONE: Final = "0:0"

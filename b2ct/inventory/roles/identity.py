@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.identity import compact, ldap_server
 from b2ct.model.service import Secret
+from b2ct.model.services.identity import compact, ldap_server
 
 
 def group_members(site: Site) -> tuple[str, ...]:

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from b2ct.inventory.roles import cache, rocci
-from b2ct.model import LvsKind, ResolvedNode, Site
-from b2ct.model.lvs_resolved import (
+from b2ct.derived.lvs_resolved import (
     BalancedService,
     address_on,
     balanced_services,
     interface_on,
     networks,
 )
+from b2ct.inventory.roles import cache, rocci
+from b2ct.model import LvsKind, ResolvedNode, Site
 from b2ct.model.ports import LVS_SYNC_PORT
 from b2ct.model.service import Ports
 

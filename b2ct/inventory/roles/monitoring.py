@@ -8,10 +8,10 @@ from b2ct.inventory.roles.mariadb import database_members
 from b2ct.inventory.roles.opennebula import CERTIFICATE, control_nodes
 from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.backup import BACKUP_NOTE
 from b2ct.model.paths import DATABASE_DUMPS, TLS_FOLDER
 from b2ct.model.ports import NODE_EXPORTER_PORT, NRPE_PORT, SQUID_PORT, STATUS_PAGE_PORT
 from b2ct.model.service import Ports, Secret
+from b2ct.model.services.backup import BACKUP_NOTE
 
 #: The name of the certificate of a node's NRPE.
 NRPE_CERTIFICATE: Final = "nrpe"

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any
 
+from b2ct.derived.interfaces import Interface, Ip, Layer, connection_uuid, interfaces
 from b2ct.model import BondMode, ResolvedNode, Site
-from b2ct.model.bonding import option_problems
-from b2ct.model.interfaces import Interface, Ip, Layer, connection_uuid, interfaces
-from b2ct.model.network import InfinibandMode, Route
+from b2ct.model.networks.bonding import option_problems
+from b2ct.model.networks.network import InfinibandMode, Route
 
 
 def site_variables(site: Site) -> dict[str, Any]:

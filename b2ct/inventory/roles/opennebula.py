@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived.datastore_folders import folders, linked_volume, location, nfs_mounts
+from b2ct.derived.once import once
+from b2ct.derived.pair import front_end_pair, front_url
+from b2ct.derived.sources import direct, opennebula_source
 from b2ct.inventory.restricted import with_restrictions
 from b2ct.inventory.shared import shared_list
 from b2ct.model import OpenNebulaDatabase, ResolvedNode, Role, Site
-from b2ct.model.datastore_folders import folders, linked_volume, location, nfs_mounts
-from b2ct.model.once import once
-from b2ct.model.pair import front_end_pair, front_url
+from b2ct.model.clusters.san import SanDriver
 from b2ct.model.paths import DATASTORES, TLS_FOLDER
 from b2ct.model.ports import (
     CONSOLE_PORTS,
@@ -18,9 +20,7 @@ from b2ct.model.ports import (
     MIGRATION_PORTS,
     ONE_MONITOR_PORT,
 )
-from b2ct.model.san import SanDriver
 from b2ct.model.service import Ports, Secret
-from b2ct.model.sources import direct, opennebula_source
 from b2ct.model.vault_values import secret_keys, with_secrets
 
 #: The certificate of the front-end, and of what else a control node serves over TLS.

@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from b2ct.derived.cloud_resolved import virtual_networks
+from b2ct.derived.datastores import BUILT_IN, datastores
+from b2ct.derived.pair import front_end_pair
+from b2ct.derived.workers_resolved import own_networks, with_workers
 from b2ct.inventory.roles.hardware import host_filter
 from b2ct.inventory.shared import shared_list
 from b2ct.inventory.shared_templates import with_owners
 from b2ct.inventory.virtual_networks import group_rules, network_variable
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.cloud import (
+from b2ct.model.opennebula.cloud import (
     CERTIFICATE_DRIVER,
     DIRECTORY_DRIVERS,
     OWN_USERS,
@@ -20,12 +24,8 @@ from b2ct.model.cloud import (
     CloudObjects,
     Quota,
 )
-from b2ct.model.cloud_resolved import virtual_networks
-from b2ct.model.datastores import BUILT_IN, datastores
-from b2ct.model.pair import front_end_pair
 from b2ct.model.service import Secret
 from b2ct.model.vault_values import secret_keys, with_secrets
-from b2ct.model.workers_resolved import own_networks, with_workers
 
 #: The variable of the vault that maps users to their passwords.
 PASSWORDS = "vault_opennebula_user_passwords"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived.pair import FENCE_DELAY_S, drbd_minor, kernel_name, pair_of, units
 from b2ct.model import HaEngine, ResolvedNode, Site
-from b2ct.model.pair import FENCE_DELAY_S, drbd_minor, kernel_name, pair_of, units
 from b2ct.model.ports import DRBD_PORT, HEARTBEAT_PORT
 from b2ct.model.service import Ports
 

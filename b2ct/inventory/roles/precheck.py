@@ -7,10 +7,10 @@ from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from b2ct.derived.sources import indexes, package_access, proxy_for
 from b2ct.model import ResolvedNode, Role, Site, VolumePurpose
 from b2ct.model import ports as numbers
 from b2ct.model.service import Secret
-from b2ct.model.sources import indexes, package_access, proxy_for
 
 _NGINX: Final = ("nginx", "httpd", "apache2")
 #: Ports of the services of each role, and the programs that they are for.

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived.datastore_folders import location, nested, nfs_mounts
+from b2ct.derived.datastores import ceph_datastores
 from b2ct.model import ResolvedNode, Role, Site
-from b2ct.model.datastore_folders import location, nested, nfs_mounts
-from b2ct.model.datastores import ceph_datastores
 from b2ct.model.service import Secret
 
 

@@ -7,19 +7,19 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Interface, IPv4Network
 from typing import Any
 
+from b2ct.derived.cloud_resolved import NAT_BRIDGE, nat_network
+from b2ct.derived.equipment import Endpoint, endpoint, ipv4
+from b2ct.derived.lvs_resolved import balanced_services
+from b2ct.derived.once import once
+from b2ct.derived.pair import front_end_pair
+from b2ct.derived.reach import closed_subnets
+from b2ct.derived.wiring import tunnel_links, wiring, wirings
 from b2ct.inventory.roles import lvs
 from b2ct.inventory.shared import shared_list
 from b2ct.model import Link, ResolvedNode, Role, Site
-from b2ct.model.cloud import VXLAN
-from b2ct.model.cloud_resolved import NAT_BRIDGE, nat_network
-from b2ct.model.equipment import Endpoint, endpoint, ipv4
-from b2ct.model.lvs_resolved import balanced_services
-from b2ct.model.once import once
-from b2ct.model.pair import front_end_pair
+from b2ct.model.opennebula.cloud import VXLAN
 from b2ct.model.ports import VXLAN_PORT
-from b2ct.model.reach import closed_subnets
 from b2ct.model.service import Ports
-from b2ct.model.wiring import tunnel_links, wiring, wirings
 
 
 @once

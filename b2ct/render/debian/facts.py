@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from urllib.parse import urlsplit
 
+from b2ct.derived.sources import distribution_packages
 from b2ct.model import Release, Role, Site
-from b2ct.model.sources import distribution_packages
 
 #: Kernel arguments of every boot entry. The plain text frontend leaves the console to our
 #: questions while it works (newt, bterm and screen would read the keys).

@@ -17,9 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from b2ct.model import Link, ResolvedNode, Site
-from b2ct.model.bonding import OPTIONS, in_order, with_defaults
-from b2ct.model.interfaces import (
+from b2ct.derived.interfaces import (
     Interface,
     Ip,
     Layer,
@@ -27,7 +25,9 @@ from b2ct.model.interfaces import (
     link_ip,
     name_servers,
 )
-from b2ct.model.network import Route
+from b2ct.model import Link, ResolvedNode, Site
+from b2ct.model.networks.bonding import OPTIONS, in_order, with_defaults
+from b2ct.model.networks.network import Route
 from b2ct.render.parts import TargetFile, card, card_mac, infiniband_files, vlan_device
 from b2ct.render.views import UnknownMachine
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from b2ct.derived.sources import Source, security_mirror
 from b2ct.model import Release, Site
-from b2ct.model.sources import Source, security_mirror
 from b2ct.render.debian.facts import COMPONENTS, KEYRING
 from b2ct.render.parts import TargetFile
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import partial
 
+from b2ct.derived.interfaces import interfaces
+from b2ct.derived.sources import Source, media_sources
 from b2ct.model import Release, ResolvedNode, Site
-from b2ct.model.interfaces import interfaces
-from b2ct.model.sources import Source, media_sources
 from b2ct.render import kernel
 from b2ct.render.debian import network
 from b2ct.render.debian.answers import answers, consoles

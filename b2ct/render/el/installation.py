@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from b2ct.derived.interfaces import interfaces
+from b2ct.derived.sources import distribution_packages, media_sources, own_packages
 from b2ct.model import Release, ResolvedNode, Role, Site
-from b2ct.model.interfaces import interfaces
-from b2ct.model.sources import distribution_packages, media_sources, own_packages
 from b2ct.render import kernel
 from b2ct.render.el import network_files, network_install, unknown_network
 from b2ct.render.el.facts import GROUPS, Facts

@@ -12,10 +12,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from b2ct.derived.interfaces import Interface, Ip, Layer
 from b2ct.model import BondMode
-from b2ct.model.bonding import with_defaults
-from b2ct.model.interfaces import Interface, Ip, Layer
-from b2ct.model.network import Route
+from b2ct.model.networks.bonding import with_defaults
+from b2ct.model.networks.network import Route
 from b2ct.render.el.facts import Facts, NetworkFiles
 from b2ct.render.parts import TargetFile, card, card_mac, infiniband_files, vlan_device
 

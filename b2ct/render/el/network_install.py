@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Set
 from ipaddress import IPv4Interface
 
+from b2ct.derived.interfaces import Ip, install_links, link_ip, name_servers, naming_link
 from b2ct.errors import B2ctError
 from b2ct.model import Link, ResolvedNode, Site
-from b2ct.model.interfaces import Ip, install_links, link_ip, name_servers, naming_link
-from b2ct.model.network import Route
+from b2ct.model.networks.network import Route
 from b2ct.render.el.facts import Facts
 from b2ct.render.el.network_files import bond_options
 from b2ct.render.parts import Fragment, card, vlan_device

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from b2ct.derived.sources import Source, media_sources, proxy_for
 from b2ct.model import Release, ResolvedNode, Site
-from b2ct.model.sources import Source, media_sources, proxy_for
 from b2ct.render.el.facts import FACTS, Facts, TimeStyle
 from b2ct.render.el.installation import installation, later_packages, package_lines
 from b2ct.render.el.network_files import UNUSED_CARDS_DOWN

@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.old_names import Kind, renamed
+from b2ct.compat.old_names import Kind, renamed
 from b2ct.verify.job import JOB, WARNING, Job
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from testinfra.host import Host
 
-from b2ct.model.backup import BACKUP_NOTE, overdue
+from b2ct.model.services.backup import BACKUP_NOTE, overdue
 from b2ct.verify.files import age_s
 from b2ct.verify.job import Job
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.model.batch import BATCH_HOMES
+from b2ct.model.services.batch import BATCH_HOMES
 
 GROUPS = ("batch",)
 UNITS = ("slurmctld", "slurmdbd", "munge", "b2ct-batch", "nfs-server")

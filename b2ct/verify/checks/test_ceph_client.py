@@ -7,7 +7,7 @@ from typing import Any
 
 from testinfra.host import Host
 
-from b2ct.model.ceph import CONFIGURATION
+from b2ct.model.clusters.ceph import CONFIGURATION
 
 GROUPS = ("ceph_client",)
 KEY = "/etc/ceph/b2ct.key"

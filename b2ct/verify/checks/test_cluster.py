@@ -10,8 +10,8 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import State
 from testinfra.host import Host
 
-from b2ct.operate import fencing
-from b2ct.operate.cluster import CRM_MON, ClusterMembers, read_cluster
+from b2ct.clusters import fencing
+from b2ct.clusters.cluster import CRM_MON, ClusterMembers, read_cluster
 from b2ct.verify.job import Job
 
 GROUPS = ("cluster",)
@@ -79,7 +79,7 @@ def test_key_is_secret(host: Host) -> None:
     assert (key.user, key.mode) == ("root", 0o400), "chown root, chmod 0400"
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 def test_starts_with_the_machine(host: Host) -> None:
     """Pacemaker runs, and starts with the machine."""
     test_starts_at_boot(host)

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.model.machines.storage import group_name
 from b2ct.model.paths import VOLUME_GROUP
-from b2ct.model.storage import group_name
 
 GROUPS = ("all",)
 ROLES = ("base",)

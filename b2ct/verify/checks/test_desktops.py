@@ -9,12 +9,12 @@ from xml.etree.ElementTree import Element
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.desktop.template import IMPORTED, OVMF_CODE
-from b2ct.cloud.desktop.transfer import ERROR, TEMPORARY
-from b2ct.cloud.frontend import Frontend, is_active
-from b2ct.cloud.oned import Oned, open_oned
 from b2ct.model import Role
 from b2ct.node.machines import MINE
+from b2ct.opennebula.desktop.template import IMPORTED, OVMF_CODE
+from b2ct.opennebula.desktop.transfer import ERROR, TEMPORARY
+from b2ct.opennebula.frontend import Frontend, is_active
+from b2ct.opennebula.oned import Oned, open_oned
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
 

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.clusters import pair
+from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.model.paths import CONFIGURATION
-from b2ct.operate import pair
-from b2ct.operate.pair_nodes import PairNodes
 from b2ct.verify.job import Job
 
 GROUPS = ("ha",)
@@ -57,7 +57,7 @@ def test_copies_are_compared(host: Host) -> None:
     assert host.service("b2ct-drbd-verify.timer").is_enabled
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 def test_copies_are_connected(status: pair.PairStatus) -> None:
     """Both copies of every volume are connected, and up to date."""
     test_pair(status, "both copies of every volume are connected and up to date")

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import ASK_ONED, Frontend, is_active
-from b2ct.model.cloud import CERTIFICATE_DRIVER
-from b2ct.model.identity import FIRST_LOGIN_DRIVER
+from b2ct.model.opennebula.cloud import CERTIFICATE_DRIVER
+from b2ct.model.services.identity import FIRST_LOGIN_DRIVER
 from b2ct.node.programs.ldap_login import NAME
 from b2ct.node.user_text import printable
+from b2ct.opennebula.frontend import ASK_ONED, Frontend, is_active
 from b2ct.verify import clients
 from b2ct.verify.objects import AGAIN
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import is_active
-from b2ct.cloud.idle import COMMAND, IdleReport
+from b2ct.opennebula.frontend import is_active
+from b2ct.opennebula.idle import COMMAND, IdleReport
 
 GROUPS = ("idle",)
 UNITS = ("b2ct-idle",)

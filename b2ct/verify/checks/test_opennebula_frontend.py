@@ -11,12 +11,12 @@ from urllib.parse import urlsplit
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import is_active
 from b2ct.model import Role, ports
-from b2ct.model.lines import line_of
+from b2ct.model.opennebula.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
 from b2ct.node.serveradmin import DRIVER
 from b2ct.node.user_text import printable
+from b2ct.opennebula.frontend import is_active
 from b2ct.verify import clients
 from b2ct.verify.job import Job
 

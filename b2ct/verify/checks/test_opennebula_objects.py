@@ -21,13 +21,13 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record impor
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
 from testinfra.host import Host
 
-from b2ct.check.leases import held_addresses
-from b2ct.cloud.frontend import is_active
-from b2ct.cloud.guests import unmanaged
-from b2ct.cloud.objects import probe, read_answer
-from b2ct.cloud.state import DRAINED, host_of
-from b2ct.model.cloud import DIRECTORY_DRIVERS
+from b2ct.check.networks.leases import held_addresses
+from b2ct.model.opennebula.cloud import DIRECTORY_DRIVERS
 from b2ct.node.user_text import number_of
+from b2ct.opennebula.frontend import is_active
+from b2ct.opennebula.machines.guests import unmanaged
+from b2ct.opennebula.machines.state import DRAINED, host_of
+from b2ct.opennebula.objects import probe, read_answer
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
 from b2ct.verify.objects import AGAIN, TAGS, Cloud, noun

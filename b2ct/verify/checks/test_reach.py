@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import is_active
-from b2ct.cloud.trial import on_hypervisor
+from b2ct.derived.equipment import SSH_PORT, Endpoint, equipment, ipv4
+from b2ct.derived.reach import spare_address
 from b2ct.model import Site
-from b2ct.model.equipment import SSH_PORT, Endpoint, equipment, ipv4
-from b2ct.model.reach import spare_address
+from b2ct.opennebula.frontend import is_active
+from b2ct.opennebula.trial import on_hypervisor
 from b2ct.verify.job import TRIAL, Job
 from b2ct.verify.model import Trial
 

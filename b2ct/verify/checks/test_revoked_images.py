@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import ASK_ONED, Frontend, is_active
-from b2ct.console import human_count
+from b2ct.image.revocations import revocations
 from b2ct.image.sharing.import_disks import refresh
-from b2ct.image.sharing.revocations import revocations
+from b2ct.opennebula.frontend import ASK_ONED, Frontend, is_active
+from b2ct.text.console import human_count
 from b2ct.verify.job import Job
 
 GROUPS = ("control",)

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import is_active
 from b2ct.model.paths import ONEADMIN_HOME
+from b2ct.opennebula.frontend import is_active
 from b2ct.verify import clients
 
 GROUPS = ("control",)

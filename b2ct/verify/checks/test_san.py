@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.operate import san
-from b2ct.operate.cluster import ClusterMembers
+from b2ct.clusters import san
+from b2ct.clusters.cluster import ClusterMembers
 from b2ct.verify.job import Job
 
 GROUPS = ("san",)
@@ -65,7 +65,7 @@ def test_journals(host: Host, variables: Mapping[str, Any], shared: str) -> None
     assert count >= needed, f"{count} of {needed}; b2ct deploy SITE --stage storage adds them"
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 def test_mounted(member: san.MemberStatus, job: Job) -> None:
     """The shared file system is mounted, and takes writes."""
     test_member(member, job, "the file system is mounted and writable")

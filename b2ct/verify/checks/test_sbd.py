@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.operate import sbd
-from b2ct.operate.cluster import ClusterMembers
+from b2ct.clusters import sbd
+from b2ct.clusters.cluster import ClusterMembers
 from b2ct.verify.job import Job
 
 GROUPS = ("sbd",)
@@ -59,7 +59,7 @@ def test_file_is_in_use(host: Host) -> None:
     assert written <= started, f"{place} is newer: restart the member at a quiet time"
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 def test_disks(member: sbd.SbdStatus, job: Job) -> None:
     """Each disk of SBD is the one of the site file, with the times that are wanted."""
     test_member(member, job, "its disks are those of the site, with their times")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from testinfra.host import Host
 
-from b2ct.model.cloud import FILTERING
-from b2ct.model.cloud_resolved import virtual_networks
+from b2ct.derived.cloud_resolved import virtual_networks
+from b2ct.model.opennebula.cloud import FILTERING
 from b2ct.verify.job import Job
 
 GROUPS = ("hypervisor",)

@@ -9,8 +9,14 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import Frontend, is_active
-from b2ct.cloud.shared_datastores import DATASTORES, lvm_problems, problems, shared, volume_groups
+from b2ct.opennebula.frontend import Frontend, is_active
+from b2ct.opennebula.shared_datastores import (
+    DATASTORES,
+    lvm_problems,
+    problems,
+    shared,
+    volume_groups,
+)
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
 

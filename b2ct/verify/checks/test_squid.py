@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.derived.stratum_ones import host_of, site_servers
 from b2ct.model.ports import SQUID_SNMP_PORT
-from b2ct.model.stratum_ones import host_of, site_servers
 from b2ct.verify import clients
 from b2ct.verify.job import Job
 
@@ -204,7 +204,7 @@ def test_logs_are_rotated(host: Host, flavour: str) -> None:
     assert "error" not in done.stdout.lower(), done.stdout[-300:]
 
 
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 def test_logs_are_turned(host: Host, flavour: str) -> None:
     """Squid's logs are turned, so that they never fill the disk."""
     test_logs_are_rotated(host, flavour)

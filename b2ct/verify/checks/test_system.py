@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 from testinfra.host import Host
 
-from b2ct.operate.raid.arrays import ASK_ARRAYS, read_arrays
+from b2ct.raid.arrays import ASK_ARRAYS, read_arrays
 
 GROUPS = ("all",)
 #: Percent of a file system, and of its inodes, that must be free.

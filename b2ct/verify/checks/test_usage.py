@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import is_active
-from b2ct.cloud.usage.report import PROGRAM, STALE_S
+from b2ct.opennebula.frontend import is_active
+from b2ct.opennebula.usage.report import PROGRAM, STALE_S
 
 GROUPS = ("usage",)
 UNITS = ("b2ct-usage", "b2ct-usage-purge", "b2ct-apel")

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.cloud.frontend import ASK_ONED, Frontend, is_active
-from b2ct.model.cloud import FILTERING
+from b2ct.model.opennebula.cloud import FILTERING
+from b2ct.opennebula.frontend import ASK_ONED, Frontend, is_active
 
 GROUPS = ("control",)
 UNITS = ("opennebula",)

@@ -1,5 +1,5 @@
 ---
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 argument_specs:
   main:
     short_description: The old name of the role pair_pacemaker

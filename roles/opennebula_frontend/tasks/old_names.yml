@@ -1,5 +1,5 @@
 ---
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 - name: Take over opennebula_frontend_host_failure
   ansible.builtin.set_fact:
     opennebula_frontend_fenced_hosts: >-

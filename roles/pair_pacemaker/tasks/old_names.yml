@@ -1,5 +1,5 @@
 ---
-# Written by tools/old-names: change b2ct/old_names.py.
+# Written by tools/old-names: change b2ct/compat/old_names.py.
 - name: Take over control_ha_address
   ansible.builtin.set_fact:
     pair_pacemaker_address: >-

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.load import check_text
-from b2ct.model.board import ResolvedBoard
+from b2ct.model.machines.board import ResolvedBoard
 from tests.unit.site_texts import BASE, altered, told
 
 PRINT = "ab" * 32

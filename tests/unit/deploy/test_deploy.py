@@ -17,7 +17,7 @@ import pytest
 
 from b2ct.collection.stages import PRECHECK, STAGES, playbook
 from b2ct.errors import B2ctError
-from b2ct.process import process
+from b2ct.system.process import process
 from tests.unit.deploy.conftest import PASSWORD, SECRET, Run
 from tests.waiting import FAR_S, until
 

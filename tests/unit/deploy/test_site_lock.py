@@ -24,8 +24,8 @@ from b2ct.deploy import site_lock
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model import Site
-from b2ct.process import _below, _children
 from b2ct.remote.connection import Connection
+from b2ct.system.process import _below, _children
 from tests.ssh_machines import USER, ssh_server, sshd_command, users_with_sshd
 from tests.unit.deploy.conftest import PASSWORD
 from tests.unit.site_texts import BASE

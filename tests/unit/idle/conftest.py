@@ -16,10 +16,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.cloud.state import DRAINED
-from b2ct.maintain.power_machines import NOTE
+from b2ct.maintain.switching.power_machines import NOTE
 from b2ct.node.ours import NOTES_KEY
 from b2ct.node.programs import idle
+from b2ct.opennebula.machines.state import DRAINED
 from tests.oned import Oned
 from tests.oned.direct import Direct
 from tests.oned.lifecycle import state_name

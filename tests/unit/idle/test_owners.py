@@ -9,8 +9,8 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from b2ct.cloud.idle import IdleReport
 from b2ct.node.mail import Mailer
+from b2ct.opennebula.idle import IdleReport
 from tests.odd_values import ODD, ON_ONE_SITE, is_harmless
 from tests.oned import Fault
 from tests.oned import attributes as at

@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import trustme
 
-from b2ct.cloud.idle import IdleReport
 from b2ct.node.mail import TLS_PORT
+from b2ct.opennebula.idle import IdleReport
 from tests.oned import Fault
 from tests.oned.lifecycle import Fate
 from tests.unit.idle.conftest import GIB, HOLDS

@@ -17,14 +17,14 @@ import testinfra
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.cloud.images import fetch_image, missing_images
 from b2ct.errors import ProblemsError
 from b2ct.image.local import local_files
+from b2ct.image.revocations import published_image
 from b2ct.image.sharing import import_disks as disks
-from b2ct.image.sharing.revocations import published_image
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Site
+from b2ct.opennebula.images import fetch_image, missing_images
 from b2ct.verify.checks.test_revoked_images import test_no_image_is_revoked as check
 from iso_builder.progress import silent
 from tests.unit.image.test_published import b2ct, make_key, public

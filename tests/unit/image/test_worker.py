@@ -12,7 +12,6 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from b2ct.cloud.software import DIRAC_SETTINGS
 from b2ct.errors import B2ctError
 from b2ct.image.archive import Archive, Vendor
 from b2ct.image.local import local_files
@@ -22,6 +21,7 @@ from b2ct.image.workers.debian import worker_image, worker_recipe
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.model import Release, Site
+from b2ct.opennebula.workers.software import DIRAC_SETTINGS
 from iso_builder.image import Image
 from iso_builder.partitions import read_mbr
 from tests.keys import Key

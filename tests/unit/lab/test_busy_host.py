@@ -15,7 +15,7 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.lab.lab import BOOT_LIMIT_S, Lab
 from b2ct.lab.port import ask
-from b2ct.process import Deadline, process
+from b2ct.system.process import Deadline, process
 from tests.unit.lab.test_keeper import lay_out
 from tests.waiting import until
 
@@ -50,7 +50,7 @@ def test_a_rehearsal_waits_for_ssh_only_as_long_as_the_host_is_the_cause(
         known_hosts.write_text(f"{guest.name} ssh-ed25519 AAAA\n" if key_is_known else "")
         clock = SimpleNamespace(monotonic=lambda: server.now, sleep=lambda _: None)
         with monkeypatch.context() as patch:
-            patch.setattr("b2ct.process.time", clock)
+            patch.setattr("b2ct.system.process.time", clock)
             patch.setattr("b2ct.lab.lab.time", clock)
             patch.setattr(subprocess, "run", server.run)
             patch.setattr(Lab, "process", lambda *_: server)

@@ -8,7 +8,7 @@ from b2ct.lab.identity import identity
 from b2ct.lab.plan import plan
 from b2ct.lab.settings import Settings
 from b2ct.load import load_site
-from b2ct.ssh_keys import new_key
+from b2ct.system.ssh_keys import new_key
 
 SITES = Path(__file__).resolve().parents[2] / "lab/sites"
 

@@ -24,7 +24,13 @@ from b2ct.lab.site import lab_site
 from b2ct.lab.translate import Translator
 from b2ct.load import check_text, read_site
 from b2ct.model import Site
-from tests.unit.test_check_real_networks import INFINIBAND, ROUTES, TWO_HALLS, loaded, route
+from tests.unit.check.networks.test_check_real_networks import (
+    INFINIBAND,
+    ROUTES,
+    TWO_HALLS,
+    loaded,
+    route,
+)
 from tests.unit.test_ipv6_only import without_ipv4
 from tests.waiting import FAR_S
 

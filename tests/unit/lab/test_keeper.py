@@ -21,7 +21,7 @@ from b2ct.lab import image, running
 from b2ct.lab.lab import Lab
 from b2ct.lab.make import free_ports
 from b2ct.lab.running import Running, RunningGuest
-from b2ct.process import process
+from b2ct.system.process import process
 from tests.waiting import until
 
 AGENT = image.RECIPE / "fence_b2ctlab"

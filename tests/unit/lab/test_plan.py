@@ -13,7 +13,7 @@ from b2ct.lab.qemu import GuestResources, Wire, argv
 from b2ct.lab.settings import Settings, read_settings
 from b2ct.load import load_site
 from b2ct.model import ReleaseId, Site
-from b2ct.model.san import San
+from b2ct.model.clusters.san import San
 
 SITES = Path(__file__).resolve().parents[2] / "lab/sites"
 EXAMPLE = Path(__file__).resolve().parents[3] / "inventories/example"

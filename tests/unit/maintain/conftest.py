@@ -20,12 +20,12 @@ import yaml
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from b2ct.cloud.oned import Oned as Relay
-from b2ct.cloud.placement import Consents
 from b2ct.load import VaultOptions, read_site
-from b2ct.maintain.drain import Moving
+from b2ct.maintain.evacuation.drain import Moving
 from b2ct.maintain.site import RunningSite, open_site
 from b2ct.maintain.work import Work
+from b2ct.opennebula.machines.placement import Consents
+from b2ct.opennebula.oned import Oned as Relay
 from b2ct.remote.fleet import Login
 from b2ct.remote.hosts import RemoteHosts
 from tests.oned import Oned
@@ -170,7 +170,7 @@ def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Bench]:
     monkeypatch.setenv("NODES", str(tmp_path / "nodes"))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.delenv("B2CT_LOCK_FILE", raising=False)
-    monkeypatch.setattr("b2ct.cloud.drain.PAUSE_S", 0.01)
+    monkeypatch.setattr("b2ct.opennebula.machines.drain.PAUSE_S", 0.01)
     monkeypatch.setattr("b2ct.maintain.site.PAUSE_S", 0.01)
     with Oned(tmp_path / "one_auth") as oned:
         yield Bench(tmp_path, oned)

@@ -5,7 +5,7 @@ A node's folder ``units`` has a file for each installed unit, and ``active`` for
 
 from __future__ import annotations
 
-from b2ct.model.lines import LINES
+from b2ct.model.opennebula.lines import LINES
 
 #: As systemctl(1): a pattern stops what is loaded, and a masked or missing unit cannot start.
 SYSTEMCTL = """#!/bin/sh

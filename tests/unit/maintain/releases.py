@@ -11,7 +11,7 @@ import shutil
 import sqlite3
 from pathlib import Path
 
-from b2ct.model.lines import LINES, line_of
+from b2ct.model.opennebula.lines import LINES, line_of
 from tests.unit.maintain.conftest import SSH
 from tests.unit.maintain.control import give_units
 

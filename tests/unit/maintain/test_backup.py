@@ -11,8 +11,8 @@ import tarfile
 
 import pytest
 
-from b2ct.maintain import backup
-from b2ct.maintain.restic import Restic
+from b2ct.maintain.backups import backup
+from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.site import step_of
 from iso_builder.progress import silent
 from tests.lab.runs import with_vault

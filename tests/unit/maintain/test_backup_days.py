@@ -12,8 +12,8 @@ import time
 
 import pytest
 
-from b2ct.maintain import backup
-from b2ct.maintain.restic import Restic
+from b2ct.maintain.backups import backup
+from b2ct.maintain.backups.restic import Restic
 from tests.oned import attributes as at
 from tests.oned import images
 from tests.unit.maintain import quick_restic
@@ -33,7 +33,7 @@ class Nights:
         self.bench, self.restic, self.control = bench, repository, bench.nodes / "control1"
         bench.put("control1", KEY, "the first cloud\n")
         bench.put("control1", VERSION, "7.4.0\n")
-        monkeypatch.setattr("b2ct.maintain.restic.open_restic", lambda *_: repository)
+        monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: repository)
         quick_restic.create(repository)
 
     def configure(self, **keys):

@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.cloud.oned import Oned as Relay
 from b2ct.deploy import lock, state
 from b2ct.errors import B2ctError
-from b2ct.maintain import ban
+from b2ct.maintain.access import ban
+from b2ct.opennebula.oned import Oned as Relay
 from b2ct.verify.checks import test_opennebula_objects as checks
 from tests.odd_values import garble
 from tests.oned import Fault

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from b2ct.cloud.placement import Consents
-from b2ct.maintain import drain
+from b2ct.maintain.evacuation import drain
+from b2ct.opennebula.machines.placement import Consents
 from tests.oned import Fault
 from tests.oned import attributes as at
 from tests.unit.maintain.conftest import MOVING, finish, with_kills

@@ -8,14 +8,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from b2ct.check.buildings import lost_with
-from b2ct.cloud.placement import Consents
-from b2ct.maintain import drain, evacuate
+from b2ct.check.machines.buildings import lost_with
+from b2ct.maintain.evacuation import drain, evacuate
 from b2ct.model import DatabaseMode
+from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote.hosts import CommandResult, RemoteHosts
+from tests.unit.check.clusters.test_check_ha import SITE as PAIR
 from tests.unit.maintain.conftest import MOVING, finish, with_kills
 from tests.unit.site_texts import notes
-from tests.unit.test_check_ha import SITE as PAIR
 
 IMPORTANT = "B2CT_RELAUNCH=YES"
 
@@ -145,7 +145,7 @@ def test_check_notes_a_pair_in_one_building(tmp_path):
      ("abcd", "ab", True, True), ("abcd", "cd", True, False)],
 )  # fmt: skip
 def test_majorities(members, gone, galera, cluster, monkeypatch):
-    monkeypatch.setattr("b2ct.check.buildings.database_members", lambda _: [*members])
+    monkeypatch.setattr("b2ct.check.machines.buildings.database_members", lambda _: [*members])
     mariadb = SimpleNamespace(mode=DatabaseMode.GALERA)
     site = SimpleNamespace(
         lvs=None, ha_nodes=(), mariadb=mariadb, cluster=True, cluster_nodes=tuple(members)

@@ -10,18 +10,18 @@ from pathlib import Path
 import pytest
 from ansible.parsing.vault import VaultLib, VaultSecret
 
-from b2ct.cloud.oned import Oned, RefusedError
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions
-from b2ct.maintain import power_machines as machines
-from b2ct.maintain.power import BELOW_MACHINES, Power
-from b2ct.maintain.power_machines import Closer, Patience
-from b2ct.maintain.shutdown import shutdown
 from b2ct.maintain.site import BOOT_ID
 from b2ct.maintain.spare import can_spare
-from b2ct.maintain.startup import startup
-from b2ct.maintain.update import update
+from b2ct.maintain.switching import power_machines as machines
+from b2ct.maintain.switching.power import BELOW_MACHINES, Power
+from b2ct.maintain.switching.power_machines import Closer, Patience
+from b2ct.maintain.switching.shutdown import shutdown
+from b2ct.maintain.switching.startup import startup
+from b2ct.maintain.updates.update import update
 from b2ct.maintain.work import Step, Work
+from b2ct.opennebula.oned import Oned, RefusedError
 from b2ct.remote.hosts import RemoteHosts
 from tests.boards import PASSWORD, USER, emulated_boards
 from tests.oned import things
@@ -503,7 +503,7 @@ def test_boards_switch_on_the_nodes_that_have_one(
     def thrice(problems, _limit_s):
         return [problems() for _ in range(3)][-1]
 
-    monkeypatch.setattr("b2ct.maintain.startup.until_none", thrice)
+    monkeypatch.setattr("b2ct.maintain.switching.startup.until_none", thrice)
     nodes = bench.data["nodes"]
     macs = {name: nodes[name]["macs"]["eno1"] for name in ("node1", "node2")}
     passwords = {"vault_board_passwords": {"node1": PASSWORD, "node2": "wrong-password"}}

@@ -11,13 +11,13 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.load import read_site
 from b2ct.load.without import without_node
-from b2ct.maintain.remove import remove
+from b2ct.maintain.evacuation.remove import remove
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step
+from tests.unit.check.clusters.test_check_ha import SITE as PAIR
 from tests.unit.maintain.conftest import MOVING, Killed
 from tests.unit.maintain.keys import new_key, with_cluster, with_own_folders
 from tests.unit.site_texts import BASE
-from tests.unit.test_check_ha import SITE as PAIR
 
 SYSTEMCTL = '#!/bin/sh\ncase $1 in is-*) exit 1 ;; esac; echo "$(cat $NODE/name) $*" >>$NODES/log\n'
 SECRETS = {

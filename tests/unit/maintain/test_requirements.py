@@ -4,7 +4,7 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from b2ct.cloud.requirements import requirement
+from b2ct.opennebula.machines.requirements import requirement
 
 HOST = fromstring(
     "<HOST><ID>3</ID><NAME>node3</NAME><CLUSTER_ID>100</CLUSTER_ID>"

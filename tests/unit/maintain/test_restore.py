@@ -13,8 +13,8 @@ import sys
 import pytest
 
 from b2ct.errors import B2ctError
-from b2ct.maintain import backup, restore
-from b2ct.maintain.restore_choice import Choice
+from b2ct.maintain.backups import backup, restore
+from b2ct.maintain.backups.restore_choice import Choice
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step
 from b2ct.node.packing import script
@@ -257,7 +257,7 @@ def test_from_the_backup_to_a_cloud_that_goes_on(day, monkeypatch):
     day.save()
     with day.bench.running() as running:
         shelf = Shelf(running)
-    monkeypatch.setattr("b2ct.maintain.restic.open_restic", lambda *_: shelf)
+    monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: shelf)
     newer = day.machine("node2")
     day.place(moved, "node2")
     day.lose()

@@ -9,9 +9,10 @@ from dataclasses import replace
 import pytest
 
 from b2ct.errors import B2ctError
-from b2ct.maintain import restore_choice, services
-from b2ct.maintain.backup import About, Saved
-from b2ct.maintain.restore_dump import recorded
+from b2ct.maintain import services
+from b2ct.maintain.backups import restore_choice
+from b2ct.maintain.backups.backup import About, Saved
+from b2ct.maintain.backups.restore_dump import recorded
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from tests.lab.runs import with_vault
@@ -31,7 +32,7 @@ def take(day, monkeypatch):
     """Return a function that makes a backup, and one that lets the commands find it."""
 
     def use(shelf):
-        monkeypatch.setattr("b2ct.maintain.restic.open_restic", lambda *_: shelf)
+        monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: shelf)
         return shelf
 
     def save(name="1"):
@@ -151,7 +152,7 @@ def test_a_database_that_has_survived_gets_the_vaults_password(day, take, monkey
     parts["opennebula"] = parts["opennebula"].replace(b"correct-horse", b"of-the-backup")
     give_units(day.bench, "control1")
     monkeypatch.setattr(RunningSite, "deploy", lambda *_, **__: [])
-    monkeypatch.setattr("b2ct.maintain.restore.start_opennebula", services.start_opennebula)
+    monkeypatch.setattr("b2ct.maintain.backups.restore.start_opennebula", services.start_opennebula)
     monkeypatch.setattr(services, "_ANSWER_S", 0)
     with with_vault(day.bench.folder, tmp_path, "vault_oneadmin_password: correct-horse\n"):
         run(day, "--replace", "--only", "authority", "--only", "opennebula", "--only", "images")
@@ -262,7 +263,7 @@ def test_the_backup_of_another_or_an_empty_cloud_must_be_asked_for(bench, last, 
 def test_it_ends_only_when_each_host_has_reported_anew(day, take, monkeypatch):
     take()
     day.lose()
-    monkeypatch.setattr("b2ct.maintain.restore.MEASURED_S", 0)
+    monkeypatch.setattr("b2ct.maintain.backups.restore.MEASURED_S", 0)
     said = run(day, code=1)
     assert "has not measured node1" in said and "the restore is complete" in said
 
@@ -304,7 +305,7 @@ def test_it_begins_anew_if_the_control_node_is_lost_again(day, take, monkeypatch
     take()
     day.lose()
     with monkeypatch.context() as patch:
-        patch.setattr("b2ct.maintain.restore.start_opennebula", fail)
+        patch.setattr("b2ct.maintain.backups.restore.start_opennebula", fail)
         run(day, code=1)
     day.lose()
     day.bench.put("control1", "opennebula")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from b2ct.errors import B2ctError
-from b2ct.maintain.retention import kept
-from b2ct.maintain.saved import About, Saved
-from b2ct.model.backup import Retention
+from b2ct.maintain.backups.retention import kept
+from b2ct.maintain.backups.saved import About, Saved
+from b2ct.model.services.backup import Retention
 
 FEW = Retention(last=2, daily=0, weekly=0, monthly=0)
 

@@ -9,12 +9,12 @@ import pytest
 import yaml
 
 from b2ct.data import collection_folder
-from b2ct.maintain import rotate
+from b2ct.maintain.access import rotate
 from b2ct.maintain.work import Work
 from b2ct.remote.hosts import CommandResult, RemoteHosts
+from tests.unit.check.clusters.test_check_ha import SITE as PAIR
 from tests.unit.maintain.conftest import HYPERVISORS, finish
 from tests.unit.maintain.keys import killed_again_and_again, with_cluster, with_own_folders
-from tests.unit.test_check_ha import SITE as PAIR
 
 OLD = "0ld" * 13
 #: A reload makes each member use the key in its own file.
@@ -164,7 +164,7 @@ def test_a_pair_must_be_whole_unless_its_change_was_begun(bench, monkeypatch, en
     data["ha"]["engine"] = engine
     bench.write(bench.folder / "site.yml", yaml.safe_dump(data))
     state = SimpleNamespace(active=SimpleNamespace(name="control2"), problems=["it is outdated"])
-    monkeypatch.setattr("b2ct.operate.pair.status", lambda _: state)
+    monkeypatch.setattr("b2ct.clusters.pair.status", lambda _: state)
     monkeypatch.setattr(rotate, "cluster_problems", lambda *_: [])
     monkeypatch.setattr(
         RemoteHosts, "run", lambda _, name, *__, **___: CommandResult(0, said.get(name, ""))

@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from b2ct.maintain import rotate_ssh
+from b2ct.maintain.access import rotate_ssh
 from b2ct.verify.clients import TRANSFER
 from tests.oned import attributes as at
 from tests.ssh_machines import ssh_server

@@ -133,7 +133,7 @@ def test_a_half_loaded_dump_is_neither_started_nor_saved(bench, monkeypatch, com
     bench.save()
     bench.put("control1", "var/lib/b2ct-database-restore.stopped")
     monkeypatch.setattr(Receipts, "every", goes_ahead)
-    monkeypatch.setattr("b2ct.maintain.restic.open_restic", goes_ahead)
+    monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", goes_ahead)
     words = ("--stage", "base") if command == "deploy" else ()
     assert "database restore is not finished" in bench.b2ct(command, *words, code=2).output
 
@@ -230,7 +230,7 @@ def test_a_lost_building_and_a_power_cut_are_emergencies(bench, monkeypatch, wor
     with monkeypatch.context() as patch, contextlib.ExitStack() as stack:
         patch.setattr(lock, "this_process", lambda: holder)
         stack.enter_context(lock.hold(bench.folder, bench.folder))
-        for plan in ("evacuate.after_loss", "shutdown.shutdown"):
+        for plan in ("evacuation.evacuate.after_loss", "switching.shutdown.shutdown"):
             patch.setattr(f"b2ct.maintain.{plan}", lambda *_, **__: Work())
         bench.b2ct(command, *rest)
 

@@ -63,7 +63,7 @@ def test_a_host_whose_libvirt_cannot_be_asked_is_not_empty(halls, words):
 
 
 def test_a_host_that_oned_cannot_reach_is_not_resumed(halls, monkeypatch):
-    monkeypatch.setattr("b2ct.maintain.drain.MEASURED_S", 0.1)
+    monkeypatch.setattr("b2ct.maintain.evacuation.drain.MEASURED_S", 0.1)
     halls.b2ct("node drain", "node1")
     halls.stage.host("node1")["lost"] = True
     assert "has not measured node1" in halls.b2ct("node resume", "node1", code=1).stdout

@@ -9,11 +9,11 @@ from functools import partial
 
 import pytest
 
-from b2ct.cloud.placement import Consents
-from b2ct.maintain import drain
-from b2ct.maintain.power import Power
+from b2ct.maintain.evacuation import drain
 from b2ct.maintain.site import step_of
-from b2ct.maintain.update import update
+from b2ct.maintain.switching.power import Power
+from b2ct.maintain.updates.update import update
+from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote.hosts import RemoteHosts
 from tests.unit.maintain.conftest import MOVING, finish, with_kills
 from tests.unit.maintain.test_power import press

@@ -16,15 +16,16 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.cloud.oned import Oned as Relay
 from b2ct.deploy.installed import question, refuse_other_line
 from b2ct.errors import B2ctError
-from b2ct.maintain import drain, upgrade_steps
+from b2ct.maintain.evacuation import drain
 from b2ct.maintain.services import start_opennebula
 from b2ct.maintain.site import RunningSite, step_of
-from b2ct.maintain.upgrade import upgrade
-from b2ct.maintain.upgrade_room import lacks_room
-from b2ct.maintain.upgrade_steps import Upgrade
+from b2ct.maintain.updates import upgrade_steps
+from b2ct.maintain.updates.upgrade import upgrade
+from b2ct.maintain.updates.upgrade_room import lacks_room
+from b2ct.maintain.updates.upgrade_steps import Upgrade
+from b2ct.opennebula.oned import Oned as Relay
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from b2ct.remote.record import FILE
 from tests.lab.runs import with_vault

@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import LISTS
 
-from b2ct.cloud.objects import probe, read_answer
 from b2ct.inventory import inventory
 from b2ct.load import load_site
+from b2ct.opennebula.objects import probe, read_answer
 from b2ct.verify.checks import test_opennebula_objects as checks
 
 KINDS = (

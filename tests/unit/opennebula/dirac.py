@@ -15,7 +15,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from b2ct.cloud.handover import Handover
+from b2ct.opennebula.workers.handover import Handover
 from tests.waiting import FAR_S
 
 ROOT = Path(__file__).parents[3]

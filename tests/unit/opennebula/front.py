@@ -14,7 +14,7 @@ from pathlib import Path
 import yaml
 from jinja2 import Environment
 
-from b2ct.model.lines import line_of
+from b2ct.model.opennebula.lines import line_of
 from tests.oned import Oned
 from tests.waiting import FAR_S, until
 

@@ -14,7 +14,7 @@ import requests
 import testinfra
 
 from b2ct.model import ports
-from b2ct.model.lines import LINES
+from b2ct.model.opennebula.lines import LINES
 from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.debs import unpack
 from tests.unit.opennebula.front import NAME, PASSWORD, Front, front

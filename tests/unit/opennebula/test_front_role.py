@@ -16,9 +16,9 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from plugins.module_utils.oned_conf import parse
 from tests.fast_ansible import FAST
+from tests.unit.check.clusters.test_check_ha import SITE as PAIR
 from tests.unit.opennebula.front import ROOT
 from tests.unit.site_texts import BASE, SSH_KEY
-from tests.unit.test_check_ha import SITE as PAIR
 
 #: /etc/one and /var/lib/one are folders of the test, and oneadmin is the caller.
 ALONE = """\

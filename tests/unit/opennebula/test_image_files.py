@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from b2ct.cloud.images import NAMES
+from b2ct.opennebula.images import NAMES
 from tests.fast_ansible import FAST
 from tests.unit.opennebula.conftest import Cloud
 

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost
 
-from b2ct.cloud.objects import compare
 from b2ct.node import client
 from b2ct.node.machines import EPHEMERAL, read_machines
 from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import read_xml, write_xml
+from b2ct.opennebula.objects import compare
 from tests.oned import Fault
 from tests.unit.opennebula.client import Client
 from tests.unit.opennebula.conftest import Cloud

@@ -11,13 +11,13 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from b2ct.cloud.desktop import exporting
-from b2ct.cloud.groups import Affinities
-from b2ct.cloud.oned import Oned
-from b2ct.cloud.placement import Consents, plan
-from b2ct.cloud.requirements import requirement
-from b2ct.cloud.state import State, count_machines, read_cloud
 from b2ct.node.user_text import amount_of, number_of, read_xml
+from b2ct.opennebula.desktop import exporting
+from b2ct.opennebula.machines.groups import Affinities
+from b2ct.opennebula.machines.placement import Consents, plan
+from b2ct.opennebula.machines.requirements import requirement
+from b2ct.opennebula.machines.state import State, count_machines, read_cloud
+from b2ct.opennebula.oned import Oned
 
 ODD = (
     *("10G", "1e3", "1e999", "nan", "inf", "-inf", "-1", "0x10", "²", "٣", "1_0", "", " 7 ", "."),

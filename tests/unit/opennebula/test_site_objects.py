@@ -14,11 +14,11 @@ from b2ct.inventory import Secret, inventory, needed_secrets
 from b2ct.load import load_site
 from b2ct.verify.objects import TAGS
 from tests.oned import Oned
+from tests.unit.check.opennebula.test_check_placement import CLOUDS, PRODUCTION
 from tests.unit.cloud_sites import IMAGE, SMALL, checked, write_site
 from tests.unit.opennebula.conftest import Cloud
 from tests.unit.opennebula.deployed import deploy, failures, variables_of
 from tests.unit.opennebula.test_role import EXAMPLE, played
-from tests.unit.test_check_placement import CLOUDS, PRODUCTION
 from tests.waiting import until
 
 PASSWORD_FILE = EXAMPLE / "vault-password.example"

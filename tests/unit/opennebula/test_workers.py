@@ -17,14 +17,14 @@ import trustme
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from b2ct.cloud import access as access_module
-from b2ct.cloud.access import Access
-from b2ct.cloud.handover import Handover
-from b2ct.cloud.probe import probe
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model import Site
-from b2ct.model.workers import StartedBy
+from b2ct.model.services.workers import StartedBy
+from b2ct.opennebula.workers import access as access_module
+from b2ct.opennebula.workers.access import Access
+from b2ct.opennebula.workers.handover import Handover
+from b2ct.opennebula.workers.probe import probe
 from tests.node_programs import at_oned, installed
 from tests.oned import Fault, Oned
 from tests.oned.server import _Server

@@ -11,12 +11,12 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
-from b2ct.cloud.desktop import transfer as transfers
-from b2ct.cloud.desktop.exporting import export_machine
-from b2ct.cloud.desktop.importing import Request, import_machine
-from b2ct.cloud.frontend import Frontend
 from b2ct.errors import B2ctError
 from b2ct.image.desktop.ovf import Hardware
+from b2ct.opennebula.desktop import transfer as transfers
+from b2ct.opennebula.desktop.exporting import export_machine
+from b2ct.opennebula.desktop.importing import Request, import_machine
+from b2ct.opennebula.frontend import Frontend
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.checks.test_desktops import test_imported_templates as check

@@ -20,11 +20,11 @@ import pytest
 from click.testing import CliRunner, Result
 
 from b2ct.cli import main
-from b2ct.cloud.trial import machine
-from b2ct.cloud.trial.machine import STEPS, try_machine
-from b2ct.cloud.trial.report import MachineReport
 from b2ct.errors import B2ctError
-from b2ct.ssh_keys import new_key
+from b2ct.opennebula.trial import machine
+from b2ct.opennebula.trial.machine import STEPS, try_machine
+from b2ct.opennebula.trial.report import MachineReport
+from b2ct.system.ssh_keys import new_key
 from tests.oned import Fate, Fault
 from tests.oned import attributes as at
 from tests.ssh_machines import USER, Cloud, small_cloud, ssh_server, users_with_sshd
@@ -257,8 +257,8 @@ import sys
 signal.signal(signal.SIGINT, signal.default_int_handler)
 from pathlib import Path
 from b2ct.load import load_site
-from b2ct.cloud.frontend import Frontend
-from b2ct.cloud.trial.machine import try_machine
+from b2ct.opennebula.frontend import Frontend
+from b2ct.opennebula.trial.machine import try_machine
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import RemoteHosts
 site, endpoint, auth_file, sockets = sys.argv[1:]

@@ -13,16 +13,16 @@ from typing import Any
 
 import pytest
 
+from b2ct.clusters import drill, pair, recorder, switch
+from b2ct.clusters.pair_nodes import PairNodes, question, read
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model import HaEngine, Site
-from b2ct.operate import drill, pair, recorder, switch
-from b2ct.operate.pair_nodes import PairNodes, question, read
 from b2ct.remote.connection import Connection
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_ha as checks
+from tests.unit.check.clusters.test_check_ha import SITE
 from tests.unit.operate.helpers import answered, failures
-from tests.unit.test_check_ha import SITE
 from tests.waiting import FAR_S
 
 UNITS = ["mariadb", "opennebula", "opennebula-flow", "opennebula-gate", "opennebula-fireedge"]

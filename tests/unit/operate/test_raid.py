@@ -18,9 +18,9 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.model import Site
-from b2ct.operate.raid import replace as replace_module
-from b2ct.operate.raid.node import RunningNode
-from b2ct.operate.raid.replace import replace
+from b2ct.raid import replace as replace_module
+from b2ct.raid.node import RunningNode
+from b2ct.raid.replace import replace
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_system
 from iso_builder.progress import silent

@@ -11,13 +11,13 @@ import pytest
 from click.testing import CliRunner
 
 from b2ct.cli import main
+from b2ct.clusters import cluster, fencing, sbd
 from b2ct.load import load_site
-from b2ct.operate import cluster, fencing, sbd
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_sbd
+from tests.unit.check.clusters.test_check_sbd import GOOD
 from tests.unit.operate.helpers import answered, failures
 from tests.unit.operate.test_storage import SILENT, WHOLE, Reply, Scripted, quiet
-from tests.unit.test_check_sbd import GOOD
 
 #: Makes members of a site.
 Ask = Callable[..., Scripted]

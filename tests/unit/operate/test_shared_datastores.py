@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from b2ct.cloud.shared_datastores import (
+from b2ct.opennebula.shared_datastores import (
     DATASTORES,
     SharedDatastore,
     lvm_problems,

@@ -8,11 +8,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from b2ct.clusters import fencing, san
+from b2ct.clusters.cluster import ClusterMembers
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model import SanDriver
-from b2ct.operate import fencing, san
-from b2ct.operate.cluster import ClusterMembers
 from b2ct.remote.hosts import CommandResult
 from b2ct.verify.checks import test_cluster, test_san
 from tests.unit.operate.helpers import answered, failures

@@ -10,18 +10,18 @@ from xml.etree import ElementTree
 import pytest
 from testinfra.backend.base import CommandResult
 
+from b2ct.clusters import fencing, pair, san
+from b2ct.clusters.cluster import ClusterMembers
+from b2ct.clusters.pair_nodes import PairNodes
+from b2ct.compat.old_names import Kind, old_names
 from b2ct.load import VaultOptions, load_site
-from b2ct.old_names import Kind, old_names
-from b2ct.operate import fencing, pair, san
-from b2ct.operate.cluster import ClusterMembers
-from b2ct.operate.pair_nodes import PairNodes
 from b2ct.remote.connection import NodeBackend
 from b2ct.remote.fleet import Fleet, fleet
 from b2ct.remote.hosts import Hosts
 from b2ct.verify import Limits, find_areas, html, json_text, junit, text, verify
+from tests.unit.check.clusters.test_check_ha import SITE as PAIR
+from tests.unit.check.clusters.test_check_sbd import GOOD as CLUSTER
 from tests.unit.operate import test_pair, test_sbd_status, test_storage
-from tests.unit.test_check_ha import SITE as PAIR
-from tests.unit.test_check_sbd import GOOD as CLUSTER
 
 #: What a host of an address answers to a command; nothing where it is not asked for here.
 Reply = Callable[[str, str], str]

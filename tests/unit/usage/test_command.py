@@ -35,7 +35,7 @@ def usage(store, tmp_path, monkeypatch):
         hosts = SimpleNamespace(site=loaded.site, run=lambda *_, **__: answer)
         return contextlib.nullcontext((hosts, SimpleNamespace(name="control1")))
 
-    monkeypatch.setattr("b2ct.cloud.frontend.open_cloud", open_cloud)
+    monkeypatch.setattr("b2ct.opennebula.frontend.open_cloud", open_cloud)
     monkeypatch.chdir(tmp_path)
     Path("site.yml").write_text(BASE + "usage: {}\n")
     return lambda *words: CliRunner().invoke(main, ["usage", "site.yml", *words])

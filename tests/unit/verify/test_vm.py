@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from b2ct import verify
-from b2ct.cloud.trial.machine import STEPS, try_machine
 from b2ct.model import Site
+from b2ct.opennebula.trial.machine import STEPS, try_machine
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
 from tests.oned import Fate

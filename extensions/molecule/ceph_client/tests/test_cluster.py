@@ -9,8 +9,8 @@ import subprocess
 import pytest
 import testinfra
 
+from b2ct.derived.datastores import datastores
 from b2ct.load import load_site
-from b2ct.model.datastores import datastores
 from tests.boot_sector import GREETING, SECTOR, domain
 from tests.containers import secrets
 from tests.containers.places import SCENARIOS

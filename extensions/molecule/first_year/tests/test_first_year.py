@@ -14,7 +14,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from b2ct.model.lines import NEWEST
+from b2ct.model.opennebula.lines import NEWEST
 from tests.opennebula import first_site, which
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
 from tests.opennebula.reader import Reader, accept_host_key, begin, enter, install, use_ssh

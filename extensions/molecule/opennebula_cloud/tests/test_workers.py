@@ -10,9 +10,9 @@ from xml.etree import ElementTree
 
 import pytest
 
-from b2ct.cloud.access import read_access
-from b2ct.cloud.handover import Handover
 from b2ct.load import VaultOptions, read_site
+from b2ct.opennebula.workers.access import read_access
+from b2ct.opennebula.workers.handover import Handover
 from b2ct.remote.fleet import Login
 from tests.opennebula.compare import Calls, differences
 from tests.opennebula.which import is_real

@@ -1,0 +1,356 @@
+"""Rules about the failover pair: two alike nodes that can watch, copy to and fence each other."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Address, IPv6Address
+from typing import Final
+
+from b2ct.check.machines.fencing import fence_device_path
+from b2ct.check.named import check_names, with_paths
+from b2ct.check.report import Report
+from b2ct.derived.pair import pair
+from b2ct.documents.yaml_path import YamlPath
+from b2ct.model import (
+    AGENTS_WITHOUT_POWER_OFF,
+    DatabaseMode,
+    Family,
+    HaEngine,
+    HaService,
+    OpenNebulaDatabase,
+    Role,
+    VolumePurpose,
+    as_addresses,
+    format_size,
+    merged_hardware,
+)
+from b2ct.model.paths import MARIADB_DATA, ONEADMIN_HOME
+from b2ct.text.suggest import did_you_mean
+
+#: Missed heartbeats in a row before a node may count as dead: a busy node misses one at times.
+_LEAST_MISSED: Final = 5
+#: DRBD notices a broken link within 5 s, asks the other node for 5 s more, and fences.
+_LEAST_DEADTIME: Final = 15
+
+
+def nodes(report: Report) -> None:
+    """The pair is two control nodes of one family."""
+    site = report.site
+    if site.ha is None:
+        return
+    named = with_paths(("ha", "nodes"), site.ha.nodes)
+    again = "name the other node of the pair"
+    check_names(report, "nodes", named, again=again, fits=lambda *one: _controls(report, *one))
+    if len(site.ha_nodes) != 2:
+        report.problem(
+            ("ha", "nodes") if site.ha.nodes else ("ha",),
+            f"a failover pair is two nodes, not {len(site.ha_nodes)}",
+            "name the two under nodes; for three or more use OpenNebula's own high availability",
+            depends_on=[("nodes",)],
+        )
+        return
+    releases = [site.resolved[name].release for name in site.ha_nodes if name in site.resolved]
+    if len({release.family for release in releases}) > 1:
+        report.problem(
+            ("ha",),
+            f"{site.ha_nodes[0]} runs {releases[0].title}, {site.ha_nodes[1]} {releases[1].title}:"
+            " a service cannot move between them",
+            "give both the same release",
+            depends_on=[("nodes",), ("install", "release")],
+        )
+
+
+def _controls(report: Report, path: YamlPath, name: str) -> bool:
+    if Role.CONTROL in report.site.nodes[name].roles:
+        return True
+    report.problem(
+        path,
+        f"{name!r} is not a control node",
+        "name a node with roles: [control]",
+        depends_on=[("nodes", name, "roles")],
+    )
+    return False
+
+
+def engine(report: Report) -> None:
+    """Heartbeat exists for Debian only."""
+    site = report.site
+    if site.ha is None or site.ha.engine is not HaEngine.HEARTBEAT:
+        return
+    for name in site.ha_nodes:
+        node = site.resolved.get(name)
+        if node is not None and node.release.family is not Family.DEBIAN:
+            report.problem(
+                ("ha", "engine"),
+                f"{name} runs {node.release.title}, for which Heartbeat is not packaged",
+                "use pacemaker, or leave the key out",
+                depends_on=[("nodes", name, "release"), ("install", "release")],
+            )
+            return
+
+
+def one_cluster(report: Report) -> None:
+    """A machine is a member of one cluster: the pair's own, or the hypervisors'."""
+    site = report.site
+    if site.ha is None or site.cluster is None:
+        return
+    for name in site.ha_nodes:
+        if name in site.cluster_nodes:
+            report.problem(
+                ("ha",),
+                f"{name} is in the hypervisors' cluster too",
+                "make the pair of two nodes that are not hypervisors",
+                depends_on=[("nodes", name), ("cluster",)],
+            )
+
+
+def fencing(report: Report) -> None:
+    """Each node of the pair can be switched off by the other one, by nothing less than its power.
+
+    A node that only lost its network or its shared disks writes on to its own copy of the volumes.
+    """
+    site = report.site
+    judged: set[YamlPath] = set()
+    for name in site.ha_nodes:
+        if name not in site.resolved:
+            continue
+        for position, device in enumerate(site.resolved[name].fence):
+            path = fence_device_path(site, name, position)
+            effect = AGENTS_WITHOUT_POWER_OFF.get(device.agent)
+            if effect is not None and path not in judged:
+                judged.add(path)
+                report.problem(
+                    (*path, "agent"),
+                    f"{device.agent} leaves {name} running (it {effect}):"
+                    " both nodes of the failover pair would write to their own disks",
+                    "use an agent that cuts the power: that of the management board, such as"
+                    " fence_ipmilan or fence_redfish, or that of the power outlet",
+                    depends_on=[("nodes", name), ("ha",)],
+                )
+        if not site.resolved[name].fence:
+            report.problem(
+                ("ha",),
+                f"nothing can switch {name} off: both nodes could write at once",
+                "add fence: to the node, such as [{agent: fence_ipmilan, options: {ip: …}}]",
+                depends_on=[("nodes", name), ("hardware",)],
+            )
+
+
+def address(report: Report) -> None:
+    """The address that moves is one of the service network's."""
+    site = report.site
+    service = site.service_network_of(site.ha_nodes)
+    if site.ha is None or service is None:
+        return
+    moving = site.networks[service].service_addresses
+    if site.ha.address not in moving:
+        report.problem(
+            ("ha", "address"),
+            f"the network {service!r} has no service address {site.ha.address!r}",
+            did_you_mean(site.ha.address, moving)
+            if moving
+            else f"add it under networks.{service}.service_addresses",
+            depends_on=[("networks", service)],
+        )
+    elif isinstance(moving[site.ha.address], IPv6Address):
+        report.problem(
+            ("ha", "address"),
+            f"{moving[site.ha.address]} is an IPv6 address, the pair moves IPv4 only",
+            "name an IPv4 address under service_addresses",
+            depends_on=[("networks", service)],
+        )
+
+
+def links(report: Report) -> None:
+    """Both nodes have a fixed IPv4 address on every link."""
+    site = report.site
+    if site.ha is None:
+        return
+    service = site.service_network_of(site.ha_nodes)
+    links = site.ha.links or ((service,) if service else ())
+    if site.ha.links:
+        named = with_paths(("ha", "links"), links)
+    else:
+        named = [(("ha",), network) for network in links]
+    for path, network in check_names(report, "networks", named, again="name another network"):
+        for name in site.ha_nodes:
+            value = site.nodes[name].addresses.get(network) if name in site.nodes else None
+            if name in site.nodes and (
+                value is None or not isinstance(as_addresses(value).ipv4, IPv4Address)
+            ):
+                report.problem(
+                    path,
+                    f"{name} has no fixed IPv4 address on {network!r}",
+                    f"add addresses: {{{network}: …}} to the node, or name another network",
+                    depends_on=[("nodes", name)],
+                )
+    if len(links) == 1:
+        report.note(
+            ("ha", "links") if site.ha.links else ("ha",),
+            "the nodes watch each other over one network: when it fails, one of them is fenced",
+            "name a second network under links",
+            depends_on=[("networks",)],
+        )
+
+
+def times(report: Report) -> None:
+    """A node is given up after several missed signs of life, not after one."""
+    section = report.site.ha
+    if section is not None and section.deadtime < _LEAST_MISSED * section.keepalive:
+        report.problem(
+            ("ha", "deadtime"),
+            f"a node would be fenced after {section.deadtime} s,"
+            f" with a heartbeat every {section.keepalive} s",
+            f"write {_LEAST_MISSED * section.keepalive} or more; 20 is usual",
+            depends_on=[("ha", "keepalive")],
+        )
+    failover = pair(report.site)
+    if (
+        section is not None
+        and failover is not None
+        and failover.engine is HaEngine.HEARTBEAT
+        and section.deadtime < _LEAST_DEADTIME
+    ):
+        report.problem(
+            ("ha", "deadtime"),
+            f"with Heartbeat {section.deadtime} s is too short: when all links break, both nodes"
+            " would switch each other off at once",
+            f"write {_LEAST_DEADTIME} or more; 20 is usual",
+            depends_on=[("ha", "engine")],
+        )
+
+
+def volumes(report: Report) -> None:
+    """Each volume is on both nodes, for DRBD, of one size, and mounted in a place of its own."""
+    site = report.site
+    if site.ha is None:
+        return
+    mounted: dict[str, str] = {}
+    for volume, ha_volume in site.ha.volumes.items():
+        path: YamlPath = ("ha", "volumes", volume)
+        sizes: dict[str, int | str] = {}
+        for name in site.ha_nodes:
+            if name not in site.nodes:
+                continue
+            known = merged_hardware(site, site.nodes[name]).volumes
+            depends: list[YamlPath] = [("nodes", name), ("hardware",)]
+            if volume not in known:
+                drbd = [other for other, one in known.items() if one.purpose is VolumePurpose.DRBD]
+                report.problem(
+                    path,
+                    f"{name} has no volume {volume!r}",
+                    did_you_mean(volume, drbd)
+                    if drbd
+                    else "add it to the node's volumes with purpose: drbd",
+                    depends_on=depends,
+                )
+                continue
+            if known[volume].purpose is not VolumePurpose.DRBD:
+                report.problem(
+                    path,
+                    f"on {name} this volume is of purpose {known[volume].purpose.value}",
+                    "write purpose: drbd there, and remove its mount",
+                    depends_on=depends,
+                )
+            for other, one in known.items():
+                if one.mount == ha_volume.mount:
+                    report.problem(
+                        (*path, "mount"),
+                        f"on {name} the volume {other!r} is mounted at {ha_volume.mount}",
+                        "mount one of them elsewhere",
+                        depends_on=depends,
+                    )
+            sizes[name] = known[volume].size
+        if len(set(sizes.values())) > 1:
+            both = [
+                f"{format_size(size) if isinstance(size, int) else size} on {name}"
+                for name, size in sizes.items()
+            ]
+            report.problem(
+                path,
+                f"the volume differs in size: {' and '.join(both)}",
+                "give both the same size",
+                depends_on=[("nodes",), ("hardware",)],
+            )
+        if ha_volume.mount in mounted:
+            report.problem(
+                (*path, "mount"),
+                f"{mounted[ha_volume.mount]!r} is already mounted at {ha_volume.mount}",
+                "mount one of them elsewhere",
+            )
+        mounted.setdefault(ha_volume.mount, volume)
+
+
+def services(report: Report) -> None:
+    """Every service that moves finds its data on a replicated volume."""
+    site = report.site
+    if site.ha is None:
+        return
+    for position, service in enumerate(site.ha.services):
+        if service in site.ha.services[:position]:
+            report.problem(
+                ("ha", "services", position), f"{service.value} is named twice", "remove one"
+            )
+    mariadb = site.opennebula.database is OpenNebulaDatabase.MARIADB
+    if HaService.OPENNEBULA in site.ha.services and mariadb:
+        _database_of_opennebula(report)
+    if HaService.MARIADB in site.ha.services and not mariadb:
+        report.problem(
+            ("ha", "services"),
+            f"OpenNebula uses {site.opennebula.database.value}, so MariaDB is not installed",
+            "remove mariadb, or write opennebula: {database: mariadb}",
+            depends_on=[("opennebula", "database")],
+        )
+    if HaService.MARIADB in site.ha.services:
+        _data(report, HaService.MARIADB, MARIADB_DATA)
+    if HaService.OPENNEBULA in site.ha.services and not mariadb:
+        _data(report, HaService.OPENNEBULA, ONEADMIN_HOME)
+
+
+def _database_of_opennebula(report: Report) -> None:
+    site = report.site
+    assert site.ha is not None
+    if site.mariadb.mode is DatabaseMode.GALERA:
+        report.problem(
+            ("ha",),
+            "a Galera cluster has its own copies on all nodes: a failover pair moves one server",
+            "write mariadb: {mode: single}, or remove this section",
+            depends_on=[("mariadb", "mode")],
+        )
+        return
+    order = list(site.ha.services)
+    if HaService.MARIADB not in order:
+        report.problem(
+            ("ha", "services"),
+            "OpenNebula would move away from its database",
+            "write services: [mariadb, opennebula]",
+            depends_on=[("opennebula", "database")],
+        )
+    elif order.index(HaService.MARIADB) > order.index(HaService.OPENNEBULA):
+        report.problem(
+            ("ha", "services"),
+            "OpenNebula would start before its database",
+            "write services: [mariadb, opennebula]",
+        )
+    if site.mariadb.nodes:
+        report.problem(
+            ("mariadb", "nodes"),
+            "the database moves with the failover pair",
+            "remove this key, or the section ha",
+            depends_on=[("ha",)],
+        )
+
+
+def _data(report: Report, service: HaService, folder: str) -> None:
+    section = report.site.ha
+    assert section is not None
+    if not any(
+        folder == volume.mount or folder.startswith(f"{volume.mount}/")
+        for volume in section.volumes.values()
+    ):
+        report.problem(
+            ("ha", "volumes"),
+            f"{folder} of {service.value} is not on a replicated volume: its data would not move"
+            " with the service",
+            f"mount a volume at {folder}",
+            depends_on=[("ha", "services"), ("opennebula", "database")],
+        )

@@ -1,0 +1,1 @@
+"""Rules about the servers: their hardware, disks and systems."""

@@ -1,0 +1,1 @@
+"""Rules about the networks and their addresses."""

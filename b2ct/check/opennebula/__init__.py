@@ -1,0 +1,1 @@
+"""Rules about OpenNebula and its objects."""

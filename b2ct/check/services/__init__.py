@@ -1,0 +1,1 @@
+"""Rules about the services around the cloud, and its workers."""

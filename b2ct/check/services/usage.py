@@ -1,0 +1,38 @@
+"""Rules for the section ``usage``."""
+
+from __future__ import annotations
+
+from b2ct.check.report import Report
+from b2ct.model import HaService, Role
+from b2ct.model.services.usage import STORE_FOLDER
+
+
+def store(report: Report) -> None:
+    """The store is wherever OpenNebula runs, and is saved if it is the only record."""
+    site = report.site
+    if site.usage is None:
+        if "usage" in site.model_fields_set:
+            report.problem(("usage",), "is empty", "write usage: {} to count, or remove the line")
+        return
+    if not site.with_role(Role.CONTROL):
+        report.problem(
+            ("usage",),
+            "no control node is there to count the usage",
+            "give a node the role control, or remove the section",
+            depends_on=[("nodes",)],
+        )
+    if site.ha and HaService.OPENNEBULA in site.ha.services:
+        mounts = tuple(f"{volume.mount}/" for volume in site.ha.volumes.values())
+        if not f"{STORE_FOLDER}/".startswith(mounts):
+            report.problem(
+                ("usage",),
+                f"{STORE_FOLDER} is not on a replicated volume: a failover would lose the sums",
+                f"add a volume of 1GiB with mount: {STORE_FOLDER} to ha.volumes",
+                depends_on=[("ha",)],
+            )
+    if site.usage.purge_after_days and site.backup is None:
+        report.note(
+            ("usage", "purge_after_days"),
+            "one file will be the only record of purged machines, and the site has no backup",
+            "add the section backup",
+        )

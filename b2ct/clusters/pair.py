@@ -1,0 +1,202 @@
+"""The state of the failover pair: which node is active, and whether the other can take over.
+
+`b2ct ha status` and `b2ct verify` both use :data:`CHECKS`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass
+from functools import cached_property
+from typing import Any, Final
+
+from b2ct.clusters.pair_nodes import NodeStatus, PairNodes, question, read
+from b2ct.compat.aliases import with_old_keys
+
+#: The state of a copy that has all data.
+_GOOD_DISK: Final = "UpToDate"
+_CONNECTED: Final = ("Connected", "Established")
+#: The names of the cluster engines for a link that works.
+_GOOD_LINKS: Final = ("up", "connected")
+#: Exit codes of ``b2ct-fence NODE status`` when the power is known: on, off.
+_POWER_IS_KNOWN: Final = (0, 2)
+
+
+@dataclass(frozen=True)
+class PairStatus:
+    """The state of both nodes, and the problems of the pair."""
+
+    site: str
+    engine: str
+    address: str
+    nodes: tuple[NodeStatus, NodeStatus]
+
+    @cached_property
+    def problems(self) -> tuple[str, ...]:
+        """The problems of the pair, the worst first."""
+        return tuple(problem for check in CHECKS.values() for problem in check(self.nodes))
+
+    @property
+    def good(self) -> bool:
+        """Whether the services run, and the other node can take over."""
+        return not self.problems
+
+    @property
+    def active(self) -> NodeStatus | None:
+        """The node with the services; None if no node or both have them."""
+        active = [node for node in self.nodes if node.active]
+        return active[0] if len(active) == 1 else None
+
+    def as_json(self) -> dict[str, Any]:
+        """Return it as JSON's types."""
+        report = {
+            "site": self.site,
+            "engine": self.engine,
+            "address": self.address,
+            "active": self.active.name if self.active else None,
+            "good": self.good,
+            "problems": list(self.problems),
+            "nodes": {node.name: asdict(node) for node in self.nodes},
+        }
+        return with_old_keys("ha status", report)
+
+    def as_text(self) -> str:
+        """Return it as text, with the problems."""
+        where = f"on {self.active.name}" if self.active else "not on exactly one node"
+        lines = [f"{self.site}: {self.address} is {where} ({self.engine})"]
+        for node in self.nodes:
+            lines += _node_lines(node)
+        lines += [f"  ! {problem}" for problem in self.problems]
+        lines.append(
+            "  the other node could take over" if self.good else "  the pair is NOT healthy"
+        )
+        return "\n".join(lines) + "\n"
+
+
+def _node_lines(node: NodeStatus) -> Iterator[str]:
+    if node.error:
+        yield f"  {node.name}: no answer: {node.error}"
+        return
+    part = "active" if node.active else "partly active" if node.holds_anything else "standby"
+    yield f"  {node.name}: {part}, engine {node.engine}, sees the other one {node.sees_peer}"
+    for name, volume in node.volumes.items():
+        yield (
+            f"    volume {name}: {volume.role}, {volume.connection}, {volume.disk}/"
+            f"{volume.peer_disk}{', mounted' if volume.mounted else ''}"
+        )
+    if node.links:
+        yield "    links: " + ", ".join(f"{name} {state}" for name, state in node.links.items())
+    if node.units and node.holds_anything:
+        yield "    units: " + ", ".join(f"{name} {state}" for name, state in node.units.items())
+
+
+def status(nodes: PairNodes, *, fencing: bool = False) -> PairStatus:
+    """Query both nodes.
+
+    :param fencing: also let each query the other one's fencing devices, which takes seconds.
+    """
+    answers = nodes.run_each({name: question(nodes, name) for name in nodes.names})
+    errors = dict.fromkeys(nodes.names, "")
+    if fencing:
+        commands = {
+            name: f"/usr/local/sbin/b2ct-fence {nodes.other(name)} status" for name in errors
+        }
+        for name, done in nodes.run_each(commands).items():
+            errors[name] = (
+                "" if done.code in _POWER_IS_KNOWN else done.reason or "no reason is given"
+            )
+    first, second = (read(nodes, name, answers[name], errors[name]) for name in nodes.names)
+    return PairStatus(
+        site=nodes.site.site.name,
+        engine=nodes.pair.engine.value,
+        address=str(nodes.pair.address.ip),
+        nodes=(first, second),
+    )
+
+
+Nodes = Sequence[NodeStatus]
+
+
+def _check_place(nodes: Nodes) -> Iterator[str]:
+    if all(node.holds_anything for node in nodes):
+        yield (
+            "both nodes have the address or volumes of the pair:"
+            " see docs/how-to/repair-the-failover-pair.md, Split brain"
+        )
+    elif not any(node.active for node in nodes):
+        yield "the services run on no node" + (
+            " that answers"
+            if any(node.error for node in nodes)
+            else ": see docs/how-to/repair-the-failover-pair.md"
+        )
+
+
+def _check_answers(nodes: Nodes) -> Iterator[str]:
+    for node in nodes:
+        if node.error:
+            yield f"{node.name} does not answer: {node.error}"
+
+
+def _check_engine(nodes: Nodes) -> Iterator[str]:
+    for node in nodes:
+        if node.engine == "activating":
+            yield (
+                f"{node.name} waits for the other node to start,"
+                " see docs/how-to/repair-the-failover-pair.md, Both nodes off"
+            )
+        elif node.engine != "active" and not node.error:
+            yield f"{node.name}: the engine does not run ({node.engine})"
+        elif node.sees_peer != "active" and not node.error:
+            yield f"{node.name} sees the other node as {node.sees_peer}"
+        for link, state in node.links.items():
+            if node.engine == "active" and state not in _GOOD_LINKS:
+                yield f"{node.name}: the link {link} is {state}"
+
+
+def _check_fencing(nodes: Nodes) -> Iterator[str]:
+    mend = "set with b2ct-ha-alone; when the other node is back: systemctl stop b2ct-ha-alone"
+    for node in nodes:
+        if node.peer_is_off:
+            yield f"{node.name} assumes the other node is off, even if fencing fails: {mend}"
+        elif node.alone:
+            yield f"{node.name} runs without the other node: {mend}"
+        if node.fencing:
+            yield f"{node.name} cannot fence the other node: {node.fencing}"
+
+
+def _check_copies(nodes: Nodes) -> Iterator[str]:
+    for node in nodes:
+        if node.barred:
+            yield f"{node.name} cannot take over until its copy is in sync: the other one is newer"
+        for name, volume in node.volumes.items():
+            if volume.connection == "StandAlone":
+                yield (
+                    f"{node.name}: the volume {name} refuses the other copy (StandAlone),"
+                    " see docs/how-to/repair-the-failover-pair.md, Split brain"
+                )
+            elif volume.connection not in _CONNECTED:
+                yield f"{node.name}: the volume {name} is {volume.connection}"
+            if volume.disk != _GOOD_DISK:
+                yield f"{node.name}: its copy of {name} is {volume.disk}"
+
+
+def _check_units(nodes: Nodes) -> Iterator[str]:
+    for node in nodes:
+        for unit, state in node.units.items():
+            if node.active and state != "active":
+                yield f"{node.name} is active, and {unit} is {state}"
+            if not node.holds_anything and state == "active":
+                yield f"{node.name} is not active, and {unit} runs there"
+        for command in node.boot:
+            yield f"{node.name} has wrong settings for the next boot; run: {command}"
+
+
+#: The checks of the pair by their titles, the most serious first; each returns its problems.
+CHECKS: Final[Mapping[str, Callable[[Nodes], Iterator[str]]]] = {
+    "address and volumes are together on one node": _check_place,
+    "both nodes answer": _check_answers,
+    "the engine runs, and sees the other node on every link": _check_engine,
+    "each node can fence the other one": _check_fencing,
+    "both copies of every volume are connected and up to date": _check_copies,
+    "the services run on the active node only": _check_units,
+}

@@ -1,0 +1,1 @@
+"""The names of earlier releases, which keep working."""

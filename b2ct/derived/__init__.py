@@ -1,0 +1,1 @@
+"""What follows from several sections of a site, for its rules, its media and its roles."""

@@ -1,0 +1,159 @@
+"""The service addresses of ``lvs`` with everything filled in, for checks and variables."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv4Interface
+from typing import Final
+
+from b2ct.model.networks.lvs import LvsKind, LvsService
+from b2ct.model.ports import HTTPS_PORT, SQUID_PORT
+from b2ct.model.resolved import ResolvedNode
+from b2ct.model.site import Site
+from b2ct.model.types import Role
+
+#: Firewall marks by which the directors' kernels know the services, from this one on. Below
+#: 2**31: ipvsadm writes larger ones as negative numbers.
+FIRST_MARK: Final = 0x0B2C7001
+#: Path and status of a healthy server. squid answers 400 (Bad Request) to a request without a
+#: server name, rOCCI-server 401 (Unauthorized) to one without a login.
+_HEALTH_CHECKS: Final[dict[LvsKind, tuple[str, int | None]]] = {
+    LvsKind.SQUID: ("/", 400),
+    LvsKind.FIREEDGE: ("/fireedge/sunstone", None),
+    LvsKind.ROCCI: ("/", 401),
+}
+_PROTOCOLS: Final = {
+    LvsKind.SQUID: "http",
+    LvsKind.FIREEDGE: "https",
+    LvsKind.ROCCI: "https",
+}
+
+
+@dataclass(frozen=True)
+class HealthCheck:
+    """The health check of a server: ``protocol`` is tcp, http or https."""
+
+    protocol: str
+    path: str
+    status: int | None
+
+
+@dataclass(frozen=True)
+class BalancedService:
+    """One service: its address is on ``network``; ``mark`` is its firewall mark in the kernel."""
+
+    name: str
+    section: LvsService
+    network: str
+    address: IPv4Address
+    port: int
+    servers: tuple[ResolvedNode, ...]
+    health_check: HealthCheck
+    mark: int
+
+
+def network_of(site: Site, address: str) -> str | None:
+    """Return the network that has a service address of this name, the service network first."""
+    service = site.service_network_of(site.lvs.directors if site.lvs else ())
+    names = sorted(site.networks, key=lambda name: name != service)
+    return next((name for name in names if address in site.networks[name].service_addresses), None)
+
+
+def default_port(site: Site, kind: LvsKind) -> int | None:
+    """Return the port on which the servers of a kind listen; None for tcp, http and https."""
+    return {
+        LvsKind.SQUID: SQUID_PORT,
+        LvsKind.FIREEDGE: HTTPS_PORT,
+        LvsKind.ROCCI: site.rocci.port,
+    }.get(kind)
+
+
+def default_servers(site: Site, kind: LvsKind) -> tuple[str, ...]:
+    """Return the nodes that can be servers of a kind; none for tcp, http and https."""
+    if kind is LvsKind.SQUID:
+        return site.with_role(Role.CACHE)
+    if kind is LvsKind.FIREEDGE:
+        return site.with_role(Role.CONTROL)
+    if kind is not LvsKind.ROCCI or not site.rocci.enabled:
+        return ()
+    return (site.rocci.node,) if site.rocci.node else site.with_role(Role.CONTROL)[:1]
+
+
+def server_names(site: Site, service: LvsService) -> tuple[str, ...]:
+    """Return the names of a service's servers, roles replaced by their nodes."""
+    roles = {role.value: role for role in Role}
+    found: list[str] = []
+    for entry in service.servers:
+        if entry in site.nodes or entry not in roles:
+            found.append(entry)
+        else:
+            found += site.with_role(roles[entry])
+    return tuple(dict.fromkeys(found)) if service.servers else default_servers(site, service.kind)
+
+
+def health_check(service: LvsService) -> HealthCheck:
+    """Return the health check of a service's servers."""
+    path, status = _HEALTH_CHECKS.get(service.kind, ("/", None))
+    check = service.check
+    return HealthCheck(
+        _PROTOCOLS.get(service.kind, service.kind.value),
+        check.path or path,
+        # The default status belongs to the default path.
+        check.status if check.status is not None or check.path else status,
+    )
+
+
+def balanced_services(site: Site) -> tuple[BalancedService, ...]:
+    """Return every service; none if the site was narrowed to nodes without both directors."""
+    section = site.lvs
+    if section is None or not set(section.directors) <= set(site.resolved):
+        return ()
+    found = []
+    for position, (name, service) in enumerate(section.services.items()):
+        network = network_of(site, service.address)
+        address = site.networks[network].service_addresses[service.address] if network else None
+        port = service.port or default_port(site, service.kind)
+        servers = [site.resolved.get(one) for one in server_names(site, service)]
+        if network is None or not isinstance(address, IPv4Address) or port is None:
+            continue
+        found.append(
+            BalancedService(
+                name,
+                service,
+                network,
+                address,
+                port,
+                tuple(server for server in servers if server is not None),
+                health_check(service),
+                FIRST_MARK + position,
+            )
+        )
+    return tuple(found)
+
+
+def networks(services: Sequence[BalancedService]) -> tuple[str, ...]:
+    """Return the networks on which services have their addresses, each once."""
+    return tuple(dict.fromkeys(service.network for service in services))
+
+
+def address_on(node: ResolvedNode, network: str) -> str:
+    """Return a node's fixed IPv4 address on a network; empty without one."""
+    link = node.link_on(network)
+    fixed = link.ipv4 if link is not None else None
+    return str(fixed.ip) if isinstance(fixed, IPv4Interface) else ""
+
+
+def interface_on(node: ResolvedNode, network: str) -> str:
+    """Return the network device of a node that carries a network; empty without one."""
+    link = node.link_on(network)
+    return link.interface if link is not None else ""
+
+
+def lvs_members(site: Site) -> tuple[str, ...]:
+    """Return the names of the directors and servers, in the order of the file."""
+    services = balanced_services(site)
+    if site.lvs is None or not services:
+        return ()
+    members = {*site.lvs.directors, *(one.name for each in services for one in each.servers)}
+    return tuple(name for name in site.nodes if name in members)

@@ -1,0 +1,1 @@
+"""Nested data and XML, whatever they are about."""

@@ -1,0 +1,58 @@
+"""Replace the password with which the web interfaces, OneGate and OneFlow act for users.
+
+FireEdge's cookie holds a token that is made with it, and lasts for hours. A new password ends all
+tokens at once.
+"""
+
+from __future__ import annotations
+
+import shlex
+from functools import partial
+from typing import Final
+
+from b2ct.maintain.site import RunningSite
+from b2ct.maintain.work import Step, Work
+from b2ct.opennebula.frontend import with_oned
+
+#: With the word "new" it changes the password in oned, and prints it; else it reads it. A site that
+#: an earlier release has deployed has the driver server_cipher.
+_PROGRAM: Final = f"""{with_oned("serveradmin")}
+from b2ct_node import serveradmin
+if not words:
+    serveradmin.write_password(Path(oned.auth_file).parent, input())
+elif text_of(ask("one.user.info", 1), "AUTH_DRIVER") in (serveradmin.DRIVER, "server_cipher"):
+    print(serveradmin.replace_password(oned))
+else:
+    sys.exit("serveradmin has a driver without a password; b2ct deploy gives it the guard's")
+"""
+_LIMIT_S: Final = 300.0
+
+
+def serveradmin_password(running: RunningSite) -> Work:
+    """Plan the change. A standby that is down does not hold it up, because a ban is urgent."""
+    work = Work()
+    title = "Replace serveradmin's password, and restart the web services: everybody logs in again"
+    work.steps.append(Step(title, partial(_replace, running, work)))
+    return work
+
+
+def _replace(running: RunningSite, work: Work) -> None:
+    front = running.frontend()
+    change = shlex.join(["python3", "-c", _PROGRAM, front.endpoint, front.auth_file, front.ca_file])
+    units = " ".join(one.unit for one in running.site.opennebula.line.services)
+    # The units allow three starts in a minute; reset-failed clears that count.
+    # A restart gives the guard a new secret; a site that an earlier release has deployed has none.
+    guard = "systemctl try-restart b2ct-guard.service 2>/dev/null"
+    restart = f"{guard}; systemctl reset-failed {units}; systemctl try-restart {units}"
+    try:
+        password = running.run(front.name, "change serveradmin", f"{change} new", _LIMIT_S)
+        standby = {name: change for name in running.site.ha_nodes if name != front.name}
+        work.notes += [
+            f"{name} lacks the new password ({done.reason}); before it takes over, run:"
+            f" {running.command('rotate')} serveradmin"
+            for name, done in running.hosts.run_each(standby, feed=password).items()
+            if done.code != 0
+        ]
+    finally:
+        # This ends the sessions in their memory, even if the password has stayed.
+        running.run(front.name, "restart the web services", restart, _LIMIT_S)

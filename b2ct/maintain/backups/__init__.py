@@ -1,0 +1,1 @@
+"""Save what cannot be rebuilt, and bring it back."""

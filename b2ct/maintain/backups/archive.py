@@ -1,0 +1,141 @@
+"""Streams in the format of GNU tar: read one from a node, and split one into its members."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import select
+import shlex
+import subprocess
+import tempfile
+import threading
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
+from typing import IO, Final
+
+from b2ct.errors import B2ctError
+from b2ct.maintain.backups.restic import CHUNK
+from b2ct.remote.connection import NodeBackend
+from b2ct.remote.hosts import RemoteHosts
+from b2ct.system.process import tied
+
+_BLOCK: Final = 512
+END: Final = bytes(2 * _BLOCK)
+#: Writes the files whose names come on standard input. A file that changes meanwhile gives code 1.
+_TAR: Final = "LC_ALL=C tar --create --format=gnu --sparse --directory=/ --null --files-from=-"
+#: sudo leaves a password on standard input if it needs none; the names follow this line.
+_NAMES: Final = "b2ct: names"
+#: A dead file server lets tar wait for ever, and with it the parts that are saved already.
+SILENCE_S: float = 3600.0
+
+
+class TarError(B2ctError):
+    """tar, or what ran before it, has failed with an exit code and some lines."""
+
+    def __init__(self, node: str, what: str, code: int, said: str) -> None:
+        super().__init__(f"{node}: cannot read {what}: {' '.join(said[:2000].split())}")
+        self.code = code
+        #: The lines that are tar's own, without its name.
+        self.lines: list[str] = re.findall(r"^\S*tar: (.*)", said, re.MULTILINE)
+
+
+def from_node(
+    hosts: RemoteHosts,
+    node: str,
+    what: str,
+    script: str,
+    names: Sequence[str] | None = None,
+    *,
+    user: str = "root",
+) -> Iterator[bytes]:
+    """Iterate over the bytes of an archive of the paths that a script prints, one on each line.
+
+    :param names: the script gets these as arguments, in portions, and ends each path with a zero.
+    :param user: who reads them; a file server may refuse root.
+    """
+    paths = f"files=$({script}) || exit 2; printf '%s\\n' \"$files\" | tr '\\n' '\\0'"
+    given = b""
+    if names is not None:
+        skip = f'while read -r line && [ "$line" != "{_NAMES}" ]; do :; done'
+        paths = f"{skip}; xargs --null --no-run-if-empty {script}"
+        given = "".join([f"{_NAMES}\n", *(f"{name}\0" for name in names)]).encode()
+    # A restore compares the names.
+    script = f"{paths} | tr -s / | sed -z s,^/,, | {_TAR}"
+    if user != "root":
+        script = f"cd / && runuser -u {user} -- sh -c {shlex.quote(script)}"
+    argv, typed = NodeBackend(hosts.connections[node], hosts.sockets, 0).call(script)
+    pipe = subprocess.PIPE
+    with tempfile.TemporaryFile() as errors:
+        with subprocess.Popen(tied(argv), stdin=pipe, stdout=pipe, stderr=errors) as tar:
+            assert tar.stdout is not None
+            feeding = threading.Thread(target=_feed, args=(tar.stdin, (typed or b"") + given))
+            feeding.start()
+            try:
+                while select.select([tar.stdout], [], [], SILENCE_S)[0]:
+                    if not (chunk := os.read(tar.stdout.fileno(), CHUNK)):
+                        break
+                    yield chunk
+                else:
+                    raise B2ctError(f"{node}: cannot read {what}: no data for {SILENCE_S:.0f} s")
+            except BaseException:
+                tar.terminate()
+                raise
+            finally:
+                feeding.join()
+        errors.seek(0)
+        if tar.returncode:
+            raise TarError(node, what, tar.returncode, errors.read().decode(errors="replace"))
+
+
+def _feed(pipe: IO[bytes], data: bytes) -> None:
+    with contextlib.suppress(BrokenPipeError), pipe:  # the exit code tells
+        pipe.write(data)
+
+
+def members(chunks: Iterable[bytes]) -> Iterator[tuple[str, Iterator[bytes]]]:
+    """Iterate over the name and the bytes, with headers, of each member of an archive.
+
+    Python's tarfile would fill the holes of sparse files, which most images are.
+    """
+    stream, before, name = _Stream(chunks), b"", b""
+    while any(header := stream.read(_BLOCK)):
+        field, kind = header[124:136], header[156:157]
+        # From 8 GiB on, the size is binary.
+        size = int.from_bytes(field[1:]) if field[0] & 128 else int(field.strip(b"\0 ") or b"0", 8)
+        size += -size % _BLOCK
+        before += header
+        if kind in (b"L", b"K"):  # the long name, or the long target, of the next member
+            before += (text := stream.read(size))
+            name = text if kind == b"L" else name
+            continue
+        more_holes = kind == b"S" and header[482]
+        while more_holes:
+            before += stream.read(_BLOCK)
+            more_holes = before[-_BLOCK + 504]
+        data = stream.take(size)
+        path = (name or header[:100]).partition(b"\0")[0].decode(errors="replace")
+        yield path.rstrip("/"), chain([before], data)
+        for _ in data:
+            pass
+        before, name = b"", b""
+    for _ in stream.chunks:  # their source tells its errors at the end
+        pass
+
+
+class _Stream:
+    def __init__(self, chunks: Iterable[bytes]) -> None:
+        self.chunks, self._rest = iter(chunks), memoryview(b"")
+
+    def take(self, size: int) -> Iterator[bytes]:
+        while size:
+            if not self._rest:
+                self._rest = memoryview(next(self.chunks, b""))
+            if not self._rest:
+                raise B2ctError("the archive is cut off")
+            piece, self._rest = self._rest[:size], self._rest[size:]
+            size -= len(piece)
+            yield bytes(piece)
+
+    def read(self, size: int) -> bytes:
+        return b"".join(self.take(size))

@@ -1,0 +1,293 @@
+"""Save what cannot be rebuilt: a tar archive of each part, in a repository of restic.
+
+No part depends on another. One that cannot be read is named, and taken from the backup before.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import secrets
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from b2ct.deploy.unfinished import in_the_way
+from b2ct.errors import B2ctError
+from b2ct.maintain.backups import saved
+from b2ct.maintain.backups.archive import TarError, from_node
+from b2ct.maintain.backups.backup_cloud import cloud_now, described, strangeness
+from b2ct.maintain.backups.backup_images import ChangedError, Images, listing
+from b2ct.maintain.backups.restic import Restic
+from b2ct.maintain.backups.retention import tidy
+from b2ct.maintain.backups.saved import DATABASE, About, Saved, whole_backups
+from b2ct.maintain.backups.stores import IMAGES, site_stores
+from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine
+from b2ct.maintain.work import Step, Work
+from b2ct.model import Role
+from b2ct.model.services.backup import BACKUP_NOTE
+from iso_builder.progress import Progress
+
+__all__ = ["About", "Part", "Saved", "Saving", "backup", "parts", "whole_backups"]
+
+#: How often the images are read, if files change meanwhile.
+_TRIES: Final = 3
+#: These parts fit only one release of OpenNebula.
+_OF_A_RELEASE: Final = (DATABASE, "opennebula")
+
+
+@dataclass(frozen=True)
+class Part:
+    """Files of a node. ``script`` prints their paths; some of them may change if ``busy``.
+
+    ``node`` is empty if none is active. ``others`` have the same files.
+    """
+
+    name: str
+    node: str
+    what: str
+    script: str
+    busy: bool = False
+    others: Sequence[str] = ()
+    user: str = "root"
+
+
+def parts(running: RunningSite, notes: list[str]) -> Iterator[Part]:
+    """Iterate over what a site must save, each from the node that has it now."""
+    assert running.site.backup is not None
+    for one in site_stores(running):
+        if one.name == IMAGES:
+            if not running.site.backup.images:
+                continue
+            with contextlib.suppress(B2ctError):  # its step asks again, and tells
+                listed = listing(running)
+                notes += listed.left_out()
+                if not listed.owners:
+                    continue
+        node, *others = one.sources(running) or [""]
+        store, script = one.store, one.command(one.store.files)
+        yield Part(one.name, node, store.what, script, store.busy, others, store.user)
+
+
+def backup(
+    running: RunningSite,
+    restic: Restic,
+    progress: Progress,
+    *,
+    create: bool,
+    consent: bool = False,
+    prune: bool = False,
+) -> Work:
+    """Plan a backup.
+
+    :param create: make the repository if there is none. A disk that is not mounted looks the same.
+    :param consent: save the cloud even if it is not that of the last backup.
+    :param prune: remove old backups even if site.yml says not to.
+    """
+    assert running.site.backup is not None
+    work = Work(goes_on=True)
+    if restic.repository.startswith("/"):
+        answers = running.hosts.run_each(dict.fromkeys(running.site.nodes, f"cat {BOOT_ID}"))
+        work.obstacles = [
+            f"this workstation is the node {name}, and the repository is a folder of it"
+            for name, answer in answers.items()
+            if is_this_machine(answer.text)
+        ]
+    saving = Saving(running, restic, progress, work.notes, cloud_now(running))
+    try:
+        backups = whole_backups(restic, running.site.site.name)
+    except B2ctError as error:
+        backups = []
+        if create:
+            work.steps.append(Step(f"Create the repository {restic.repository}", saving.create))
+        else:
+            work.obstacles.append(error.message)
+            work.remedy = "check the repository and its password; for the first backup, add --init"
+    if strange := strangeness(running, restic, saving.about, backups):
+        saving.anew = True
+        (work.notes if consent else work.obstacles).append(strange)
+        work.remedy = (
+            f"if it was deployed by mistake, see {running.command('backup list')} and restore one;"
+            " to save it nevertheless, add --consent"
+        )
+    elif backups:
+        saving.before = backups[-1]
+    for part in parts(running, saving.missing):
+        title = f"Save {part.name} from {part.node or 'the active node'}, and read it back"
+        work.steps.append(Step(title, partial(saving.save, part), [part.what]))
+    work.notes += saving.missing
+    work.steps.append(Step("Mark the backup as whole", saving.finish, only_if=saving.changes))
+    if prune or running.site.backup.prune:
+        work.steps.append(Step("Remove old backups", saving.forget))
+    return work
+
+
+@dataclass
+class Saving:
+    """The steps of one backup. ``before`` is the last backup, if it is of the same cloud."""
+
+    running: RunningSite
+    restic: Restic
+    progress: Progress
+    notes: list[str] = field(default_factory=list)
+    about: About = field(default_factory=About)
+    before: Saved | None = None
+    anew: bool = False
+    missing: list[str] = field(default_factory=list)
+    _time: str = field(default_factory=lambda: time.strftime("%Y-%m-%d %H:%M:%S"))
+    _name: str = field(default_factory=lambda: secrets.token_hex(4))
+    _snapshots: dict[str, str] = field(default_factory=dict)
+    #: Why some parts are not saved.
+    _failed: dict[str, str] = field(default_factory=dict)
+    _held: dict[str, str] | None = None
+    _is_marked: bool = False
+
+    def create(self) -> None:
+        """Create the repository."""
+        self.restic.run("init")
+
+    def save(self, part: Part) -> list[str]:
+        """Save a part, and read it back."""
+        if not self._snapshots and not self._failed:
+            self.restic.unlock()
+        problems = []
+        for node in (part.node, *part.others):
+            try:
+                if not node:
+                    raise B2ctError(f"cannot read {part.what}: no control node is active")
+                if part.name == IMAGES:
+                    self._save_images(part)
+                else:
+                    self._save(part.name, self._archive(replace(part, node=node)))
+            except B2ctError as error:
+                problems.append(error.message)
+            else:
+                self.notes += [f"{one}; it is saved from {node}" for one in problems]
+                return []
+        self._failed[part.name] = problems[0]
+        return problems
+
+    def _images(self, part: Part) -> Images:
+        hosts = self.running.hosts
+        read = partial(from_node, hosts, part.node, part.what, part.script, user=part.user)
+        return Images(self.running, self.restic, self.before, read)
+
+    def _save_images(self, part: Part) -> None:
+        images = self._images(part)
+        for tries_left in reversed(range(_TRIES)):
+            try:
+                # Listed after the dump of the database, so that it has all which that names.
+                self._save(IMAGES, images.archive(listing(self.running)))
+                break
+            except ChangedError:
+                if not tries_left:
+                    raise
+        self.notes[:] = [one for one in self.notes if one not in self.missing]
+        self.notes += [*images.notes, *images.missing]
+        self.missing, self._held = images.missing, images.held
+
+    def _archive(self, part: Part) -> Iterator[bytes]:
+        if part.name == IMAGES:
+            yield from self._images(part).archive(listing(self.running))
+            return
+        try:
+            yield from from_node(self.running.hosts, part.node, part.what, part.script)
+        except TarError as error:
+            if not (part.busy and error.code == 1 and error.lines):
+                raise
+
+    def _save(self, part: str, archive: Iterable[bytes]) -> None:
+        file, size = f"/{part}.tar", 0
+
+        def counted() -> Iterator[bytes]:
+            nonlocal size
+            for chunk in archive:
+                size += len(chunk)
+                self.progress(f"saving {part}", size, 0)
+                yield chunk
+
+        snapshot = self._store(file, counted(), [saved.PART])
+        if (found := self._read_back(snapshot, part, size)) != size:
+            raise B2ctError(f"{file} has {found} bytes in restic, and had {size}")
+        self._snapshots[part] = snapshot
+
+    def _store(self, file: str, data: Iterable[bytes], tags: Iterable[str]) -> str:
+        every = (saved.OURS, f"{saved.RUN}{self._name}", *tags)
+        options = ["--host", self.running.site.site.name, *(f"--tag={tag}" for tag in every)]
+        options += ["--stdin", "--stdin-filename", file, "--time", self._time, "--json", "--quiet"]
+        said = self.restic.run("backup", *options, given=data)
+        return str(json.loads(said.splitlines()[-1])["snapshot_id"])
+
+    def _read_back(self, snapshot: str, part: str, total: int = 0) -> int:
+        size = 0
+        for chunk in self.restic.read(snapshot, f"/{part}.tar"):
+            size += len(chunk)
+            self.progress(f"reading {part}", size, total)
+        return size
+
+    def _borrow(self, part: str) -> str:
+        """Take a part from the backup before, and say whether that was possible."""
+        before = self.before
+        if not before or part not in before.snapshots:
+            return "the backup lacks it"
+        try:
+            about = described(self.restic, before)
+            if part in _OF_A_RELEASE and self.about.release not in (None, about.release):
+                return "the backup lacks it: the one before is of another release"
+            self._read_back(before.snapshots[part], part)
+        except B2ctError as error:
+            return f"the backup lacks it: in the one before, {error.message}"
+        self._snapshots[part] = before.snapshots[part]
+        if part == DATABASE:
+            self.about = replace(about, cloud=self.about.cloud or about.cloud)
+        return f"it is taken from the backup {dict(before.lenders).get(part, before.name)}"
+
+    def changes(self) -> list[str]:
+        """Say why the parts may not belong together: reading them can take hours."""
+        found = [str(one) for one in in_the_way(self.running.record.read(), "backup")]
+        now = cloud_now(self.running, counting=False)
+        for before, after in ((self.about.cloud, now.cloud), (self.about.release, now.release)):
+            if before and after and before != after:
+                found.append(f"the site had {before}, and has {after} now")
+        return [f"no backup was made: {one}" for one in found]
+
+    def finish(self) -> list[str]:
+        """Fill the gaps, save the mark, and tell the control nodes."""
+        if not self._snapshots:
+            return ["no backup was made: no part was saved"]
+        gaps = [
+            f"the part {part} is not saved ({why[:200]}); {self._borrow(part)}"
+            for part, why in self._failed.items()
+        ]
+        if DATABASE in self._failed and DATABASE not in self._snapshots:
+            return ["no backup was made: it would have no database"]
+        about = replace(self.about, missing=(*gaps, *self.missing))
+        text = json.dumps(asdict(about) | {"held": self._held}, indent=1)
+        every = saved.site_snapshots(self.restic, self.running.site.site.name)
+        tags = saved.mark_tags(about, self._snapshots, every, anew=self.anew)
+        self._store(saved.MARK, [text.encode()], tags)
+        self._is_marked = True
+        if gaps:
+            self.notes += [*gaps, f"the backup {self._name} was made nevertheless"]
+        if DATABASE not in self._failed:
+            note = f"mkdir -p {Path(BACKUP_NOTE).parent} && date >{BACKUP_NOTE}"
+            # A node that is down gets it the next time.
+            control = self.running.site.with_role(Role.CONTROL)
+            self.running.hosts.run_each(dict.fromkeys(control, note))
+        return []
+
+    def forget(self) -> list[str]:
+        """Remove the backups that were cut off, and those that are not kept."""
+        site = self.running.site
+        assert site.backup is not None
+        if not self._is_marked:
+            return ["no old backup was removed"]
+        try:
+            tidy(self.restic, site.site.name, site.backup.keep, self._name)
+        except B2ctError as error:
+            hint = "the backup was made; if the repository only appends, set backup.prune to false"
+            raise B2ctError(error.message, hint) from None
+        return []

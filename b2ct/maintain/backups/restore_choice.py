@@ -1,0 +1,154 @@
+"""Which backup a restore takes, which of its parts, and onto which release."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from b2ct.deploy.installed import question
+from b2ct.errors import B2ctError
+from b2ct.maintain.backups import restore_keys
+from b2ct.maintain.backups.backup import Saved
+from b2ct.maintain.backups.dumps import may_be_lost
+from b2ct.maintain.backups.restore_database import silent
+from b2ct.maintain.backups.restore_files import ASK_S
+from b2ct.maintain.backups.stores import SiteStore
+from b2ct.maintain.site import RunningSite
+from b2ct.maintain.work import Work
+from b2ct.model import Role
+from b2ct.model.opennebula.lines import line_name, numbers
+from b2ct.remote.hosts import in_sections, sections
+from b2ct.text.suggest import did_you_mean
+
+DATABASE: Final = "database"
+OPENNEBULA: Final = "opennebula"
+Answers = Mapping[str, Mapping[str, str]]
+
+
+@dataclass(frozen=True)
+class Choice:
+    """What the admin has asked for. ``lost`` are hypervisors that are gone for good."""
+
+    backup: str = ""
+    only: Collection[str] = ()
+    replace: bool = False
+    lost: Collection[str] = ()
+    #: Go on if the living database cannot be dumped.
+    discard: bool = False
+
+
+def refuse_unknown(stores: Sequence[SiteStore], only: Iterable[str]) -> None:
+    """Refuse a part that the site does not have."""
+    names = [one.name for one in stores]
+    for name in only:
+        if name not in names:
+            hint = did_you_mean(name, names) or f"its parts are {', '.join(names)}"
+            raise B2ctError(f"the site has no part {name!r}", hint)
+
+
+def ask(running: RunningSite, nodes: Iterable[str], stores: list[SiteStore], work: Work) -> Answers:
+    """Return which parts each node has, which keys, and which release."""
+    scripts = {}
+    for name in nodes:
+        found = {
+            one.name: f"{one.command(one.store.found)} >/dev/null 2>&1 && echo yes"
+            for one in stores
+            if one.store.found and name in one.nodes
+        }
+        scripts[name] = in_sections(found | restore_keys.QUESTIONS | {"release": question()})
+    said = {}
+    for name, answer in running.hosts.run_each(scripts, ASK_S).items():
+        if answer.code == 0:
+            said[name] = sections(answer.text)
+        else:
+            work.obstacles.append(silent(running, name, answer))
+    return said
+
+
+def chosen(running: RunningSite, backups: list[Saved], name: str, work: Work) -> Saved:
+    """Return the backup of that name; or the last one, if nothing speaks against it."""
+    matching = [one for one in backups if name in ("", one.name)]
+    if not matching:
+        what = f"no whole backup {name}".rstrip()
+        raise B2ctError(
+            f"the repository has {what}", f"list them: {running.command('backup list')}"
+        )
+    *earlier, last = matching
+    for one in reversed(earlier):
+        if one.about.cloud and last.about.cloud and one.about.cloud != last.about.cloud:
+            why = "another cloud than"
+        elif last.about.machines == 0 and one.about.machines != 0:
+            why = "a cloud without machines, perhaps unlike"
+        elif last.is_doubtful and not one.is_doubtful:
+            why = "a cloud whose oned did not answer, unlike"
+        else:
+            continue
+        work.obstacles.append(f"the last backup, {last.name}, is one of {why} {one.name}")
+        work.remedy = f"choose one with --backup, from: {running.command('backup list')}"
+        break
+    return last
+
+
+def held(saved: Saved, stores: list[SiteStore], choice: Choice, work: Work) -> list[SiteStore]:
+    """Return the stores that a backup has, and name what it lacks."""
+    work.notes += [f"the backup {saved.name}: {line}" for line in saved.about.missing]
+    for one in stores:
+        if one.name not in saved.snapshots:
+            # Without its database, OpenNebula would start as an empty cloud.
+            is_needed = one.name == DATABASE or (one.store.found and {*choice.only} == {one.name})
+            lacks = f"the backup {saved.name} has no part {one.name}: {one.store.what}"
+            (work.obstacles if is_needed else work.notes).append(lacks)
+    return [one for one in stores if one.name in saved.snapshots]
+
+
+def in_update(running: RunningSite, work: Work) -> list[str]:
+    """Return the hypervisors that may be held out of their cluster until OpenNebula is back."""
+    names = [name for name in may_be_lost(running.site) if running.job("update", name).is_begun]
+    work.notes += [f"{name} is not deployed, because its update is not finished" for name in names]
+    return names
+
+
+def of_other_lines(running: RunningSite, said: Answers, release: str, work: Work) -> list[str]:
+    """Return the hypervisors whose packages a restore must leave alone; judge the other releases.
+
+    :param release: that of the backup, if it is known.
+    """
+    line, others = running.site.opennebula.version, []
+    if numbers(release) > numbers(line):
+        work.obstacles.append(f"the backup is one of OpenNebula {release}, and site.yml has {line}")
+        work.remedy = f"OpenNebula has no downgrade; {set_line(release)}"
+    controls = running.site.with_role(Role.CONTROL)
+    installed = [said.get(name, {}).get("release", "") for name in controls]
+    needed = max([release, *installed], key=numbers)
+    for name in running.site.with_role(Role.CONTROL, Role.HYPERVISOR):
+        version = said.get(name, {}).get("release")
+        if not version or numbers(version) == numbers(line):
+            continue
+        differs = f"{name} has OpenNebula {version}, and site.yml has {line}"
+        if name in controls:
+            work.obstacles.append(differs)
+            work.remedy = _for_control_node(running, name, version, needed)
+        else:
+            others.append(name)
+            work.notes.append(
+                f"{differs}, so it is not deployed; afterwards, with the newer line in site.yml:"
+                f" {running.command('upgrade')}"
+            )
+    return others
+
+
+def _for_control_node(running: RunningSite, name: str, installed: str, needed: str) -> str:
+    """Return the remedy for a control node with another line than that of site.yml.
+
+    :param needed: the newest release of the backup and the control nodes.
+    """
+    if numbers(needed) > numbers(installed):
+        upgrade = running.command("upgrade")
+        return f"with the line of {needed} in site.yml, install {name} again, or run: {upgrade}"
+    return f"{set_line(installed)}; older backups migrate"
+
+
+def set_line(release: str) -> str:
+    """Return the advice to name the line of a release in site.yml."""
+    return f'set opennebula.version to "{line_name(release)}", and run the command again'

@@ -1,0 +1,1 @@
+"""Take nodes out of service: one, a building, or for good."""

@@ -1,0 +1,116 @@
+"""Empty a building before it is switched off, or restart machines after it was lost."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from functools import partial
+
+from b2ct.check.machines.buildings import lost_with
+from b2ct.check.report import short_list
+from b2ct.clusters import pair, switch
+from b2ct.clusters.pair_nodes import PairNodes
+from b2ct.errors import B2ctError
+from b2ct.maintain.evacuation import drain
+from b2ct.maintain.site import RunningSite
+from b2ct.maintain.work import Step, Work
+from b2ct.model import Role, Site
+from b2ct.opennebula.machines.drain import away_from
+from b2ct.opennebula.machines.placement import Consents, Goal
+from b2ct.opennebula.machines.state import AT_REST, Cloud
+from b2ct.remote import life
+from b2ct.text.suggest import did_you_mean
+from iso_builder.progress import silent
+
+
+def nodes_of(site: Site, building: str) -> tuple[str, ...]:
+    """Return the nodes of a building; refuse an unknown one."""
+    if not site.buildings:
+        raise B2ctError("no node names its building", "give each node building: NAME in site.yml")
+    if building not in site.buildings:
+        known = f"there are: {', '.join(site.buildings)}"
+        hint = did_you_mean(building, site.buildings) or known
+        raise B2ctError(f"unknown building {building!r}", hint)
+    return site.buildings[building]
+
+
+def hypervisors_of(site: Site, building: str) -> tuple[str, ...]:
+    """Return the hypervisors of a building."""
+    return tuple(one for one in nodes_of(site, building) if one in site.with_role(Role.HYPERVISOR))
+
+
+def leave_pair(running: RunningSite, nodes: Collection[str]) -> None:
+    """Move the services of the failover pair, if they are on one of these nodes."""
+    members = running.seen_as(PairNodes)
+    state = pair.status(members)
+    if state.active is None or state.active.name in nodes:
+        switch.switch(members, None, silent)
+
+
+def evacuate(running: RunningSite, building: str, moving: drain.Moving) -> Work:
+    """Plan to move out of a building all that can be moved."""
+    site, nodes = running.site, nodes_of(running.site, building)
+    hosts = hypervisors_of(site, building)
+    work = drain.drain(running, hosts, moving, partly=True) if hosts else Work()
+    inside = [name for name in site.ha_nodes if name in nodes]
+    if len(inside) == 1:
+        # First, because it is quick, and no machine could be moved without the services.
+        title = f"Move the services of the failover pair away from {inside[0]}"
+        work.steps.insert(0, Step(title, partial(leave_pair, running, inside)))
+    lost = [service for _, service, _ in lost_with(site, nodes)]
+    alone = {
+        "OpenNebula's front-end": () if site.ha else site.with_role(Role.CONTROL)[:1],
+        "all caches": site.with_role(Role.CACHE),
+    }
+    lost += [service for service, on in alone.items() if on and set(on) <= set(nodes)]
+    work.notes += [f"switching {building} off takes down {service}" for service in lost]
+    return work
+
+
+def after_loss(running: RunningSite, building: str, moving: drain.Moving, *, is_off: bool) -> Work:
+    """Plan to start the important machines of a lost building elsewhere.
+
+    :param is_off: the admin has seen that its hosts are off, so fencing may fail.
+    """
+    names, cloud = hypervisors_of(running.site, building), drain.look(running)
+    hosts = [host for host in cloud.hosts.values() if host.name in names]
+    work = Work(remedy="wait some minutes; if the building is not lost, leave out --lost")
+    work.obstacles = life.against_off(running.hosts, names, power=False)
+    work.obstacles += [f"OpenNebula still uses {host.name}" for host in hosts if host.state == "on"]
+    if not hosts:
+        return work
+    consents = Consents(False, moving.consents.remove_workers, {host.number for host in hosts})
+    moves, stuck = replace(moving, consents=consents).step(running, cloud, partial(_tagged, names))
+    work.steps = [
+        Step(f"Fence {short_list(names)}", partial(fence, running, names, is_off=is_off)),
+        Step(f"Disable {short_list(names)}", partial(drain.disable, running, names)),
+        moves,
+    ]
+    others = sorted(away_from(names, cloud).keys() - _tagged(names, cloud).keys())
+    work.notes = [f"it stays: {line}" for line in stuck]
+    work.notes += [f"it stays: {cloud.machines[one]}: it lacks B2CT_RELAUNCH" for one in others]
+    return work
+
+
+def _tagged(names: Collection[str], cloud: Cloud) -> Goal:
+    return {
+        number: hosts
+        for number, hosts in away_from(names, cloud).items()
+        if (one := cloud.machines[number]).relaunch and one.state not in AT_REST
+    }
+
+
+def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[str]:
+    """Switch hosts off: one that only seems dead would write to the disks of its machines."""
+    failed = life.fence(running.hosts, running.frontend().name, names)
+    # Also after a success: the device may be that of another machine.
+    fenced = [name for name in names if name not in failed]
+    alive = life.against_off(running.hosts, failed)
+    alive += life.against_off(running.hosts, fenced, power=False)
+    if not alive and (is_off or not failed):
+        return []
+    seen = "if you have seen that they are off, and that they stay off, add --is-off"
+    return [
+        *(f"{name} cannot be fenced: {why}" for name, why in failed.items()),
+        *(alive or [seen]),
+    ]

@@ -1,0 +1,1 @@
+"""Switch a whole site off and on."""

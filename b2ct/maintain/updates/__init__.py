@@ -1,0 +1,1 @@
+"""New software: updates of the nodes, and upgrades of OpenNebula."""

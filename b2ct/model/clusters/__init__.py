@@ -1,0 +1,1 @@
+"""Sections about what several nodes share: storage, the failover pair and the database."""

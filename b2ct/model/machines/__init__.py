@@ -1,0 +1,1 @@
+"""Sections about the servers: their hardware, disks and systems."""

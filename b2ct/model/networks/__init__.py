@@ -1,0 +1,1 @@
+"""Sections about the networks and their addresses."""

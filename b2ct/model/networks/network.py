@@ -1,0 +1,175 @@
+"""Section ``networks``: the subnets of the site, each described once."""
+
+from __future__ import annotations
+
+import re
+from enum import StrEnum
+from functools import partial
+from ipaddress import IPv4Network, IPv6Network
+from typing import Annotated, Any, Literal
+
+from pydantic import BeforeValidator, Field, model_validator
+
+from b2ct.model.marks import BYTES
+from b2ct.model.networks.addresses import (
+    Address4,
+    Address6,
+    AnyAddress,
+    AnySubnet,
+    Subnet4,
+    Subnet6,
+    range_ends,
+)
+from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, matching
+
+
+class Purpose(StrEnum):
+    """What a network is for. Installation, ssh and storage run over the service network."""
+
+    SERVICE = "service"
+    PRIVATE = "private"
+    PUBLIC = "public"
+
+
+class Range4(Model):
+    """A range of IPv4 addresses, both ends included."""
+
+    first: Address4 = Field(description="First address")
+    last: Address4 = Field(description="Last address")
+
+
+class Range6(Model):
+    """A range of IPv6 addresses, both ends included."""
+
+    first: Address6 = Field(description="First address")
+    last: Address6 = Field(description="Last address")
+
+
+_Dashed = Annotated[str, matching("^[0-9A-Fa-f:. ]+[-\u2013\u2014][0-9A-Fa-f:. ]+$", "first-last")]
+_Range4 = Annotated[
+    Range4, BeforeValidator(partial(range_ends, version=4), json_schema_input_type=Range4 | _Dashed)
+]
+_Range6 = Annotated[
+    Range6, BeforeValidator(partial(range_ends, version=6), json_schema_input_type=Range6 | _Dashed)
+]
+
+
+class Route(Model):
+    """A static route of the nodes on a network."""
+
+    to: AnySubnet = Field(description="Destination: a subnet, or one address")
+    via: AnyAddress = Field(description="The router's address on this network")
+
+    def leads_to(self, subnet: IPv4Network | IPv6Network) -> bool:
+        """Whether its destination includes all of a subnet."""
+        return subnet[0] in self.to and subnet[-1] in self.to
+
+    def is_inside(self, subnet: IPv4Network | IPv6Network) -> bool:
+        """Whether a subnet includes all of its destination."""
+        return self.to[0] in subnet and self.to[-1] in subnet
+
+
+_ROUTES = "Static routes of the nodes, to what the gateway does not reach"
+
+
+class IPv4(Model):
+    """The IPv4 side of a network."""
+
+    subnet: Subnet4 = Field(description="Such as 10.20.0.0/24, without host bits")
+    gateway: Address4 | None = Field(None, description="The router, if the network has one")
+    routes: tuple[Route, ...] = Field((), description=_ROUTES)
+    vm_ranges: tuple[_Range4, ...] = Field((), description="Addresses that virtual machines get")
+
+
+class IPv6(Model):
+    """The IPv6 side of a network."""
+
+    subnet: Subnet6 = Field(description="Such as 2001:db8:20::/64, without host bits")
+    gateway: Address6 | None = Field(
+        None, description="The router; without one, router advertisements are accepted"
+    )
+    routes: tuple[Route, ...] = Field((), description=_ROUTES)
+    vm_ranges: tuple[_Range6, ...] = Field((), description="Addresses that virtual machines get")
+
+
+def _ports(value: Any) -> str:  # noqa: ANN401 - raw YAML value
+    found = re.fullmatch(r"([1-9][0-9]{0,4})(?:-([1-9][0-9]{0,4}))?", str(value))
+    if found is None or not int(found[1]) <= int(found[2] or found[1]) <= 65535:
+        raise ValueError(f"{value!r} is not a port; write one like 443, or a range like 8000-8080")
+    return found[0]
+
+
+_Ports = Annotated[str, BeforeValidator(_ports, json_schema_input_type=int | str)]
+
+
+class Allowed(Model):
+    """Something closed that the virtual machines behind NAT may reach."""
+
+    to: AnySubnet = Field(description="IPv4 address or subnet")
+    ports: Annotated[tuple[_Ports, ...], Field(min_length=1)] | None = Field(
+        None, description="Such as [443, 8000-8080]; all ports and protocols if absent"
+    )
+    protocol: Literal["tcp", "udp"] = Field("tcp", description="Protocol of the ports")
+
+
+class InfinibandMode(StrEnum):
+    """How IP packets travel over InfiniBand."""
+
+    DATAGRAM = "datagram"
+    CONNECTED = "connected"
+
+
+class Infiniband(Model):
+    """IP over InfiniBand (IPoIB)."""
+
+    mode: InfinibandMode = Field(
+        InfinibandMode.DATAGRAM,
+        description="connected allows an MTU of 65520, on Enterprise Linux with cards that have it",
+    )
+
+
+class Network(Model):
+    """One layer-2 network with its subnets."""
+
+    purpose: Purpose = Field(
+        description="service (installation, ssh and storage; each node is on exactly one), private"
+        " or public"
+    )
+    vlan: Annotated[int, Field(ge=1, le=4094), NOT_A_BOOLEAN] | None = Field(
+        None, description="VLAN tag on the wire; none means untagged"
+    )
+    nat: bool = Field(
+        False,
+        description="For virtual machines only, which reach the internet through a control node."
+        " It needs no VLAN, and no addresses of yours",
+    )
+    allow: tuple[Allowed, ...] = Field(
+        (),
+        description="With nat: what its machines may reach of the site and of private addresses,"
+        " besides what b2ct opens for them",
+    )
+    mtu: Annotated[int, Field(ge=1280, le=65520), NOT_A_BOOLEAN, BYTES] = Field(
+        1500, description="MTU in bytes: 9216 at most on Ethernet; 2044 by default on InfiniBand"
+    )
+    infiniband: Infiniband | None = Field(
+        None, description="Makes it IP over InfiniBand; Ethernet if absent"
+    )
+    ipv4: IPv4 | None = Field(None, description="Its IPv4 subnet")
+    ipv6: IPv6 | None = Field(None, description="Its IPv6 subnet")
+    service_addresses: dict[SectionName, AnyAddress] = Field(
+        default_factory=dict,
+        description="Virtual addresses (VIPs) that move between nodes, by name",
+    )
+
+    @model_validator(mode="before")
+    @classmethod
+    def _usual_mtu(cls, value: Any) -> Any:  # noqa: ANN401 - raw YAML value
+        if isinstance(value, dict) and value.get("infiniband") is not None:
+            return {"mtu": 2044, **value}
+        return value
+
+    @property
+    def sides(self) -> dict[int, IPv4 | IPv6]:
+        """The sides that it has, by IP version."""
+        both: dict[int, IPv4 | IPv6 | None] = {4: self.ipv4, 6: self.ipv6}
+        return {version: side for version, side in both.items() if side is not None}

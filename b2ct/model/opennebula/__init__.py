@@ -1,0 +1,1 @@
+"""Sections about OpenNebula and its objects."""

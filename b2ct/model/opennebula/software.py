@@ -1,0 +1,85 @@
+"""Section ``opennebula``: the cloud's own software."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated, Final, Literal
+
+from pydantic import Field
+
+from b2ct.model.opennebula.cloud import CloudObjects, CloudUser
+from b2ct.model.opennebula.lines import Line, line_of
+from b2ct.model.types import (
+    DomainName,
+    Fingerprint,
+    HttpsUrl,
+    VaultName,
+    matching,
+)
+
+_PUBLIC_REPOSITORY: Final = "https://downloads.opennebula.io/repo"
+
+
+class OpenNebulaDatabase(StrEnum):
+    """What oned keeps its data in."""
+
+    SQLITE = "sqlite"
+    MARIADB = "mariadb"
+
+
+_Value = str | int | float
+#: What the site's own parts decide; a setting must not undo it.
+OWN_SETTINGS: Final = ("DB", "FEDERATION", "GRPC_LISTEN_ADDRESS", "LISTEN_ADDRESS", "PORT")
+_Attribute = Annotated[
+    str, matching(r"^[A-Z][A-Z0-9_]*$", "a name in capital letters, as oned.conf has it")
+]
+_Setting = _Value | dict[_Attribute, _Value]
+
+
+class OpenNebula(CloudObjects):
+    """The cloud's own software and what is kept inside it."""
+
+    version: Annotated[str, matching(r"^(6\.10|7\.\d{1,2})$", "6.10 or 7.x")] = Field(
+        "7.0", description="Release line: 6.10, 7.0, 7.2 or 7.4; `b2ct new` writes 7.4"
+    )
+    repository: HttpsUrl = Field(_PUBLIC_REPOSITORY, description="Base address of the repository")
+    repository_login: VaultName | None = Field(
+        None,
+        description="Variable of vault.yml with the repository's user:password, such as the token"
+        " of a subscription",
+    )
+    gpg_key: HttpsUrl = Field(
+        "https://downloads.opennebula.io/repo/repo2.key",
+        description="Address of the repository's signing key",
+    )
+    gpg_fingerprint: Fingerprint = Field(
+        "0B2D385C7C9304B11A0367B905A05927906DC27C",
+        description="Fingerprint of that key; another key is refused",
+    )
+    database: OpenNebulaDatabase = Field(
+        OpenNebulaDatabase.MARIADB,
+        description="mariadb, or sqlite for small trials; chosen before the first start",
+    )
+    names: tuple[DomainName, ...] = Field(
+        (), description="Further DNS names of the web interface, the one that users know first"
+    )
+    settings: dict[_Attribute, _Setting | tuple[_Setting, ...]] = Field(
+        default_factory=dict,
+        description="Attributes of oned.conf over the package's, such as LOG: {SYSTEM: file};"
+        " a list for an attribute that occurs several times",
+    )
+    server_accounts: dict[CloudUser, Literal["server_cipher", "server_x509"]] = Field(
+        default_factory=dict,
+        description="Accounts that act for any user past the guard, such as a portal's, each with"
+        " its driver; then every administrator of a group can act as oneadmin",
+    )
+
+    @property
+    def line(self) -> Line:
+        """The facts about the release line."""
+        return line_of(self.version)
+
+    @property
+    def has_own_repository(self) -> bool:
+        """Whether the packages come from another repository than the vendor's public one."""
+        return self.repository != _PUBLIC_REPOSITORY

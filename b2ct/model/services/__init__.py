@@ -1,0 +1,1 @@
+"""Sections about the services around the cloud, and its workers."""

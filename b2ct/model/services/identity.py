@@ -1,0 +1,121 @@
+"""Section ``identity``: logins to OpenNebula with a directory, or with certificates."""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Any, Final, Literal
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, Field
+
+from b2ct.model.marks import DAYS
+from b2ct.model.opennebula.cloud import CERTIFICATE_DRIVER, CloudName
+from b2ct.model.services.tls import Pem
+from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, Url, matching
+
+#: AUTHN in the oned.conf of the packages. oned looks for a driver only when somebody uses it.
+_DRIVERS: Final = "ssh,x509,ldap,server_cipher,server_x509,saml"
+#: Gets the logins of people who have no account yet.
+FIRST_LOGIN_DRIVER: Final = "b2ct_ldap"
+#: Default port, and net-ldap's name for the encryption.
+_SCHEMES: Final = {"ldaps": (636, "simple_tls"), "ldap": (389, "start_tls")}
+
+
+def compact(dn: str) -> str:
+    """Return a name without blanks around its commas, as servers do: the driver compares texts."""
+    return re.sub(r"(\\.)| *(,) *", r"\1\2", dn)
+
+
+def ldap_server(url: str) -> dict[str, Any]:
+    """Return the host, port and encryption of an address, as net-ldap names them."""
+    parts = urlsplit(url)
+    port, method = _SCHEMES[parts.scheme]
+    return {"host": parts.hostname, "port": parts.port or port, "method": method}
+
+
+def _usable(url: str) -> str:
+    try:
+        ldap_server(url)
+    except ValueError:
+        raise ValueError(
+            f"{url!r} has a wrong address or port; write ldaps://ldap.example.org:636"
+        ) from None
+    return url
+
+
+_Server = Annotated[
+    str,
+    matching(
+        r"^ldaps?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\])(:[1-9][0-9]*)?/?$",
+        "a server such as ldaps://ldap.example.org, or ldap://ldap.example.org for StartTLS",
+    ),
+    AfterValidator(_usable),
+]
+_Dn = Annotated[
+    str,
+    matching(
+        r"^[A-Za-z][A-Za-z0-9-]*=[^\x00-\x1f]+$",
+        "a distinguished name such as 'ou=people,dc=example,dc=org'",
+    ),
+]
+
+
+class Ldap(Model):
+    """A directory whose people log in to the web interface and the API."""
+
+    servers: tuple[_Server, ...] = Field(
+        min_length=1, description="Replicas; the first that answers decides. ldap:// uses StartTLS"
+    )
+    authority: Pem | None = Field(
+        None, description="Root CA of the servers, as PEM text; those of the system if absent"
+    )
+    base: _Dn = Field(description="The entry below which people and groups are searched")
+    bind_dn: _Dn | None = Field(
+        None, description="Account that searches, with vault_ldap_password; anonymous if absent"
+    )
+    login_attribute: Annotated[str, matching(r"^[A-Za-z][A-Za-z0-9-]*$", "an LDAP attribute")] = (
+        Field("uid", description="Has the login name; sAMAccountName in Active Directory")
+    )
+    membership: Literal["member", "uniqueMember", "memberUid", "memberOf"] = Field(
+        "member", description="The attribute that says who is in a group"
+    )
+    groups: dict[_Dn, CloudName] = Field(
+        min_length=1,
+        description="OpenNebula's group for each group of the directory; nobody else gets in",
+    )
+
+
+class Authority(Model):
+    """A certificate authority of your own that signs the certificates of users."""
+
+    certificate: Pem = Field(description="Its certificate as PEM text")
+    revocation_list: Url = Field(description="Web address of its revocation list, in PEM or DER")
+    max_age_days: Annotated[int, Field(ge=1, le=36500), NOT_A_BOOLEAN, DAYS] = Field(
+        30, description="With a list that is older, or has expired, its users cannot log in"
+    )
+
+
+class Identity(Model):
+    """Logins to OpenNebula without a password in the vault."""
+
+    ldap: Ldap | None = Field(None, description="The institute's directory; none if absent")
+    x509: dict[SectionName, Authority] = Field(
+        default_factory=dict, description="Authorities for the users that have a subject, by name"
+    )
+
+    def oned_settings(self, own: dict[str, Any]) -> dict[str, Any]:
+        """Return the site's own settings of oned.conf, with those that the logins need."""
+        settings = dict(own)
+        if self.ldap:
+            manager = own.get("AUTH_MAD", {})
+            names = f"{manager.get('AUTHN', _DRIVERS)},{FIRST_LOGIN_DRIVER}"
+            settings |= {"AUTH_MAD": manager | {"AUTHN": names}, "DEFAULT_AUTH": FIRST_LOGIN_DRIVER}
+        if self.x509:
+            manager, drivers = settings.get("AUTH_MAD", {}), own.get("AUTH_MAD_CONF", ())
+            drivers = [drivers] if isinstance(drivers, dict) else list(drivers)
+            if all(one["NAME"] != CERTIFICATE_DRIVER for one in drivers):
+                # A day, as the package has it for ldap. By default, tokens may last for ever.
+                drivers.append({"NAME": CERTIFICATE_DRIVER, "MAX_TOKEN_TIME": 86400})
+            names = f"{manager.get('AUTHN', _DRIVERS)},{CERTIFICATE_DRIVER}"
+            settings |= {"AUTH_MAD": manager | {"AUTHN": names}, "AUTH_MAD_CONF": drivers}
+        return settings

@@ -1,0 +1,82 @@
+"""Section ``idle``: virtual machines that do nothing, and those that were off for long."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from b2ct.model.marks import BITS, DAYS, MINUTES, PER_HOUR, PERCENT
+from b2ct.model.services.monitoring import MailServer
+from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, Size, matching
+
+_TIME: Final = "([01]?[0-9]|2[0-3]):[0-5][0-9]"
+
+
+class IdleAction(StrEnum):
+    """What happens to an idle machine."""
+
+    REPORT = "report"
+    TELL = "tell"
+    UNDEPLOY = "undeploy"
+
+
+class OwnerMail(MailServer):
+    """How owners are told. A user's address is the attribute EMAIL in OpenNebula."""
+
+    domain: DomainName | None = Field(
+        None, description="Users without EMAIL get their mail at their name in this domain"
+    )
+
+
+class Wake(Model):
+    """Machines that were off for long run for a while, so that they can update themselves."""
+
+    window: Annotated[str, matching(rf"^{_TIME} ?- ?{_TIME}$", "two times such as 22:00-05:00")] = (
+        Field(description="When they may run, each day, in the site's time zone")
+    )
+    after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] = Field(
+        30, description="Days for which a machine must have been off"
+    )
+    minutes: Annotated[int, Field(ge=5, le=720), NOT_A_BOOLEAN, MINUTES] = Field(
+        90, description="For how long each runs"
+    )
+    at_once: Annotated[int, Field(ge=1, le=1000), NOT_A_BOOLEAN] = Field(
+        3, description="How many are awake at a time"
+    )
+
+    @property
+    def span(self) -> tuple[int, int]:
+        """The window's first minute of the day, and its length in minutes."""
+        times = (one.split(":") for one in self.window.split("-"))
+        start, end = (int(hour) * 60 + int(minute) for hour, minute in times)
+        return start, (end - start) % 1440
+
+
+class Idle(Model):
+    """Finds idle machines in the measurements of the section ``usage``."""
+
+    action: IdleAction = Field(
+        IdleAction.REPORT,
+        description="report: b2ct idle lists them; tell: their owners also get a mail; undeploy:"
+        " they are also undeployed after grace_days",
+    )
+    # Together they stay below the 100 days for which the measurements are kept.
+    days: Annotated[int, Field(ge=1, le=60), NOT_A_BOOLEAN, DAYS] = Field(
+        14, description="Days without a busy hour after which a machine is idle"
+    )
+    grace_days: Annotated[int, Field(ge=1, le=30), NOT_A_BOOLEAN, DAYS] = Field(
+        7, description="Days between the mail and undeploying"
+    )
+    cpu_percent: Annotated[int, Field(ge=1, le=50), NOT_A_BOOLEAN, PERCENT] = Field(
+        5, description="An hour is busy with more than this share of one processor"
+    )
+    network_per_hour: Annotated[Size, PER_HOUR, BITS] = Field(
+        20 << 20, description="An hour is also busy with more traffic than this"
+    )
+    keep_free_percent: Annotated[int, Field(ge=1, le=99), NOT_A_BOOLEAN, PERCENT] = Field(
+        20, description="Share of the front-end's file system that undeployed disks leave free"
+    )
+    mail: OwnerMail | None = Field(None, description="The mail server; tell and undeploy need it")
+    wake: Wake | None = Field(None, description="Wake machines that were off; not if absent")

@@ -1,0 +1,31 @@
+"""Section ``rocci``: OCCI for clients that speak nothing else."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from pydantic import Field
+
+from b2ct.model.networks.addresses import AnySubnet
+from b2ct.model.types import NOT_A_BOOLEAN, HostName, HttpsUrl, Model
+
+
+class Rocci(Model):
+    """rOCCI-server 2.0 of 2017, on one control node; off unless enabled.
+
+    Most sites should not use it: see docs/explanation/rocci.md.
+    """
+
+    enabled: bool = Field(False, description="Whether it is set up")
+    node: HostName | None = Field(
+        None, description="The control node that runs it; the first one if not named"
+    )
+    keystone: HttpsUrl | None = Field(
+        None, description="Address of the token service Keystorm, if there is one"
+    )
+    port: Annotated[int, Field(ge=1024, le=65535), NOT_A_BOOLEAN] = Field(
+        11443, description="TCP port on which it is served over TLS"
+    )
+    clients: tuple[AnySubnet, ...] = Field(
+        (), description="Networks that may use it, besides the service network"
+    )

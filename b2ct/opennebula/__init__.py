@@ -1,0 +1,1 @@
+"""A running OpenNebula, through the one client of oned."""

@@ -1,0 +1,1 @@
+"""Where the virtual machines run, and how they move."""

@@ -1,0 +1,312 @@
+"""Plan where machines go. Nothing is changed here.
+
+OpenNebula's migration checks the room of a host, but neither requirements, nor groups, nor whether
+the host is disabled. Its scheduler checks these, but does not move machines live.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final
+
+from b2ct.check.report import short_list
+from b2ct.node.user_text import printable
+from b2ct.opennebula.machines.groups import Affinities
+from b2ct.opennebula.machines.requirements import requirement
+from b2ct.opennebula.machines.state import AT_REST, Cloud, Host, Machine, State, is_moving
+
+#: By machine, the hosts to which it may go.
+Goal = Mapping[int, Collection[int]]
+_MODEL: Final = ("VENDOR", "DEVICE", "CLASS")
+
+
+class How(StrEnum):
+    """What a move means for the machine."""
+
+    LIVE = "live"
+    OFF = "off"
+    PAUSED = "paused"
+    RESTARTED = "restarted"
+    REMOVED = "removed"
+
+
+@dataclass(frozen=True)
+class Consents:
+    """What may be done. ``fenced`` are hosts that are known to be off.
+
+    Once a plan has been shown, ``named`` are the only workers that may be removed.
+    """
+
+    interrupt: bool = False
+    remove_workers: bool = False
+    fenced: Collection[int] = ()
+    named: Collection[int] | None = None
+
+    def removes(self, machine: Machine) -> bool:
+        """Whether a machine may be removed."""
+        is_named = self.named is None or machine.number in self.named
+        return self.remove_workers and machine.is_worker and is_named
+
+
+@dataclass(frozen=True)
+class Move:
+    """A machine, and where it goes. A worker that is removed has no target."""
+
+    machine: Machine
+    source: Host
+    target: Host | None
+    how: How
+    #: Workers on the target that are removed first.
+    displaces: tuple[Machine, ...] = ()
+
+    @property
+    def removed(self) -> tuple[Machine, ...]:
+        """The workers that it removes."""
+        return self.displaces if self.target else (self.machine,)
+
+    def __str__(self) -> str:
+        if self.target is None:
+            return f"{self.machine}: a worker without room, is removed from {self.source.name}"
+        how = "while it does not run" if self.how is How.OFF else self.how.value
+        workers = ", ".join(str(one.number) for one in self.displaces)
+        first = f"; these workers are removed there: {workers}" if workers else ""
+        return f"{self.machine}: {self.source.name} -> {self.target.name}, {how}{first}"
+
+    def as_json(self) -> dict[str, object]:
+        """Return it for programs."""
+        return {
+            "machine": self.machine.number,
+            "name": self.machine.name,
+            "from": self.source.name,
+            "to": self.target and self.target.name,
+            "how": self.how.value,
+            "removes": [one.number for one in self.displaces],
+        }
+
+
+@dataclass
+class Plan:
+    """The moves in their order, why other machines stay, and those to wait for."""
+
+    moves: list[Move] = field(default_factory=list)
+    stuck: dict[int, str] = field(default_factory=dict)
+    busy: list[Machine] = field(default_factory=list)
+
+
+def plan(cloud: Cloud, goal: Goal, consents: Consents) -> Plan:
+    """Spread the machines over the hosts; if then some stay, fill one host after the other."""
+    spread = _Planner(cloud, goal, consents, tight=False).plan()
+    if not _losses(spread):
+        return spread
+    tight = _Planner(cloud, goal, consents, tight=True).plan()
+    return min(spread, tight, key=lambda one: (len(one.stuck), _losses(one)))
+
+
+def _losses(one: Plan) -> int:
+    return len(one.stuck) + sum(len(move.removed) for move in one.moves)
+
+
+class _Room:
+    """What is free on a host, with the moves that are planned so far."""
+
+    def __init__(self, host: Host, machines: Collection[Machine]) -> None:
+        self.host = host
+        self.machines = {one.number for one in machines}
+        self.cpu = host.share("MAX_CPU") - host.share("CPU_USAGE")
+        self.memory = host.share("MAX_MEM") - host.share("MEM_USAGE")
+        self.disk_taken = 0
+        self.devices = [
+            {part.tag: part.text or "" for part in one}
+            for one in host.element.findall("HOST_SHARE/PCI_DEVICES/PCI")
+            if one.findtext("VMID") == "-1"
+        ]
+        sound = (one for one in machines if one.state not in {State.FAILED, State.UNKNOWN})
+        workers = (one for one in sound if one.is_worker and not one.locked)
+        # First those that may be ending anyway, then the youngest: they lose the least work.
+        self.workers = sorted(workers, key=lambda one: (one.state is State.RUNNING, -one.number))
+
+    def free_disk(self, datastore: int) -> float:
+        """Return the MiB that are free in a local datastore."""
+        own = self.host.element.findtext(f"HOST_SHARE/DATASTORES/DS[ID='{datastore}']/FREE_MB")
+        if not own and not self.host.share("DATASTORES/MAX_DISK"):
+            return float("inf")  # it is not measured
+        return (int(own) if own else self.host.share("DATASTORES/FREE_DISK")) - self.disk_taken
+
+    def devices_after(self, unit: Sequence[Machine]) -> list[dict[str, str]] | None:
+        """Return the PCI devices that stay free; None if some are missing (HostSharePCI.cc)."""
+        free = list(self.devices)
+        for device in (device for one in unit for device in one.devices):
+            keys = [key for key in _MODEL if device.get(key)] or ["SHORT_ADDRESS"]
+            wanted = [_plain(device.get(key, "")) for key in keys]
+            fits = [one for one in free if [_plain(one.get(key, "")) for key in keys] == wanted]
+            if not fits:
+                return None
+            free.remove(fits[0])
+        return free
+
+    def lack(self, unit: Sequence[Machine], without: Sequence[Machine] = ()) -> str:
+        """Say what is too small for some machines, if some workers are removed."""
+        if sum(one.memory for one in unit) > self.memory + sum(one.memory for one in without):
+            return "too little memory on"
+        if sum(one.cpu for one in unit) > self.cpu + sum(one.cpu for one in without):
+            return "too few processors on"
+        return ""
+
+
+def _plain(hexadecimal: str) -> str:
+    return hexadecimal.lower().removeprefix("0x").lstrip("0")
+
+
+class _Planner:
+    def __init__(self, cloud: Cloud, goal: Goal, consents: Consents, *, tight: bool) -> None:
+        self.cloud, self.goal, self.consents, self.tight = cloud, goal, consents, tight
+        self.rules, self.result = Affinities(cloud.groups), Plan()
+        on = defaultdict(list)
+        for one in cloud.machines.values():
+            if one.state is not State.GONE:
+                on[one.host].append(one)
+        self.rooms = {number: _Room(host, on[number]) for number, host in cloud.hosts.items()}
+
+    def plan(self) -> Plan:
+        units = defaultdict(list)
+        for one in (self.cloud.machines[number] for number in sorted(self.goal)):
+            if one.too_large:
+                self.result.stuck[one.number] = "its description is too large; see onevm migrate"
+            elif is_moving(one, self.cloud.hosts.values()):
+                self.result.busy.append(one)
+            elif one.datastore not in self.cloud.datastores:
+                self.result.stuck[one.number] = f"its datastore {one.datastore} does not exist"
+            elif why := self._obstacle(one):
+                self._stays([one], why)
+            else:
+                units[self.rules.together.get(one.number) or frozenset({one.number})].append(one)
+        for unit in sorted(units.values(), key=self._order):
+            self._place(unit)
+        return self.result
+
+    def _order(self, unit: Sequence[Machine]) -> tuple[float, ...]:
+        """Important machines come first, then those with few possible hosts, then large ones."""
+        hosts = sum(not self._objection(unit, room) for room in self._targets(unit))
+        priority, memory = max(one.priority for one in unit), sum(one.memory for one in unit)
+        return all(one.is_worker for one in unit), -priority, hosts, -memory
+
+    def _targets(self, unit: Sequence[Machine]) -> list[_Room]:
+        allowed = set.intersection(*(set(self.goal[one.number]) for one in unit))
+        return [self.rooms[number] for number in sorted(allowed)]
+
+    def _stays(self, unit: Sequence[Machine], why: str) -> None:
+        for one in unit:
+            spared = self._untouchable(one) or one.host in self.consents.fenced
+            if self.consents.removes(one) and not spared:
+                self.result.moves.append(Move(one, self.cloud.hosts[one.host], None, How.REMOVED))
+            else:
+                self.result.stuck[one.number] = why
+
+    def _untouchable(self, one: Machine) -> str:
+        if one.locked:
+            return f"it is locked; unlock it with: onevm unlock {one.number}"
+        if one.state is State.FAILED:
+            return f"it has failed ({one.error or 'no reason is given'}); see onevm recover --help"
+        if one.state is State.UNKNOWN and one.host not in self.consents.fenced:
+            return "OpenNebula does not know whether it runs, and a move could start it twice"
+        return ""
+
+    def _obstacle(self, one: Machine) -> str:
+        """Say why a machine cannot move, wherever there is room."""
+        if why := self._untouchable(one):
+            return why
+        if one.host in self.consents.fenced:
+            if one.state is not State.UNKNOWN:
+                return f"OpenNebula takes it for {one.state}, and its host is off"
+            if not self.cloud.is_shared(one):
+                return "its disks are on its host, which is off"
+        elif _how(one) in {How.PAUSED, How.RESTARTED} and not self.consents.interrupt:
+            cause = "a PCI device" if one.devices else "pinned processors or a shared folder"
+            return f"it has {cause}, and would be {_how(one)}; allow that with --interrupt"
+        try:
+            for text in one.requirements:
+                requirement(text)
+        except ValueError:
+            shown = printable(text, 200)
+            return f"b2ct cannot read its requirements: {shown!r}; move it with onevm migrate"
+        return ""
+
+    def _objections(self, one: Machine, room: _Room) -> Iterator[str]:
+        host, store = room.host, self.cloud.datastores[one.datastore]
+        source = self.cloud.hosts[one.host]
+        if host.element.findtext("VM_MAD") != source.element.findtext("VM_MAD"):
+            yield "another kind of hypervisor on"
+        if str(host.cluster) not in (cluster.text for cluster in store.findall("CLUSTERS/ID")):
+            yield "its system datastore is not in the cluster of"
+        automatic, own = (requirement(text) for text in one.requirements)
+        if not automatic(host.element, room.machines):
+            yield "its datastores, networks or processor do not fit"
+        if not own(host.element, room.machines):
+            yield "its SCHED_REQUIREMENTS exclude"
+        apart = self.rules.apart.get(one.number, set())
+        if not self.rules.allows(one.number, host.number) or not apart.isdisjoint(room.machines):
+            yield "its VM group excludes"
+
+    def _objection(self, unit: Sequence[Machine], room: _Room) -> str:
+        """Say why a host is not possible, even if its workers are removed."""
+        together = self.rules.together.get(unit[0].number, frozenset())
+        together -= {one.number for one in unit}
+        others = (self.cloud.machines[one] for one in together & self.cloud.machines.keys())
+        places = {one.host for one in others if one.state in {State.RUNNING, State.BUSY}}
+        if places and room.host.number not in places:
+            return "its VM group excludes"
+        if why := next((why for one in unit for why in self._objections(one, room)), ""):
+            return why
+        if room.devices_after(unit) is None:
+            return "no free PCI device of its kind on"
+        return "too little disk on" if self._disk(unit) > room.free_disk(unit[0].datastore) else ""
+
+    def _disk(self, unit: Sequence[Machine]) -> int:
+        return sum(one.disk for one in unit if not self.cloud.is_shared(one))
+
+    def _displaced(self, unit: Sequence[Machine], room: _Room) -> list[Machine]:
+        """Return the workers that must go, or all that may."""
+        gone: list[Machine] = []
+        if not all(one.is_worker for one in unit):
+            for worker in filter(self.consents.removes, room.workers):
+                if room.lack(unit, gone):
+                    gone.append(worker)
+        return gone
+
+    def _place(self, unit: Sequence[Machine]) -> None:
+        possible, reasons = [], defaultdict(list)
+        for room in self._targets(unit):
+            gone = self._displaced(unit, room)
+            if why := self._objection(unit, room) or room.lack(unit, gone):
+                reasons[why].append(room.host.name)
+            else:
+                abroad = room.host.cluster != self.cloud.hosts[unit[0].host].cluster
+                memory = room.memory if self.tight else -room.memory
+                possible.append(((len(gone), abroad, memory), room, gone))
+        if not possible:
+            why = "; ".join(f"{why} {short_list(names)}" for why, names in reasons.items())
+            group = f"its VM group keeps {len(unit)} machines together: " if len(unit) > 1 else ""
+            self._stays(unit, group + (why or "no other host is enabled and monitored"))
+            return
+        _, room, gone = min(possible, key=lambda one: one[0])
+        room.devices = room.devices_after(unit) or []
+        room.disk_taken += self._disk(unit)
+        room.cpu += sum(one.cpu for one in gone) - sum(one.cpu for one in unit)
+        room.memory += sum(one.memory for one in gone) - sum(one.memory for one in unit)
+        room.machines |= {one.number for one in unit}
+        room.workers = [one for one in room.workers if one not in gone]
+        for one in unit:
+            source = self.cloud.hosts[one.host]
+            displaces = tuple(gone) if one is unit[0] else ()
+            self.result.moves.append(Move(one, source, room.host, _how(one), displaces))
+
+
+def _how(one: Machine) -> How:
+    if one.state in AT_REST:
+        return How.OFF
+    if one.devices or one.has_folders or one.state is State.UNKNOWN:
+        return How.RESTARTED
+    return How.PAUSED if one.pinned else How.LIVE

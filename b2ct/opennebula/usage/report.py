@@ -1,0 +1,163 @@
+"""The sums of the front-end's store, grouped, as a table, JSON and CSV."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final, NamedTuple
+
+from b2ct.errors import B2ctError
+from b2ct.node.user_text import printable
+from b2ct.remote.hosts import RemoteHosts
+from b2ct.remote.life import answer_of
+from b2ct.text.console import table
+
+PROGRAM: Final = "runuser -u oneadmin -- /usr/local/sbin/b2ct-usage"
+#: The timer counts every two minutes.
+STALE_S: Final = 900
+KEYS: Final = ("month", "organisation", "user")
+HEADS: Final = ("wall h", "core h", "CPU h", "memory GiB h", "efficiency", "measured")
+_VALUE: Final = re.compile(
+    r"(?i)true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)"
+    r"(r?uary|ch|il|e|y|t|ust|t?ember|ober)?[ .-]?\d+"
+)
+
+
+class Amount(NamedTuple):
+    """Seconds of running; the same times cores; those of them with a known CPU time; and so on."""
+
+    wall_s: float = 0
+    core_s: float = 0
+    measured_core_s: float = 0
+    cpu_s: float = 0
+    memory_mib_s: float = 0
+
+    @classmethod
+    def total(cls, amounts: Iterable[Amount]) -> Amount:
+        """Add amounts."""
+        return cls(*map(sum, zip(*amounts, strict=True)))
+
+    def figures(self) -> dict[str, float | None]:
+        """Return the columns of a report. What was not measured is None, not zero."""
+        measured = self.measured_core_s
+        exact = {
+            "wall_hours": self.wall_s / 3600,
+            "core_hours": self.core_s / 3600,
+            "cpu_hours": self.cpu_s / 3600 if measured else None,
+            "memory_gib_hours": self.memory_mib_s / 1024 / 3600,
+            "efficiency": self.cpu_s / measured if measured else None,
+            "measured": measured / self.core_s if self.core_s else None,
+        }
+        return {key: value and round(value, 4) for key, value in exact.items()}
+
+    def cells(self) -> list[str]:
+        """Return the figures for people, in the order of ``HEADS``."""
+        return [
+            "–" if value is None else format(value, ",.1f" if key.endswith("hours") else ".0%")
+            for key, value in self.figures().items()
+        ]
+
+
+@dataclass(frozen=True)
+class UsageReport:
+    """The amounts by ``KEYS``, counted until a time, to be shown by some of these keys."""
+
+    site: str
+    counted: datetime
+    amounts: dict[tuple[str, ...], Amount]
+    by: Sequence[str] = KEYS
+
+    @classmethod
+    def of(cls, site: str, answer: str) -> UsageReport:
+        """Read the output of ``b2ct-usage sums``."""
+        sums = json.loads(answer)
+        if sums["format"] != 1:
+            raise B2ctError("a newer b2ct has deployed this site", "use that version")
+        if not sums["counted"]:
+            raise B2ctError("the first count is not finished", "see: journalctl -u b2ct-usage")
+        amounts = {tuple(row[:3]): Amount(*row[3:]) for row in sums["rows"]}
+        return cls(site, datetime.fromtimestamp(sums["counted"], UTC), amounts)
+
+    def select(
+        self, by: Sequence[str], first: str, last: str, organisations: Sequence[str]
+    ) -> UsageReport:
+        """Return the report of some months, and of some organisations or else all."""
+        known = sorted({key[1] for key in self.amounts})
+        for name in organisations:
+            if name not in known:
+                hint = f"there are: {', '.join(known) or 'none'}"
+                raise B2ctError(f"no usage of an organisation {name!r} was counted", hint)
+        amounts = {
+            key: amount
+            for key, amount in self.amounts.items()
+            if first <= key[0] <= last and key[1] in (organisations or known)
+        }
+        return UsageReport(self.site, self.counted, amounts, by)
+
+    @property
+    def total(self) -> Amount:
+        """The sum of all."""
+        return Amount.total(self.amounts.values())
+
+    def grouped(self, *by: str) -> dict[tuple[str, ...], Amount]:
+        """Return the sums by some keys, sorted."""
+        groups: dict[tuple[str, ...], list[Amount]] = {}
+        for key, amount in self.amounts.items():
+            groups.setdefault(tuple(key[KEYS.index(one)] for one in by), []).append(amount)
+        return {key: Amount.total(groups[key]) for key in sorted(groups)}
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the report for programs."""
+        rows = [
+            dict(zip(self.by, key, strict=True)) | amount.figures()
+            for key, amount in self.grouped(*self.by).items()
+        ]
+        counted, total = self.counted.isoformat(), self.total.figures()
+        return {"format": 1, "site": self.site, "counted": counted, "rows": rows, "total": total}
+
+    def as_text(self) -> str:
+        """Return the table."""
+        title = f"Usage of {self.site}, counted until {self.counted:%Y-%m-%d %H:%M} UTC"
+        if not self.amounts:
+            return f"{title}\nNo machine ran in this period.\n"
+        groups = [*self.grouped(*self.by).items(), (("total", "", "")[: len(self.by)], self.total)]
+        cells = [HEADS, *(amount.cells() for _, amount in groups)]
+        widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+        head, *rows = (
+            [*map(printable, key), *map(str.rjust, row, widths)]
+            for key, row in zip([self.by, *(key for key, _ in groups)], cells, strict=True)
+        )
+        return f"{title}\n\n{table(head, rows)}\n"
+
+    def as_csv(self) -> str:
+        """Return the rows for a spreadsheet, with the mark by which Excel knows UTF-8."""
+        output = io.StringIO()
+        writer = csv.writer(output, quoting=csv.QUOTE_NONNUMERIC)
+        writer.writerow([*self.by, *Amount().figures()])
+        for key, amount in self.grouped(*self.by).items():
+            named = zip(self.by, key, strict=True)
+            names = [name if column == "month" else _as_text(name) for column, name in named]
+            writer.writerow([*names, *amount.figures().values()])
+        return f"\ufeff{output.getvalue()}"
+
+
+def _as_text(name: str) -> str:
+    """Put an apostrophe before a name that a spreadsheet would take for a formula or a value."""
+    return name if name[:1].isalpha() and not _VALUE.fullmatch(name) else f"'{name}"
+
+
+def fetch(hosts: RemoteHosts, frontend: str) -> UsageReport:
+    """Ask the active front-end; oned need not run."""
+    site = hosts.site.site.name
+    answer = answer_of(hosts, frontend, f"{PROGRAM} sums", timeout_s=300)
+    if answer.code:
+        raise B2ctError(
+            f"{frontend} cannot tell the usage: {answer.reason}",
+            f"if the section usage is new, run: b2ct deploy {site}",
+        )
+    return UsageReport.of(site, answer.text)

@@ -1,0 +1,1 @@
+"""The cloud as an organisation meets it when it starts workers."""

@@ -1,0 +1,109 @@
+"""How an organisation reaches the cloud in which its workers run."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from b2ct.derived.lvs_resolved import balanced_services
+from b2ct.derived.pair import pair
+from b2ct.errors import B2ctError
+from b2ct.load import LoadedSite, VaultOptions
+from b2ct.model import LvsKind, Role, Site
+from b2ct.model.paths import TLS_FOLDER
+from b2ct.model.ports import HTTPS_PORT
+from b2ct.model.services.workers import Workers
+from b2ct.remote.connection import socket_folder
+from b2ct.remote.fleet import Login, fleet
+from b2ct.remote.hosts import RemoteHosts
+from b2ct.remote.life import answer_of
+from b2ct.text.suggest import did_you_mean
+
+#: Where every node keeps the certificate of the site's authority.
+_AUTHORITY: Final = f"{TLS_FOLDER}/ca.pem"
+
+
+@dataclass(frozen=True)
+class Access:
+    """The way to oned's XML-RPC interface.
+
+    ``authority`` is the certificate that signed that of the front-end, as PEM text; empty if it is
+    one of a public authority. ``passwords`` are those of the workers' users.
+    """
+
+    host: str
+    port: int
+    authority: str
+    passwords: dict[str, str] = field(repr=False)
+
+    @property
+    def endpoint(self) -> str:
+        """Address of the XML-RPC interface."""
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"https://{host}:{self.port}/RPC2"
+
+    def password(self, user: str) -> str:
+        """Return the password of a user.
+
+        :raises B2ctError: the vault is locked.
+        """
+        if user not in self.passwords:
+            raise B2ctError(
+                f"the password of {user!r} is unknown",
+                "give the password of the vault, for example with --ask-vault-pass",
+            )
+        return self.passwords[user]
+
+
+def chosen(site: Site, names: Sequence[str]) -> dict[str, Workers]:
+    """Return the workers of these names, by default all.
+
+    :raises B2ctError: there are none of such a name, or none at all.
+    """
+    if not site.workers:
+        raise B2ctError(
+            f"the site {site.site.name} has no workers", "describe them in workers: of site.yml"
+        )
+    for name in names:
+        if name not in site.workers:
+            raise B2ctError(f"unknown workers {name!r}", did_you_mean(name, site.workers))
+    return {name: one for name, one in site.workers.items() if not names or name in names}
+
+
+def public_name(site: Site) -> str:
+    """Return the name or address under which users reach the front-end."""
+    if site.opennebula.names:
+        return site.opennebula.names[0]
+    for service in balanced_services(site):
+        if service.section.kind is LvsKind.FIREEDGE:
+            return str(service.address)
+    if found := pair(site):
+        return str(found.address.ip)
+    return site.resolved[site.with_role(Role.CONTROL)[0]].fqdn
+
+
+def read_access(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Access:
+    """Read the certificate of the site's authority from the first control node.
+
+    :raises B2ctError: it does not answer, or has no certificate yet.
+    """
+    site = loaded.site
+    if not site.with_role(Role.CONTROL):
+        raise B2ctError("the site has no control node", "give a node the role control")
+    (control,) = fleet(loaded.path, site.with_role(Role.CONTROL)[:1], vault, login).targets
+    authority = ""
+    if "opennebula" not in site.tls.certificates:
+        with socket_folder() as sockets:
+            hosts = RemoteHosts(site, {control.name: control.connection}, sockets)
+            done = answer_of(hosts, control.name, f"cat {shlex.quote(_AUTHORITY)}")
+        if done.code != 0:
+            raise B2ctError(
+                f"{control.name}: the certificate of the site's authority cannot be read:"
+                f" {done.reason}",
+                "deploy the site first: b2ct deploy",
+            )
+        authority = f"{done.text}\n"
+    passwords = control.variables.get("opennebula_objects_user_passwords") or {}
+    return Access(public_name(site), HTTPS_PORT, authority, dict(passwords))

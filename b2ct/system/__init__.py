@@ -1,0 +1,1 @@
+"""This workstation: its processes, its Python, and new ssh keys."""

@@ -1,0 +1,1 @@
+"""Text for people: output, hints, and the removal of secrets."""

@@ -1,0 +1,268 @@
+"""Routes, a second service network, InfiniBand and bonds: what is refused, and what follows."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from b2ct.derived.cloud_resolved import guest_mtu
+from b2ct.derived.pair import pair
+from b2ct.derived.wiring import hypervisors_of
+from b2ct.errors import Fault
+from b2ct.inventory import inventory
+from b2ct.load import read_site
+from b2ct.model import Site
+from tests.unit.network_sites import EXAMPLE
+from tests.unit.site_texts import BASE, told
+
+HALL = {"purpose": "service", "ipv4": {"subnet": "10.21.0.0/24", "gateway": "10.21.0.1"}}
+IB = {"purpose": "private", "infiniband": {}, "ipv4": {"subnet": "10.2.0.0/16"}}
+NAT = {
+    "purpose": "private",
+    "nat": True,
+    "ipv4": {"subnet": "10.213.0.0/24", "gateway": "10.213.0.1", "vm_ranges": ["10.213.0.9-99"]},
+}
+TWO_HALLS = {
+    "networks.hall2": HALL,
+    "nodes.node2": {
+        "roles": ["hypervisor"],
+        "hardware": "box",
+        "serial": "SN0003",
+        "nics": ["eno1", "ens1f0", "ens1f1"],
+        "attach": {"hall2": {"device": "eno1"}},
+        "addresses": {"hall2": "10.21.0.21"},
+    },
+}
+BRIDGED_HALLS = TWO_HALLS | {
+    "hardware.box.attach.service.bridge": "br0",
+    "nodes.node2.attach.hall2.bridge": "br0",
+    "networks.service.ipv4.vm_ranges": ["10.20.0.100-199"],
+}
+INFINIBAND = {
+    "networks.ib": IB,
+    "hardware.box.nics": ["eno1", "ens1f0", "ens1f1", "ib0"],
+    "hardware.box.attach.ib": {"device": "ib0"},
+    "nodes.node1.addresses.ib": "10.2.0.21",
+}
+ROUTES = "networks.service.ipv4.routes"
+OPTIONS = "hardware.box.bonds.bond0.options"
+LACP = {"hardware.box.bonds.bond0.mode": "802.3ad"}
+PAIR = {"address": "control", "volumes": {"database": {"mount": "/var/lib/mysql"}}}
+CENTOS = {"install.allow_legacy": True, "nodes.node1.release": "centos-6"}
+
+
+def text_of(changes: dict[str, Any], base: str = BASE) -> str:
+    """Return a site with other values at dotted paths; None removes a key."""
+    raw = yaml.safe_load(base)
+    for path, value in json.loads(json.dumps(changes)).items():
+        *above, key = path.split(".")
+        place = raw
+        for name in above:
+            place = place.setdefault(name, {})
+        place[key] = value
+        if value is None:
+            del place[key]
+    return yaml.safe_dump(raw, sort_keys=False)
+
+
+def loaded(folder: Path, changes: dict[str, Any], base: str = BASE) -> Site:
+    (folder / "site.yml").write_text(text_of(changes, base))
+    return read_site(folder / "site.yml").site
+
+
+def route(to: str, via: str = "10.20.0.254") -> dict[str, str]:
+    return {"to": to, "via": via}
+
+
+REFUSED: list[tuple[dict[str, Any], str]] = [
+    ({ROUTES: [route("0.0.0.0/0")]}, "to: this is the default route; write its router as gateway"),
+    ({ROUTES: [route("10.20.0.128/25")]}, "is in this network, which needs no router"),
+    ({ROUTES: [route("10.0.0.0/8", "10.21.0.1")]}, "via: 10.21.0.1 is outside of the subnet"),
+    ({ROUTES: [route("2001:db8::/32")]}, "a route under ipv4 has IPv4 addresses only"),
+    ({ROUTES: [route("10.0.0.0/8")] * 2}, "10.0.0.0/8 has a route already"),
+    ({"networks.private.ipv4.routes": [route("10.0.0.0/8", "10.30.1.1")]}, "is in the VM range"),
+    (
+        {
+            ROUTES: [route("10.0.0.0/8")],
+            "networks.private.ipv4.routes": [route("10.0.0.0/8", "10.30.0.1")],
+            "nodes.node1.addresses.private": "10.30.0.21",
+        },
+        "node1 would have two routes to 10.0.0.0/8, here and on 'service'",
+    ),
+    (
+        {"networks.vms": NAT, "networks.vms.ipv4.routes": [route("10.0.0.0/8", "10.213.0.2")]},
+        "routes are for nodes, and a network with NAT has none",
+    ),
+    ({ROUTES: [route("10.0.0.0/8")], **CENTOS}, "does not support the routes of 'service'"),
+    ({"nodes.node1.addresses.service": "10.21.0.21"}, "docs/how-to/use-a-second-subnet.md"),
+    (TWO_HALLS | {"networks.hall2.ipv4.gateway": None}, "has no router to 10.20.0.0/24"),
+    (
+        TWO_HALLS | {"networks.hall2.ipv6": {"subnet": "2001:db8::/64", "gateway": "fe80::1"}},
+        "has no IPv6 subnet, but the service network 'hall2' has one",
+    ),
+    (
+        TWO_HALLS | {"nodes.node2.attach.service": {"device": "eno2"}},
+        "is attached to the service networks 'service' and 'hall2'",
+    ),
+    (TWO_HALLS | {"nodes.node2.attach": None}, "has an address on 'hall2' but is not attached"),
+    (
+        TWO_HALLS | {"nodes.node2.roles": ["control"], "ha": PAIR},
+        "'service' has control1 and 'hall2' has node2: an address cannot move over a router",
+    ),
+    (TWO_HALLS | {"cluster": {"name": "one"}}, "b2ct does not set up a cluster over a router"),
+    (
+        TWO_HALLS
+        | {
+            "lvs.directors": ["control1", "node2"],
+            "lvs.services.web": {"kind": "tcp", "port": 80, "address": "control"},
+        },
+        "direct routing works within one network only",
+    ),
+    (BRIDGED_HALLS, "the bridge 'br0' is not one network"),
+    (
+        TWO_HALLS | {"opennebula.virtual_networks.overlay": {"vn_mad": "vxlan"}},
+        "the multicast of VXLAN does not pass a router",
+    ),
+    ({"networks.private.mtu": 9217}, "9217 is more than Ethernet's 9216"),
+    (INFINIBAND | {"networks.ib.mtu": 9000}, "more than the 4092 of the mode datagram"),
+    (INFINIBAND | {"networks.ib.vlan": 7}, "vlan: is not supported on InfiniBand"),
+    (INFINIBAND | {"networks.ib.ipv4.vm_ranges": ["10.2.1.1-9"]}, "is not supported on InfiniBand"),
+    (INFINIBAND | {"hardware.box.attach.ib.bridge": "br-ib"}, "a bridge cannot have an InfiniBand"),
+    (INFINIBAND | {"hardware.box.attach.ib.device": "bond0"}, "bonds of InfiniBand are not"),
+    (INFINIBAND | {"hardware.box.attach.private.device": "ib0"}, "is the InfiniBand card of 'ib'"),
+    (INFINIBAND | {"nodes.node1.macs.ib0": "52:54:00:00:00:01"}, "has no MAC address"),
+    (
+        INFINIBAND | {"networks.ib.infiniband.mode": "connected", "install.release": "debian-12"},
+        "connected is not supported with Debian",
+    ),
+    (INFINIBAND | CENTOS, "InfiniBand is not supported with CentOS"),
+    ({"networks.service.infiniband": {}}, "b2ct does not install over InfiniBand"),
+    (
+        INFINIBAND
+        | {"networks.service.ipv4.gateway": None, "networks.ib.ipv4.gateway": "10.2.0.1"},
+        "would be installed over InfiniBand",
+    ),
+    (
+        INFINIBAND | {"opennebula.virtual_networks.fast": {"attributes": {"PHYDEV": "ib0"}}},
+        "virtual machines need Ethernet",
+    ),
+    ({"hardware.box.bonds.bond0.lacp_rate": "slow"}, "write it as options: {lacp_rate: …}"),
+    ({OPTIONS: {"lacp_rate": "slow"}}, "has no effect in mode active-backup"),
+    (LACP | {OPTIONS: {"lacp_rat": "slow"}}, "id you mean 'lacp_rate'"),
+    (LACP | {OPTIONS: {"lacp_rate": 1}}, "'1' is not possible; write one of slow, fast"),
+    ({OPTIONS: {"num_grat_arp": 256}}, "write a number from 0 to 255"),
+    ({OPTIONS: {"primary": "eno1"}}, "write one of ens1f0, ens1f1"),
+    ({OPTIONS: {"updelay": 250}}, "write a multiple of miimon, 100"),
+    ({OPTIONS: {"miimon": 0}}, "the bond would not notice a dead card"),
+    ({OPTIONS: {"arp_interval": 100}}, "has no address to ask"),
+    ({OPTIONS: {"arp_ip_target": "10.20.0.1"}}, "has no effect without arp_interval"),
+    ({OPTIONS: {"arp_interval": 100, "arp_ip_target": "gateway"}}, "different IPv4 addresses"),
+    ({OPTIONS: {"arp_interval": 100, "miimon": 100}}, "either miimon or arp_interval"),
+    (
+        {
+            "hardware.box.nics": ["eno1", "ens1f0", "ens1f1", "enp134s0f1np1"],
+            "hardware.box.attach.private": {"device": "enp134s0f1np1", "bridge": "vlan30"},
+        },
+        "gets the short name 'vlan30', which another device has",
+    ),
+]
+
+
+@pytest.mark.parametrize(("changes", "words"), REFUSED, ids=[words for _, words in REFUSED])
+def test_refused(tmp_path: Path, changes: dict[str, Any], words: str) -> None:
+    assert words in "\n".join(told(tmp_path, text_of(changes)))
+
+
+def routes_of(site: Site, node: str) -> list[str]:
+    links = site.resolved[node].links
+    return [f"{one.to} {one.via}" for link in links for one in link.routes]
+
+
+def test_a_node_gets_no_route_that_would_harm_it(tmp_path: Path) -> None:
+    """node1 is on the private network itself, and it is the router to 192.0.2.0/24."""
+    given = [route("10.30.0.0/16"), route("192.0.2.0/24", "10.20.0.21")]
+    site = loaded(tmp_path, {ROUTES: given, "nodes.node1.addresses.private": "10.30.0.21"})
+    assert routes_of(site, "control1") == ["10.30.0.0/16 10.20.0.254", "192.0.2.0/24 10.20.0.21"]
+    assert routes_of(site, "node1") == []
+
+
+def test_a_route_to_the_name_servers_does_for_a_gateway(tmp_path: Path) -> None:
+    changes = {"networks.service.ipv4.gateway": None}
+    assert "cannot reach the name servers" in told(tmp_path, text_of(changes))[0]
+    loaded(tmp_path, changes | {ROUTES: [route("192.0.2.0/24")]})
+
+
+def test_service_networks_have_routes_to_each_other(tmp_path: Path) -> None:
+    site = loaded(tmp_path, TWO_HALLS)
+    assert routes_of(site, "control1") == ["10.21.0.0/24 10.20.0.1"]
+    assert routes_of(site, "node2") == ["10.20.0.0/24 10.21.0.1"]
+    site = loaded(tmp_path, TWO_HALLS | {ROUTES: [route("10.0.0.0/8")]})
+    assert routes_of(site, "control1") == ["10.0.0.0/8 10.20.0.254"]
+
+
+def test_what_is_open_to_one_service_network_is_open_to_the_other(tmp_path: Path) -> None:
+    changes = {"networks.vms": NAT, "networks.hall2.mtu": 1400, "monitoring.enabled": True}
+    site = loaded(tmp_path, TWO_HALLS | changes | {"nodes.control1.roles": ["control", "cache"]})
+    described = inventory(site)
+
+    def lists(value: Any) -> list[list[Any]]:
+        if isinstance(value, dict):
+            return [found for one in value.values() for found in lists(one)]
+        if isinstance(value, list | tuple):
+            return [list(value), *(found for one in value for found in lists(one))]
+        return []
+
+    everything = lists([described.site_variables, dict(described.host_variables)])
+    naming = [one for one in everything if "10.20.0.0/24" in one]
+    assert len(naming) > 8
+    assert [one for one in naming if "10.21.0.0/24" not in one] == []
+    assert described.host_variables["node2"]["ansible_host"] == "10.21.0.21"
+    named = {"address": "10.21.0.21", "names": ["node2.example.org", "node2"]}
+    assert any(named in one for one in everything)
+    assert guest_mtu(site, site.networks["vms"]) == 1350
+
+
+def test_a_bridged_network_stays_in_its_hall(tmp_path: Path) -> None:
+    apart = {
+        "opennebula.clusters": {"hall2": {}},
+        "opennebula.hosts": {"node2": {"cluster": "hall2"}},
+    }
+    assert hypervisors_of(loaded(tmp_path, BRIDGED_HALLS | apart), "service") == ("node1",)
+
+
+def test_pair_and_cluster_need_not_be_on_the_first_service_network(tmp_path: Path) -> None:
+    first = {**HALL, "ipv6": {"subnet": "2001:db8:21::/64", "gateway": "fe80::1"}}
+    if "ipv6" not in EXAMPLE["networks"]["service"]:
+        del first["ipv6"]
+    site = Site.model_validate({**EXAMPLE, "networks": {"hall2": first, **EXAMPLE["networks"]}})
+    usual = Site.model_validate(EXAMPLE)
+    assert pair(site).address == pair(usual).address
+    assert site.cluster_links == usual.cluster_links
+    assert site.service_network_of(site.ha_nodes) == "service"
+
+
+def test_an_infiniband_card_is_not_taken_for_ethernet(tmp_path: Path) -> None:
+    """Such a file has always loaded, so only `b2ct check` refuses it."""
+    (tmp_path / "site.yml").write_text(text_of(INFINIBAND | {"networks.ib.infiniband": None}))
+    (fault,) = [one for one in read_site(tmp_path / "site.yml").notes if isinstance(one, Fault)]
+    assert "add infiniband: {mode: datagram} to networks.ib" in str(fault)
+    assert loaded(tmp_path, INFINIBAND).networks["ib"].mtu == 2044
+
+
+@pytest.mark.parametrize(
+    ("card", "device"), [("enp134s0f1np", "enp134s0f1np.30"), ("enp134s0f1np1", "vlan30")]
+)
+def test_only_a_name_that_is_too_long_is_shortened(tmp_path: Path, card: str, device: str) -> None:
+    changes = {
+        "hardware.box.nics": ["eno1", "ens1f0", "ens1f1", card],
+        "hardware.box.attach.private": {"device": card},
+    }
+    assert loaded(tmp_path, changes).resolved["node1"].link_on("private").interface == device
+
+
+def test_a_bond_can_give_one_card_a_short_name(tmp_path: Path) -> None:
+    loaded(tmp_path, {"hardware.box.bonds.bond0.members": ["ens1f0"]})

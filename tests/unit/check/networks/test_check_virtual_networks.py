@@ -1,0 +1,337 @@
+"""Virtual networks: what follows from site.yml, and what `b2ct check` refuses."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from b2ct.derived.interfaces import interfaces
+from b2ct.derived.wiring import hypervisors_of
+from b2ct.inventory import inventory
+from b2ct.inventory.roles.opennebula_objects import site_variables
+from b2ct.load import load_site
+from b2ct.model import Site
+from b2ct.render.debian.network import network_files
+from tests.unit.site_texts import HEAD, notes, told
+
+SITE = f"""\
+{HEAD}networks:
+  service:
+    purpose: service
+    ipv4:
+      subnet: 192.0.2.0/24
+      gateway: 192.0.2.1
+      vm_ranges: [{{first: 192.0.2.200, last: 192.0.2.247}}]
+    ipv6: {{subnet: "2001:db8:2::/64", gateway: "2001:db8:2::1"}}
+    service_addresses: {{control: 192.0.2.5}}
+  external:
+    purpose: public
+    vlan: 74
+    ipv4: {{subnet: 198.51.100.0/24, gateway: 198.51.100.1}}
+install: {{release: debian-12}}
+hardware:
+  server:
+    nics: [eno1, eno2, eno3, eno4, eno5]
+    bonds:
+      bond1: {{members: [eno3, eno4]}}
+    attach:
+      service: {{device: eno1, bridge: br0}}
+      external: {{device: eno2}}
+    disk: {{rule: {{type: ssd, min_size: 400GB, max_size: 500GB}}, size: 480GB}}
+    volumes:
+      root: {{size: 20GiB, mount: /}}
+      images: {{purpose: datastore, size: rest, mount: /var/lib/one}}
+nodes:
+  front:
+    roles: [control]
+    hardware: server
+    serial: S0
+    addresses: {{service: 192.0.2.10}}
+  kvm1:
+    roles: [hypervisor]
+    hardware: server
+    macs: {{eno1: "52:54:00:00:00:21"}}
+    addresses: {{service: 192.0.2.21}}
+    fence: [{{agent: fence_ipmilan, options: {{ip: 192.0.2.121, username: b2ct}}}}]
+  kvm2:
+    roles: [hypervisor]
+    hardware: server
+    serial: S2
+    addresses: {{service: 192.0.2.22}}
+opennebula:
+  version: "7.4"
+  security_groups:
+    ssh:
+      rules:
+        - {{protocol: tcp, direction: inbound, ports: "22"}}
+        - {{protocol: all, direction: outbound}}
+  virtual_networks:
+"""
+OVERLAY = "overlay: {vn_mad: vxlan, ranges: [{type: IP4, ip: 10.86.0.10, size: 48}]}"
+KEEP = "keep_empty_bridge=true"
+Edit = tuple[str, str]
+NO_EDIT = ("", "")
+BRIDGED = ("{device: eno2}", "{device: eno2, bridge: br-ext}")
+
+
+def text(networks: str, edit: Edit = NO_EDIT) -> str:
+    """Return the site with virtual networks, one for each line."""
+    assert edit[0] in SITE
+    return SITE.replace(*edit) + "".join(f"    {line}\n" for line in networks.splitlines())
+
+
+def loaded(folder: Path, networks: str, edit: Edit = NO_EDIT) -> Site:
+    """Return a site about whose virtual networks `b2ct check` says nothing."""
+    assert not [note for note in notes(folder, text(networks, edit)) if "virtual_networks" in note]
+    return load_site(folder / "site.yml")
+
+
+def variable(site: Site, name: str) -> dict[str, Any]:
+    found = site_variables(site)["opennebula_objects_networks"]
+    return next(one for one in found if one["name"] == name)
+
+
+@pytest.mark.parametrize(
+    ("network", "edit", "expected"),
+    [
+        (
+            "service: {}",
+            NO_EDIT,
+            {"FILTER_IP_SPOOFING": "YES", "FILTER_MAC_SPOOFING": "YES", "CONF": KEEP},
+        ),
+        (
+            "service: {attributes: {FILTER_IP_SPOOFING: 'NO'}}",
+            NO_EDIT,
+            {"FILTER_IP_SPOOFING": "NO"},
+        ),
+        (
+            "service: {ranges: [{type: ETHER, size: 9}]}",
+            NO_EDIT,
+            {"FILTER_IP_SPOOFING": None, "FILTER_MAC_SPOOFING": "YES"},
+        ),
+        ("service: {vn_mad: bridge}", NO_EDIT, {"FILTER_MAC_SPOOFING": None, "CONF": KEEP}),
+        ("service: {attributes: {PHYDEV: eno1, CONF: a=b}}", NO_EDIT, {"CONF": f"a=b,{KEEP}"}),
+        ("other: {bridge: br0, attributes: {PHYDEV: eno1}}", NO_EDIT, {"CONF": KEEP}),
+        (
+            "external: {vn_mad: 802.1Q}",
+            NO_EDIT,
+            {"PHYDEV": "eno2", "VLAN_ID": 74, "MTU": 1500, "CONF": KEEP},
+        ),
+        ("external: {vn_mad: 802.1Q}", BRIDGED, {"PHYDEV": "eno2", "CONF": KEEP}),
+        (
+            "external: {vn_mad: 802.1Q, attributes: {PHYDEV: bond1}}",
+            NO_EDIT,
+            {"PHYDEV": "bond1", "VLAN_ID": 74, "CONF": None},
+        ),
+        (
+            OVERLAY,
+            NO_EDIT,
+            {"PHYDEV": "br0", "AUTOMATIC_VLAN_ID": "YES", "MTU": 1450, "GUEST_MTU": 1450},
+        ),
+        (OVERLAY, ("purpose: service", "purpose: service\n    mtu: 9000"), {"GUEST_MTU": 1500}),
+        (
+            "overlay: {vn_mad: vxlan, attributes: {VLAN_ID: 86}}",
+            NO_EDIT,
+            {"VLAN_ID": 86, "AUTOMATIC_VLAN_ID": None, "CONF": None},
+        ),
+    ],
+)
+def test_attributes_follow_from_the_site(
+    network: str, edit: Edit, expected: dict[str, Any], tmp_path: Path
+) -> None:
+    found = variable(loaded(tmp_path, network, edit), network.partition(":")[0])["attributes"]
+    assert {key: found.get(key) for key in expected} == expected
+
+
+def test_the_driver_filters_unless_another_is_named(tmp_path: Path) -> None:
+    found = variable(loaded(tmp_path, OVERLAY), "service")
+    assert (found["vn_mad"], found["bridge"]) == ("fw", "br0")
+
+
+@pytest.mark.parametrize(
+    ("device", "added"), [("bond1", {"bond1", "eno3", "eno4"}), ("eno5", {"eno5"})]
+)
+def test_a_trunk_is_set_up_on_hypervisors(device: str, added: set[str], tmp_path: Path) -> None:
+    network = f"t: {{vn_mad: 802.1Q, attributes: {{PHYDEV: {device}, VLAN_ID: 9, MTU: 9000}}}}"
+    site = loaded(tmp_path, network)
+    front, kvm1 = (
+        {one["name"]: one for one in inventory(site).host_variables[name]["network_interfaces"]}
+        for name in ("front", "kvm1")
+    )
+    assert set(kvm1) - set(front) == added
+    assert {(kvm1[name]["mtu"], kvm1[name].get("ipv4")) for name in added} == {(9000, None)}
+    assert added - {"bond1"} <= set(site.resolved["kvm1"].used_cards)
+    files = network_files(interfaces(site, site.resolved["kvm1"]))
+    kept = [file.path for file in files if "KeepMaster=yes" in file.lines]
+    assert sorted(path.rpartition("-")[2] for path in kept) == sorted(
+        [f"{device}.network", "eno2.74.network"]
+    )
+
+
+@pytest.mark.parametrize(("more", "port"), [("", "8472"), ("IP_LINK_CONF: dstport=4790", "4790")])
+def test_vxlan_is_open_between_hypervisors(more: str, port: str, tmp_path: Path) -> None:
+    site = loaded(tmp_path, f"overlay: {{vn_mad: vxlan, attributes: {{{more}}}}}")
+    hosts = inventory(site).host_variables
+
+    def opened(name: str) -> list[tuple[Any, ...]]:
+        rules = hosts[name]["base_firewall_rules"]
+        return [(r["protocol"], r["ports"], r["sources"]) for r in rules if "VXLAN" in r["name"]]
+
+    assert opened("kvm1") == [("udp", [port], ["192.0.2.22"]), ("igmp", [], [])]
+    assert opened("front") == []
+
+
+def test_a_bond_that_nothing_uses_gets_a_note(tmp_path: Path) -> None:
+    def said(networks: str) -> int:
+        found = notes(tmp_path, text(networks))
+        return sum("hardware.server.bonds.bond1: nothing uses it" in one for one in found)
+
+    assert (said(OVERLAY), said(vlan("PHYDEV: bond1, VLAN_ID: 9"))) == (1, 0)
+
+
+def test_which_hypervisors_carry_a_network(tmp_path: Path) -> None:
+    edit = (
+        "    serial: S2\n",
+        "    serial: S2\n    nics: [eno6]\n    attach: {service: {device: eno1}}\n",
+    )
+    networks = "t: {vn_mad: 802.1Q, attributes: {PHYDEV: eno6, VLAN_ID: 9}}\nexternal: {}\nown: {}"
+    said = "\n".join(notes(tmp_path, text(networks, edit)))
+    assert "'eno6' is missing on kvm1" in said
+    assert "'br0' is missing on kvm2" in said
+    site = load_site(tmp_path / "site.yml")
+    assert [hypervisors_of(site, name) for name in ("service", "t", "external", "own")] == [
+        ("kvm1",),
+        ("kvm2",),
+        (),
+        ("kvm1", "kvm2"),
+    ]
+
+
+def vlan(attributes: str, name: str = "t") -> str:
+    return f"{name}: {{vn_mad: 802.1Q, attributes: {{{attributes}}}}}"
+
+
+def vxlan(attributes: str, name: str = "o") -> str:
+    return f"{name}: {{vn_mad: vxlan, attributes: {{{attributes}}}}}"
+
+
+def pool(words: str, name: str = "service") -> str:
+    return f"{name}: {{ranges: [{{{words}}}]}}"
+
+
+def rule(words: str) -> Edit:
+    return ('{protocol: tcp, direction: inbound, ports: "22"}', f"{{direction: inbound, {words}}}")
+
+
+ADDRESSED = ("{service: 192.0.2.21}", "{service: 192.0.2.21, external: 198.51.100.21}")
+SIX = "type: IP6_STATIC, prefix_length: 64"
+PROBLEMS: list[tuple[str, Edit, str]] = [
+    ("t: {vn_mad: 802.1q}", NO_EDIT, "unknown network driver '802.1q'; did you mean '802.1Q'?"),
+    ("t: {vn_mad: dummy}", NO_EDIT, "the driver dummy needs a bridge"),
+    (vlan("PHYDEV: bond1"), NO_EDIT, "needs an ID"),
+    (vlan("VLAN_ID: 9"), NO_EDIT, "needs a device"),
+    (vlan("PHYDEV: bond1, VLAN_ID: 4095"), NO_EDIT, "VLAN_ID: is not a number from 1 to 4094"),
+    (vlan("PHYDEV: eno3, VLAN_ID: 9"), NO_EDIT, "'eno3' is part of 'bond1'; write PHYDEV: bond1"),
+    (vlan("PHYDEV: eno2, VLAN_ID: 9, MTU: 9000"), NO_EDIT, "room for an MTU of 1500, not of 9000"),
+    (vlan("VLAN_ID: 75", "external"), NO_EDIT, "its network 'external' has VLAN 74"),
+    (vlan("", "external"), ADDRESSED, "on kvm1, OpenNebula would put 'eno2.74' into a bridge"),
+    (vlan("PHYDEV: eno2, VLAN_ID: 74"), BRIDGED, "take 'eno2.74' out of the bridge 'br-ext'"),
+    (vlan("PHYDEV: bond1", "external"), BRIDGED, "join 'bond1.74' with the network of the bridge"),
+    (
+        vlan("", "external"),
+        ("    serial: S2\n", "    serial: S2\n    attach: {external: {device: eno5}}\n"),
+        "no common device on 'external'",
+    ),
+    ("service: {attributes: {PHYDEV: eno1}}", (", bridge: br0", ""), "cuts off its address"),
+    ("service: {attributes: {PHYDEV: br0}}", NO_EDIT, "'br0' is a bridge itself"),
+    ("service: {attributes: {PHYDEV: eno5}}", NO_EDIT, "join 'eno5' with the network"),
+    ("t: {attributes: {PHYDEV: eno1}}", NO_EDIT, "take 'eno1' out of the bridge 'br0'"),
+    ("service: {attributes: {CONF: keep_empty_bridge=false}}", NO_EDIT, "would delete a device"),
+    ("service: {attributes: {CONF: '{{ vault_conf }}'}}", NO_EDIT, "cannot come from the vault"),
+    ("service: {vn_mad: vxlan}", NO_EDIT, "with the network of the bridge 'br0'"),
+    ("external: {bridge: br0}", NO_EDIT, "'br0' is the bridge of 'service', not of 'external'"),
+    (vxlan("PHYDEV: eno1"), NO_EDIT, "'eno1' has no IPv4 address"),
+    (vxlan("PHYDEV: bond1"), NO_EDIT, "PHYDEV: has no IPv4 address"),
+    (vxlan("MTU: 1500"), NO_EDIT, "room for an MTU of 1450, not of 1500"),
+    (vxlan("VLAN_ID: 100000"), ("br0", "br-service"), "'br-service.100000' has 17 characters"),
+    (f"{vxlan('VLAN_ID: 9')}\n{vlan('PHYDEV: bond1, VLAN_ID: 9')}", NO_EDIT, "bridge 'onebr.9'"),
+    # Security groups.
+    ("service: {vn_mad: bridge, security_groups: [ssh]}", NO_EDIT, "bridge filters nothing"),
+    ("t: {vn_mad: ovswitch, attributes: {FILTER_IP_SPOOFING: true}}", NO_EDIT, "filters nothing"),
+    (
+        "service: {vn_mad: bridge}",
+        (
+            "  security_groups:\n",
+            "  templates: {t: {attributes: {CPU: 1, MEMORY: 64,"
+            " NIC: {NETWORK: service, SECURITY_GROUPS: 100}}}}\n  security_groups:\n",
+        ),
+        "so SECURITY_GROUPS has no effect",
+    ),
+    ("service: {}", rule("protocol: icmp, ports: '1'"), "icmp has no ports"),
+    ("service: {}", rule("protocol: tcp, ports: '9:8'"), "ends before it begins"),
+    ("service: {}", rule(f"protocol: tcp, ports: '{'1:2,' * 7}3:4'"), "more than 15 ports"),
+    ("service: {}", rule("protocol: tcp, first: 10.0.0.1"), "first and size belong together"),
+    ("service: {}", rule("protocol: tcp, first: 10.0.0.0/8, size: 1"), "is not an IP address"),
+    # Addresses.
+    (pool("type: IP4, ip: 192.0.2.20, size: 2"), NO_EDIT, "192.0.2.21, the address of kvm1"),
+    (pool("type: IP4, ip: 192.0.2.20, size: 2", "t"), NO_EDIT, "192.0.2.21, the address of kvm1"),
+    (pool("type: IP4, ip: 192.0.2.1, size: 2"), NO_EDIT, "192.0.2.1, the gateway"),
+    (pool("type: IP4, ip: 192.0.2.4, size: 2"), NO_EDIT, "the service address 'control'"),
+    (pool("type: IP4, ip: 192.0.2.50, size: 9"), NO_EDIT, "192.0.2.53, a name server"),
+    (pool("type: IP4, ip: 192.0.2.60, size: 9"), ("ntp.example.org", "192.0.2.68"), "time server"),
+    (pool("type: IP4, ip: 192.0.2.120, size: 9"), NO_EDIT, "the fence device of kvm1"),
+    (OVERLAY, ("192.0.2.121", "192.0.2.247"), "192.0.2.247, the fence device of kvm1"),
+    ("service: {attributes: {GATEWAY: 192.0.2.200}}", NO_EDIT, "192.0.2.200, the gateway"),
+    (pool("type: IP4, ip: 192.0.2.250, size: 6"), NO_EDIT, "is the broadcast address"),
+    (pool("type: IP4, ip: 192.0.2.0, size: 1"), NO_EDIT, "the address of the subnet"),
+    (pool("type: IP4, ip: 192.0.2.250, size: 60"), NO_EDIT, "192.0.3.53 is outside of the subnet"),
+    (
+        "t: {attributes: {NETWORK_MASK: 255.255.255.0},"
+        " ranges: [{type: IP4, ip: 10.1.0.2, size: 254}]}",
+        NO_EDIT,
+        "10.1.0.255 is the broadcast address",
+    ),
+    (pool("type: IP4, ip: 192.0.2.247, size: 2", "t"), NO_EDIT, "overlaps the range 192.0.2.200"),
+    ("a: {network: service}\nb: {network: service}", NO_EDIT, "192.0.2.247 of 'a' on line"),
+    (pool(f"{SIX}, ip6: '2001:db8:2::1', size: 9"), NO_EDIT, "2001:db8:2::1, the gateway"),
+    (pool(f"{SIX}, ip6: '2001:db8:3::1', size: 9"), NO_EDIT, "outside of the subnet"),
+    (pool("type: ETHER, mac: '52:54:00:00:00:20', size: 9"), NO_EDIT, "of eno1 of kvm1"),
+    (pool("type: ETHER, mac: '02:00:c0:00:02:c0', size: 9", "t"), NO_EDIT, "02:00:c0:00:02:c8 to"),
+    (pool("type: ETHER, mac: '01:00:00:00:00:01', size: 9"), NO_EDIT, "is for multicast"),
+    (pool("type: ETHER, mac: '02:00:00', size: 9"), NO_EDIT, "is not a MAC address"),
+    (pool("type: IP4, ip: 192.0.2.300, size: 9"), NO_EDIT, "is not an IPv4 address"),
+    (pool("type: IP4, ip: 255.255.255.250, size: 9"), NO_EDIT, "runs past the last address"),
+    (pool("type: IP4, size: 9"), NO_EDIT, "ip is missing"),
+    (pool("type: IP6_STATIC, ip6: '2001:db8:2::9', size: 9"), NO_EDIT, "prefix_length is missing"),
+]
+
+
+@pytest.mark.parametrize(("networks", "edit", "words"), PROBLEMS, ids=[one[2] for one in PROBLEMS])
+def test_a_network_that_cannot_work_is_refused(
+    networks: str, edit: Edit, words: str, tmp_path: Path
+) -> None:
+    (problem,) = told(tmp_path, text(networks, edit))
+    assert words in problem
+
+
+NOTES: list[tuple[str, Edit, str]] = [
+    (vlan("PHYDEV: bond2, VLAN_ID: 9"), NO_EDIT, "no hypervisor has a device 'bond2'"),
+    (vlan("PHYDEV: bond1, AUTOMATIC_VLAN_ID: true"), NO_EDIT, "may choose a VLAN of the site (74)"),
+    (vxlan("VXLAN_MODE: evpn"), NO_EDIT, "b2ct does not set up EVPN"),
+    ("t: {vn_mad: dummy, bridge: b, security_groups: [ssh]}", NO_EDIT, "dummy filters nothing"),
+    ("t: {vn_mad: ovswitch}", NO_EDIT, "b2ct does not set up Open vSwitch"),
+    ("service: {attributes: {VN_MAD: bridge}}", NO_EDIT, "VN_MAD: is replaced by 'fw'"),
+    ("service: {bridge: br9}", NO_EDIT, "the hypervisors have no bridge 'br9'"),
+    ("service: {security_groups: [default, ssh]}", NO_EDIT, "the other groups close nothing"),
+    ("service: {security_groups: []}", NO_EDIT, "OpenNebula allows everything"),
+    ("service: {security_groups: [ssh]}", ("outbound", "inbound"), "no rule is outbound"),
+    (f"{OVERLAY}\n{OVERLAY.replace('overlay', 'two')}", NO_EDIT, "no router or machine is on both"),
+]
+
+
+@pytest.mark.parametrize(("networks", "edit", "words"), NOTES, ids=[one[2] for one in NOTES])
+def test_what_may_work_gets_a_note(networks: str, edit: Edit, words: str, tmp_path: Path) -> None:
+    (note,) = (one for one in notes(tmp_path, text(networks, edit)) if "virtual_networks" in one)
+    assert words in note

@@ -1,0 +1,225 @@
+"""Section ``workers``: its faults, and the objects of OpenNebula that come from it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from b2ct.inventory import Secret, inventory
+from b2ct.inventory.roles import opennebula_objects
+from b2ct.load import load_site
+from tests.unit.site_texts import Apple, altered, notes, told
+
+EXAMPLE = Path(__file__).parents[4] / "inventories" / "example"
+HERE = "hardware:\n  box:"
+IMAGES = "\n  images:\n    worker: {path: /var/tmp/worker.qcow2}"
+
+
+def workers(
+    changed: str = "", *, cloud: str = "", number: int = 4, size: str = "", name: str = "belle"
+) -> str:
+    """Give the sections with good workers; ``changed`` has further or other keys."""
+    keys = {
+        "organisation": "belle",
+        "image": "worker",
+        "network": "private",
+        "number": str(number),
+        "size": size or "{cpu: 4, memory: 8GiB, disk: 20GiB}",
+    }
+    lines = [line for line in changed.splitlines() if line]
+    said = {line.partition(":")[0] for line in lines}
+    lines += [f"{key}: {value}" for key, value in keys.items() if key not in said]
+    body = "".join(f"    {line}\n" for line in lines)
+    return f"opennebula:{IMAGES}{cloud}\nworkers:\n  {name}:\n{body}{HERE}"
+
+
+PROBLEMS = [
+    Apple(
+        "misspelt_organisation",
+        HERE,
+        workers("organisation: bele #!"),
+        "workers.belle.organisation: unknown organisation 'bele'; did you mean 'belle'?",
+    ),
+    Apple(
+        "organisation_that_b2ct_does_not_know",
+        HERE,
+        workers("organisation: juno #!"),
+        "workers.belle.organisation: unknown organisation 'juno'; list the CVMFS repositories that"
+        " its jobs need: repositories: [...]",
+    ),
+    Apple(
+        "workers_for_htcondor",
+        HERE,
+        workers("started_by: htcondor #!"),
+        "workers.belle.started_by: 'htcondor' is not a valid value; b2ct has no workers for"
+        " HTCondor: write dirac or slurm (see docs/reference/not-supported.md, Other services)",
+    ),
+    Apple(
+        "group_of_the_administrators",
+        HERE,
+        workers("organisation: oneadmin #!"),
+        "workers.belle.organisation: 'oneadmin' is a group of OpenNebula's own, with more rights"
+        " than workers need; write the organisation's name, such as belle",
+    ),
+    Apple(
+        "image_that_nothing_defines",
+        HERE,
+        workers("image: wrker #!"),
+        "workers.belle.image: unknown image 'wrker'; did you mean 'worker'?",
+    ),
+    Apple(
+        "image_for_one_machine_only",
+        HERE,
+        workers(
+            "image: login #!", cloud="\n    login: {path: /var/tmp/login.qcow2, persistent: true}"
+        ),
+        "workers.belle.image: 'login' is persistent, so only one machine can use it;"
+        " name another image",
+    ),
+    Apple(
+        "empty_image",
+        HERE,
+        workers("image: blank #!", cloud="\n    blank: {size: 20GiB}"),
+        "workers.belle.image: 'blank' is an empty disk; name another image",
+    ),
+    Apple(
+        "unknown_network",
+        HERE,
+        workers("network: privat #!"),
+        "workers.belle.network: unknown virtual network 'privat'; did you mean 'private'?",
+    ),
+    Apple(
+        "shorter_than_a_pilot",
+        HERE,
+        workers("lifetime_hours: 12 #!"),
+        "workers.belle.lifetime_hours: 12 hours are too short: DIRAC's pilots take jobs of 24"
+        " hours; write 25 or more",
+    ),
+    Apple(
+        "more_than_addresses",
+        HERE,
+        workers("number: 64001 #!", size="{cpu: 1, memory: 1GiB, disk: 1MiB}"),
+        "workers.belle.number: belle need 64001 addresses, 'private' has 64000; write a smaller"
+        " number, or give the network larger vm_ranges",
+    ),
+    Apple(
+        "more_than_disks",
+        HERE,
+        workers("size: {cpu: 4, memory: 8GiB, disk: 400GiB} #!"),
+        "workers.belle.size.disk: all workers need 1.6 TiB, the hypervisors have 846.1 GiB for"
+        " /var/lib/one/datastores; write a smaller number or disk",
+    ),
+    Apple(
+        "user_written_twice",
+        HERE,
+        workers(cloud="\n  users:\n    belle: {groups: [users]} #!"),
+        "opennebula.users.belle: line 36 already describes it, in workers; remove it here, or"
+        " choose another name",
+    ),
+    Apple(
+        "name_of_an_administrator",
+        HERE,
+        workers(name="oneadmin").replace("  oneadmin:\n", "  oneadmin: #!\n"),
+        "workers.oneadmin: 'oneadmin' is a user of OpenNebula's own; choose another name",
+    ),
+    Apple(
+        "template_that_stops_dirac",
+        HERE,
+        workers(cloud='\n  templates:\n    tiny: {mode: "644", attributes: {CPU: 0.5}} #!'),
+        "opennebula.templates.tiny.attributes.CPU: DIRAC cannot read 0.5, and would start no"
+        " workers at all; write a whole number, or hide the template from other groups:"
+        " mode: '640'",
+    ),
+    Apple(
+        "attribute_that_stops_dirac",
+        HERE,
+        workers("attributes: {CPU: 0.5} #!"),
+        "workers.belle.attributes.CPU: DIRAC cannot read 0.5, and would start no workers at all;"
+        " write a whole number",
+    ),
+]
+
+
+@pytest.mark.parametrize("apple", PROBLEMS, ids=lambda apple: apple.name)
+def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
+    text, line = altered(apple.old, apple.new)
+    assert told(tmp_path, text) == [f"{line}: {apple.told}"]
+
+
+@pytest.mark.parametrize(
+    "good",
+    [
+        workers(),
+        workers("organisation: juno\nrepositories: [juno.ihep.ac.cn]"),
+        workers("lifetime_hours: 48"),
+        workers(cloud='\n  templates:\n    tiny: {mode: "640", attributes: {CPU: 0.5}}'),
+        workers(cloud='\n  acls:\n    - {users: "@belle", resources: [VM], rights: [USE]}'),
+        workers(cloud="\n  test_template: belle"),
+    ],
+)
+def test_good_workers(good: str, tmp_path: Path) -> None:
+    notes(tmp_path, altered(HERE, good)[0])
+
+
+def objects(folder: Path) -> dict[str, Any]:
+    variables = opennebula_objects.site_variables(load_site(folder))
+    return {name.removeprefix("opennebula_objects_"): value for name, value in variables.items()}
+
+
+def test_everything_follows_from_the_section() -> None:
+    found = objects(EXAMPLE)
+    (template,) = found["templates"]
+    attributes = template["attributes"]
+    assert (template["name"], template["group"], template["mode"]) == ("belle", "belle", "640")
+    assert template["owner"] == "oneadmin", "another user's template of this name is not changed"
+    assert (attributes["CPU"], attributes["MEMORY"]) == (4, 8192)
+    # A user other than the owner finds neither without his name.
+    assert attributes["DISK"] == [{"IMAGE": "worker", "IMAGE_UNAME": "oneadmin", "SIZE": 40960}]
+    assert attributes["NIC"] == [{"NETWORK": "private", "NETWORK_UNAME": "oneadmin"}]
+    assert attributes["SCHED_ACTION"] == [{"ACTION": "terminate-hard", "TIME": "+345600"}]
+    assert attributes["B2CT_EPHEMERAL"] == "YES"
+    assert found["users"] == [{"name": "belle", "groups": ["belle"], "auth_driver": "core"}]
+    (quota,) = found["quotas"]
+    assert quota == {
+        "user": "belle",
+        "vm": {"VMS": 50, "CPU": 200, "MEMORY": 409600, "SYSTEM_DISK_SIZE": 2048000},
+        "networks": {"private": {"LEASES": 50}, "public": {"LEASES": 0}},
+    }
+    hook = next(one for one in found["hooks"] if one["name"] == "finished_workers")
+    assert "arguments" not in hook, "oned would store them, with the credentials of the jobs"
+    known = inventory(load_site(EXAMPLE))
+    assert known.host_variables["control1"]["opennebula_frontend_workers"] is True
+    passwords = known.site_variables["opennebula_objects_user_passwords"]
+    assert passwords == Secret("vault_opennebula_user_passwords", keys=("belle",))
+
+
+def test_what_the_network_needs_is_granted(tmp_path: Path) -> None:
+    """A machine on a network with security groups needs rights to use these, too."""
+    cloud = (
+        "\n  security_groups:\n    ssh: {rules: [{protocol: all, direction: outbound}]}"
+        "\n  virtual_networks: {private: {security_groups: [ssh]}}"
+        "\n  hosts: {node1: {drivers: qemu}}"
+    )
+    text, _ = altered(HERE, workers(cloud=cloud))
+    (tmp_path / "site.yml").write_text(text)
+    found = objects(tmp_path)
+    rules = {
+        (one["users"], *one["resources"], one["which"], *one["rights"]) for one in found["acls"]
+    }
+    assert rules == {
+        ("#belle", "TEMPLATE", "*", "CREATE"),
+        ("#belle", "IMAGE", "#worker", "USE"),
+        ("#belle", "SECGROUP", "#ssh", "USE"),
+    }
+    assert "CPU_MODEL" not in found["templates"][0]["attributes"], "only KVM passes it through"
+
+
+def test_workers_boot_from_an_image_made_by_hand(tmp_path: Path) -> None:
+    text = altered(HERE, workers())[0].replace("path: /var/tmp/worker.qcow2", "existing: true")
+    assert [note for note in notes(tmp_path, text) if "image" in note] == []
+    images = inventory(load_site(tmp_path)).site_variables["opennebula_objects_images"]
+    assert images == [{"name": "worker", "existing": True}]
+    (problem,) = told(tmp_path, text.replace("existing: true", "existing: true, mode: 644"))
+    assert "images.worker.mode: b2ct neither makes nor changes an image with existing" in problem
