@@ -16,8 +16,8 @@ import pytest
 
 from b2ct.deploy import on_host, receipts
 from b2ct.errors import B2ctError
+from b2ct.image import revocations as publishers
 from b2ct.image.sharing import folder as published
-from b2ct.image.sharing import revocations as publishers
 from b2ct.image.store import DISK, Manifest, images, images_folder, write_manifest
 from b2ct.lab import running
 from b2ct.media import manifest as media
