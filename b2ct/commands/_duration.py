@@ -11,7 +11,7 @@ import click
 from b2ct.commands._options import Command
 
 _UNITS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-_PART: Final = r"(\d*\.?\d+) *(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?) *"
+_PART: Final = r"(\d*\.?\d+) *((?:second|sec|minute|min|hour|hr|day)s?|[smhd]) *"
 
 Bare = Literal["seconds", "minutes"]
 
