@@ -34,7 +34,8 @@ def _for_argument(argument: click.Parameter, row: OldName) -> click.Option:
     """Return an option whose values become those of the argument."""
 
     def keep(ctx: click.Context, _: click.Parameter, value: str | Sequence[str] | None) -> None:
-        ctx.meta[row.old] = tuple(filter(None, [value] if isinstance(value, str) else value or ()))
+        # An empty --limit is no limit, as in Ansible. An empty name of a node is an error.
+        ctx.meta[row.old] = (value,) if isinstance(value, str) and value else tuple(value or ())
 
     def merged(ctx: click.Context, _: click.Parameter, values: Sequence[str]) -> Sequence[str]:
         old = ctx.meta.pop(row.old, ())

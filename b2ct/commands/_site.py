@@ -9,6 +9,7 @@ from typing import Any, Protocol
 
 import click
 
+from b2ct.collection.stages import STAGES
 from b2ct.commands._options import (
     Command,
     is_off_option,
@@ -21,6 +22,7 @@ from b2ct.commands._silence import needs_nodes, no_node_answers, stop
 from b2ct.errors import B2ctError
 from b2ct.inventory.groups import groups
 from b2ct.model import Site
+from b2ct.text.console import say
 from b2ct.text.suggest import did_you_mean
 
 EXIT_PROBLEMS = 1
@@ -41,8 +43,13 @@ discard_option = click.option(
 )
 
 
-def host_pattern(site: Site, nodes: Sequence[str]) -> str | None:
-    """Return Ansible's pattern for some nodes, groups and patterns; None for the whole site."""
+def host_pattern(site: Site, nodes: Sequence[str], stages: Sequence[str] = ()) -> str | None:
+    """Return Ansible's pattern for some nodes, groups and patterns; None for the whole site.
+
+    :param stages: those that the admin has named.
+    """
+    for word in {*nodes} & {*STAGES} - {*stages} if stages else ():
+        say(f"note: {word} selects nodes here; for that stage, write --stage {word}")
     known = [*site.nodes, "all", *(group.name for group in groups(site))]
     for word in nodes:
         # Ansible passes over an unknown name, if another one selects a node.

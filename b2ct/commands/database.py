@@ -32,7 +32,8 @@ def command() -> None:
 def list_command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
     """List the dumps on the nodes, with their dates and contents.
 
-    The exit code is 0 if all database servers have listed theirs, 1 if not, and 2 for bad input.
+    The exit code is 0 if all database servers have listed theirs. It is 2 for bad input, and if
+    only other nodes answer; else 1.
 
     \b
     Example:

@@ -98,7 +98,7 @@ def deploy(
         "deploy",
         vault,
         login,
-        limit=host_pattern(loaded.site, nodes),
+        limit=host_pattern(loaded.site, nodes, names),
         verbosity=verbose,
         images="opennebula" in chosen,
     ) as session:

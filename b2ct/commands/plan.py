@@ -70,7 +70,7 @@ def show_plan(
     from b2ct.leftovers import sources
 
     loaded = read_site(site)
-    chosen, limit = stages_of(loaded.site, names), host_pattern(loaded.site, nodes)
+    chosen, limit = stages_of(loaded.site, names), host_pattern(loaded.site, nodes, names)
     planner = Planner(sys.stderr, chosen)
     try:
         with open_session(

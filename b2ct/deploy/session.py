@@ -30,7 +30,7 @@ from b2ct.model.opennebula.cloud import WORKER_IMAGE
 from b2ct.opennebula.images import fetch_image, images_in_cloud, missing_images
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, SelectedHosts, connections, select_hosts
-from b2ct.remote.hosts import RemoteHosts
+from b2ct.remote.hosts import HEARD, RemoteHosts
 from b2ct.remote.record import Record
 from b2ct.remote.silence import silence_of
 from b2ct.system.process import contained
@@ -271,6 +271,7 @@ def locked(
         if command and reads_record and command not in unfinished.ALWAYS:
             with _reachable(loaded.site, connection_to) as hosts:
                 unfinished.refuse(Record(hosts).read(), command, loaded.path.parent)
+        HEARD.clear()  # so that another error of the block is not taken for the nodes' silence
         yield
 
 

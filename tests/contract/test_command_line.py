@@ -176,6 +176,7 @@ def test_an_old_spelling_works_but_is_not_offered(row: OldName) -> None:
 def test_nodes_in_the_old_and_the_new_way_are_not_mixed() -> None:
     assert parsed("deploy", EXAMPLE, "--limit", "a", "--limit", "b")["nodes"] == ("b",)
     assert parsed("deploy", EXAMPLE, "--limit", "")["nodes"] == ()
+    assert parsed("rotate", EXAMPLE, "host-keys", "--node", "")["nodes"] == ("",)
     with pytest.raises(click.UsageError, match="either NODE or --limit"):
         parsed("deploy", EXAMPLE, "a", "--limit", "b")
 
@@ -189,6 +190,13 @@ def test_no_mistyped_node_is_passed_over() -> None:
     for wrong in (["node1", "nod2"], [""]):
         with pytest.raises(B2ctError, match="unknown node or group"):
             host_pattern(site, wrong)
+
+
+def test_a_stage_without_its_option_gets_a_note(capsys: pytest.CaptureFixture) -> None:
+    site = load_site(Path(EXAMPLE))
+    assert (host_pattern(site, ["cache"]), capsys.readouterr().err) == ("cache", "")
+    assert host_pattern(site, ["cache"], ["network"]) == "cache"
+    assert "write --stage cache" in capsys.readouterr().err
 
 
 def test_a_site_may_be_called_list(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -162,3 +162,9 @@ def test_ansible_may_try_where_it_has_other_means(
     monkeypatch.setattr("b2ct.deploy.session.Session.stages", stages)
     done = b2ct("deploy --stage base")
     assert done.exit_code == 130 and "no node keeps the lock" in done.stderr
+
+
+def test_a_typing_error_is_not_taken_for_silence() -> None:
+    done = CliRunner().invoke(main, ["fence", "test", ".", "nosuch", "--consent"])
+    assert done.exit_code == 2
+    assert "'nosuch' is not a member" in done.stderr and "no node" not in done.stderr

@@ -264,7 +264,10 @@ class _Removal:
         if edited.text is not None:
             write = partial(replace_file, file, edited.before, edited.text)
             return Step(f"Take {self.name} out of {file.name}", write, lines)
-        why = f"b2ct cannot take {self.name} out of {file.name}: anchors or aliases are involved"
+        why = (
+            f"b2ct cannot take {self.name} out of {file.name}: anchors or aliases are involved,"
+            " or a list is not written as [a, b] with the exact names"
+        )
         self.work.notes.append(f"{why}; the command stops there, for you to do it")
         by_hand = [f"{why}; remove {', '.join(lines)}"]
         return Step(f"You take {self.name} out of {file.name}", lambda: by_hand, lines)
