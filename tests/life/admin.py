@@ -28,6 +28,7 @@ def heal(life):
         if code == 0 and is_own:
             return
         told = "\n".join(line for line in output.splitlines() if line.startswith("problem:"))
+        told = output if "error: no node answers" in output else told
         lines, tried = [*_advice(life, told)], set()
         if not is_own and "b2ct restore" not in told:
             # docs/how-to/back-up-and-restore.md
