@@ -111,7 +111,6 @@ READINGS = {
     "how-to/use-nfs-for-datastores.md": Reading(
         notes={
             "are on the network over which": "are on the network over which",
-            "b2ct prepares only": "does not prepare this folder",
             "does not use the volume": "that OpenNebula no longer uses",
         }
     ),

@@ -15,7 +15,6 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import OWN_SETTINGS, Role, Site
 from b2ct.model.opennebula.cloud import DIRECTORY_DRIVERS, OWN_USERS
 from b2ct.model.opennebula.lines import LINES, is_newer_than_table, line_of
-from b2ct.model.paths import DATASTORES
 from b2ct.model.ports import CONSOLE_PORTS, HTTPS_PORT, ONEGATE_PORT
 from b2ct.text.suggest import did_you_mean
 
@@ -133,12 +132,6 @@ def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # n
         report.note(path, "b2ct overwrites it with 0, for the guard", "remove it")
     elif name.startswith("RAFT"):
         report.note(path, "has no effect: b2ct runs one oned at a time", "remove it")
-    elif name == "DATASTORE_LOCATION" and str(value).rstrip("/") != DATASTORES:
-        report.note(
-            path,
-            f"b2ct prepares only {DATASTORES}: its volumes, owner and permissions",
-            "remove it, or prepare that folder on every node yourself",
-        )
     elif name == "VNC_PORTS":
         start = str(value.get("START", first))
         if not (start.isdecimal() and first <= int(start) <= last):

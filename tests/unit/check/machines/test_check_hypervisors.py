@@ -57,6 +57,7 @@ def test_the_datastores_can_be_moved_to_the_volume(tmp_path: Path) -> None:
     text += "opennebula: {settings: {DATASTORE_LOCATION: /data/}}\n"
     assert about("does not use the volume", tmp_path, text) == []
     assert variable("datastore_folders", tmp_path) == ["/data"]
+    assert about("DATASTORE_LOCATION", tmp_path, text) == []
 
 
 @pytest.mark.parametrize(("value", "nfs"), [("true", True), ("'yes'", True), ("'NO'", None)])
