@@ -218,14 +218,25 @@ def retry_what_failed(
 
 
 def wait_until_it_runs(
-    module: AnsibleModule, cluster: Cluster, requested: dict[str, bool]
+    module: AnsibleModule, cluster: Cluster, described: dict[str, Any]
 ) -> list[str]:
-    """Wait until all resources run; fail with those that do not, and the reasons."""
+    """Wait until all resources run; fail with those that do not, and the reasons.
+
+    Members that start apart have a configuration each. When they meet, that with the higher
+    version replaces the other one, so what was written before is written again.
+    """
     end = time.monotonic() + module.params["wait"]
+    requested = names(described)
+    online = None
     missing = ["the cluster does not answer"]
     failures: list[str] = []
     while True:
         state = cluster.state()
+        if state is not None and state.online != online:
+            online, found = state.online, cluster.configuration() or _EMPTY
+            if not same(found, after := merged(found, described)):
+                cluster.replace(after)
+                state = None
         if state is not None:
             members = module.params["members"] or state.online
             missing = state.missing(requested, members)
@@ -273,7 +284,7 @@ def main() -> None:
             cluster.replace(after)
         if module.params["wait"]:
             retried = retry_what_failed(module, cluster, names(requested))
-            failures = wait_until_it_runs(module, cluster, names(requested))
+            failures = wait_until_it_runs(module, cluster, requested)
     diff = {"before": text(before), "after": text(after)}
     module.exit_json(
         changed=changed or bool(retried), failures=failures, retried=retried, diff=diff

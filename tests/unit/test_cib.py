@@ -9,6 +9,7 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.modules.pacemaker_configuration import (
     Cluster,
     retry_what_failed,
+    wait_until_it_runs,
 )
 
 from plugins.module_utils.cib import CibError, merged, names, same, text
@@ -233,6 +234,28 @@ def test_a_cluster_that_has_just_started_is_waited_for(monkeypatch: pytest.Monke
     answers.append((78, "", "Call cib_replace failed: Update does not conform to the schema"))
     with pytest.raises(RefusedError, match="does not conform to the schema"):
         cluster.replace("<configuration/>")
+
+
+def test_a_configuration_that_a_late_member_replaces_is_written_again(monkeypatch) -> None:
+    """Without resources, as with SBD alone, nothing else would show the loss."""
+    described = {"properties": {"stonith-enabled": True}, "resources": []}
+    together = MON.replace(' pending="Starting"', "").replace('role="Starting"', 'role="Started"')
+    alone = together.replace('"node2" online="true"', '"node2" online="false"')
+    now = {"state": alone, "configuration": merged(CIB, described)}
+    joins = [{"state": together, "configuration": CIB}]
+
+    def run(*argv, stdin=None):
+        if stdin:
+            now["configuration"] = stdin
+        return 0, now["state" if argv[0] == "crm_mon" else "configuration"], ""
+
+    cluster = Scripted()
+    cluster.module.params = {"wait": 600, "members": ["node1", "node2"]}
+    monkeypatch.setattr(cluster, "run", run)
+    monkeypatch.setattr(time, "sleep", lambda _: joins and now.update(joins.pop()))
+    assert wait_until_it_runs(cluster.module, cluster, described) == []
+    options = pairs(now["configuration"], "crm_config/cluster_property_set")
+    assert (joins, options["stonith-enabled"]) == ([], "true")
 
 
 def test_a_node_whose_pacemaker_has_not_started_is_no_member_yet() -> None:
