@@ -75,3 +75,18 @@
         argv: "{{ trust.command }}"
       vars: *trust
       changed_when: true
+
+- name: Replace the automounter if the kernel has none
+  hosts: cvmfs
+  become: true
+  gather_facts: false
+  tasks:
+    - name: Copy its stand-in, and the unit that starts it
+      ansible.builtin.copy:
+        src: "{{ item | basename }}"
+        dest: "{{ item }}"
+        owner: root
+        group: root
+        mode: preserve
+      loop: [/usr/local/bin/automount, /etc/systemd/system/autofs.service]
+      when: not test_has_autofs

@@ -25,6 +25,13 @@ def client(request: pytest.FixtureRequest) -> Host:
     return testinfra.get_host(f"podman://{request.param}")
 
 
+def used(client: Host, name: str) -> str:
+    """Return a repository's folder. Without autofs in the kernel, try to mount it first."""
+    if not Path("/dev/autofs").exists():
+        client.run(f"/usr/local/bin/automount {name}")
+    return f"/cvmfs/{name}"
+
+
 def asked() -> list[str]:
     """Return the requests in the cache's log."""
     text = testinfra.get_host("podman://control1").file("/run/asked").content_string
@@ -41,17 +48,17 @@ def run(variables: dict[str, object], *arguments: str) -> subprocess.CompletedPr
 
 @pytest.mark.parametrize("name", ["known.vendor.example.org", "belle.own.example.org"])
 def test_a_repository_is_mounted_on_use(client: Host, name: str) -> None:
-    """By the kernel's automounter, from the servers of its domain, through the cache."""
+    """By the role's map, from the servers of its domain, through the cache."""
     client.run(f"umount /cvmfs/{name}")
     assert f" /cvmfs/{name} " not in client.file("/proc/mounts").content_string
-    assert client.file(f"/cvmfs/{name}/hello").content_string == f"hello from {name}\n"
+    assert client.file(f"{used(client, name)}/hello").content_string == f"hello from {name}\n"
     assert f"cvmfs2 /cvmfs/{name} tmpfs ro," in client.file("/proc/mounts").content_string
     address = NODES[client.backend.name]
     assert f"{address} http://stratum-one.example.org/cvmfs/{name}/hello" in asked()
 
 
 def test_what_is_not_wanted_is_not_mounted(client: Host) -> None:
-    assert client.run("ls /cvmfs/foreign.vendor.example.org").rc != 0
+    assert client.run("ls %s", used(client, "foreign.vendor.example.org")).rc != 0
 
 
 def test_a_repository_of_another_key_is_refused() -> None:
@@ -62,7 +69,7 @@ def test_a_repository_of_another_key_is_refused() -> None:
         assert done.returncode == 0, done.stdout[-3000:]
         for node, address in NODES.items():
             client = testinfra.get_host(f"podman://{node}")
-            assert client.run(f"ls /cvmfs/{name}").rc != 0
+            assert client.run("ls %s", used(client, name)).rc != 0
             path = f"http://stratum-one.example.org/cvmfs/{name}/.cvmfswhitelist"
             assert f"{address} {path}" in asked()
             # The client was told: its own command is there to say what it reads now.
@@ -141,4 +148,4 @@ def test_packages_of_a_stranger_are_refused(client: Host) -> None:
     assert not client.file("/usr/bin/cvmfs_config").exists
     back = run({}, f"--limit={node}")
     assert back.returncode == 0, back.stdout[-3000:]
-    assert client.file("/cvmfs/belle.own.example.org/hello").exists
+    assert client.file(used(client, "belle.own.example.org") + "/hello").exists
