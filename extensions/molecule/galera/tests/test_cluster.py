@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import subprocess
 import threading
-import time
 
 import pytest
 
 from tests.containers.galera import await_size, node, sql, status
 from tests.containers.places import SCENARIOS
+from tests.waiting import until
 
 SCENARIO = SCENARIOS / "galera"
 SERVERS = ("control1", "node1", "node2")
@@ -53,7 +53,7 @@ def test_nothing_committed_is_lost_when_a_server_is_killed() -> None:
             f'i={first}; while mariadb -e "INSERT INTO opennebula.ledger VALUES ($i)" 2>/dev/null;'
             " do echo $i; i=$((i + 1)); [ ! -e /tmp/stop ] || exit 0; done"
         )
-        done = node(name).run("rm -f /tmp/stop; timeout 60 sh -c %s", script)
+        done = node(name).run("rm -f /tmp/stop; timeout 900 sh -c %s", script)
         acknowledged.extend(map(int, done.stdout.split()))
 
     writers = [
@@ -62,10 +62,11 @@ def test_nothing_committed_is_lost_when_a_server_is_killed() -> None:
     ]
     for writer in writers:
         writer.start()
-    time.sleep(4)
+    count = "SELECT LEAST(SUM(a < 2000000), SUM(a >= 2000000)) > 12 FROM opennebula.ledger"
+    until("both servers have taken writes", lambda: sql("node1", count) == "1", pause_s=1)
     # No restart until the test says so: a dead machine does not come back by itself.
     node("node2").check_output("pkill -9 -x mariadbd; systemctl stop mariadb")
-    time.sleep(8)
+    await_size("control1", 2)
     node("control1").check_output("touch /tmp/stop")
     for writer in writers:
         writer.join()
@@ -73,7 +74,6 @@ def test_nothing_committed_is_lost_when_a_server_is_killed() -> None:
     by_other = [number for number in acknowledged if number < 2_000_000]
     assert len(by_killed) > 10, "too few writes to prove anything"
     assert len(by_other) > 10, "too few writes to prove anything"
-    await_size("control1", 2)
     for name in ("control1", "node1"):
         kept = set(map(int, sql(name, "SELECT a FROM opennebula.ledger").split()))
         assert set(acknowledged) <= kept, f"lost: {sorted(set(acknowledged) - kept)}"
