@@ -136,6 +136,7 @@ class Cluster:
 
     def __init__(self, module: AnsibleModule) -> None:
         self.module = module
+        self.is_written = False
 
     def configuration(self) -> str | None:
         """Return the CIB; None when no cluster runs.
@@ -154,21 +155,24 @@ class Cluster:
                 self.module.fail_json(msg=f"Pacemaker does not answer: {err.strip()}")
             time.sleep(_PAUSE_S)
 
-    def replace(self, configuration: str) -> None:
+    def replace(self, configuration: str, described: dict[str, Any]) -> None:
         """Replace the configuration, which is passed on standard input because of its secrets.
 
         Members that have just started elect a controller. Until then no member accepts changes,
-        although each one answers queries from its own copy.
+        although each one answers queries from its own copy. Another member's copy may win, so
+        each further attempt merges ``described`` anew.
         """
         end = time.monotonic() + max(self.module.params["wait"], _ANSWERS_S)
         argv = ("cibadmin", "--replace", "--scope", "configuration", "--xml-pipe")
         while True:
             rc, _, err = self.run(*argv, stdin=configuration)
             if rc == 0:
+                self.is_written = True
                 return
             if rc != _TIMED_OUT or time.monotonic() >= end:
                 self.module.fail_json(msg=f"Pacemaker refuses the configuration: {err.strip()}")
             time.sleep(_PAUSE_S)
+            configuration = merged(self.configuration() or _EMPTY, described)
 
     def state(self) -> State | None:
         """Return the state of the cluster; None while it does not answer."""
@@ -223,7 +227,8 @@ def wait_until_it_runs(
     """Wait until all resources run; fail with those that do not, and the reasons.
 
     Members that start apart have a configuration each. When they meet, that with the higher
-    version replaces the other one, so what was written before is written again.
+    version replaces the other one. If it has no resources, the described one is written again;
+    resources that other members run stay as they are.
     """
     end = time.monotonic() + module.params["wait"]
     requested = names(described)
@@ -234,8 +239,8 @@ def wait_until_it_runs(
         state = cluster.state()
         if state is not None and state.online != online:
             online, found = state.online, cluster.configuration() or _EMPTY
-            if not same(found, after := merged(found, described)):
-                cluster.replace(after)
+            if "<primitive" not in found and not same(found, after := merged(found, described)):
+                cluster.replace(after, described)
                 state = None
         if state is not None:
             members = module.params["members"] or state.online
@@ -281,14 +286,13 @@ def main() -> None:
     retried: list[str] = []
     if not module.check_mode:
         if changed:
-            cluster.replace(after)
+            cluster.replace(after, requested)
         if module.params["wait"]:
             retried = retry_what_failed(module, cluster, names(requested))
             failures = wait_until_it_runs(module, cluster, requested)
     diff = {"before": text(before), "after": text(after)}
-    module.exit_json(
-        changed=changed or bool(retried), failures=failures, retried=retried, diff=diff
-    )
+    changed = changed or cluster.is_written or bool(retried)
+    module.exit_json(changed=changed, failures=failures, retried=retried, diff=diff)
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 import xml.etree.ElementTree as ET
 
@@ -224,25 +225,30 @@ def test_a_start_that_failed_is_tried_again() -> None:
 
 def test_a_cluster_that_has_just_started_is_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each member answers queries by then, but none writes for all yet."""
-    answers = [(124, "", "Call cib_replace failed: Timer expired"), (0, "", "")]
+    answers = [(124, "", "Call cib_replace failed: Timer expired"), (0, CIB, ""), (0, "", "")]
+    sent = []
     cluster = Scripted()
     cluster.module.params = {"wait": 600}
     monkeypatch.setattr(time, "sleep", lambda _: None)
-    monkeypatch.setattr(cluster, "run", lambda *_, stdin: answers.pop(0))
-    cluster.replace("<configuration/>")
+    monkeypatch.setattr(cluster, "run", lambda *_, stdin=None: sent.append(stdin) or answers.pop(0))
+    cluster.replace("<configuration/>", WANTED)
     assert answers == []
+    assert "by-hand" in sent[-1], "the copy that has won the election is kept"
+    assert "fence-node1-1" in sent[-1]
     answers.append((78, "", "Call cib_replace failed: Update does not conform to the schema"))
     with pytest.raises(RefusedError, match="does not conform to the schema"):
-        cluster.replace("<configuration/>")
+        cluster.replace("<configuration/>", WANTED)
 
 
-def test_a_configuration_that_a_late_member_replaces_is_written_again(monkeypatch) -> None:
-    """Without resources, as with SBD alone, nothing else would show the loss."""
+@pytest.mark.parametrize("is_new", [True, False])
+def test_only_a_new_member_s_configuration_is_written_over(monkeypatch, is_new) -> None:
+    """With SBD alone, nothing else would show the loss. A change could restart others' locks."""
+    late = re.sub("<primitive.*/>(?=</resources>)", "", CIB) if is_new else CIB
     described = {"properties": {"stonith-enabled": True}, "resources": []}
     together = MON.replace(' pending="Starting"', "").replace('role="Starting"', 'role="Started"')
     alone = together.replace('"node2" online="true"', '"node2" online="false"')
     now = {"state": alone, "configuration": merged(CIB, described)}
-    joins = [{"state": together, "configuration": CIB}]
+    joins = [{"state": together, "configuration": late}]
 
     def run(*argv, stdin=None):
         if stdin:
@@ -254,8 +260,9 @@ def test_a_configuration_that_a_late_member_replaces_is_written_again(monkeypatc
     monkeypatch.setattr(cluster, "run", run)
     monkeypatch.setattr(time, "sleep", lambda _: joins and now.update(joins.pop()))
     assert wait_until_it_runs(cluster.module, cluster, described) == []
-    options = pairs(now["configuration"], "crm_config/cluster_property_set")
-    assert (joins, options["stonith-enabled"]) == ([], "true")
+    options = pairs(now["configuration"], ".//cluster_property_set")
+    assert (joins, options["stonith-enabled"]) == ([], "true" if is_new else "false")
+    assert cluster.is_written == is_new
 
 
 def test_a_node_whose_pacemaker_has_not_started_is_no_member_yet() -> None:
