@@ -63,13 +63,16 @@ def test_nothing_committed_is_lost_when_a_server_is_killed() -> None:
     for writer in writers:
         writer.start()
     count = "SELECT LEAST(SUM(a < 2000000), SUM(a >= 2000000)) > 12 FROM opennebula.ledger"
-    until("both servers have taken writes", lambda: sql("node1", count) == "1", pause_s=1)
-    # No restart until the test says so: a dead machine does not come back by itself.
-    node("node2").check_output("pkill -9 -x mariadbd; systemctl stop mariadb")
-    await_size("control1", 2)
-    node("control1").check_output("touch /tmp/stop")
-    for writer in writers:
-        writer.join()
+    try:
+        until("both servers have taken writes", lambda: sql("node1", count) == "1", pause_s=1)
+        # No restart until the test says so: a dead machine does not come back by itself.
+        node("node2").check_output("pkill -9 -x mariadbd; systemctl stop mariadb")
+        await_size("control1", 2)
+    finally:
+        for name in ("control1", "node2"):
+            node(name).check_output("touch /tmp/stop")
+        for writer in writers:
+            writer.join()
     by_killed = [number for number in acknowledged if number >= 2_000_000]
     by_other = [number for number in acknowledged if number < 2_000_000]
     assert len(by_killed) > 10, "too few writes to prove anything"
