@@ -24,7 +24,9 @@
       name: Ask which machines and disks are here
       ansible.builtin.command:
         argv: >-
-          {{ ['python3', '-Ic', lookup('b2ct.cloud.node_script', 'survey'),
+          {{ ['python3', '-Ic', lookup('b2ct.cloud.node_script', 'survey'), '--datastores',
+              opennebula_frontend_datastore_folder
+              | default(opennebula_node_datastore_folders | default(['/var/lib/one/datastores']) | first),
               ceph_client_user | default('libvirt')] + ceph_client_pools | default([]) }}
       register: database_restore_survey
       changed_when: false  # it only asks

@@ -6,6 +6,7 @@ from typing import Final
 
 from b2ct.check.report import Report, short_list
 from b2ct.derived.cloud_resolved import address_ranges, virtual_networks
+from b2ct.derived.datastore_folders import location
 from b2ct.derived.datastores import datastores
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
@@ -17,7 +18,6 @@ from b2ct.model.opennebula.cloud import (
     CloudImage,
     DatastoreType,
 )
-from b2ct.model.paths import DATASTORES
 from b2ct.model.services.workers import ORGANISATIONS, StartedBy
 from b2ct.model.vault_values import vault_variable
 from b2ct.text.suggest import did_you_mean, nearest
@@ -149,7 +149,7 @@ def _disks(report: Report) -> None:
         report.problem(
             (_SECTION, list(site.workers)[-1], "size", "disk"),
             f"all workers need {format_size(needed)}, the hypervisors have {format_size(own_room)}"
-            f" for {DATASTORES}",
+            f" for {location(site)}",
             "write a smaller number or disk",
             depends_on=[("nodes",), ("hardware",), (_CLOUD, "datastores")],
         )
@@ -166,7 +166,7 @@ def _disk_room(site: Site) -> int | None:
             continue
         mounts = {volume.mount: volume.size for volume in node.volumes.values() if volume.mount}
         holder = max(
-            (mount for mount in mounts if f"{DATASTORES}/".startswith(mount.rstrip("/") + "/")),
+            (mount for mount in mounts if f"{location(site)}/".startswith(mount.rstrip("/") + "/")),
             key=len,
             default="",
         )

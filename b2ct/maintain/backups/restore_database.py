@@ -6,6 +6,7 @@ import json
 from collections.abc import Collection
 from typing import Any
 
+from b2ct.derived.datastore_folders import location
 from b2ct.maintain.backups.dumps import may_be_lost
 from b2ct.maintain.backups.restore_files import ASK_S, feed, program
 from b2ct.maintain.backups.stores import SiteStore
@@ -27,7 +28,8 @@ def survey(running: RunningSite, lost: Collection[str]) -> tuple[dict[str, Any],
     for name in running.site.with_role(Role.CONTROL, Role.HYPERVISOR):
         own = running.targets[name].variables
         if name not in lost:
-            scripts[name] = program("survey", own["ceph_client_user"], *own["ceph_client_pools"])
+            ceph = own["ceph_client_user"], *own["ceph_client_pools"]
+            scripts[name] = program("survey", "--datastores", location(running.site), *ceph)
     answers = running.hosts.run_each(scripts, ASK_S).items()
     return (
         {name: json.loads(one.text) for name, one in answers if not one.code} | dict.fromkeys(lost),

@@ -8,8 +8,11 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from b2ct.collection.roles import Store, arguments, declaration
+from b2ct.derived.datastore_folders import location
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, step_of
+from b2ct.model import Site
+from b2ct.model.paths import DATASTORES
 
 #: The part whose files oned names.
 IMAGES: Final = "images"
@@ -53,6 +56,14 @@ class SiteStore:
         return shlex.join(["sh", "-c", text, self.name, *words])
 
 
+def _moved(store: Store, site: Site) -> Store:
+    """Return a store with the site's folder of datastores in place of OpenNebula's default."""
+    if store.room != DATASTORES:
+        return store
+    keep = store.keep.replace(DATASTORES, shlex.quote(location(site)))
+    return store.model_copy(update={"keep": keep, "room": location(site)})
+
+
 def site_stores(running: RunningSite) -> list[SiteStore]:
     """Return the stores that a site has, in the order in which they are restored."""
     found = []
@@ -65,5 +76,5 @@ def site_stores(running: RunningSite) -> list[SiteStore]:
                 if all(running.targets[node].variables.get(k) == v for k, v in store.when.items())
             ]
             if nodes:
-                found.append(SiteStore(name, role, store, tuple(nodes)))
+                found.append(SiteStore(name, role, _moved(store, running.site), tuple(nodes)))
     return sorted(found, key=lambda one: ("first", "stopped", "last").index(one.store.restore))

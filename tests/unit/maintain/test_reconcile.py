@@ -147,20 +147,24 @@ def test_descriptions_as_large_as_mariadb_stores_them(tmp_path, run, monkeypatch
     assert "machine 1 is NOT locked" in said
 
 
-def test_the_survey_goes_on_after_odd_files_and_a_guest_that_has_just_ended(tmp_path, monkeypatch):
+def test_the_survey_goes_on_after_odd_files_and_a_guest_that_has_ended(
+    tmp_path, monkeypatch, capsys
+):
     (tmp_path / "virsh").write_text(
         f'#!/bin/sh\ncd {tmp_path}\n[ "$3" = list ] || {{ : >ended; exit 1; }}\n'
         "[ -e ended ] || echo one-7\n"
     )
     (tmp_path / "virsh").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr(survey, "DATASTORES", tmp_path)
+    monkeypatch.setattr("sys.argv", ["survey", "--datastores", str(tmp_path), "libvirt", "one"])
     monkeypatch.setattr(survey.pwd, "getpwnam", {}.__getitem__)
     for number, odd in enumerate([*ODD, "<"]):
         (tmp_path / f"0/{number}").mkdir(parents=True)
         text = machine(number, odd).replace("<PCI>", f"<NIC><MAC>{MAC}</MAC></NIC><PCI>")
         (tmp_path / f"0/{number}/vm.xml").write_text(text)
-    found = survey.survey()
+    survey.main()
+    found = json.loads(capsys.readouterr().out)
+    assert found["location"] == str(tmp_path)
     assert not found["guests"]
     assert found["unreadable"] == [len(ODD)]
     assert all(found["folders"][str(number)]["macs"] == [MAC] for number in range(len(ODD)))

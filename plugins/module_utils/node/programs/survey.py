@@ -1,6 +1,6 @@
 """Print what this node has of virtual machines and images, as JSON for the program reconcile.
 
-Usage: survey [CEPH_USER POOL...]
+Usage: survey [--datastores FOLDER] [CEPH_USER POOL...]
 
 A node without libvirt has no guests. If a program that is there fails, so does the survey.
 """
@@ -68,7 +68,7 @@ def domains() -> "list[str]":
     return [name for name in names if re.fullmatch(r"one-[0-9]+", name)]
 
 
-def survey(user: str = "", *pools: str) -> "dict[str, Any]":
+def survey(user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict[str, Any]":
     """Return guests and folders by their machine's ID, and the names of volumes and other files."""
     guests, unreadable = {}, set()
     for name in domains():
@@ -91,7 +91,7 @@ def survey(user: str = "", *pools: str) -> "dict[str, Any]":
         os.setgid(account.pw_gid)
         os.setuid(account.pw_uid)
     folders, files = {}, []
-    stores = [one for one in DATASTORES.glob("[0-9]*") if one.name.isdigit() and one.is_dir()]
+    stores = [one for one in folder.glob("[0-9]*") if one.name.isdigit() and one.is_dir()]
     for entry in (entry for store in stores for entry in store.iterdir()):
         if entry.name.isdigit() and entry.is_dir():
             starts = sorted(entry.glob("deployment.*"), key=lambda it: (len(it.name), it.name))
@@ -111,6 +111,7 @@ def survey(user: str = "", *pools: str) -> "dict[str, Any]":
         "former": [
             max((int(one.name) for one in MACHINES.glob("*") if one.name.isdigit()), default=-1)
         ],
+        "location": str(folder),
         "guests": guests,
         "folders": folders,
         "files": files,
@@ -122,4 +123,7 @@ def survey(user: str = "", *pools: str) -> "dict[str, Any]":
 
 def main() -> None:
     """Print the survey."""
-    print(json.dumps(survey(*sys.argv[1:])))
+    words, folder = sys.argv[1:], DATASTORES
+    if words[:1] == ["--datastores"]:
+        words, folder = words[2:], Path(words[1])
+    print(json.dumps(survey(*words, folder=folder)))

@@ -55,6 +55,7 @@ class Reconciler:
         self.unasked = [name for name, node in nodes.items() if node is None]
         nodes = {name: node for name, node in nodes.items() if node is not None}
         self.database, self.nodes = database, nodes
+        self.location = next(iter(nodes.values()), {}).get("location", "/var/lib/one/datastores")
         #: Lines about the objects that could not be compared.
         self.left_out = [
             f"the files of machine {number} on {name} cannot be read; its addresses are not held"
@@ -188,13 +189,12 @@ class Reconciler:
                 f" {listed(gone)}; remove each with: onevm recover --delete ID"
             )
 
-    @staticmethod
-    def _without_folder(number: int, machine: Machine) -> str:
+    def _without_folder(self, number: int, machine: Machine) -> str:
         """Say how a machine starts again: the drivers move its folder (tm_mad/ceph/mv)."""
         host = printable(text_of(machine.last, "HOSTNAME"), 255)
         return (
             f"machine {number} has its volumes, but no folder; before you resume it, run as"
-            f" oneadmin: mkdir -p /var/lib/one/datastores/{number_of(machine.last, 'DS_ID')}"
+            f" oneadmin: mkdir -p {self.location}/{number_of(machine.last, 'DS_ID')}"
             f"/{number} on {'the control node' if machine.state in STORED else host}"
         )
 
@@ -205,7 +205,7 @@ class Reconciler:
         folders = self.folders.get(number, set())
         store = self.stores.get(store_id, Element("DATASTORE"))
         shared = store.findtext("TEMPLATE/SHARED", "").upper() == "YES"
-        folder = f"/var/lib/one/datastores/{'*' if store_id < 0 else store_id}/{number}"
+        folder = f"{self.location}/{'*' if store_id < 0 else store_id}/{number}"
         elsewhere = self.runs.get(number, set()) - {host}
         if elsewhere:
             target = host or ("the control node" if state in STORED else "a safe place")
