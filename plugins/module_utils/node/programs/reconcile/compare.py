@@ -55,7 +55,8 @@ class Reconciler:
         self.unasked = [name for name, node in nodes.items() if node is None]
         nodes = {name: node for name, node in nodes.items() if node is not None}
         self.database, self.nodes = database, nodes
-        self.location = next(iter(nodes.values()), {}).get("location", "/var/lib/one/datastores")
+        places = (node["location"] for node in nodes.values() if "location" in node)
+        self.location = next(places, "/var/lib/one/datastores")
         #: Lines about the objects that could not be compared.
         self.left_out = [
             f"the files of machine {number} on {name} cannot be read; its addresses are not held"
