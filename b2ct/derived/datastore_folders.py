@@ -54,11 +54,17 @@ def replicated_mounts(site: Site, name: str) -> list[str]:
     )
 
 
+def holding_mount(site: Site, name: str) -> str:
+    """Return the mount point of the node's volume on which OpenNebula's folder is."""
+    mounts = (volume.mount for volume in site.resolved[name].volumes.values() if volume.mount)
+    return max((one for one in mounts if inside(location(site), one)), key=len, default="")
+
+
 def volumes_elsewhere(site: Site, name: str) -> dict[str, str]:
     """Return the mount points of a node's volumes for datastores outside OpenNebula's folder."""
     place, volumes = location(site), site.resolved[name].volumes
     mounts = {key: volume.mount for key, volume in volumes.items() if volume.mount}
-    holder = max((one for one in mounts.values() if inside(place, one)), key=len, default="")
+    holder = holding_mount(site, name)
     return {
         key: mount
         for key, mount in mounts.items()

@@ -6,7 +6,7 @@ from typing import Final
 
 from b2ct.check.report import Report, short_list
 from b2ct.derived.cloud_resolved import address_ranges, virtual_networks
-from b2ct.derived.datastore_folders import location
+from b2ct.derived.datastore_folders import holding_mount, location
 from b2ct.derived.datastores import datastores
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
@@ -165,11 +165,7 @@ def _disk_room(site: Site) -> int | None:
         if Role.HYPERVISOR not in node.roles:
             continue
         mounts = {volume.mount: volume.size for volume in node.volumes.values() if volume.mount}
-        holder = max(
-            (mount for mount in mounts if f"{location(site)}/".startswith(mount.rstrip("/") + "/")),
-            key=len,
-            default="",
-        )
+        holder = holding_mount(site, node.name)
         size = mounts.get(holder, "rest")
         group = next(
             (one for one in node.groups if any(v.mount == holder for v in one.volumes.values())),
