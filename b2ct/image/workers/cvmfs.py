@@ -13,7 +13,7 @@ from b2ct.inventory.roles.cache import site_variables
 from b2ct.model import Release, Site
 from b2ct.render.parts import TargetFile
 from b2ct.render.role import role_file, role_value
-from b2ct.vendor.download import Client, Retries
+from b2ct.vendor.download import Client, NotFoundError, Retries
 from b2ct.vendor.signature import extract_key
 
 _ROLE: Final = "cvmfs_client"
@@ -53,10 +53,17 @@ def read_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
     client = Client(Retries(attempts=2))
     address = f"{variables['cvmfs_client_package_repository']}/apt"
     suite = f"{release.suite}-prod"
-    state = client.get_small_file(f"{address}/dists/{suite}/InRelease")
     url, fingerprint = variables["cvmfs_client_key_url"], variables["cvmfs_client_key_fingerprint"]
-    key = extract_key(client.get_small_file(url), fingerprint, url)
-    return Vendor("cernvm", address, suite, key), state
+    try:
+        state = client.get_small_file(f"{address}/dists/{suite}/InRelease")
+        key = client.get_small_file(url)
+    except NotFoundError as error:
+        raise B2ctError(
+            error.message,
+            "correct cvmfs.package_repository and cvmfs.gpg_key in site.yml: the mirror needs"
+            f" the vendor's key, and the packages for {release.title}",
+        ) from error
+    return Vendor("cernvm", address, suite, extract_key(key, fingerprint, url)), state
 
 
 def yum_files(site: Site, release: Release) -> Iterator[TargetFile]:

@@ -241,6 +241,9 @@ cvmfs:
   gpg_fingerprint: "{vendor.fingerprint}"
 """
     loaded = load_site(site(tmp_path, text))
+    with pytest.raises(B2ctError, match="trixie-prod/InRelease is not there") as lacking:
+        cvmfs.read_vendor(loaded, worker.RELEASE)
+    assert "correct cvmfs.package_repository" in lacking.value.hint
     tls_web.put("/repo/apt/dists/trixie-prod/InRelease", b"signed")
     tls_web.put("/key", vendor.public)
     found, state = cvmfs.read_vendor(loaded, worker.RELEASE)
