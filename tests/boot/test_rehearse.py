@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import hashlib
-import http.server
 import json
 import os
 import re
 import shlex
-import ssl
 import subprocess
 import sys
-import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -40,7 +37,7 @@ from tests.boot.test_image_install import STORE, has_boot_entry, site_text
 from tests.boot.test_install import check_installed
 from tests.lab.runs import with_vault
 from tests.opennebula import patience, which
-from tests.opennebula.build import SERVER, build
+from tests.opennebula.build import SERVER, VENDOR, build
 from tests.opennebula.worker import Cloud, lives_and_goes
 from tests.unit.site_texts import SSH_KEY
 from tests.waiting import until
@@ -244,9 +241,10 @@ class Admin:
             text=True,
             check=False,
         )
-        # The cause is at the end, and a shortened report shows only the beginning.
-        end = "\n".join(done.stdout.splitlines()[-60:])
-        assert done.returncode == code, f"it ends with:\n{end}\n\nall of it:\n{done.stdout}"
+        # A shortened report shows only the beginning: first the failed checks, or else the end.
+        failed = re.findall(r"(?m)^  FAILED .*(?:\n {10}.*)*", done.stdout)
+        cause = "\n".join(failed or done.stdout.splitlines()[-60:])
+        assert done.returncode == code, f"{cause}\n\nall of it:\n{done.stdout}"
         return done.stdout
 
     @contextmanager
@@ -289,29 +287,6 @@ def admin_with(folder: Path, text: str) -> Iterator[Admin]:
 def admin(tmp_path: Path) -> Iterator[Admin]:
     with admin_of(tmp_path, CACHE) as made:
         yield made
-
-
-@contextmanager
-def opennebula_packages() -> Iterator[str]:
-    """Serve packages of OpenNebula over HTTPS, and return their address for guests."""
-
-    class Handler(http.server.SimpleHTTPRequestHandler):
-        # With HTTP/1.0, Python ends the connection without TLS's message, and apt 3 refuses that.
-        protocol_version = "HTTP/1.1"
-
-        def log_message(self, *_: object) -> None:
-            """Keep the output of the test readable."""
-
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(build() / "server.pem")
-    handler = partial(Handler, directory=str(which.folder()))
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
-        server.socket = context.wrap_socket(server.socket, server_side=True)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield f"https://{SERVER}:{server.server_address[1]}"
-        finally:
-            server.shutdown()
 
 
 def trust_packages(admin: Admin, node: str, gateway: str = GATEWAY) -> None:
@@ -396,7 +371,8 @@ def installed_cloud(
     folder: Path, sections: str, *nodes: str, addresses: Callable[[str], str] = str
 ) -> Iterator[Admin]:
     """Install the servers of a site with OpenNebula, and let them find its packages."""
-    with opennebula_packages() as packages:
+    build()
+    with VENDOR.serving(which.folder()) as packages:
         head = _OPENNEBULA.format(packages=packages, fingerprint=which.fingerprint().strip())
         with (
             admin_of(folder, head + sections, addresses=addresses) as admin,

@@ -11,7 +11,7 @@ import subprocess
 import threading
 import time
 from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from http.server import ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
@@ -27,6 +27,7 @@ from b2ct.vendor.signature import extract_key
 from tests.boot.qemu import Drive, Firmware, Machine, MachineSpec, Network, free_port
 from tests.boot.ssh import Ssh
 from tests.boot.test_image_install import STORE
+from tests.containers.vendor import Files
 from tests.cvmfs import build as packages
 
 pytestmark = [pytest.mark.boot, pytest.mark.install]
@@ -42,19 +43,11 @@ runcmd:
 """
 
 
-class Quiet(SimpleHTTPRequestHandler):
-    def log_message(self, *_: object) -> None:
-        """Say nothing."""
-
-
 @pytest.fixture(scope="module")
 def image():
-    return build_image(packages.build() / "repo", packages.VENDOR, STORE)
-
-
-def build_image(folder: Path, signer, store: Path, *options: str):
-    """Build the image of the example site's workers by the command, with the client of a folder."""
-    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(Quiet, directory=folder))
+    """Build the image of the example site's workers by the command."""
+    folder, signer = packages.build() / "repo", packages.VENDOR
+    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=folder))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     address = f"http://127.0.0.1:{server.server_address[1]}/apt"
     signing = (signer.folder / signer.key_file).read_bytes()
@@ -66,12 +59,11 @@ def build_image(folder: Path, signer, store: Path, *options: str):
         return Vendor("cernvm", address, suite, keyring), state
 
     with server, pytest.MonkeyPatch.context() as patch:
-        patch.setenv("B2CT_BASE_DIR", str(store))
+        patch.setenv("B2CT_BASE_DIR", str(STORE))
         patch.setenv("no_proxy", "127.0.0.1")
         patch.setattr(cvmfs, "read_vendor", read_vendor)
         begin = time.monotonic()
-        words = ["image", "build", str(EXAMPLE), "--worker", "--json", *options]
-        done = CliRunner().invoke(main, words)
+        done = CliRunner().invoke(main, ["image", "build", str(EXAMPLE), "--worker", "--json"])
         server.shutdown()
         assert done.exit_code == 0, done.output
         (built,) = json.loads(done.stdout)

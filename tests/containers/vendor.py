@@ -8,11 +8,16 @@ from __future__ import annotations
 import gzip
 import hashlib
 import shutil
+import ssl
 import subprocess
 import tempfile
-from collections.abc import Iterable
+import threading
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from email.utils import formatdate
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from tests.keys import agent
@@ -49,6 +54,14 @@ def run(*words: str, cwd: Path | None = None) -> str:
     if done.returncode:
         raise SystemExit(f"{' '.join(words)[:200]} fails:\n{done.stderr[-2000:]}")
     return done.stdout
+
+
+class Files(SimpleHTTPRequestHandler):
+    # With HTTP/1.0, Python ends the connection without TLS's message, and apt 3 refuses that.
+    protocol_version = "HTTP/1.1"
+
+    def log_message(self, *_: object) -> None:
+        """Keep the output of the test readable."""
 
 
 @dataclass(frozen=True)
@@ -91,6 +104,19 @@ class Vendor:
         made = authority.issue_cert(self.server)
         made.private_key_and_cert_chain_pem.write_to_path(str(self.folder / "server.pem"))
         authority.cert_pem.write_to_path(str(self.folder / "ca.pem"))
+
+    @contextmanager
+    def serving(self, folder: Path) -> Iterator[str]:
+        """Serve a folder over HTTPS on loopback, and return its address with the server's name."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.folder / "server.pem")
+        with ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=folder)) as server:
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            try:
+                yield f"https://{self.server}:{server.server_address[1]}"
+            finally:
+                server.shutdown()
 
     # --- dpkg ----------------------------------------------------------------------------------
 

@@ -88,6 +88,7 @@ def package_repository() -> Path:
         client = Package("cvmfs", files, folders, requires=_NEEDS, post=_POST)
         both = (client, Package("cvmfs-config-default"))
         VENDOR.apt_repository(both, "2", folder / "apt", suite=f"{SUITE}-prod")
+    shutil.copy(VENDOR.folder / VENDOR.key_file, folder)
     return folder
 
 

@@ -1,22 +1,32 @@
-"""Workers in QEMU with the real CVMFS client, autofs and DIRAC's user data: see README.md."""
+"""From `b2ct new` to workers in QEMU, with the real CVMFS client and DIRAC's user data.
+
+See README.md.
+"""
 
 from __future__ import annotations
 
 import base64
+import subprocess
+import sys
 from email.mime.multipart import MIMEMultipart
 from email.mime.text import MIMEText
 from pathlib import Path
 
+import pytest
 import yaml
 
+from b2ct.image.workers.debian import worker_image
 from b2ct.inventory import inventory
+from b2ct.load import load_site
 from b2ct.opennebula.trial.on_hypervisor import run_script
 from b2ct.opennebula.workers import software
 from tests.boot.qemu import Drive, Machine, MachineSpec
-from tests.boot.test_worker_image import MAC, build_image, context
+from tests.boot.test_worker_image import MAC, context
 from tests.containers.vendor import run
+from tests.contract.test_page_sites import DOCS, blocks, merged
 from tests.cvmfs import real
-from tests.cvmfs.world import World, cache_log
+from tests.cvmfs.world import CACHE, NAME_SERVER, World, cache_log
+from tests.unit.site_texts import SSH_KEY
 from tests.waiting import until
 
 #: Like a job, it goes on running: DIRAC switches a worker off when its pilot has ended.
@@ -30,6 +40,51 @@ _CARD = (
     *("-netdev", "tap,id=site,ifname=worker,script=no,downscript=no"),
     *("-device", f"virtio-net-pci,netdev=site,mac={MAC},romfile="),
 )
+#: Runs a command as on a workstation that knows the mirror's name, and trusts its certificate.
+_WORKSTATION = f"""
+for file in /etc/hosts /etc/ssl/certs/ca-certificates.crt; do
+    cp $file "$0"; mount --bind "$0/${{file##*/}}" $file
+done
+echo 127.0.0.1 {real.VENDOR.server} >>/etc/hosts
+cat {real.FOLDER}/ca.pem >>/etc/ssl/certs/ca-certificates.crt
+exec "$@"
+"""
+CONTROL = "10.20.0.11"
+#: What the control node does for the workers' network of the handbook.
+_GATEWAY = f"""
+ip tuntap add worker mode tap; ip link set worker up master site
+for one in 10.213.0.1/22 {CONTROL}; do ip address add $one dev site; done
+nft 'add table nat; add chain nat out {{ type nat hook postrouting priority srcnat; }}'
+nft add rule nat out ip saddr 10.213.0.0/22 ip daddr != 10.213.0.0/22 snat to {CONTROL}
+"""
+
+
+def site_with_image(folder: Path, mirror: str) -> Path:
+    """Write a new site, add a cache and the handbook's workers, and build their image."""
+    site = folder / "torino"
+
+    def b2ct(*words: str) -> None:
+        program = Path(sys.executable).with_name("b2ct")
+        argv = ["unshare", "--mount", "sh", "-ec", _WORKSTATION, folder, program, *words]
+        subprocess.run(argv, check=True)
+
+    answers = f"--yes --release debian-13 --domain cloud.example.org --dns {NAME_SERVER}"
+    b2ct("new", str(site), *answers.split(), "--admin", "ada", "--ssh-key", SSH_KEY)
+    own = {
+        "nodes": {"cache1": {"roles": ["cache"], "addresses": {"service": CACHE}}},
+        "cvmfs": {
+            "package_repository": mirror,
+            "gpg_key": f"{mirror}/{real.VENDOR.key_file}",
+            "gpg_fingerprint": real.VENDOR.fingerprint,
+        },
+    }
+    text = yaml.compose((site / "site.yml").read_text())
+    for lines in (yaml.safe_dump(own), *blocks(DOCS / "how-to/give-workers-to-an-organisation.md")):
+        text = merged(text, yaml.compose(lines))
+    (site / "site.yml").write_text(yaml.serialize(text))
+    b2ct("check", str(site))
+    b2ct("image", "build", str(site), "--worker", "--release", real.RELEASE)
+    return site
 
 
 def user_data() -> str:
@@ -44,11 +99,12 @@ def user_data() -> str:
 
 
 def machine(folder: Path, system: Path, key: Path, address: str, world: World) -> Machine:
-    """Return a worker with the context that the example's virtual network gives."""
+    """Return a worker with the context that its virtual network gives."""
     networks = inventory(world.site).site_variables["opennebula_objects_networks"]
-    network = next(one for one in networks if one["name"] == "private")["attributes"]
+    network = next(one for one in networks if one["name"] == "machines")["attributes"]
     values = {f"ETH0_{name}": network[name] for name in ("GATEWAY", "DNS", "SEARCH_DOMAIN")}
-    values |= {"ETH0_IP": address, "ETH0_MASK": "255.255.0.0", "ETH0_NETWORK": "10.30.0.0"}
+    values |= {"ETH0_IP": address, "ETH0_MTU": network["GUEST_MTU"]}
+    values |= {"ETH0_MASK": network["NETWORK_MASK"], "ETH0_NETWORK": network["NETWORK_ADDRESS"]}
     values |= {"USER_DATA": "", "USER_DATA_ENCODING": ""}
     values |= {"USERDATA": user_data(), "USERDATA_ENCODING": "base64"}
     folder.mkdir()
@@ -77,14 +133,19 @@ def work(world: World, worker: Machine, address: str, key: Path) -> tuple[str, l
     return as_root("cat /mnt/dirac/startup.log"), software.worker_problems(output)
 
 
-def test_diracs_workers_run_a_program_through_the_cache(tmp_path: Path) -> None:
-    store, key = real.FOLDER / "base", tmp_path / "id"
-    image = build_image(real.package_repository(), real.VENDOR, store, "--release", real.RELEASE)
+def test_diracs_workers_run_a_program_through_the_cache(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("B2CT_BASE_DIR", str(real.FOLDER / "base"))
+    monkeypatch.setenv("no_proxy", real.VENDOR.server)
+    with real.VENDOR.serving(real.package_repository()) as mirror:
+        site = site_with_image(tmp_path, mirror)
+    image, key = worker_image(load_site(site)), tmp_path / "id"
     run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(key))
-    with World(tmp_path).entered() as world, world.cache() as cache:
-        run("sh", "-ec", "ip tuntap add worker mode tap; ip link set worker up master site")
+    with World(tmp_path, site).entered() as world, world.cache() as cache:
+        run("sh", "-ec", _GATEWAY)
         costs = []
-        for address in ("10.30.9.1", "10.30.9.2"):
+        for address in ("10.213.0.10", "10.213.0.11"):
             world.sent.clear()
             with machine(tmp_path / address, image.system, key, address, world) as worker:
                 printed, problems = work(world, worker, address, key)
@@ -92,7 +153,7 @@ def test_diracs_workers_run_a_program_through_the_cache(tmp_path: Path) -> None:
             assert printed.splitlines() == [
                 real.checksum(1), "hello from belle.kek.jp", "a job of dirac", "ended",
             ]  # fmt: skip
-            logs = {"cache1": cache_log(cache, address)}
+            logs = {"cache1": cache_log(cache, CONTROL)}
             assert [*problems, *software.cache_problems(logs, warm=bool(costs))] == []
             assert set(world.sent) == {"cache"}
             costs.append(world.sent.total())

@@ -1,4 +1,4 @@
-"""The example site's cache and workers, and the world outside, in a network without a way out.
+"""A site's cache and workers, and the world outside, in a network without a way out.
 
 Every name there leads to one origin, which stands for all stratum-1 servers and for the backup
 proxies of CERN and Fermilab. So it counts each byte that leaves the site, whichever way it takes.
@@ -151,8 +151,8 @@ class _Server(ThreadingHTTPServer):
 class World:
     """``sent`` counts the origin's bytes by their way: cache, backup (proxy) or direct."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder, self.site = folder, load_site(EXAMPLE)
+    def __init__(self, folder: Path, site: Path = EXAMPLE) -> None:
+        self.folder, self.site = folder, load_site(site)
         self.storage, self._debs, self._mounts = real.published(), folder / "debs", folder / "box"
         self._debs.mkdir()
         self._mounts.mkdir()
