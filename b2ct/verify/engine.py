@@ -31,6 +31,9 @@ from iso_builder.progress import Progress, silent
 #: Time limits for a single command and for a whole host, in seconds.
 COMMAND_LIMIT_S: Final = 60.0
 HOST_LIMIT_S: Final = 1800.0
+#: A server of the lab may be emulated, and share its processor. There libvirt's first answer
+#: takes over a minute, because it starts QEMU to learn what that can do.
+_LAB_PATIENCE: Final = 10
 _LOOK_S: Final = 0.5
 
 
@@ -91,7 +94,8 @@ def verify(
     with nullcontext(shared) if shared else socket_folder() as sockets:
         runs = []
         for target, mine in plan:
-            host = Host(SessionBackend(target.connection, sockets, limits.command_s))
+            patience = _LAB_PATIENCE if target.variables.get("b2ct_lab") else 1
+            host = Host(SessionBackend(target.connection, sockets, limits.command_s * patience))
             job = Job(site, target, mine, fleet, host, epoch, limits.explain, limits.old_checks)
             runs.append(_Run(job, limits, log_out=not shared))
         with contained():

@@ -7,12 +7,14 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 from xml.etree import ElementTree
 
 import pytest
 
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_site
+from b2ct.remote.connection import LineProgram
 from b2ct.verify import Limits, Outcome, Report, find_areas, fleet, json_text, junit, text, verify
 from tests.unit.site_texts import BASE
 
@@ -178,6 +180,18 @@ def test_json_and_junit_count_alike(report: Report) -> None:
     assert suite is not None
     assert (suite.get("tests"), suite.get("failures"), suite.get("skipped")) == ("14", "9", "1")
     assert len(suite.findall("testcase/failure")) == 9
+
+
+@pytest.mark.parametrize(("lab", "limit"), [(False, "within 2 s"), (True, "within 20 s")])
+def test_a_server_of_the_lab_has_more_time(
+    site: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lab: bool, limit: str
+) -> None:
+    shutil.copytree(site, tmp_path / "s")
+    (tmp_path / "s/group_vars/hypervisor.yml").write_text(f"b2ct_lab: {lab}\n")
+    monkeypatch.setattr(LineProgram, "read", Mock(side_effect=TimeoutError))
+    ships = fleet(tmp_path / "s/site.yml", ["node1"], VAULT)
+    report = verify(load_site(site), ships, find_areas(site, ["own"]), Limits(command_s=2))
+    assert limit in report.failed[0].detail
 
 
 def test_a_host_without_checks_is_not_accepted(site: Path) -> None:
