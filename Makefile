@@ -24,12 +24,17 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 # Only this scenario is in `make test`, which must take less than an hour on a slow machine.
 QUICK_SCENARIOS := base
 
+# Nor are these of the slow tests. Most start Ansible many times; the rehearsal and the pair run it for real.
+NOT_IN_TEST := tests/unit/deploy tests/blivet/test_several_disks.py tests/unit/vendor/test_netboot.py \
+	$(patsubst %,tests/unit/test_%.py,config_file database_restore nfs_role rocci selinux) \
+	$(patsubst %,tests/unit/opennebula/test_%.py,front front_role front_ssh hosts image_files node role)
+
 # The tests of the failover pair that are in `make lab-quick-test`.
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test test-all real-test real-year-test real-cvmfs-test boot-test slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test test-all real-test real-year-test real-cvmfs-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -105,6 +110,9 @@ boot-test: setup-test ## Boot each layout of install media once with each firmwa
 slow-test: setup-test ## Run the tests that are too slow for make check: Ansible, LVM, the installers' scripts
 	$(LONG_TESTS) -m "slow and not boot and not install"
 
+chosen-slow-test: setup-test
+	$(LONG_TESTS) -m "slow and not boot and not install" $(addprefix --ignore=,$(NOT_IN_TEST))
+
 rehearsal-test: setup-test ## Take a server that is control node and hypervisor from the install key to b2ct verify
 	$(PYTEST) -s tests/boot/test_rehearse.py::test_one_server_becomes_a_cloud
 
@@ -120,13 +128,14 @@ lab-own-test: setup-test ## Test the lab
 # tests come last, so that no processor is idle at the end.
 side-by-side-test: setup-test
 	@echo 'The next tests run side by side, and take long. Each group prints its results when it ends.'
-	$(MAKE) --jobs=2 --output-sync=target rehearsal-test check role-test boot-test slow-test
+	$(MAKE) --jobs=2 --output-sync=target rehearsal-test check role-test boot-test chosen-slow-test
 
-# It must run alone, because a busy host would delay heartbeats. That would take `make test` beyond an hour.
+# It must run alone, because a busy host would delay heartbeats.
 lab-quick-test: setup-test ## Test the failover pair on virtual machines
 	$(LAB_TEST) $(QUICK_LAB)
 
 test: side-by-side-test ## Run the tests of CI: the quick ones, and a choice of the long ones
+	$(MAKE) lab-quick-test
 
 test-all: check slow-test boot-test install-test lab-test molecule ## Run all tests that need nothing from you
 

@@ -29,6 +29,7 @@ jobs:
           - {debian: 12, python: "3.11", target: check-oldest}
           - {debian: 12, python: "3.11", target: check}
           - {debian: 13, python: "3.13", target: check}
+          - {debian: 12, python: "3.11", target: slow-test}
     container:
       image: debian:${{ matrix.debian }}
       options: --privileged --init
