@@ -24,9 +24,9 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 # Only this scenario is in `make test`, which must take less than an hour on a slow machine.
 QUICK_SCENARIOS := base
 
-# Nor are these of the slow tests. Most start Ansible many times; the rehearsal and the pair run it for real.
-NOT_IN_TEST := tests/unit/deploy tests/blivet/test_several_disks.py tests/unit/vendor/test_netboot.py \
-	$(patsubst %,tests/unit/test_%.py,config_file database_restore nfs_role rocci selinux) \
+# `make test` leaves out these slow tests. Most start Ansible many times; the rehearsal and the pair run it for real.
+NOT_IN_TEST := tests/unit/deploy tests/unit/vendor/test_netboot.py \
+	$(patsubst %,tests/unit/test_%.py,config_file database_restore nfs_role rocci) \
 	$(patsubst %,tests/unit/opennebula/test_%.py,front front_role front_ssh hosts image_files node role)
 
 # The tests of the failover pair that are in `make lab-quick-test`.

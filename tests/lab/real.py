@@ -12,7 +12,7 @@ import threading
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from http.server import ThreadingHTTPServer
 from pathlib import Path
 
 from b2ct.image.archive import read_archive
@@ -27,6 +27,7 @@ from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
 from b2ct.model import RELEASES, ReleaseId, Role, Site
 from iso_builder.progress import silent
+from tests.containers.vendor import Files
 from tests.lab.runs import told
 from tests.opennebula import which
 
@@ -100,14 +101,6 @@ def new_lab(site: Path, folder: Path) -> Lab:
     )
 
 
-class _Files(SimpleHTTPRequestHandler):
-    # With HTTP/1.0, Python ends the connection without the message of TLS, and apt 3 refuses that.
-    protocol_version = "HTTP/1.1"
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-
 @contextmanager
 def repository(folder: Path) -> Iterator[tuple[str, list[str]]]:
     """Give the address of the packages for the guests, and the authorities that they need for it.
@@ -134,7 +127,7 @@ def served(packages: Path, folder: Path) -> Iterator[tuple[str, list[str]]]:
     port = folder / "server.port"
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate, key)
-    handler = functools.partial(_Files, directory=str(packages))
+    handler = functools.partial(Files, directory=str(packages))
     with ThreadingHTTPServer(
         ("127.0.0.1", int(port.read_text()) if port.exists() else 0), handler
     ) as server:
