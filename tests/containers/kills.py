@@ -22,19 +22,21 @@ HANDLERS = {
     for file in ROOT.glob("roles/*/handlers/main.yml")
     for handler in yaml.safe_load(file.read_text())
 }
-#: What runs, what the firewall lets in, and what is configured. Keys and times differ in each run,
-#: and so do the services that D-Bus starts for a while, and the temporary file of a killed task.
+#: What runs, what the firewall lets in, and what is configured. Keys, salts and times differ in
+#: each run, and so do the services that D-Bus or a socket starts, and the temporary file
+#: of a killed task.
 STATE = r"""
 enabled=$(systemctl --root=/ list-unit-files --state=enabled --no-legend)  # asks no busy systemd
 echo "$enabled" | cut -d' ' -f1 | sed 's/^/enabled /'
 for unit in $(systemctl list-units --type=service,timer --state=active,failed --plain --no-legend \
+    | grep -v '^b2ct-guard.service *loaded *active' \
     | cut -d' ' -f1 | grep -vE '^(user|polkit|systemd-(hostname|timedate)d|.*-dispatcher)'); do
   echo "$unit" $(systemctl show -p ActiveState -p NeedDaemonReload "$unit")
 done
 ss -Htln | awk '{print "listens", $4}' | grep -vE ':[3-6][0-9]{4}$'
 if systemctl -q is-active firewalld; then firewall-cmd --list-all; else nft -s list ruleset; fi
 find /etc /usr/local -name '*~' -o -name '.ansible_tmp*' -o -printf '%p %m %u %g\n'
-grep -rlZ 'Ansible managed' /etc /usr/local | xargs -0r sha256sum
+grep -rlZ --exclude='*-web.yml' 'Ansible managed' /etc /usr/local | xargs -0r sha256sum
 """
 
 Result = tuple[str, str, str]
