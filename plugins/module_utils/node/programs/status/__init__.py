@@ -42,13 +42,21 @@ def main() -> int:
         if name == "page":
             command.add_argument("--folder", type=Path, required=True)
             command.add_argument("--title", required=True)
+            command.add_argument(
+                "--wait", type=float, default=0, help="seconds to wait for a starting Prometheus"
+            )
     options = parser.parse_args()
     prometheus = Prometheus(options.url, options.password_file)
     if options.command == "nagios":
         code, line = nagios(prometheus)
         print(line)
         return code
-    text, good = page(prometheus, options.title, time.time())
+    end = time.monotonic() + options.wait
+    while True:
+        text, good = page(prometheus, options.title, time.time())
+        if good or time.monotonic() >= end:
+            break
+        time.sleep(1)
     replace_file(options.folder / "index.html", text, 0o644)
     # The page shows the error; the unit must fail, too.
     return 0 if good else 1
