@@ -390,6 +390,17 @@ def test_control_codes_reach_neither_page_nor_nagios() -> None:
         assert "a?[2J???b" in status.page(asked, "t", 0)[0]
 
 
+@pytest.mark.parametrize(("wait", "code", "shown"), [("0", 1, "starting"), ("600", 0, "well")])
+def test_the_page_waits_for_a_prometheus_that_starts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wait: str, code: int, shown: str
+) -> None:
+    pages = iter([("starting", False), ("well", True)])
+    monkeypatch.setattr(status, "page", lambda *_: next(pages))
+    words = ["page", "--url", "u", "--folder", str(tmp_path), "--title", "t", "--wait", wait]
+    monkeypatch.setattr("sys.argv", ["b2ct-status", *words])
+    assert (status.main(), (tmp_path / "index.html").read_text()) == (code, shown)
+
+
 def test_page_without_prometheus_says_so() -> None:
     asked = status.Prometheus("http://127.0.0.1:1")
     text, good = status.page(asked, "t", 0)
