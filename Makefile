@@ -19,6 +19,7 @@ QUICK_PYTHON := PYTHONPATH='$(CURDIR)/tests/python'
 PYTEST := $(QUICK_PYTHON) $(BIN)/python -m pytest -q
 QUICK_TESTS := $(PYTEST) -n $(PYTEST_WORKERS) -m "not boot and not slow and not fuzz and not install and not lab"
 LONG_TESTS := $(PYTEST) -n $(PYTEST_WORKERS) --dist worksteal --durations=25 --durations-min=20
+SLOW_TESTS := $(LONG_TESTS) -m "slow and not boot and not install"
 MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 
 # Only this scenario is in `make test`, which must take less than an hour on a slow machine.
@@ -108,10 +109,10 @@ boot-test: setup-test ## Boot each layout of install media once with each firmwa
 	$(LONG_TESTS) -m "boot and not install"
 
 slow-test: setup-test ## Run the tests that are too slow for make check: Ansible, LVM, the installers' scripts
-	$(LONG_TESTS) -m "slow and not boot and not install"
+	$(SLOW_TESTS)
 
 chosen-slow-test: setup-test
-	$(LONG_TESTS) -m "slow and not boot and not install" $(addprefix --ignore=,$(NOT_IN_TEST))
+	$(SLOW_TESTS) $(addprefix --ignore=,$(NOT_IN_TEST))
 
 rehearsal-test: setup-test ## Take a server that is control node and hypervisor from the install key to b2ct verify
 	$(PYTEST) -s tests/boot/test_rehearse.py::test_one_server_becomes_a_cloud
