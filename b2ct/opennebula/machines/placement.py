@@ -10,17 +10,16 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final
 
 from b2ct.check.report import short_list
+from b2ct.node.requirements import requirement
+from b2ct.node.room import Room
 from b2ct.node.user_text import printable
-from b2ct.opennebula.machines.groups import Affinities
-from b2ct.opennebula.machines.requirements import requirement
+from b2ct.node.vm_groups import Affinities
 from b2ct.opennebula.machines.state import AT_REST, Cloud, Host, Machine, State, is_moving
 
 #: By machine, the hosts to which it may go.
 Goal = Mapping[int, Collection[int]]
-_MODEL: Final = ("VENDOR", "DEVICE", "CLASS")
 
 
 class How(StrEnum):
@@ -109,55 +108,16 @@ def _losses(one: Plan) -> int:
     return len(one.stuck) + sum(len(move.removed) for move in one.moves)
 
 
-class _Room:
-    """What is free on a host, with the moves that are planned so far."""
+class _Room(Room):
+    """The room on a host, and its workers."""
 
     def __init__(self, host: Host, machines: Collection[Machine]) -> None:
+        super().__init__(host.element, (one.number for one in machines))
         self.host = host
-        self.machines = {one.number for one in machines}
-        self.cpu = host.share("MAX_CPU") - host.share("CPU_USAGE")
-        self.memory = host.share("MAX_MEM") - host.share("MEM_USAGE")
-        self.disk_taken = 0
-        self.devices = [
-            {part.tag: part.text or "" for part in one}
-            for one in host.element.findall("HOST_SHARE/PCI_DEVICES/PCI")
-            if one.findtext("VMID") == "-1"
-        ]
         sound = (one for one in machines if one.state not in {State.FAILED, State.UNKNOWN})
         workers = (one for one in sound if one.is_worker and not one.locked)
         # First those that may be ending anyway, then the youngest: they lose the least work.
         self.workers = sorted(workers, key=lambda one: (one.state is State.RUNNING, -one.number))
-
-    def free_disk(self, datastore: int) -> float:
-        """Return the MiB that are free in a local datastore."""
-        own = self.host.element.findtext(f"HOST_SHARE/DATASTORES/DS[ID='{datastore}']/FREE_MB")
-        if not own and not self.host.share("DATASTORES/MAX_DISK"):
-            return float("inf")  # it is not measured
-        return (int(own) if own else self.host.share("DATASTORES/FREE_DISK")) - self.disk_taken
-
-    def devices_after(self, unit: Sequence[Machine]) -> list[dict[str, str]] | None:
-        """Return the PCI devices that stay free; None if some are missing (HostSharePCI.cc)."""
-        free = list(self.devices)
-        for device in (device for one in unit for device in one.devices):
-            keys = [key for key in _MODEL if device.get(key)] or ["SHORT_ADDRESS"]
-            wanted = [_plain(device.get(key, "")) for key in keys]
-            fits = [one for one in free if [_plain(one.get(key, "")) for key in keys] == wanted]
-            if not fits:
-                return None
-            free.remove(fits[0])
-        return free
-
-    def lack(self, unit: Sequence[Machine], without: Sequence[Machine] = ()) -> str:
-        """Say what is too small for some machines, if some workers are removed."""
-        if sum(one.memory for one in unit) > self.memory + sum(one.memory for one in without):
-            return "too little memory on"
-        if sum(one.cpu for one in unit) > self.cpu + sum(one.cpu for one in without):
-            return "too few processors on"
-        return ""
-
-
-def _plain(hexadecimal: str) -> str:
-    return hexadecimal.lower().removeprefix("0x").lstrip("0")
 
 
 class _Planner:
@@ -241,14 +201,7 @@ class _Planner:
             yield "another kind of hypervisor on"
         if str(host.cluster) not in (cluster.text for cluster in store.findall("CLUSTERS/ID")):
             yield "its system datastore is not in the cluster of"
-        automatic, own = (requirement(text) for text in one.requirements)
-        if not automatic(host.element, room.machines):
-            yield "its datastores, networks or processor do not fit"
-        if not own(host.element, room.machines):
-            yield "its SCHED_REQUIREMENTS exclude"
-        apart = self.rules.apart.get(one.number, set())
-        if not self.rules.allows(one.number, host.number) or not apart.isdisjoint(room.machines):
-            yield "its VM group excludes"
+        yield from room.objections(one, self.rules)
 
     def _objection(self, unit: Sequence[Machine], room: _Room) -> str:
         """Say why a host is not possible, even if its workers are removed."""
@@ -269,12 +222,9 @@ class _Planner:
 
     def _displaced(self, unit: Sequence[Machine], room: _Room) -> list[Machine]:
         """Return the workers that must go, or all that may."""
-        gone: list[Machine] = []
-        if not all(one.is_worker for one in unit):
-            for worker in filter(self.consents.removes, room.workers):
-                if room.lack(unit, gone):
-                    gone.append(worker)
-        return gone
+        if all(one.is_worker for one in unit):
+            return []
+        return room.displaced(unit, filter(self.consents.removes, room.workers))
 
     def _place(self, unit: Sequence[Machine]) -> None:
         possible, reasons = [], defaultdict(list)
@@ -292,11 +242,7 @@ class _Planner:
             self._stays(unit, group + (why or "no other host is enabled and monitored"))
             return
         _, room, gone = min(possible, key=lambda one: one[0])
-        room.devices = room.devices_after(unit) or []
-        room.disk_taken += self._disk(unit)
-        room.cpu += sum(one.cpu for one in gone) - sum(one.cpu for one in unit)
-        room.memory += sum(one.memory for one in gone) - sum(one.memory for one in unit)
-        room.machines |= {one.number for one in unit}
+        room.take(unit, gone, self._disk(unit))
         room.workers = [one for one in room.workers if one not in gone]
         for one in unit:
             source = self.cloud.hosts[one.host]

@@ -10,12 +10,12 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from b2ct.node import machines as vm
+from b2ct.node.room import add_measurements, needs_of
 from b2ct.node.user_text import amount_of, number_of, printable, text_of
 from b2ct.opennebula.oned import Oned
 from b2ct.text.console import say
 
-#: The attribute of a drained host: its status before, and the IDs of the machines that it had.
-DRAINED: Final = "B2CT_DRAINED"
+DRAINED: Final = vm.DRAINED
 #: States of a host (include/Host.h). The others are those before the first monitoring.
 _HOST_STATES: Final = {1: "on", 2: "on", 3: "error", 5: "error", 4: "disabled", 7: "disabled"}
 _OFFLINE: Final = 8
@@ -99,7 +99,7 @@ class Machine:
     disk: int
     datastore: int
     requirements: tuple[str, str]
-    devices: tuple[Mapping[str, str], ...]
+    devices: tuple[dict[str, str], ...]
     pinned: bool
     has_folders: bool
     locked: bool
@@ -192,14 +192,7 @@ def read_cloud(oned: Oned) -> Cloud:
     numbers = {number for host in hosts.values() for number in host.machines | host.had}
     machines = {one.number: one for one in read_machines(oned, numbers)}
     if any(one.requirements[1] for one in machines.values()):
-        # They can name measurements, which the pool lacks, and attributes of the cluster.
-        clusters = {_number(one, "ID"): one for one in oned.info("one.clusterpool.info")}
-        last = oned.info("one.hostpool.monitoring", 0)
-        for host in hosts.values():
-            measured = last.findall(f"MONITORING[ID='{host.number}']")
-            of_cluster = Element("CLUSTER_TEMPLATE")
-            of_cluster.extend(clusters[host.cluster].findall("TEMPLATE/*"))
-            host.element.extend([*measured, of_cluster])
+        add_measurements((host.element for host in hosts.values()), oned.info)
     datastores = {_number(one, "ID"): one for one in oned.info("one.datastorepool.info")}
     return Cloud(hosts, machines, datastores, tuple(oned.pool("one.vmgrouppool.info")))
 
@@ -233,22 +226,12 @@ def _machine(machine: vm.Machine) -> Machine:
     element, last = machine.element, machine.last
     policy = text_of(element, "TEMPLATE/TOPOLOGY/PIN_POLICY").strip().upper()
     return Machine(
-        number=machine.number,
+        **needs_of(machine)._asdict(),
         name=machine.name,
         owner=machine.owner_name,
         state=_state(machine),
         host=_number(last, "HID"),
-        cpu=int(machine.cpu * 100),
-        memory=machine.memory << 10,
-        disk=sum(vm.size_of(one, "SIZE") for one in machine.files),
         datastore=_number(last, "DS_ID"),
-        requirements=(
-            text_of(element, "TEMPLATE/AUTOMATIC_REQUIREMENTS").strip(),
-            machine.attribute("SCHED_REQUIREMENTS"),
-        ),
-        devices=tuple(
-            {part.tag: part.text or "" for part in one} for one in element.findall("TEMPLATE/PCI")
-        ),
         pinned=policy in {"CORE", "THREAD", "SHARED"},
         has_folders=any(
             one.findtext("TYPE") == "FILESYSTEM" for one in element.findall("TEMPLATE/DISK")

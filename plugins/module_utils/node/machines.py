@@ -11,10 +11,16 @@ ALL, MINE = -2, -3
 #: Filters for the state of machines; a ``STATE`` is possible, too.
 ANY_STATE, NOT_DONE = -2, -1
 #: Values of ``STATE`` (include/VirtualMachine.h).
-PENDING, ACTIVE, STOPPED, SUSPENDED, DONE, POWEROFF, UNDEPLOYED = 1, 3, 4, 5, 6, 8, 9
+PENDING, HOLD, ACTIVE, STOPPED, SUSPENDED, DONE, POWEROFF, UNDEPLOYED = 1, 2, 3, 4, 5, 6, 8, 9
 #: Values of ``LCM_STATE``, which is 0 unless a machine is active.
 RUNNING, UNKNOWN = 3, 16
 FAILURES = frozenset((*range(36, 43), 44, *range(46, 51), 61))
+#: EPILOG, SHUTDOWN and CLEANUP_DELETE: these machines are on their way out.
+ENDING = frozenset((11, 12, 23))
+#: How many workers may be pending. Each round of the scheduler reads and writes them all.
+MOST_PENDING = 128
+#: The attribute of a drained host: its status before, and the IDs of the machines that it had.
+DRAINED = "B2CT_DRAINED"
 #: Attributes that are YES for a worker, and for a machine that leaves a dead host.
 EPHEMERAL, RELAUNCH = "B2CT_EPHEMERAL", "B2CT_RELAUNCH"
 #: Greater than any real size in MiB or number of processors; sums and products stay finite.

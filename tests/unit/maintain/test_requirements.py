@@ -1,10 +1,12 @@
 """Expressions of the scheduler, with the results that its grammar gives (expr_bool.y)."""
 
+from fnmatch import fnmatchcase
+from itertools import product
 from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from b2ct.opennebula.machines.requirements import requirement
+from b2ct.node.requirements import requirement
 
 HOST = fromstring(
     "<HOST><ID>3</ID><NAME>node3</NAME><CLUSTER_ID>100</CLUSTER_ID>"
@@ -39,3 +41,12 @@ def test_an_expression(text):
 def test_what_is_not_understood_is_not_guessed(text):
     with pytest.raises(ValueError):
         requirement(text)
+
+
+def test_a_pattern_matches_as_with_fnmatch() -> None:
+    host = fromstring("<HOST><NAME/></HOST>")
+    names = ["".join(one) for size in (1, 2, 3) for one in product("ab*", repeat=size)]
+    for parts in product(("a", "b", "*", "?", "[*b]", "[!a]"), repeat=3):
+        for name in names:
+            host[0].text, pattern = name, "".join(parts)
+            assert requirement(f'NAME = "{pattern}"')(host, ()) == fnmatchcase(name, pattern)

@@ -1,33 +1,31 @@
-"""The scheduler's expressions, such as ``SCHED_REQUIREMENTS``: a migration does not check them.
+"""The scheduler's expressions, such as ``SCHED_REQUIREMENTS``.
 
 The grammar is that of OpenNebula's src/parsers/expr_bool.y. ``!``, ``&`` and ``|`` have the same
 precedence there, from left to right, and a comparison with a missing attribute is false.
 """
 
-from __future__ import annotations
-
 import operator
 import re
-from collections.abc import Callable, Collection, Iterator
-from fnmatch import fnmatchcase
+from collections.abc import Iterator
+from fnmatch import translate
 from functools import lru_cache
 from itertools import islice
-from typing import Final
+from typing import Callable, Collection
 from xml.etree.ElementTree import Element
 
 #: Whether a host, with the IDs of its machines, meets an expression.
 Requirement = Callable[[Element, Collection[int]], bool]
 
-_NAME: Final = r'[A-Za-z]\w*|"[^"]*"'
-_TOKEN: Final = re.compile(
+_NAME = r'[A-Za-z]\w*|"[^"]*"'
+_TOKEN = re.compile(
     rf"\s*(?:({_NAME})\s*(=|!\s*=|>|<|@\s*>)\s*({_NAME}|-?[0-9]+(?:\.[0-9]+)?)|([!&|()]))", re.ASCII
 )
 #: Where an attribute is looked for (HostXML.cc), in the order of a host's description.
-_PLACES: Final = (
+_PLACES = (
     *("", "HOST_SHARE/", "HOST_SHARE/DATASTORES/", "TEMPLATE/"),
     *("MONITORING/CAPACITY/", "MONITORING/SYSTEM/", "CLUSTER_TEMPLATE/"),
 )
-_COMPARE: Final = {
+_COMPARE = {
     "=": operator.eq,
     "@>": operator.eq,
     "!=": operator.ne,
@@ -58,16 +56,17 @@ def requirement(text: str) -> Requirement:
     return whole
 
 
-def _tokens(text: str) -> Iterator[str | Requirement]:
+def _tokens(text: str) -> "Iterator[str | Requirement]":
     place = 0
     while place < len(text):
-        if not (found := _TOKEN.match(text, place)):
+        found = _TOKEN.match(text, place)
+        if not found:
             raise ValueError(text)
         place = found.end()
         yield found[4] or _comparison(found[1].strip('"'), "".join(found[2].split()), found[3])
 
 
-def _expression(tokens: list[str | Requirement], depth: int) -> Requirement:
+def _expression(tokens: "list[str | Requirement]", depth: int) -> Requirement:
     first, rest = _operand(tokens, depth), []
     while tokens and tokens[-1] in ("&", "|"):
         rest.append((tokens.pop(), _operand(tokens, depth)))
@@ -81,7 +80,7 @@ def _expression(tokens: list[str | Requirement], depth: int) -> Requirement:
     return met
 
 
-def _operand(tokens: list[str | Requirement], depth: int) -> Requirement:
+def _operand(tokens: "list[str | Requirement]", depth: int) -> Requirement:
     if depth > _DEEPEST:
         raise ValueError("too deep")
     token = tokens.pop()
@@ -109,14 +108,36 @@ def _comparison(name: str, sign: str, value: str) -> Requirement:
     # C++ reads a number from the beginning of a text.
     number = re.compile(r"\s*[-+]?[0-9]+(?:\.[0-9]*)?" if "." in value else r"\s*[-+]?[0-9]+")
     pattern = value.strip('"')
+    matches = _glob(pattern)
 
     def met(host: Element, _machines: Collection[int]) -> bool:
         texts = [found.text or "" for path in paths for found in host.findall(path)]
         if is_number:
-            numbers = (found[0] for text in texts if (found := number.match(text)))
+            numbers = (found[0] for found in map(number.match, texts) if found)
             results = [compare(float(one), float(value)) for one in numbers]
         else:
-            results = [compare(fnmatchcase(text, pattern), True) for text in texts if pattern]
+            results = [compare(matches(text), True) for text in texts if pattern]
         return any(results if sign == "@>" else results[:1])
 
     return met
+
+
+def _glob(pattern: str) -> "Callable[[str], bool]":
+    """Return fnmatch for a pattern. Before Python 3.9, its time grows with each star."""
+    parts = [""]
+    for token in re.findall(r"\[!?\]?[^\]]*\]|.", pattern, re.DOTALL):
+        parts[-1:] = [parts[-1], ""] if token == "*" else [parts[-1] + token]  # noqa: S105 - a sign
+    try:
+        # All but the last part lose the anchor at their end.
+        texts = [*(translate(part)[:-2] for part in parts[:-1]), translate(parts[-1])]
+        first, *rest = map(re.compile, texts)
+    except re.error:
+        raise ValueError(pattern) from None
+
+    def matches(text: str) -> bool:
+        found = first.match(text)
+        for part in rest:
+            found = found and part.search(text, found.end())
+        return found is not None
+
+    return matches
