@@ -45,9 +45,10 @@ class Store(Model):
 class Declaration(Model):
     """The file meta/b2ct.yml of a role. docs/developers/add-a-service.md explains its keys."""
 
-    hosts: Literal["alone", "others", "together"]
+    hosts: Literal["alone", "control", "others", "together"]
     includes: tuple[str, ...] = ()
     reads: tuple[str, ...] = ()
+    steps: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     packages: dict[str, bool | str] = Field(default_factory=dict)
     backup: dict[str, Store] = Field(default_factory=dict)
 
@@ -84,6 +85,9 @@ def declaration(role: str) -> Declaration | None:
         raise B2ctError(message, "see docs/developers/add-a-service.md") from None
     _refuse_unknown(file, "role", declared.includes, arguments())
     _refuse_unknown(file, "variable", declared.reads, OF_INVENTORY.union(*arguments().values()))
+    for tasks, names in declared.steps.items():
+        _refuse_unknown(file, "file", [tasks], [it.name for it in file.parents[1].glob("tasks/*")])
+        _refuse_unknown(file, "variable", names, arguments()[role])
     return declared
 
 

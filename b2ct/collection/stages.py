@@ -78,12 +78,16 @@ def stage_roles(stage: str) -> tuple[StageRole, ...]:
 
 
 def plays_for(
-    stage: str, without: Collection[str], hosts: Mapping[str, Collection[str]] | None = None
+    stage: str,
+    without: Collection[str],
+    hosts: Mapping[str, Collection[str]] | None = None,
+    steps: Mapping[tuple[str, str], Collection[str]] | None = None,
 ) -> str:
     """Return the playbook of a stage without some hosts.
 
     :param hosts: the only roles to run, each with its hosts. A play without roles prepares the
         others: it stays.
+    :param steps: further hosts, by role and by the one file of its tasks that runs there.
     """
     plays = []
     for play in _plays(stage):
@@ -96,6 +100,11 @@ def plays_for(
         ):
             if selected:
                 plays.append({**play, "hosts": ",".join(selected), "roles": list(roles)})
+        for (role, file), names in (steps or {}).items():
+            for entry in (one for one in play["roles"] if _role_name(one) == role):
+                step = {"name": _full_name(entry), "tasks_from": file}
+                tasks = [{"name": f"Run {file} of {role}", "ansible.builtin.import_role": step}]
+                plays.append({**play, "hosts": ",".join(names), "roles": [], "tasks": tasks})
     return yaml.safe_dump(plays, sort_keys=False)
 
 
@@ -119,6 +128,9 @@ def _plays(stage: str) -> list[dict[str, Any]]:
     return plays
 
 
+def _full_name(role: str | Mapping[str, Any]) -> str:
+    return role if isinstance(role, str) else str(role["role"])
+
+
 def _role_name(role: str | Mapping[str, Any]) -> str:
-    name = role if isinstance(role, str) else str(role["role"])
-    return name.rpartition(".")[2]
+    return _full_name(role).rpartition(".")[2]

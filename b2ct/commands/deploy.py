@@ -123,7 +123,7 @@ def deploy(
     hosts, unfinished = session.selected.hosts, {one.host for one in outcome.unfinished}
     behind = [name for name in hosts if name in unfinished]
     count = human_count(len(hosts) - len(behind), "host")
-    done = ", ".join(end.stage for end in outcome.ends if not end.skipped) or "nothing"
+    done = ", ".join({end.stage: 0 for end in outcome.ends if not end.skipped}) or "nothing"
     took = human_time(time.monotonic() - begun)
     say(f"{loaded.site.site.name}: {done} done on {count} in {took}.")
     if behind:

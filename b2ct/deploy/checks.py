@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -33,26 +32,31 @@ class Checks:
         self._loaded = loaded
         self._fleet = fleet
         self._areas: dict[str, Area] = {}
+        #: The areas that were asked on each host.
+        self._asked: dict[str, set[str]] = {}
         #: The checks that have failed at the beginning, by host and role.
         self._failed: dict[tuple[str, str], list[Check]] = {}
 
     def failed(
-        self, sockets: Path, roles: Mapping[str, Collection[str]]
+        self, sockets: Path | None, roles: Mapping[str, Collection[str]]
     ) -> Mapping[tuple[str, str], str]:
         """Check some roles of each host; return the title of a failed check by host and role."""
         from b2ct import verify
 
-        all_roles = frozenset(role for mine in roles.values() for role in mine)
-        found = verify.find_areas(self._loaded.path.parent, ())
-        self._areas = {area.name: area for area in found if not all_roles.isdisjoint(area.roles)}
-        for check in self._run([name for name in roles if roles[name]], self._areas, sockets):
+        self._areas = {it.name: it for it in verify.find_areas(self._loaded.path.parent, ())}
+        asked = {
+            host: {name for name, area in self._areas.items() if {*area.roles} & {*mine}}
+            for host, mine in roles.items()
+        }
+        self._asked |= {host: self._asked.get(host, set()) | mine for host, mine in asked.items()}
+        found: dict[tuple[str, str], list[Check]] = {}
+        for check in self._run(asked, sockets):
             # A host that stops answering is in no area.
-            area = self._areas.get(check.area)
-            for role in all_roles.intersection(
-                roles[check.host], area.roles if area else all_roles
-            ):
-                self._failed.setdefault((check.host, role), []).append(check)
-        return {key: checks[0].title for key, checks in self._failed.items()}
+            area, mine = self._areas.get(check.area), {*roles[check.host]}
+            for role in mine & {*area.menders(check.name)} if area else mine:
+                found.setdefault((check.host, role), []).append(check)
+        self._failed |= found
+        return {key: checks[0].title for key, checks in found.items()}
 
     def again(
         self, due: Due, without: Collection[str], *, all_stages: bool
@@ -89,11 +93,12 @@ class Checks:
 
     def _still_failed(self, keys: Collection[tuple[str, str, str]]) -> list[Check]:
         """Return those of some checks that fail, and the hosts that cannot be checked."""
-        areas = {area for _, area, _ in keys}
+        asked: dict[str, set[str]] = {}
+        for host, area, _ in keys:
+            names = {area} if area in self._areas else self._asked[host]
+            asked[host] = asked.get(host, set()) | names
         # New connections: the run may have changed the network.
-        failed = self._run(
-            {host for host, _, _ in keys}, areas if areas <= self._areas.keys() else self._areas
-        )
+        failed = self._run(asked)
         return [one for one in failed if _key(one) in keys or one.area not in self._areas]
 
     def _can_wait(self, check: Check) -> bool:
@@ -104,23 +109,23 @@ class Checks:
         limited = len(self._fleet.targets) < len(self._loaded.site.nodes)
         return bool({name, check.name} & {*area.later}) or (limited and name in area.of_others)
 
-    def _run(
-        self, hosts: Collection[str], names: Collection[str], sockets: Path | None = None
-    ) -> Sequence[Check]:
-        """Run some areas on some hosts, and return the failed checks."""
+    def _run(self, asked: Mapping[str, set[str]], sockets: Path | None = None) -> Sequence[Check]:
+        """Run some areas on each host, and return the failed checks."""
         from b2ct import verify
 
-        areas = tuple(area for name, area in self._areas.items() if name in names)
-        targets = tuple(
-            target
+        chosen = {
+            target.name: tuple(
+                area
+                for name, area in self._areas.items()
+                if name in asked.get(target.name, ()) and area.concerns(target.groups)
+            )
             for target in self._fleet.targets
-            if target.name in hosts and any(area.concerns(target.groups) for area in areas)
-        )
-        if not targets:
+        }
+        if not any(chosen.values()):
             return ()
         limits = verify.Limits(narrow=True, explain=False, old_checks=False)
-        fleet = replace(self._fleet, targets=targets)
-        return verify.verify(self._loaded.site, fleet, areas, limits, shared=sockets).failed
+        site, areas = self._loaded.site, tuple({it for mine in chosen.values() for it in mine})
+        return verify.verify(site, self._fleet, areas, limits, shared=sockets, chosen=chosen).failed
 
 
 def _key(check: Check) -> tuple[str, str, str]:

@@ -103,11 +103,12 @@ def about_host() -> dict[str, Any]:
 
 
 def checked(receipts: Receipts) -> Receipts:
-    """Return hash and time of each receipt, and the first file that is not as the role left it."""
+    """Return each receipt with its files' names, and the first that is not as the role left it."""
     return {
         role: {
             "hash": receipt["hash"],
             "time": receipt.get("time", 0),
+            "paths": list(receipt["files"]),
             "changed": next((p for p, was in receipt["files"].items() if state(p) != was), ""),
         }
         for role, receipt in receipts.items()

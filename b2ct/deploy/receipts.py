@@ -12,7 +12,7 @@ import inspect
 import json
 import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cache
 from importlib import import_module
@@ -51,8 +51,14 @@ TOGETHER: Final = "it runs on all of its nodes together"
 UNDECLARED: Final = "it has no meta/b2ct.yml, or Ansible takes it from another collection"
 LAST: Final = "it comes after roles that run"
 _NO_REPAIR: Final = frozenset({NEW, CHANGED, SILENT, FACTS, OTHERS, FOLLOWS, TOGETHER, UNDECLARED})
+#: The beginning of the reason for which only some files of a role's tasks run; they follow it.
+STEPS: Final = "only its steps "
 #: The beginning of the reason for a repair after a failed check.
 CHECK_FAILS: Final = "a check fails"
+
+#: The groups of the hosts on which a role may depend.
+_ALL: Final = "all"
+_CONTROL: Final = "control"
 
 #: The variables by which other hosts know a host.
 _NAMES: Final = frozenset({"ansible_host", "b2ct_fqdn"})
@@ -92,12 +98,16 @@ class Receipts:
         #: The stage that :meth:`finish` has begun on some hosts, and their answers.
         self._early: tuple[Due, dict[str, dict[str, Any]]] = {}, {}
         self._answers, _ = self._ask("read", {name: {} for name in self._targets})
-        #: Of what hosts know each other by; empty unless all hosts of the site have answered.
+        #: Of what hosts know each other by, for each group of which all have answered.
         names = {
             name: [answer["identity"], self._values(name, _NAMES)]
             for name, answer in self._answers.items()
         }
-        self._others = self._keyed(names) if names.keys() >= set(fleet.groups["all"]) else ""
+        self._known = {
+            group: self._keyed({name: names[name] for name in members})
+            for group in (_ALL, _CONTROL)
+            if names.keys() >= (members := set(fleet.groups.get(group, ())))
+        }
 
     @property
     def answering(self) -> Collection[str]:
@@ -117,12 +127,30 @@ class Receipts:
             role: {name: why for name in hosts if (why := self._difference(role, name))}
             for role, hosts in self.every(stages).items()
         }
-        roles = list(due)
-        fitting = {
-            name: {role.name for role in roles if name not in due[role]} for name in self._answers
+        fitting = self._hosts_roles(
+            {role: set(self._members(role)) - due[role].keys() for role in due}
+        )
+        return self._with_others(due, failed_checks(fitting))
+
+    def after_steps(self, ran: Due, failed_checks: FailedChecks) -> Due:
+        """Return what must run because a check fails of a role of which only steps have run.
+
+        Before the steps, its checks would have failed for what the steps were about to do.
+        """
+        stepped = {role: [name for name in ran[role] if steps(ran[role][name])] for role in ran}
+        failed = failed_checks(self._hosts_roles(stepped)) if any(stepped.values()) else {}
+        return self._with_others({role: {} for role in ran}, failed)
+
+    def _hosts_roles(self, hosts: Mapping[StageRole, Collection[str]]) -> dict[str, set[str]]:
+        return {name: {it.name for it in hosts if name in hosts[it]} for name in self._answers}
+
+    def _with_others(self, own: Due, failed: Mapping[tuple[str, str], str]) -> Due:
+        """Add the roles whose checks have failed, and those that must run with the others."""
+        due = {
+            role: {name: why for name, why in hosts.items() if not steps(why)}
+            for role, hosts in own.items()
         }
-        failed = failed_checks(fitting)
-        for role in roles:
+        for role in own:
             source, members = _source(role.name), self._members(role)
             failures = {
                 name: f"{CHECK_FAILS}: {failed[name, role.name]}"
@@ -134,19 +162,19 @@ class Receipts:
                 other.stage == role.stage
                 and other.play < role.play
                 and not _NO_REPAIR.issuperset(due[other].values())
-                for other in roles
+                for other in own
             ):
                 due[role] = dict.fromkeys(members, FOLLOWS) | due[role]
-            if role.stage == AFTER and any(map(due.get, roles)):
+            if role.stage == AFTER and any([*due.values(), *own.values()]):
                 due[role] = dict.fromkeys(members, LAST) | due[role]
             if source.together and due[role]:
                 due[role] = dict.fromkeys(members, TOGETHER) | due[role]
-        for role in roles:
+        for role in own:
             if role.stage == PRECHECK:
                 hosts = {name for others in due.values() for name in others}
                 everywhere = {name: "" for name in self._members(role) if name in hosts}
                 due[role] = everywhere | due[role]
-        return due
+        return {role: {**own[role], **due[role]} for role in own}
 
     def begin(
         self, due: Due, *, check: bool = False
@@ -174,13 +202,18 @@ class Receipts:
         :param files: the paths of the files that a role manages, by host and role.
         :param following: the next stage. It begins in the same call, on the hosts that need one.
         """
+
+        def paths(role: StageRole, name: str) -> set[str]:
+            before = self._answers[name]["receipts"].get(str(role), {})
+            kept = before["paths"] if steps(due[role][name]) else ()
+            return {*kept, *files.get((name, role.name), ())}
+
         beginning = self._beginning(following)
         requests = {
             name: {
                 **beginning.get(name, {}),
                 "receipts": {
-                    str(role): [self._hash(role, name), sorted(files.get((name, role.name), ()))]
-                    for role in roles
+                    str(role): [self._hash(role, name), sorted(paths(role, name))] for role in roles
                 },
             }
             for name, roles in self._by_host(due).items()
@@ -204,7 +237,7 @@ class Receipts:
 
     def miss_a_host(self) -> None:
         """Write no more receipts of roles that depend on other hosts: one of them is missing."""
-        self._others = ""
+        self._known = {}
 
     def _members(self, role: StageRole) -> list[str]:
         return [name for name in self._fleet.matching(role.pattern) if name in self._targets]
@@ -231,17 +264,31 @@ class Receipts:
         receipt = self._answers[name]["receipts"].get(str(role))
         if receipt is None or not _source(role.name).hash:
             return NEW if _source(role.name).hash else UNDECLARED
-        if _source(role.name).others and not self._others:
-            return OTHERS
-        expected = self._hash(role, name)
+        source, expected = _source(role.name), self._main_hash(role, name)
         if expected is None:
-            return FACTS
+            return OTHERS if source.others and source.others not in self._known else FACTS
         if not hmac.compare_digest(receipt["hash"][: len(expected)], expected):
             return CHANGED
-        return f"{receipt['changed']} is not as it left it" if receipt["changed"] else ""
+        if receipt["changed"]:
+            return f"{receipt['changed']} is not as it left it"
+        had = receipt["hash"][len(expected) :]
+        files = [file for file in source.steps if self._step_hash(role, name, file) not in had]
+        return STEPS + " ".join(files) if files else ""
 
     def _hash(self, role: StageRole, name: str) -> str | None:
         """Hash everything on which a role depends on a host; None if that is not known."""
+        main = self._main_hash(role, name)
+        files = _source(role.name).steps
+        return main and main + "".join(self._step_hash(role, name, file) for file in files)
+
+    def _step_hash(self, role: StageRole, name: str, file: str) -> str:
+        """Hash what only one file of a role's tasks applies. What is not known never fits."""
+        source = _source(role.name)
+        values = self._values(name, source.steps[file])
+        others = self._known.get(_ALL) if source.others else ""
+        return self._keyed([file, values, others, self._run if None in (values, others) else ""])
+
+    def _main_hash(self, role: StageRole, name: str) -> str | None:
         source = _source(role.name)
         if role.name == OWN_ROLE and role not in self._of_members:
             everything = {one: self._all_values(one) for one in self._members(role)}
@@ -250,10 +297,11 @@ class Receipts:
             each = {member: self._values(member, source.inputs) for member in self._members(role)}
             self._of_members[role] = None if None in each.values() else self._keyed(each)
         values = self._of_members[role] if source.together else self._values(name, source.inputs)
-        if values is None or not source.hash or (source.others and not self._others):
+        others = self._known.get(source.others) if source.others else ""
+        if values is None or not source.hash or others is None:
             return None
         answer = self._answers[name]
-        host = [name, answer["system"], answer["identity"], self._others if source.others else ""]
+        host = [name, answer["system"], answer["identity"], others]
         if "groups" in source.inputs:
             host.append(self._groups if source.others else self._targets[name].groups)
         # A workstation's system for the role follows the hash: without one, any receipt's fits.
@@ -314,10 +362,19 @@ class Receipts:
         return answers, {name: done.reason for name, done in results.items() if done.code}
 
 
+def steps(why: str) -> list[str]:
+    """Return the files of tasks that run for a reason; none if the whole role does."""
+    return why.removeprefix(STEPS).split() if why.startswith(STEPS) else []
+
+
+def is_whole(due: Mapping[str, str], hosts: Collection[str]) -> bool:
+    """Whether all of a role is due on just these hosts."""
+    return due.keys() == {*hosts} and not any(map(steps, due.values()))
+
+
 def reasons(due: Due, every: Due) -> list[str]:
     """Return in words which roles run, and why; nothing if that is all of them."""
-    left_out = [role for role, hosts in every.items() if hosts.keys() - due[role].keys()]
-    if not left_out:
+    if all(is_whole(due[role], hosts) for role, hosts in every.items()):
         return []
     lines = []
     for role, hosts in due.items():
@@ -337,14 +394,17 @@ class _Source:
     hash: str = ""
     inputs: frozenset[str] = frozenset()
     together: bool = False
-    others: bool = False
+    #: The group of the other hosts that it depends on, beside its steps; those depend on all.
+    others: str = ""
+    #: Files of its tasks, with the inputs that only they read. Those are not among ``inputs``.
+    steps: Mapping[str, frozenset[str]] = field(default_factory=dict)
 
 
 @cache
 def _source(role: str) -> _Source:
     if role == OWN_ROLE:  # they may use the roles of b2ct
         ours = "" if _is_overridden() else _digest(collection_folder("roles"))
-        return _Source(ours, together=True, others=True)
+        return _Source(ours, together=True, others=_ALL)
     roles, hosts = [role], set()
     for name in roles:  # it grows
         declared = declaration(name)
@@ -352,11 +412,15 @@ def _source(role: str) -> _Source:
             return _Source()
         hosts.add(declared.hosts)
         roles += [other for other in declared.includes if other not in roles]
+    own = declaration(role)
+    assert own is not None
+    parts = {file: frozenset(names) for file, names in own.steps.items()}
     return _Source(
         hash="".join(_digest(collection_folder("roles") / name) for name in roles),
-        inputs=frozenset[str]().union(*map(inputs, roles)),
+        inputs=frozenset[str]().union(*map(inputs, roles)).difference(*parts.values()),
         together="together" in hosts,
-        others=hosts != {"alone"},
+        others=_CONTROL if own.hosts == _CONTROL else _ALL if hosts != {"alone"} else "",
+        steps=parts,
     )
 
 

@@ -19,7 +19,7 @@ from b2ct.deploy import mitogen, playbook
 from b2ct.deploy.catch_up import WRITING
 from b2ct.deploy.events import Event, PlayBegun, ReadOutside, Result, Status, TaskBegun
 from b2ct.deploy.on_host import Unfinished
-from b2ct.deploy.receipts import Due, Receipts
+from b2ct.deploy.receipts import Due, Receipts, is_whole, steps
 from b2ct.text.console import say
 from b2ct.text.redact import Redactor
 
@@ -311,11 +311,16 @@ class Runner:
     def _reduced(self, stage: str, due: Due) -> Path | str:
         """Return the playbook of a stage, or one with the roles and hosts that are due."""
         every = self.receipts.every([stage]) if self.receipts else {}
-        if all(due[role].keys() == hosts.keys() - self._left_out for role, hosts in every.items()):
+        if all(is_whole(due[role], hosts.keys() - self._left_out) for role, hosts in every.items()):
             whole = not self._left_out
             return stages.playbook(stage) if whole else stages.plays_for(stage, self._left_out)
-        hosts = {role.name: tuple(due[role]) for role in due}
-        return stages.plays_for(stage, self._idle(due), hosts)
+        hosts = {role.name: [it for it in due[role] if not steps(due[role][it])] for role in due}
+        stepping: dict[tuple[str, str], list[str]] = {}
+        for role in due:
+            for name, why in due[role].items():
+                for file in steps(why):
+                    stepping.setdefault((role.name, file), []).append(name)
+        return stages.plays_for(stage, self._idle(due), hosts, stepping)
 
 
 @dataclass
@@ -364,11 +369,13 @@ class _Played:
             self.outside = self.outside or event.what
         if isinstance(event, TaskBegun):
             self._begun[OWN_ROLE if own else event.task.role] = self.plays
-        if not isinstance(event, Result):
+        if not isinstance(event, TaskBegun | Result):
             return
         task = event.task
         # A role that another one includes counts for that one.
         self._role = OWN_ROLE if own else task.role if task.role in self.roles else self._role
+        if not isinstance(event, Result):
+            return
         if own and task.module == "synchronize":
             self.outside = self.outside or "files with rsync"
         if task.module in WRITING:

@@ -9,7 +9,7 @@ import contextlib
 import re
 import shlex
 import sys
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -19,7 +19,7 @@ from b2ct.collection.stages import PRECHECK, STAGES, select_stages
 from b2ct.deploy import installed, lock, playbook, site_lock, state, unfinished
 from b2ct.deploy.checks import Checks
 from b2ct.deploy.own_playbooks import folder_digest
-from b2ct.deploy.receipts import Receipts, key_from, reasons
+from b2ct.deploy.receipts import CHECK_FAILS, Receipts, key_from, reasons
 from b2ct.deploy.run import Outcome, Runner, StageEnd, View
 from b2ct.deploy.view import view as view_for
 from b2ct.errors import B2ctError, Interrupted, Problem, ProblemsError
@@ -85,6 +85,8 @@ class Session:
             if set(names) != {PRECHECK} and not (full and self.call.check):
                 checks = self._read_receipts(runner, names, sockets, full=full)
             outcome = runner.run(names)
+            if checks and runner.receipts and not (outcome.stopped or self.call.check):
+                outcome = _repaired(runner, runner.receipts, checks, outcome)
             # Other work has steps left after its deployment, and ends with checks of its own.
             if not checks or outcome.stopped or self.call.check or self.held:
                 return outcome
@@ -160,6 +162,30 @@ class Session:
                 self.notes.extend(note for note in runner.notes if note not in self.notes)
             elif runner.notes:
                 view.notes(runner.notes)
+
+
+def _repaired(runner: Runner, receipts: Receipts, checks: Checks, outcome: Outcome) -> Outcome:
+    """Run all of a role whose checks fail after only its steps have run."""
+    behind = {one.host for one in outcome.unfinished}
+    ran = {
+        role: {name: why for name, why in hosts.items() if name not in behind}
+        for role, hosts in runner.due.items()
+    }
+    # New connections: the run may have changed the network.
+    due = receipts.after_steps(ran, partial(checks.failed, None))
+    names = [*dict.fromkeys(role.stage for role in due if due[role])]
+    if not names:
+        return outcome
+    for line in reasons(due, receipts.every(names))[:-1]:
+        say(line)
+    runner.due = due
+    repairs = runner.run(names)
+    runner.due = {role: {**due[role], **_repairs(ran[role])} for role in due}
+    return Outcome(outcome.ends + repairs.ends, repairs.stopped)
+
+
+def _repairs(hosts: Mapping[str, str]) -> dict[str, str]:
+    return {name: why for name, why in hosts.items() if why.startswith(CHECK_FAILS)}
 
 
 def stages_of(site: Site, names: Collection[str]) -> tuple[str, ...]:

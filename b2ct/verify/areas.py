@@ -8,6 +8,9 @@ that has the name of the area)::
     UNITS = ("squid",)
     ROLES = ("squid",)
 
+An area is asked only if one of these would be left out. A check that further roles may have to
+mend is named with them, as in ``ALSO = ("test_port base",)``.
+
 If the check still fails then, so does the deployment, unless one of two more constants names it.
 ``LATER`` has the checks that no deployment can make pass at once, and ``OF_OTHERS`` those that need
 nodes which ``--limit`` may leave out.
@@ -30,7 +33,7 @@ from b2ct.text.suggest import did_you_mean
 BUILTIN_CHECKS = Path(__file__).parent / "checks"
 #: The folder in a site's folder with checks that the site's admin wrote.
 SITE_CHECKS = "checks"
-_CONSTANTS = frozenset({"GROUPS", "UNITS", "ROLES", "LATER", "OF_OTHERS"})
+_CONSTANTS = frozenset({"GROUPS", "UNITS", "ROLES", "LATER", "OF_OTHERS", "ALSO"})
 
 
 @dataclass(frozen=True)
@@ -44,6 +47,13 @@ class Area:
     roles: tuple[str, ...]
     later: tuple[str, ...] = ()
     of_others: tuple[str, ...] = ()
+    also: tuple[str, ...] = ()
+
+    def menders(self, check: str) -> tuple[str, ...]:
+        """Return the roles that can make a failed check pass."""
+        lines = (line.split() for line in self.also)
+        function = check.partition("[")[0]
+        return (*self.roles, *(it for words in lines if function in words[:1] for it in words[1:]))
 
     def concerns(self, groups: Iterable[str]) -> bool:
         """Whether the area checks a host that is in these groups."""
@@ -95,8 +105,8 @@ def _area(file: Path) -> Area:
         )
     units = _names(file, "UNITS", constants["UNITS"])
     roles = _names(file, "ROLES", constants["ROLES"])
-    excused = (_names(file, what, constants.get(what, ())) for what in ("LATER", "OF_OTHERS"))
-    return Area(name, file, _today(Kind.GROUP, groups), units, _today(Kind.ROLE, roles), *excused)
+    more = (_names(file, it, constants.get(it, ())) for it in ("LATER", "OF_OTHERS", "ALSO"))
+    return Area(name, file, _today(Kind.GROUP, groups), units, _today(Kind.ROLE, roles), *more)
 
 
 def _today(kind: Kind, names: tuple[str, ...]) -> tuple[str, ...]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import multiprocessing
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -74,15 +74,19 @@ def verify(
     progress: Progress = silent,
     *,
     shared: Path | None = None,
+    chosen: Mapping[str, tuple[Area, ...]] | None = None,
 ) -> Report:
     """Check every target of a fleet, and return the report.
 
     :param shared: the folder of the caller's ssh connections, which are used and stay open.
+    :param chosen: the areas for each host, in place of all that concern it.
     :raises B2ctError: nothing would be checked at all.
     """
     limits = limits or Limits()
     plan = [
         (target, tuple(area for area in available if area.concerns(target.groups)))
+        if chosen is None
+        else (target, chosen[target.name])
         for target in fleet.targets
     ]
     if not any(mine for _, mine in plan):

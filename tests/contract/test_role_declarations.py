@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -28,6 +29,8 @@ APART = {
     "precheck": "alone",
     "known_hosts": "others",
     "opennebula_repository": "alone",
+    "opennebula_node": "control",
+    "tls": "control",
 }
 #: Ansible sets these while it runs. The receipts cover the facts that roles use by themselves.
 OF_THE_RUN = (
@@ -74,7 +77,7 @@ def differences(folder: Path, settings: frozenset[str]) -> list[str]:
     }
     hosts = "together" if text.looks_at_others else "others" if text.knows_others else "alone"
     hosts = APART.get(role, hosts)
-    too_few = ["alone", "others", "together"].index
+    too_few = ["alone", "control", "others", "together"].index
     return [
         *(f"add {name} to reads" for name in sorted(read - roles.inputs(role))),
         *(f"remove {name} from reads" for name in declared.reads if name not in read),
@@ -87,6 +90,27 @@ def differences(folder: Path, settings: frozenset[str]) -> list[str]:
 @pytest.mark.parametrize("role", ROLES)
 def test_a_role_declares_what_it_does(role: str, settings: frozenset[str]) -> None:
     assert differences(ROOT / "roles" / role, settings) == [], f"roles/{role}/meta/b2ct.yml"
+
+
+#: All files that read a variable of a step. The step must run each of them.
+OF_STEPS = {
+    "base_hosts": {"hosts.yml", "hosts.j2"},
+    "base_firewall_rules": {"nftables.conf.j2", "b2ct.xml.j2"},
+    "opennebula_node_peers": {"peers.yml"},
+    "vm_network_peers": {"vm-network.j2"},
+}
+
+
+def test_only_its_step_reads_a_variable() -> None:
+    found = {}
+    for role in ROLES:
+        own = roles.role_variables(role, "vars/main")
+        files = [it for it in (ROOT / "roles" / role).glob("[ht]*/**/*") if it.is_file()]
+        for name in (name for names in roles.declaration(role).steps.values() for name in names):
+            names = [name, *(key for key, value in own.items() if name in str(value))]
+            pattern = re.compile(rf"\b({'|'.join(names)})\b")
+            found[name] = {file.name for file in files if pattern.search(file.read_text())}
+    assert found == OF_STEPS
 
 
 @pytest.fixture
@@ -127,7 +151,8 @@ def test_a_wrong_declaration_is_found(
         ("{hosts: alone, include: [tls]}", "unknown key 'include'", "'includes'"),
         ("{hosts: alone, includes: [tsl]}", "unknown role 'tsl'", "'tls'"),
         ("{hosts: alone, reads: [squid_prot]}", "unknown variable 'squid_prot'", "'squid_port'"),
-        ("{hosts: all}", "'alone', 'others' or 'together'", "add-a-service.md"),
+        ("{hosts: alone, steps: {man.yml: []}}", "unknown file 'man.yml'", "'main.yml'"),
+        ("{hosts: all}", "'others' or 'together'", "add-a-service.md"),
         ("{hosts: alone, reads: squid_port}", "reads: ", "add-a-service.md"),
         ("reads: []", "hosts: ", "add-a-service.md"),
         ("", "dictionary", "add-a-service.md"),

@@ -55,20 +55,26 @@ def test_host_name(host: Host, variables: Variables) -> None:
     assert present == name, f"the host name is {present}, not {name}"
 
 
+#: One program for all names: a large site has a thousand.
+RESOLVE = """
+import socket, sys
+for name, address in (pair.split("=") for pair in sys.argv[1:]):
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    try:
+        found = {one[4][0] for one in socket.getaddrinfo(name.encode(), None, family)}
+    except OSError:
+        found = set()
+    if address not in found:
+        print(name, "resolves to", ", ".join(sorted(found)) or "nothing")
+"""
+
+
 def test_names_of_the_site(host: Host, variables: Variables) -> None:
     """Every node's name resolves to its address"""
     lines = [*variables.get("base_hosts", ()), *variables.get("base_hosts_extra", ())]
-    wrong = []
-    for line in lines:
-        for name in line["names"]:
-            database = "ahostsv6" if ":" in line["address"] else "ahostsv4"
-            addresses = {
-                row.split()[0]
-                for row in host.run(f"getent {database} %s", name).stdout.splitlines()
-            }
-            if line["address"] not in addresses:
-                wrong.append(f"{name} resolves to {', '.join(sorted(addresses)) or 'nothing'}")
-    assert not wrong, "; ".join(wrong)
+    pairs = [f"{name}={line['address']}" for line in lines for name in line["names"]]
+    wrong = host.check_output("python3 -ISc %s" + " %s" * len(pairs), RESOLVE, *pairs)
+    assert not wrong, "; ".join(wrong.splitlines())
 
 
 def test_own_name(host: Host, variables: Variables) -> None:

@@ -19,7 +19,10 @@ from b2ct.verify.objects import AGAIN
 
 GROUPS = ("identity",)
 UNITS = ("b2ct-x509",)
-ROLES = ("opennebula_frontend", "identity")
+ALSO = (
+    "test_only_mapped_groups_get_in opennebula_frontend",
+    "test_certificates_are_judged opennebula_frontend",
+)
 
 MAPPING = "/var/lib/one/b2ct-ldap-groups.yaml"
 _ASK = f"""{ASK_ONED}

@@ -124,10 +124,12 @@ def test_selinux(host: Host, variables: Mapping[str, Any]) -> None:
 
 def test_host_keys_are_known(host: Host, variables: Mapping[str, Any]) -> None:
     """The ssh host keys of all front-ends and hypervisors are known"""
+    known = host.run("cut -d ' ' -f 1 /etc/ssh/ssh_known_hosts").stdout.replace(",", " ").split()
     missing = [
         peer
         for peer in variables["opennebula_node_peers"]
-        if host.run("ssh-keygen -F %s -f /etc/ssh/ssh_known_hosts", peer).rc != 0
+        # The admin may have hashed the names.
+        if peer not in known and host.run("ssh-keygen -F %s -f /etc/ssh/ssh_known_hosts", peer).rc
     ]
     assert not missing, f"unknown: {', '.join(missing)}; run the stage opennebula again"
 

@@ -34,8 +34,11 @@ from b2ct.verify.objects import AGAIN, TAGS, Cloud, noun
 
 GROUPS = ("control",)
 UNITS = ("opennebula",)
-# The first of them also lets those of the hypervisors run again.
-ROLES = ("opennebula_frontend", "opennebula_objects")
+#: The front-end's role also lets that of the hypervisors run again.
+ALSO = (
+    "test_hosts_are_on opennebula_frontend",
+    "test_hosts_offer_their_pci_devices opennebula_frontend",
+)
 #: They need oned's next monitoring or backup, a download, or a user.
 LATER = (
     "test_hosts_are_on",

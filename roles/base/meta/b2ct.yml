@@ -4,6 +4,7 @@ reads: [ansible_port, ansible_user, b2ct_site, groups, batch_users, vm_network_g
         pair_heartbeat_units, pair_pacemaker_units,
         opennebula_frontend_repository, opennebula_node_repository, opennebula_repository_login,
         opennebula_repository_check_line]
+steps: {hosts.yml: [base_hosts], ports.yml: [base_firewall_rules]}
 packages:
   __base_packages: true
   __base_updates_packages: base_updates

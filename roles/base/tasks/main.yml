@@ -1,12 +1,6 @@
 ---
-- name: Load the variables of this distribution
-  ansible.builtin.include_vars: "{{ lookup('ansible.builtin.first_found', files) }}"
-  vars:
-    files:
-      files:
-        - "{{ ansible_facts['os_family'] }}_{{ ansible_facts['distribution_major_version'] }}.yml"
-        - "{{ ansible_facts['os_family'] }}.yml"
-      paths: ["{{ role_path }}/vars"]
+- name: Know the distribution
+  ansible.builtin.import_tasks: distribution.yml
 
 - name: Set the way to the package repositories
   ansible.builtin.import_tasks: access.yml

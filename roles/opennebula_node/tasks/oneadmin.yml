@@ -54,9 +54,5 @@
     - __opennebula_node_installed.stat.exists
     - __opennebula_node_keys.results | length > 0
 
-- name: Add the machines' host keys to known_hosts
-  ansible.builtin.include_role:
-    name: b2ct.cloud.known_hosts
-  vars:
-    known_hosts_peers: "{{ opennebula_node_peers }}"
-  when: opennebula_node_peers | length > 0
+- name: Know the other machines
+  ansible.builtin.import_tasks: peers.yml

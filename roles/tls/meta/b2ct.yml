@@ -1,4 +1,4 @@
-hosts: others
+hosts: control  # the authority is one of them
 packages: {__tls_packages: true}
 backup:
   authority:

@@ -1,1 +1,2 @@
 hosts: alone
+steps: {peers.yml: [vm_network_peers]}

@@ -7,15 +7,8 @@
     group: root
     mode: "0755"
 
-- name: Write the program that creates the bridge
-  ansible.builtin.template:
-    src: usr/libexec/b2ct/vm-network.j2
-    dest: /usr/libexec/b2ct/vm-network
-    owner: root
-    group: root
-    mode: "0755"
-    validate: sh -n %s
-  notify: Connect the bridge again
+- name: Know the other machines
+  ansible.builtin.import_tasks: peers.yml
 
 - name: Write its unit
   b2ct.cloud.config_file:

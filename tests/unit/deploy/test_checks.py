@@ -77,8 +77,70 @@ def test_a_check_is_asked_again(
         assert not running.deploy()
 
 
+OF_WRITER = '''\
+from pathlib import Path
+GROUPS = ("hypervisor",)
+ROLES = ("writer",)
+ALSO = ("test_peers maker",)
+
+def test_peers(variables):
+    """It knows its peers"""
+    assert Path("{scratch}/peers").read_text() == variables["writer_peers"]
+
+def test_service():
+    """The service runs"""
+    assert Path("{scratch}/running").exists()
+'''
+PEERS = """\
+- name: Write the peers
+  ansible.builtin.copy: {content: "{{ writer_peers }}", dest: "{{ scratch }}/peers", mode: "0600"}
+  throttle: 1
+"""
+
+
+@pytest.mark.slow
+def test_only_what_can_mend_a_check_runs(b2ct: Run, scratch: Path, site: Path, stages: Path):
+    role = stages.parent / "roles/writer"
+    (role / "tasks/peers.yml").write_text(PEERS)
+    with (role / "tasks/main.yml").open("a") as tasks:
+        tasks.write("- ansible.builtin.import_tasks: peers.yml\n")
+        tasks.write(f"- ansible.builtin.command: touch {scratch}/running\n")
+    (role / "meta/b2ct.yml").write_text("{hosts: alone, steps: {peers.yml: [writer_peers]}}")
+    specs = "argument_specs: {main: {options: {writer_peers: {}, writer_more: {}}}}"
+    (role / "meta/argument_specs.yml").write_text(specs)
+    (site / "checks").mkdir()
+    (site / "checks/test_own.py").write_text(OF_WRITER.format(scratch=scratch))
+    (scratch / "flag").touch()
+
+    writer, maker = ["Write the file", "Write the peers"], ["Make the folder"]
+
+    def deploy(peers: str, more: str = "") -> list[str]:
+        (site / "host_vars").mkdir(exist_ok=True)
+        for name in read_site(site).site.nodes:
+            values = {"writer_peers": peers, "writer_more": more}
+            (site / f"host_vars/{name}.yml").write_text(json.dumps(values))
+        done = b2ct("deploy", "node1", "--json")
+        assert done.exit_code == 0, done.output
+        rows = map(json.loads, done.stdout.splitlines())
+        return [row["task"] for row in rows if "host" in row and row["task"] in writer + maker]
+
+    assert deploy("a") == writer + maker
+    assert deploy("b") == ["Write the peers"]
+    assert deploy("b") == []
+    # The role is due anyway: that its check fails beforehand runs no other one.
+    assert deploy("c", "more") == writer
+    # What the step cannot mend is found after it.
+    (scratch / "running").unlink()
+    assert deploy("d", "more") == ["Write the peers", *writer]
+    assert deploy("d", "more") == []
+
+
 def test_the_areas_name_checks_that_they_have() -> None:
-    named = [(one, name) for one in areas([BUILTIN_CHECKS]) for name in one.later + one.of_others]
+    named = [
+        (one, name)
+        for one in areas([BUILTIN_CHECKS])
+        for name in (*one.later, *one.of_others, *(line.split()[0] for line in one.also))
+    ]
     assert named
     functions = [(one, name.partition("[")[0]) for one, name in named]
     assert [name for one, name in functions if f"def {name}(" not in one.file.read_text()] == []

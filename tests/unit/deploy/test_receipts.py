@@ -19,7 +19,7 @@ import pytest
 
 from b2ct.collection.stages import PRECHECK, STAGES, stage_roles
 from b2ct.deploy import on_host
-from b2ct.deploy.receipts import CHANGED, NEW, Due, Receipts, key_from, reasons
+from b2ct.deploy.receipts import CHANGED, NEW, Due, Receipts, key_from, reasons, steps
 from b2ct.inventory.shared import SHORT, shared_list
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import Fleet, fleet
@@ -281,8 +281,52 @@ def test_a_silent_node_is_not_left_out(machines: Machines, again: Again) -> None
     due = shown(again())
     assert due["cache/squid"] == "cache1"
     # Whoever depends on others runs where not all of them are known.
-    assert due["base/tls"] == ALL
+    assert due["opennebula/opennebula_node"] == "node1 node2 node3"
+    assert due["base/tls"] == "cache1"
     assert "cache/wpad" not in due
+    machines.changed["control2"] = None
+    assert shown(again())["base/tls"] == ALL
+
+
+NODE4 = """  node4:
+    roles: [hypervisor]
+    hardware: hypervisor
+    serial: CZ4
+    macs: {eno1: "52:54:01:00:00:00", ens1f0: "52:54:01:00:00:01", ens1f1: "52:54:01:00:00:02"}
+    addresses: {service: 10.20.0.44}
+  cache1:
+"""
+
+
+def test_a_new_node_costs_the_other_hypervisors_only_steps(
+    machines: Machines, example: Fleet, tmp_path: Path
+) -> None:
+    conf = tmp_path / "chrony.conf"
+    receipts = Receipts(machines, example, b"key")
+    receipts.begin(every := receipts.every(STAGES))
+    receipts.finish(every, {("node3", "base"): [str(conf)]}, {})
+    larger = read(tmp_path / "site", ("  cache1:\n", NODE4))
+
+    receipts = Receipts(machines, larger, b"key")
+    due = receipts.due(STAGES, nothing_fails)
+    assert {str(role): steps(due[role]["node3"]) for role in due if "node3" in due[role]} == {
+        "base/base": ["hosts.yml"],
+        "opennebula/opennebula_node": ["peers.yml"],
+    }
+    asked = {}
+    repairs = receipts.after_steps(due, lambda it: asked.update(it) or {("node3", "base"): "Time"})
+    assert (asked["node3"], asked["node4"]) == ({"base", "opennebula_node"}, set())
+    assert shown(repairs) == {"base/base": "node3"}
+
+    receipts.begin(due)
+    receipts.finish(due, {}, {})
+    assert shown(Receipts(machines, larger, b"key").due(STAGES, nothing_fails)) == {}
+    # The receipt still has the files of the whole role.
+    conf.touch()
+    due = Receipts(machines, larger, b"key").due(STAGES, nothing_fails)
+    assert [why for hosts in due.values() for why in hosts.values() if why] == [
+        f"{conf} is not as it left it"
+    ]
 
 
 def test_part_of_a_site_runs_what_depends_on_the_rest(
