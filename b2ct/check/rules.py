@@ -41,6 +41,7 @@ from b2ct.check.opennebula import (
     frontend,
     placement,
     security_groups,
+    starts,
     templates,
     unread,
 )
@@ -154,6 +155,8 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     routes.one_service_network,
     services.certificates,
     frontend.settings,
+    starts.limits,
+    starts.image_cache,
     frontend.servers,
     frontend.gate,
     frontend.logins,

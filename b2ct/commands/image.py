@@ -13,8 +13,14 @@ from pathlib import Path
 import click
 
 from b2ct.commands._image import build_rocci_system, build_worker_image, contents, report
-from b2ct.commands._options import Command, json_option, node_argument, site_argument
-from b2ct.commands._site import site_options
+from b2ct.commands._options import (
+    Command,
+    json_option,
+    node_argument,
+    nodes_argument,
+    site_argument,
+)
+from b2ct.commands._site import show, site_options
 from b2ct.errors import B2ctError
 from b2ct.image.store import Image, images
 from b2ct.load import VaultOptions, load_site, read_site
@@ -52,6 +58,7 @@ def command() -> None:
       b2ct image build torino
       b2ct image build torino --worker
       b2ct image capture torino node1
+      b2ct image stage torino worker
       b2ct image list
       b2ct image publish /srv/www/images --key torino.key
       b2ct image import https://www.example.org/images torino
@@ -147,6 +154,42 @@ def capture_command(
     if made.left_out:
         listed = ", ".join(made.left_out)
         click.echo(f"note: packages of other vendors are not in the image: {listed}", err=True)
+
+
+@command.command("stage")
+@site_options
+@click.argument("image")
+@nodes_argument()
+def stage_command(
+    site: Path,
+    *,
+    image: str,
+    nodes: tuple[str, ...],
+    as_json: bool,
+    login: Login,
+    vault: VaultOptions,
+) -> None:
+    """Copy an image of virtual machines to the caches of all hypervisors, or of some.
+
+    Otherwise each hypervisor fetches it when its first machine starts. IMAGE is a name of
+    opennebula.images, or the ID of another image in OpenNebula. A full cache drops the images that
+    were not used for the longest time.
+
+    The exit code is 1 if a hypervisor lacks the image afterwards.
+
+    \b
+    Example:
+      b2ct image stage torino worker
+      b2ct image stage torino 42 node1 node2
+    """
+    from b2ct.opennebula import staging
+    from b2ct.opennebula.frontend import open_cloud
+
+    loaded = read_site(site)
+    names = staging.targets(loaded.site, image, nodes)
+    with open_cloud(loaded, vault, login) as (hosts, frontend):
+        staged = staging.stage(hosts, frontend, image, names)
+    show(staged, as_json=as_json, good=staged.good)
 
 
 @command.command("list")

@@ -111,6 +111,8 @@ def _attributes(site: Site, one: Workers) -> Attributes:
         ],
         EPHEMERAL: "YES",
     }
+    if one.opportunistic:
+        attributes["USER_PRIORITY"] = -1  # the scheduler takes all other machines first
     # QEMU's default CPU model is too old for EL 9. The host's own model needs KVM.
     if all(host.drivers == "kvm" for host in cloud.hosts.values()):
         attributes["CPU_MODEL"] = {"MODEL": "host-passthrough"}

@@ -12,6 +12,7 @@ from itertools import product
 from typing import Any, Final
 
 from b2ct.derived.datastores import datastores
+from b2ct.derived.starts import THROUGH_CACHE, cache_percent
 from b2ct.model import Site
 
 #: tm_mad/common/mkimage evaluates FS, and FORMAT is a part of the transfer manager's script.
@@ -48,7 +49,7 @@ _USER: Final = ("LOGIN_TOKEN/TOKEN", "LOGIN_TOKEN/EGID", "LOGIN_TOKEN", "B2CT_BA
 
 
 def with_restrictions(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return settings of oned.conf with b2ct's restricted attributes after the site's own."""
+    """Return settings of oned.conf with b2ct's lists of attributes after the site's own."""
     stores = datastores(site).values()
     drivers = {one.tm_mad for one in stores}
     replica = _REPLICA if any("REPLICA_HOST" in one.section.attributes for one in stores) else ()
@@ -61,7 +62,7 @@ def with_restrictions(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]
         ],
         "IMAGE_RESTRICTED_ATTR": [*_IMAGE, *_keys(_INHERITED_FROM_IMAGES, (*ceph, *replica))],
         "USER_RESTRICTED_ATTR": list(_USER),
-    }
+    } | ({"INHERIT_DATASTORE_ATTR": list(THROUGH_CACHE)} if cache_percent(site) else {})
     merged = dict(settings)
     for name, values in own.items():
         key = next((one for one in settings if one.upper() == name), name)

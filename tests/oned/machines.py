@@ -372,8 +372,9 @@ def _short(world: World, one: Any, values: dict[str, Any]) -> str:
     machine += at.vector_xml("GRAPHICS", graphics) if isinstance(graphics, dict) else ""
     mine = [pair for pair in one["template"] if pair[0] in _USER_SHORT]
     last = "".join(_record(one, record, False) for record in one["history"][-1:])
+    lock = f"<LOCK><LOCKED>{one['lock']}</LOCKED></LOCK>" if one.get("lock") else ""
     return (
-        f"<VM>{world.head(one)}{_elements(values)}<TEMPLATE>{machine}</TEMPLATE><MONITORING/>"
+        f"<VM>{world.head(one)}{_elements(values)}{lock}<TEMPLATE>{machine}</TEMPLATE><MONITORING/>"
         f"{at.to_xml(mine, 'USER_TEMPLATE')}"
         + (f"<HISTORY_RECORDS>{last}</HISTORY_RECORDS>" if last else "<HISTORY_RECORDS/>")
         + "</VM>"

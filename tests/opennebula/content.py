@@ -98,6 +98,16 @@ def _service(name: str, title: str, file: str, files: dict[str, str], *needs: st
     )
 
 
+#: The scheduler's limits, and since 7.0 the script beside which b2ct installs its own.
+_SCHEDULER = {
+    True: {"/etc/one/sched.conf": File("MAX_DISPATCH = 30\nMAX_HOST     = 1\n", 0o640, "oneadmin")},
+    False: {
+        "/etc/one/schedulers/rank.conf": File("MAX_HOST = 1\n", 0o640, "oneadmin"),
+        "/var/lib/one/remotes/tm/local/clone": File("#!/bin/sh\nexit 1\n", 0o755),
+    },
+}
+
+
 def packages(version: str) -> tuple[Package, ...]:
     """Give the packages of a release line."""
     files = CONFIGURATIONS[version]
@@ -138,6 +148,7 @@ def packages(version: str) -> tuple[Package, ...]:
             "/etc/one/monitord.conf": File(
                 (_HERE / "monitord.conf").read_text(), 0o640, "oneadmin"
             ),
+            **_SCHEDULER[classic],
             "/usr/bin/oned": File(
                 (_HERE / "oned.py").read_text().replace("@VERSION@", f"{version}.0"), 0o755
             ),

@@ -43,6 +43,7 @@ NEEDS = {
     "vm import": "site.yml",
     "vm export": "1 -o a.ova",
     "image capture": "node1",
+    "image stage": "worker",
     "fence test": "--consent",
 }
 PAGE = (ROOT / "docs/reference/interface.md").read_text()

@@ -7,6 +7,7 @@ from typing import Any
 from b2ct.derived.batch_resolved import batch_node, batch_workers
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.pair import front_end_pair
+from b2ct.derived.starts import paced_workers
 from b2ct.derived.workers_resolved import leased
 from b2ct.inventory.roles.opennebula import control_nodes
 from b2ct.inventory.roles.opennebula_objects import PASSWORDS
@@ -80,7 +81,7 @@ def _pool(site: Site, node: ResolvedNode, name: str, one: Workers) -> dict[str, 
         "memory": one.size.memory >> 20,
         "lifetime_hours": one.lifetime_hours,
         "controller": str(address.ip) if address is not None else node.address,
-    }
+    } | ({"paced": True} if name in paced_workers(site) else {})
 
 
 def _network(site: Site, one: Workers) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived.starts import opportunistic_workers
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.service import Secret
 
@@ -19,6 +20,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if idle is None or Role.CONTROL not in node.roles:
         return {}
     variables = idle.model_dump(mode="json", exclude_none=True) | {"site": site.site.name}
+    if workers := opportunistic_workers(site):
+        variables["opportunistic_workers"] = workers
     if idle.wake:
         variables["wake"]["window"] = list(idle.wake.span)
     if idle.mail:

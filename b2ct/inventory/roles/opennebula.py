@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived import starts
 from b2ct.derived.datastore_folders import folders, linked_volume, location, nfs_mounts
 from b2ct.derived.once import once
 from b2ct.derived.pair import front_end_pair, front_url
@@ -100,6 +101,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             variables["opennebula_node_datastore_volume"] = volume
         if site.san and site.san.driver is SanDriver.LVM and node.name in site.cluster_nodes:
             variables["opennebula_node_lvm"] = True
+        if starts.cache_percent(site):
+            variables["opennebula_node_image_cache"] = True
         if nfs_mounts(site)[node.name] or any(
             str(store.attributes.get("NFS_AUTO_ENABLE")).upper() in {"YES", "TRUE"}
             for store in site.opennebula.datastores.values()
@@ -113,6 +116,7 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
     cloud = site.opennebula
     control = control_nodes(site)
     settings = site.identity.oned_settings(cloud.settings) if site.identity else cloud.settings
+    settings = starts.with_limits(site, settings)
     variables: dict[str, Any] = {
         **_repository(site, node, "opennebula_frontend"),
         "opennebula_frontend_active": node.name == control[0].name,
@@ -122,6 +126,7 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "opennebula_frontend_address": node.address,
         "opennebula_frontend_password": Secret("vault_oneadmin_password"),
         "opennebula_frontend_settings": with_secrets(with_restrictions(site, settings)),
+        "opennebula_frontend_scheduler_settings": starts.scheduler_limits(site),
         "opennebula_frontend_dummy_drivers": any(
             host.drivers == "dummy" for host in cloud.hosts.values()
         ),
@@ -153,6 +158,11 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         variables["opennebula_frontend_proxy_direct"] = [*direct(site), *own]
     if site.workers:
         variables["opennebula_frontend_workers"] = True
+    if paced := starts.paced_workers(site):
+        variables["opennebula_frontend_paced_workers"] = paced
+        variables["opennebula_frontend_opportunistic_workers"] = starts.opportunistic_workers(site)
+    if percent := starts.cache_percent(site):
+        variables["opennebula_frontend_image_cache_percent"] = percent
     found = front_end_pair(site)
     if found is not None:
         variables |= {

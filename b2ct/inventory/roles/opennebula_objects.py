@@ -8,6 +8,7 @@ from typing import Any
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.datastores import BUILT_IN, datastores
 from b2ct.derived.pair import front_end_pair
+from b2ct.derived.starts import THROUGH_CACHE, cache_percent, cached_datastores
 from b2ct.derived.workers_resolved import own_networks, with_workers
 from b2ct.inventory.roles.hardware import host_filter
 from b2ct.inventory.shared import shared_list
@@ -122,13 +123,16 @@ def _with_secrets(one: dict[str, Any]) -> dict[str, Any]:
 
 def _datastores(site: Site) -> list[dict[str, Any]]:
     stores, found = datastores(site), []
-    for name, section in site.opennebula.datastores.items():
+    cached = cached_datastores(site) if cache_percent(site) else []
+    for name in dict.fromkeys([*site.opennebula.datastores, *cached]):
         store = stores[name]
         one = _plain(name, store.section, _OWNED | {"clusters"})
+        if name in cached:
+            one["attributes"] = THROUGH_CACHE | one.get("attributes", {})
         for key in ("TYPE", "DS_MAD", "TM_MAD"):
             one.get("attributes", {}).pop(key, None)
         one["type"] = store.type.value
-        if section.ds_mad is not None and store.ds_mad is not None:
+        if store.section.ds_mad is not None and store.ds_mad is not None:
             one["ds_mad"] = store.ds_mad
         if not store.keeps_tm_mad:
             one["tm_mad"] = store.tm_mad

@@ -43,6 +43,8 @@ class Line:
     core_units: tuple[str, ...]
     services: tuple[WebService, ...]
     listen_settings: tuple[str, ...]
+    scheduler_file: str
+    plans: bool
     ruby_sunstone: bool
     host_pci_filter: bool
     auth_mads: tuple[str, ...]

@@ -7,9 +7,11 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
+from b2ct.model.marks import PERCENT
 from b2ct.model.opennebula.cloud import CloudObjects, CloudUser
 from b2ct.model.opennebula.lines import Line, line_of
 from b2ct.model.types import (
+    NOT_A_BOOLEAN,
     DomainName,
     Fingerprint,
     HttpsUrl,
@@ -67,6 +69,16 @@ class OpenNebula(CloudObjects):
         default_factory=dict,
         description="Attributes of oned.conf over the package's, such as LOG: {SYSTEM: file};"
         " a list for an attribute that occurs several times",
+    )
+    starts_per_host: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] | None = Field(
+        None,
+        description="How many machines the scheduler starts on a hypervisor at a time; by default 8"
+        " with up to 16 hypervisors, 4 up to 32, 2 up to 64, and else 1",
+    )
+    image_cache_percent: Annotated[int, Field(ge=0, le=50), NOT_A_BOOLEAN, PERCENT] | None = Field(
+        None,
+        description="Share of a hypervisor's disk for copies of images, so that each crosses the"
+        " network once; by default 10 if the site has workers, and else 0",
     )
     server_accounts: dict[CloudUser, Literal["server_cipher", "server_x509"]] = Field(
         default_factory=dict,

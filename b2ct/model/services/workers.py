@@ -47,6 +47,11 @@ class Workers(Model):
         96, description="Hours after which a worker is removed, whatever it does"
     )
     started_by: StartedBy = Field(StartedBy.DIRAC, description="What starts them")
+    opportunistic: bool = Field(
+        False,
+        description="Whether they only fill free room, and are removed with their jobs when another"
+        " machine waits for it",
+    )
     network: CloudName = Field(description="Virtual network that they are connected to")
     own_network: bool = Field(
         False, description="Whether no other user of OpenNebula gets an address in that network"

@@ -23,7 +23,7 @@ UNITS = (
     "b2ct-status",
 )
 #: Alerts that any user can raise. A failure would stop an update, and roll an upgrade back.
-_OF_USERS = ("SquidRefuses", "SquidHitsLow", "VmFailed")
+_OF_USERS = ("SquidRefuses", "SquidHitsLow", "VmFailed", "VmsNotPlaced")
 #: They show what was measured before.
 LATER = (
     "test_measurements_are_fresh",

@@ -105,6 +105,14 @@ def test_finished_workers(host: Host, variables: Mapping[str, Any], active: None
     assert not failed, "they could not be removed; see journalctl -t b2ct-finished-workers"
 
 
+def test_dispatcher(host: Host, variables: Mapping[str, Any], active: None) -> None:
+    """Workers on hold are handed to the scheduler"""
+    if not variables["opennebula_frontend_paced_workers"]:
+        pytest.skip("the site has few workers, and none is opportunistic")
+    state = host.check_output("systemctl show --property=SubState --value b2ct-dispatcher")
+    assert state == "running", "b2ct-dispatcher does not run; see journalctl -u b2ct-dispatcher"
+
+
 def test_hooks(host: Host, variables: Mapping[str, Any], active: None) -> None:
     """OpenNebula's hooks are executed"""
     pid = host.check_output(f"systemctl show --property=MainPID --value {HOOKS}").strip()

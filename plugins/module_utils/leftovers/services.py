@@ -149,6 +149,13 @@ SERVICES = {
     "workers-hook": Service(
         "control", f"{_HOOKS}/finished_workers", switches=("opennebula_frontend_workers",),
         units=("b2ct-finished-workers.timer",), files=("/usr/local/sbin/b2ct-finished-workers",)),
+    "dispatcher": Service(
+        "control", "/usr/local/sbin/b2ct-dispatcher", units=("b2ct-dispatcher.service",),
+        switches=("opennebula_frontend_paced_workers",)),
+    "image-cache": Service(
+        "control", "/etc/b2ct/image-cache.json",
+        switches=("opennebula_frontend_image_cache_percent",),
+        files=("/var/lib/one/remotes/tm/local/clone.b2ct",)),
     "usage": Service(
         "usage", "/usr/local/sbin/b2ct-usage", units=("b2ct-usage.timer",),
         files=tuple(f"/var/lib/one/remotes/im/{driver}-probes.d/vm/monitor/b2ct-cpu-probe"

@@ -35,6 +35,9 @@ argument_specs:
             type: int
             required: true
             description: Hours after which OpenNebula removes a machine. A job may run for half of them.
+          paced:
+            type: bool
+            description: Whether machines start on hold, for the dispatcher of the role C(opennebula_frontend).
           controller:
             type: str
             required: true

@@ -10,6 +10,7 @@ idle_keep_free_percent: 20
 idle_mail: {}
 idle_mail_password: ""
 idle_wake: {}
+idle_opportunistic_workers: []
 idle_store: /var/lib/one/b2ct/usage.db
 idle_endpoint: http://127.0.0.1:2633/RPC2
 idle_auth_file: /var/lib/one/.one/one_auth

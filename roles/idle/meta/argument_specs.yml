@@ -38,6 +38,10 @@ argument_specs:
       idle_wake:
         type: dict
         description: C(after_days), C(minutes), C(at_once), and C(window) as its first minute of the day and its length. If empty, nothing is woken.
+      idle_opportunistic_workers:
+        type: list
+        elements: str
+        description: Users of OpenNebula whose machines give way to one that is woken.
       idle_store:
         type: str
         description: The measurements of the role C(usage).

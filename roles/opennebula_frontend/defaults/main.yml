@@ -10,6 +10,9 @@ opennebula_frontend_failover_address: ""
 opennebula_frontend_failover_hosts: []
 opennebula_frontend_fenced_hosts: []
 opennebula_frontend_workers: false
+opennebula_frontend_paced_workers: []
+opennebula_frontend_opportunistic_workers: []
+opennebula_frontend_image_cache_percent: 0
 opennebula_frontend_pci_devices: []
 opennebula_frontend_names: []
 opennebula_frontend_url: ""
@@ -31,6 +34,7 @@ opennebula_frontend_db_name: opennebula
 opennebula_frontend_proxy: ""
 opennebula_frontend_proxy_direct: []
 opennebula_frontend_settings: {}
+opennebula_frontend_scheduler_settings: {}
 opennebula_frontend_server_accounts: {}
 opennebula_frontend_secret_settings: false
 opennebula_frontend_dummy_drivers: false

@@ -16,6 +16,19 @@
   delay: 30
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula' in __opennebula_frontend_running
 
+- name: Restart opennebula-scheduler
+  ansible.builtin.systemd_service:
+    name: opennebula-scheduler
+    state: restarted
+  when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-scheduler' in __opennebula_frontend_running
+
+- name: Restart the dispatcher
+  ansible.builtin.systemd_service:
+    name: b2ct-dispatcher
+    state: restarted
+    daemon_reload: true
+  when: opennebula_frontend_active and not ansible_check_mode
+
 - name: Restart opennebula-flow
   ansible.builtin.systemd_service:
     name: opennebula-flow

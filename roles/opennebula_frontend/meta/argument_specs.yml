@@ -50,6 +50,19 @@ argument_specs:
         description: >-
           Whether to install the hook C(b2ct/finished_workers). It removes virtual machines that have switched themselves off and have the
           attribute C(B2CT_EPHEMERAL = "YES"). A timer does the same every five minutes, in case that oned was down.
+      opennebula_frontend_paced_workers:
+        type: list
+        elements: str
+        description: Users of OpenNebula whose machines C(b2ct-dispatcher) hands to the scheduler a few at a time; the others wait on hold.
+      opennebula_frontend_opportunistic_workers:
+        type: list
+        elements: str
+        description: Those of O(opennebula_frontend_paced_workers) whose machines are removed when another one waits for their room.
+      opennebula_frontend_image_cache_percent:
+        type: int
+        description: >-
+          Share of a hypervisor's disk for copies of images; 0 for none. It serves the disks that have C(TM_MAD_SYSTEM = "b2ct") and the
+          transfer driver C(local).
       opennebula_frontend_names:
         type: list
         elements: str
@@ -119,6 +132,9 @@ argument_specs:
         description: >-
           Attributes of C(oned.conf) that replace the package's defaults, as the module C(b2ct.cloud.oned_conf) takes them. Mappings are
           merged into vector attributes.
+      opennebula_frontend_scheduler_settings:
+        type: dict
+        description: The same for the scheduler's file, C(schedulers/rank.conf), or C(sched.conf) with 6.10.
       opennebula_frontend_dummy_drivers:
         type: bool
         description: >-

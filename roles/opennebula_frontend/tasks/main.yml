@@ -65,6 +65,14 @@
     - opennebula_frontend_fenced_hosts | length > 0 or opennebula_frontend_workers
     - __opennebula_frontend_installed.stat.exists
 
+- name: Set up the dispatcher of workers, or stop a former one
+  ansible.builtin.include_tasks: "{{ opennebula_frontend_paced_workers | ternary('dispatcher.yml', 'former_dispatcher.yml') }}"
+  when: __opennebula_frontend_installed.stat.exists
+
+- name: Set up the hypervisors' caches of images
+  ansible.builtin.include_tasks: image_cache.yml
+  when: opennebula_frontend_image_cache_percent | int > 0 and __opennebula_frontend_installed.stat.exists
+
 - name: Set the filter for PCI devices
   ansible.builtin.import_tasks: pci.yml
 

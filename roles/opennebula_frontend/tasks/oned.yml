@@ -28,6 +28,15 @@
   no_log: "{{ opennebula_frontend_secure_logging and opennebula_frontend_secret_settings }}"
   notify: Restart oned
 
+# Since 7.0 the scheduler reads its file in each round.
+- name: Apply the scheduler's settings
+  b2ct.cloud.oned_conf:
+    path: /etc/one/{{ __opennebula_frontend_line.scheduler_file }}
+    settings: "{{ opennebula_frontend_scheduler_settings }}"
+    exclusive: true
+  when: __opennebula_frontend_installed.stat.exists
+  notify: Restart opennebula-scheduler
+
 - name: Enable the dummy drivers for trials
   b2ct.cloud.oned_conf:
     path: /etc/one/{{ item.key }}

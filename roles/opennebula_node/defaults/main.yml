@@ -11,6 +11,7 @@ opennebula_node_networks: []
 
 opennebula_node_datastore_folders: [/var/lib/one/datastores]
 opennebula_node_datastore_volume: ""
+opennebula_node_image_cache: false
 opennebula_node_nfs: false
 opennebula_node_lvm: false
 opennebula_node_apparmor: true

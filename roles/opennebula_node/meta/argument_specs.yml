@@ -41,6 +41,9 @@ argument_specs:
       opennebula_node_lvm:
         type: bool
         description: Whether disks of virtual machines are logical volumes. Installs what OpenNebula's LVM drivers need, and lets oneadmin write to disks.
+      opennebula_node_image_cache:
+        type: bool
+        description: Whether the front-end keeps copies of images here, in C(.b2ct-cache) of the first folder of datastores. Otherwise they are removed.
       opennebula_node_nfs:
         type: bool
         description: Whether datastores are mounted over NFS. Installs the client, and sets SELinux's C(virt_use_nfs), as any NFS mount does.

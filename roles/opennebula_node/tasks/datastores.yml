@@ -16,6 +16,12 @@
     mode: u+rwx
   loop: "{{ ['/var/lib/one'] + opennebula_node_datastore_folders }}"
 
+- name: Remove a former cache of images
+  ansible.builtin.file:
+    path: "{{ opennebula_node_datastore_folders | first }}/.b2ct-cache"
+    state: absent
+  when: not opennebula_node_image_cache and opennebula_node_datastore_folders | length > 0
+
 - name: Let virtual machines use the datastores under AppArmor
   ansible.builtin.blockinfile:
     path: "{{ __opennebula_node_apparmor_file }}"

@@ -53,6 +53,15 @@ def test_it_is_not_woken_into_a_full_cloud(site):
     assert "no host has room" in site.report()["machines"][0]["detail"]
 
 
+def test_the_room_of_opportunistic_workers_counts_as_free(site):
+    site.machine(action="undeploy")
+    worker = site.oned.world.get("vm", site.machine('B2CT_EPHEMERAL="YES"'))
+    worker |= {"cpu": HOST_CPU / 100, "uid": site.call("one.user.allocate", "fill", "pw", "core")}
+    site.settings["opportunistic_workers"] = ["fill"]
+    site.run(71)
+    assert site.oned.world.get("vm", 0)["state"] == 1, "it is pending, for the dispatcher"
+
+
 @pytest.mark.parametrize("how", ["exempts", "restarts"])
 def test_the_owner_can_take_over(site, how):
     site.machine(action="poweroff")

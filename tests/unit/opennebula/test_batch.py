@@ -306,3 +306,22 @@ def test_no_worker_starts_while_the_key_is_replaced(queue: Queue) -> None:
         until("it waits", lambda: re.search(waits, Path("/proc/locks").read_text()))
         assert queue.machines == []
     assert (run.wait(), queue.machines) == (0, ["belle-1"])
+
+
+@pytest.mark.parametrize("state", ["ALLOCATED+CLOUD", "MIXED+CLOUD+DRAIN+POWER_DOWN"])
+def test_the_jobs_of_a_machine_that_has_given_way_are_queued_again(queue: Queue, state) -> None:
+    queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP", belle_2="IDLE+CLOUD+POWERED_DOWN")
+    queue.running()
+    queue.admin("one.vm.action", "terminate-hard", 0)
+    queue.gone()
+    assert queue.run(belle_1=state) == 0
+    assert queue.updates == ["nodename=belle-1 state=power_down_force reason=its machine is gone"]
+
+
+def test_paced_machines_start_on_hold(queue: Queue) -> None:
+    settings = json.loads((queue.folder / "pools.json").read_text())
+    settings["pools"][0]["paced"] = True
+    (queue.folder / "pools.json").write_text(json.dumps(settings))
+    for _ in range(2):
+        assert queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP") == 0
+    assert [one["state"] for one in queue.oned.world.machines()] == [2]

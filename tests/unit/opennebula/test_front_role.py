@@ -115,11 +115,14 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
         shutil.copy(ROOT / "tests/opennebula/files" / name, one)
     for name in ("oneflow", "fireedge"):
         (one / f"{name}-server.conf").touch()
+    (one / "schedulers").mkdir()
+    for name in ("sched.conf", "schedulers/rank.conf"):
+        (one / name).write_text("MAX_HOST = 1\n")
     (one / "onegate-server.conf").write_text(GATE)
     (one / "sunstone-server.conf").write_text(":public_fireedge_endpoint: http://localhost:2616\n")
 
-    def values(name: str) -> list[str]:
-        entries = parse((one / "oned.conf").read_text())
+    def values(name: str, file: str = "oned.conf") -> list[str]:
+        entries = parse((one / file).read_text())
         return [entry.single.value for entry in entries if entry.name == name and entry.single]
 
     def read(name: str) -> dict[str, object]:
@@ -129,6 +132,7 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
     (tmp_path / "site.yml").write_text(site + "    VM_RESTRICTED_ATTR: [CPU_MODEL, OS/KERNEL]\n")
     played(tmp_path, "oned", "services")
     assert values("ONEGATE_ENDPOINT") == ["https://10.20.0.11"]
+    assert values("MAX_HOST", "sched.conf") + values("MAX_DISPATCH", "sched.conf") == ["8", "128"]
     restricted = values("VM_RESTRICTED_ATTR")
     assert restricted[:5] == ["CONTEXT/FILES", "NIC/MAC", "CPU_MODEL", "OS/KERNEL", "DISK/FS"]
     assert read("sunstone")[":public_fireedge_endpoint"] == "https://10.20.0.11"
@@ -142,6 +146,7 @@ def test_settings_and_addresses(tmp_path: Path) -> None:
     played(tmp_path, "oned", "services")
     assert read("onegate")[":server"] == {":bind": "127.0.0.1", ":port": 5030}
     assert values("ONEGATE_ENDPOINT") == ["https://192.0.2.10"]
+    assert values("MAX_HOST", "schedulers/rank.conf") == values("MAX_ACTIONS_PER_HOST") == ["8"]
     assert read("onegate")[":restricted_actions"] == ["hold"]
     assert values("VM_RESTRICTED_ATTR") == restricted[:2] + restricted[4:]
 

@@ -193,7 +193,7 @@ def test_a_client_of_cvmfs_that_an_earlier_release_has_deployed(fallback: str) -
         test_cvmfs_client.test_configuration(node, variables, warnings.append)
 
 
-@pytest.mark.parametrize("raised", ["SquidRefuses", "SquidHitsLow", "VmFailed"])
+@pytest.mark.parametrize("raised", ["SquidRefuses", "SquidHitsLow", "VmFailed", "VmsNotPlaced"])
 def test_a_user_cannot_fail_verify_by_raising_an_alert(
     monkeypatch: pytest.MonkeyPatch, raised: str
 ) -> None:

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.node.client import Client
+from b2ct.node.machines import read_machines
 from tests.waiting import until
 
 testinfra_hosts = ["ssh://control1"]
@@ -100,6 +102,20 @@ def test_a_drained_node_is_replaced(queue, host):
     queue.submit("hostname")
     queue.done()
     assert machine not in machines()
+    queue.gone()
+
+
+def test_the_job_of_a_worker_that_gives_way_runs_again(queue, host):
+    """The machine is removed as the dispatcher removes it."""
+    number = queue.submit("test -e begun || { touch begun; sleep 3000; }; echo finished")
+    until("it has begun", lambda: host.file("/srv/batch/phys/begun").exists, pause_s=1)
+    login = (Path(os.environ["B2CT_SESSION_FOLDER"]) / "cloud/one_auth").read_text().strip()
+    oned = Client("http://10.89.0.1:2633/RPC2", login=login)
+    (machine,) = read_machines(oned, print, extended=False)
+    oned.call("one.vm.action", "terminate-hard", machine.number)
+    queue.done()
+    assert "finished" in host.file(f"/srv/batch/phys/slurm-{number}.out").content_string
+    assert "its machine is gone" in host.check_output("journalctl -t b2ct-batch")
     queue.gone()
 
 

@@ -187,6 +187,20 @@ def test_a_degraded_raid_is_told(control1: Host) -> None:
     control1.check_output("echo %s >/tmp/raid.json && promtool test rules /tmp/raid.json", case)
 
 
+@pytest.mark.parametrize(("placed", "fires"), [("70x40", 1), ("70-1x40", 1), ("7+1x40", 0)])
+def test_machines_wait_and_none_is_placed(control1: Host, placed: str, fires: int) -> None:
+    series = {
+        'b2ct_opennebula_vms{host="c",state="pending"}': "3x40",
+        'b2ct_opennebula_placed_vm_ids{host="c"}': placed,
+    }
+    firing = {"expr": 'count(ALERTS{alertname="VmsNotPlaced",alertstate="firing"})'}
+    firing |= {"eval_time": "20m", "exp_samples": [{"labels": "{}", "value": 1}] * fires}
+    given = [{"series": name, "values": values} for name, values in series.items()]
+    test = {"interval": "1m", "input_series": given, "promql_expr_test": [firing]}
+    case = json.dumps({"rule_files": ["/etc/b2ct/prometheus/rules.yml"], "tests": [test]})
+    control1.check_output("echo %s >/tmp/wait.json && promtool test rules /tmp/wait.json", case)
+
+
 # --- Nagios ------------------------------------------------------------------------------------
 
 

@@ -119,6 +119,7 @@ workers:
     size: {cpu: 1, memory: 128MiB, disk: 1GiB}
     number: 5
     network: lan
+    opportunistic: true
   small:
     organisation: belle
     image: small

@@ -55,8 +55,8 @@ call("one.vm.action", "terminate-hard", number)
 waited(number, DONE, None)
 """
 
-#: Starts a worker as its user and with a context of its own, as DIRAC does; switches it off; and
-#: waits until it is gone.
+#: Starts a worker as its user and with a context of its own, as DIRAC does, but on hold, so that
+#: the dispatcher must release it; switches it off; and waits until it is gone.
 WORKER = r"""
 import subprocess, sys, time, xmlrpc.client
 from xml.etree import ElementTree
@@ -78,7 +78,7 @@ def waited(number, state, lcm_state="0"):
         time.sleep(1)
 templates = ElementTree.fromstring(call("one.templatepool.info", -2, -1, -1))
 template = next(int(one.findtext("ID")) for one in templates if one.findtext("NAME") == "belle")
-number = call("one.template.instantiate", template, "VMDIRAC3_1", False,
+number = call("one.template.instantiate", template, "VMDIRAC3_1", True,
               'CONTEXT=[NETWORK="YES",USERDATA="eA=="]')
 waited(number, ACTIVE, RUNNING)
 call("one.vm.action", "poweroff-hard", number)

@@ -22,7 +22,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ..client import Client, OneError, RefusedError
-from ..machines import ALL, MINE, Machine, in_parts, read_machines
+from ..machines import ALL, ENDING, MINE, Machine, in_parts, read_machines
 from ..ours import find_own
 from ..user_text import number_of, printable, text_of
 
@@ -30,10 +30,10 @@ FOLDER = "/etc/b2ct/batch"
 ANSWER_S = 30
 #: Name and ID of the owner of the workers' templates.
 ADMIN, ADMIN_ID = "oneadmin", 0
-#: OpenNebula's numbers of EPILOG, SHUTDOWN and CLEANUP_DELETE: these machines are on their way out.
-ENDING = {11, 12, 23}
 #: A machine takes no new jobs when half of its lifetime is over, the longest time of a job.
 MARGIN_S = 600
+#: In these states, a node of Slurm need not have a machine.
+_OFF = {"POWERING_UP", "POWERING_DOWN", "POWERED_DOWN"}
 
 
 def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
@@ -53,6 +53,8 @@ class Pool:
         self.name = settings["name"]
         self.nodes = settings["nodes"]
         self.oned = Client(endpoint, timeout=ANSWER_S, login=f"{self.name}:{settings['password']}")
+        #: Whether the front-end's dispatcher releases the machines, a few at a time.
+        self.is_paced = settings.get("paced", False)
         self.working_life_s = settings["lifetime_hours"] * 1800 - MARGIN_S
 
     def find(self, kind: str, name: str, owner: str, owner_id: int = ALL) -> Element:
@@ -102,7 +104,7 @@ class Pool:
         values = (f"{key}={json.dumps(text, ensure_ascii=False)}" for key, text in context.items())
         text = f"CONTEXT=[{','.join(values)}]"
         number = number_of(template, "ID")
-        self.oned.call("one.template.instantiate", number, node, False, text, False)
+        self.oned.call("one.template.instantiate", number, node, self.is_paced, text, False)
         log(f"{node}: its machine starts")
 
     def remove(self, machine: Machine, reason: str) -> None:
@@ -147,6 +149,9 @@ class Pool:
                 except RefusedError as error:
                     log(f"{name}: its machine cannot start: {error.reason}", syslog.LOG_WARNING)
                     complete = False
+            elif name not in machines and not state & _OFF:
+                # It has given way, for example. Slurm would notice that only after SlurmdTimeout.
+                update(name, "power_down_force", "its machine is gone")
             elif "POWERED_DOWN" in state and state & {"DOWN", "DRAIN", "FAIL"}:
                 # It was drained, or its machine did not answer in time. It gets a new machine.
                 update(name, "resume", "usable again")

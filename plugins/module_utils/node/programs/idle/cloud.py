@@ -7,7 +7,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from ...client import NO_EXISTS, BadAnswerError, Client, RefusedError
-from ...machines import UNDEPLOYED, read_machine, read_machines
+from ...machines import DRAINED, UNDEPLOYED, read_machine, read_machines
 from ...user_text import number_of, text_of
 from .machine import Machine
 from .notes import NOTE, Note, Notebook
@@ -104,7 +104,7 @@ class Cloud:
         if self.of_owner(machine, "ENABLED") != "1":
             return "its owner is disabled"
         for host in self.hosts.values():
-            for name in ("B2CT_DRAINED", "B2CT_SHUTDOWN"):
+            for name in (DRAINED, "B2CT_SHUTDOWN"):
                 if str(machine.number) in text_of(host, f"TEMPLATE/{name}").split():
                     return f"{text_of(host, 'NAME')} has it in {name}"
         return self.obstacle(machine)
@@ -139,12 +139,21 @@ class Cloud:
         lack = needed + disk.total * free_percent // 100 - disk.free
         return f"the front-end lacks {lack / (1 << 30):.1f} GiB in {path}" if lack > 0 else ""
 
-    def lack_of_host(self, machine: Machine) -> str:
-        """Return why an undeployed machine might stay pending, which cannot be undone."""
-        if any(one.state == "pending" for one in self.machines.values()):
+    def lack_of_host(self, machine: Machine, giving_way: "list[str]") -> str:
+        """Return why an undeployed machine might stay pending, which cannot be undone.
+
+        :param giving_way: the users whose machines are opportunistic workers.
+        """
+        workers = {key: it for key, it in self.machines.items() if it.owner_name in giving_way}
+        if any(one.state == "pending" for key, one in self.machines.items() if key not in workers):
             return "other machines wait for a host"
-        needs = {"CPU": machine.cpu * 100, "MEM": machine.memory << 10}
         for host in (self.hosts[number] for number in self.usable):
+            here = (workers.get(number_of(one, ".")) for one in host.findall("VMS/ID"))
+            gone = [one for one in here if one and not one.locked]
+            needs = {
+                "CPU": (machine.cpu - sum(one.cpu for one in gone)) * 100,
+                "MEM": (machine.memory - sum(one.memory for one in gone)) << 10,
+            }
             if number_of(host, "CLUSTER_ID") == number_of(machine.last, "CID") and all(
                 number_of(host, f"HOST_SHARE/{kind}_USAGE") + need
                 <= number_of(host, f"HOST_SHARE/MAX_{kind}")

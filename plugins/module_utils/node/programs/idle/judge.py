@@ -183,7 +183,9 @@ class Judge:
         if awake >= wake["at_once"]:
             reason = reason or "it waits for its turn"
         if machine.state == "undeployed":
-            reason = reason or self.cloud.lack_of_host(machine)
+            reason = reason or self.cloud.lack_of_host(
+                machine, self.settings.get("opportunistic_workers", [])
+            )
             reason = reason or self.cloud.lack_of_disk(machine, self.settings["keep_free_percent"])
         detail = f"since {when(since)}; {reason or 'to be woken'}"
         return Verdict(machine.state, detail, "" if reason else "wake")

@@ -7,7 +7,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ...client import Client, RefusedError
-from ...machines import FAILURES, UNKNOWN, read_machines
+from ...machines import ACTIVE, FAILURES, UNKNOWN, read_machines
 from ...user_text import number_of, text_of
 from .probe import PATIENCE, MetricsError, complain, run
 from .samples import Sample
@@ -71,7 +71,9 @@ def opennebula(wishes: "dict[str, Any]") -> "Iterable[Sample]":
         yield "opennebula_host_state", labels, number_of(host, "STATE", 0)
         yield "opennebula_host_vms", labels, number_of(host, "HOST_SHARE/RUNNING_VMS", 0)
     states: dict[str, int] = dict.fromkeys([*OPENNEBULA_VMS.values(), "unknown"], 0)  # novermin
+    placed = 0
     for vm in read_machines(oned, lambda _, why: complain(why), extended=False):
+        placed += vm.number + 1 if vm.state == ACTIVE else 0
         state = OPENNEBULA_VMS.get(vm.state, "pending")
         if state == "active" and vm.lcm in FAILURES:
             state = "failed"
@@ -80,6 +82,8 @@ def opennebula(wishes: "dict[str, Any]") -> "Iterable[Sample]":
         states[state] += 1
     for state, number in states.items():
         yield "opennebula_vms", {"state": state}, number
+    # It rises when a machine gets a host, even if an older one ends. A pool has no such time.
+    yield "opennebula_placed_vm_ids", {}, placed
     for store in pool("DATASTORE"):
         labels = {"datastore": text_of(store, "NAME")}
         for key in ("TOTAL", "USED", "FREE"):

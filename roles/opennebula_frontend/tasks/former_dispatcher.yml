@@ -1,0 +1,13 @@
+---
+- name: Look for a former dispatcher of workers
+  ansible.builtin.stat:
+    path: /etc/systemd/system/b2ct-dispatcher.service
+  register: __opennebula_frontend_dispatcher
+
+# It would go on removing workers that are no longer opportunistic.
+- name: Stop it
+  ansible.builtin.systemd_service:
+    name: b2ct-dispatcher.service
+    enabled: false
+    state: stopped
+  when: __opennebula_frontend_dispatcher.stat.exists

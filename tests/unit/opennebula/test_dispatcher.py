@@ -1,0 +1,238 @@
+"""The dispatcher's rounds against the double of oned, whose hosts have 8 processors and 16 GiB."""
+
+from __future__ import annotations
+
+import pytest
+
+from b2ct.node import client
+from b2ct.node.machines import ACTIVE, DONE, HOLD, MOST_PENDING, PENDING
+from b2ct.node.programs import dispatcher
+from b2ct.node.programs.dispatcher.backfill import MOST_HOSTS, PATIENCE_S, Backfill
+from b2ct.node.programs.dispatcher.cloud import Cloud
+from tests.oned import Fate
+from tests.unit.opennebula.client import LOGIN, Client
+from tests.waiting import until
+
+SECRET = "a-long-password"
+
+
+class Site(Client):
+    """The workers of `fill` are opportunistic, those of `belle` are not."""
+
+    def __init__(self, oned, monkeypatch) -> None:
+        super().__init__(oned)
+        names = ("fill", "belle", "ada")
+        self.users = {name: self("one.user.allocate", name, SECRET, "core", [1]) for name in names}
+        self.cloud, self.now = Cloud(), 0.0
+        self.cloud.oned = client.Client(oned.endpoint, login=LOGIN)
+        self.backfill = Backfill(self.cloud, ["fill"])
+        adjust = self.backfill.adjust
+        monkeypatch.setattr(self.backfill, "adjust", lambda *it: adjust(*it[:2], self.now))
+
+    def hosts(self, count: int) -> None:
+        for number in range(count):
+            self("one.host.allocate", f"node{number}", "kvm", "kvm", -1)
+
+    def start(self, user: str, cpu: int = 2, more: str = "", *, hold: bool = False) -> int:
+        own = Client(self.oned, f"{user}:{SECRET}")
+        return own("one.vm.allocate", f"CPU={cpu}\nMEMORY=512\n{more}", hold)
+
+    def fill(self, user: str, *sizes: int) -> list[int]:
+        """Start machines, each on the first host with room."""
+        numbers = []
+        for size in sizes:
+            numbers.append(self.start(user, size))
+            self.until(numbers[-1], ACTIVE, 3)
+        return numbers
+
+    def stop_scheduler(self) -> None:
+        self.oned.fate = lambda _: Fate(placed=None)
+
+    def round(self) -> None:
+        dispatcher.dispatch(self.cloud, ["fill", "belle"], self.backfill)
+
+    def having(self, state: int) -> list[int]:
+        return [one["id"] for one in self.oned.world.pool("vm").values() if one["state"] == state]
+
+    @property
+    def removed(self) -> list[int]:
+        machines = self.oned.world.pool("vm").values()
+        return [one["id"] for one in machines if one["state"] == DONE or one["lcm"] in (11, 12)]
+
+
+@pytest.fixture
+def site(make_oned, monkeypatch):
+    with make_oned() as oned:
+        yield Site(oned, monkeypatch)
+
+
+def test_only_opportunistic_workers_that_are_not_locked_ever_go(site) -> None:
+    site.hosts(1)
+    (locked,), _ = site.fill("fill", 2), site.fill("belle", 2)
+    # Neither a name nor an attribute makes a machine such a worker.
+    lookalike = site.start("ada", 4, 'NAME="fill"\nB2CT_EPHEMERAL="YES"')
+    site.until(lookalike, ACTIVE, 3)
+    site("one.vm.lock", locked, 3, False)
+    site.start("ada", 2)
+    site.round()
+    assert site.removed == []
+
+
+@pytest.mark.parametrize(
+    ("cpu", "more"),
+    [
+        (9, ""),
+        (2, 'SCHED_REQUIREMENTS="NAME = elsewhere"'),
+        (2, 'SCHED_REQUIREMENTS="((("'),
+        (2, 'PCI=[VENDOR="10de"]'),
+        (2, 'SCHED_DS_REQUIREMENTS="ID = 77"'),
+        (2, 'SCHED_REQUIREMENTS="NAME = \\"node[9-1]\\""'),
+    ],
+)
+def test_a_machine_that_no_host_can_take_costs_no_worker_and_holds_none_back(site, cpu, more):
+    site.hosts(1)
+    site.fill("fill", 2, 2, 2)
+    site.stop_scheduler()
+    site.start("ada", cpu + 2, more)
+    waiting = site.start("fill", hold=True)
+    site.round()
+    assert site.removed == []
+    assert waiting in site.having(PENDING)
+
+
+@pytest.mark.parametrize(
+    ("sizes", "needed", "gone"),
+    [
+        ((2, 2, 2, 2, 2, 2, 2, 2), 3, [6, 7]),
+        ((4, 4, 2, 2, 2, 2), 4, [1]),  # one old worker, rather than two young ones
+        ((2, 1, 4, 1, 8), 4, [4]),
+        ((2, 1, 4, 1), 4, [2]),  # the youngest alone would not do, and is not needed
+    ],
+)
+def test_as_few_as_needed_go_the_youngest_first(site, sizes, needed, gone) -> None:
+    site.hosts(sum(sizes) // 8)
+    site.fill("fill", *sizes)
+    machine = site.start("ada", needed)
+    site.round()
+    site.until(machine, ACTIVE, 3)
+    site.round()
+    assert site.removed == gone
+
+
+def test_no_more_go_and_none_starts_while_they_end(site) -> None:
+    site.hosts(2)
+    site.oned.fate = lambda _: Fate(shutdown=None)
+    site.fill("fill", *[2] * 7)
+    site.stop_scheduler()
+    waiting = [site.start("fill"), site.start("fill", hold=True)]
+    site.start("ada", 6)
+    act = site.cloud.act
+    site.cloud.act = lambda word, one: act(word.removesuffix("-hard"), one)  # it takes long
+    for _ in range(3):
+        site.round()
+        site.now += PATIENCE_S / 3
+    assert (site.removed, site.having(HOLD)) == ([5, 6], waiting)
+    # They hang, so another host must do.
+    site.round()
+    assert site.removed == [1, 2, 3, 5, 6]
+
+
+def test_no_worker_goes_if_the_planned_room_is_taken_and_other_room_is_free(site) -> None:
+    site.hosts(2)
+    site.fill("fill", 6, 6)
+    site.stop_scheduler()
+    site.start("ada", 2)
+    site.round()
+    site.oned.fate = lambda _: Fate()
+    site.fill("ada", 2)
+    site.round()
+    assert site.removed == []
+
+
+def test_the_lock_of_the_workers_own_user_keeps_none(site) -> None:
+    site.hosts(1)
+    (worker,) = site.fill("fill", 8)
+    Client(site.oned, f"fill:{SECRET}")("one.vm.lock", worker, 1, False)
+    site.start("ada")
+    site.round()
+    assert site.removed == [worker]
+
+
+def test_kinds_take_turns_and_a_banned_one_has_none(site) -> None:
+    site.hosts(1)
+    site.stop_scheduler()
+    names = ["fill", "belle", "ada"]
+    held = {name: [site.start(name, hold=True) for _ in range(4)] for name in names}
+    site("one.user.enable", site.users["fill"], False)
+    dispatcher.dispatch(site.cloud, names, Backfill(site.cloud, names))
+    assert site.having(PENDING) == held["belle"][:2] + held["ada"][:2]
+
+
+def test_a_worker_that_has_waited_for_hours_is_not_started(site) -> None:
+    site.stop_scheduler()
+    old, young, other = (site.start(name, hold=True) for name in ("belle", "belle", "ada"))
+    for number in (old, other):
+        site.oned.world.get("vm", number)["created"] -= dispatcher.LONGEST_HOLD_S + 1
+    site.round()
+    assert (site.removed, site.having(PENDING), site.having(HOLD)) == ([old], [young], [other])
+
+
+def test_workers_fill_the_free_room_and_the_rest_waits_on_hold(site) -> None:
+    site.hosts(2)
+    site.fill("ada", 5, 5)
+    site.stop_scheduler()
+    held = [site.start("fill", hold=True) for _ in range(2)]
+    pending = [site.start("fill") for _ in range(3)]
+    site.round()
+    assert (site.having(PENDING), site.having(HOLD)) == (pending[:2], [*held, pending[2]])
+    # The room that another machine waits for is not free.
+    machine = site.start("ada", 3)
+    site.round()
+    assert (site.having(PENDING), site.removed) == ([pending[0], machine], [])
+
+
+def test_a_machine_that_the_scheduler_refuses_costs_a_few_workers_at_most(site) -> None:
+    site.hosts(MOST_HOSTS + 2)
+    site.fill("fill", *[8] * (MOST_HOSTS + 2))
+    site.stop_scheduler()
+    site.start("ada", 8)
+    for _ in range(3 * (MOST_HOSTS + 2)):
+        site.round()
+        until("they are gone", lambda: site.removed == site.having(DONE))
+        site.now += PATIENCE_S / 2
+    assert len(site.removed) == MOST_HOSTS
+
+
+def test_no_worker_takes_the_room_that_a_drain_makes(site) -> None:
+    site.hosts(2)
+    (machine,) = site.fill("ada", 2)
+    site("one.host.update", 0, f'B2CT_DRAINED="enabled {machine}"', 1)
+    site("one.host.status", 0, 1)
+    waiting = site.start("fill", hold=True)
+    site.round()
+    assert site.having(HOLD) == [waiting]
+    site("one.vm.action", "terminate-hard", machine)
+    site.until(machine, DONE)
+    site.round()
+    site.until(waiting, ACTIVE, 3)
+
+
+def test_only_a_share_of_the_workers_is_pending_and_other_machines_stay_as_they_are(site) -> None:
+    site.stop_scheduler()
+    share = MOST_PENDING // 2
+    own = [site.start("ada"), site.start("ada", hold=True)]
+    workers = [site.start("belle") for _ in range(share + 3)]
+    site.round()
+    assert site.having(HOLD) == [own[1], *workers[share:]]
+    site("one.vm.lock", workers[share], 3, False)
+    site("one.vm.action", "terminate", workers[0])
+    site.round()
+    assert site.having(HOLD) == [own[1], workers[share], workers[-1]]
+
+
+def test_the_workers_of_a_banned_user_stay_on_hold(site) -> None:
+    site.hosts(1)
+    waiting = [site.start("belle", hold=True), site.start("fill", hold=True)]
+    site("one.user.enable", site.users["belle"], False)
+    site.round()
+    assert site.having(HOLD) == waiting[:1]
