@@ -36,7 +36,13 @@ from tests.containers.runner import environment_of, images_of  # noqa: E402 - ne
 from tests.containers.session import Session  # noqa: E402 - needs the path
 from tests.opennebula import which  # noqa: E402 - needs the path
 
-FIRST, FULL = "`b2ct deploy`, first run", "`b2ct deploy --full`, nothing to change"
+FIRST, FULL, SAME = "first deployment", "`--full`, nothing to change", "nothing has changed"
+#: A small change of site.yml: a text, and what replaces it.
+SMALL = {
+    "one more user": ("  names: [", "  users: {ada: {}}\n  names: ["),
+    "one line of a service": ("memory: 64MiB", "memory: 65MiB"),
+}
+AIMS = {FIRST: 0.7, SAME: 0.5, **dict.fromkeys(SMALL, 0.15)}
 #: Scenarios start a program for each address of their packages. Real sites have plain values.
 _LOOKUP = re.compile(r"\{\{ lookup\([^)]*tests\.opennebula\.which (\w+)'\) \}\}")
 
@@ -122,6 +128,8 @@ def site(hypervisors: int = 0) -> Iterator[Site]:
         folder = shutil.copytree(SCENARIOS / "site/inventory", session.folder / "inventory")
         for file in folder.glob("host_vars/*.yml"):
             file.write_text(_LOOKUP.sub(lambda it: which.answer(it[1]).strip(), file.read_text()))
+        with (folder / "group_vars/all.yml").open("a") as variables:
+            variables.write("vault_opennebula_user_passwords: {ada: correct-horse-battery}\n")
         if hypervisors:
             _grow(folder, hypervisors)
         environment = {
@@ -154,46 +162,47 @@ def _grow(folder: Path, hypervisors: int) -> None:
     (folder / "site.yml").write_text(yaml.safe_dump(text, sort_keys=False))
 
 
-def first_and_full(hosts: Site) -> dict[str, Measured]:
-    """Measure a first deployment, and all roles again."""
-    return {FIRST: hosts.measure("deploy", changes=True), FULL: hosts.measure("deploy", "--full")}
+def _rounds(hosts: Site) -> dict[str, Measured]:
+    return {FIRST: hosts.measure("deploy", changes=True), SAME: hosts.measure("deploy")}
 
 
 def against(commit: str) -> Iterator[str]:
     """Yield the table of the scenario `site`."""
     with site() as hosts:
-        now = first_and_full(hosts)
-        now["`b2ct deploy`, nothing has changed"] = hosts.measure("deploy")
-        hosts.file.write_text(hosts.file.read_text().replace("memory: 64MiB", "memory: 65MiB"))
-        now["`b2ct deploy`, one role has changed on one node"] = hosts.measure(
-            "deploy", changes=True
-        )
-        now["`b2ct plan`, nothing has changed"] = hosts.measure("plan", "--exit-code")
-        now["`b2ct verify`"] = hosts.measure("verify")
+        now = _rounds(hosts) | {FULL: hosts.measure("deploy", "--full")}
+        for what, texts in SMALL.items():
+            hosts.file.write_text(hosts.file.read_text().replace(*texts))
+            now[what] = hosts.measure("deploy", changes=True)
     with site() as hosts:
         hosts.use(commit)
-        then = first_and_full(hosts)
-    yield f"| what | wall s | controller, CPU s | hosts, CPU s | both at {commit} | ratio |"
-    yield "|---|---|---|---|---|---|"
+        then = _rounds(hosts)
+    yield "| `b2ct deploy` | wall s | controller, CPU s | hosts, CPU s | against, s | ratio | aim |"
+    yield "|---|---|---|---|---|---|---|"
     for what, one in now.items():
-        old = (
-            f"{then[what].cpu_s:.0f} | {one.cpu_s / then[what].cpu_s:.2f}" if what in then else "|"
-        )
-        yield f"| {what} | {one.wall_s:.0f} | {one.controller_s:.0f} | {one.hosts_s:.0f} | {old} |"
+        name, other = (commit, then.get(what)) if what not in SMALL else ("`--full`", now[FULL])
+        ratio = f"{name}: {other.wall_s:.0f} | {one.wall_s / other.wall_s:.2f}" if other else "|"
+        figures = f"{one.wall_s:.0f} | {one.controller_s:.0f} | {one.hosts_s:.0f}"
+        yield f"| {what} | {figures} | {ratio} | {AIMS.get(what, '')} |"
 
 
 def growth(counts: Sequence[int]) -> Iterator[str]:
-    """Yield the table of the first deployment for each number of hypervisors."""
-    yield "| hypervisors | wall s | controller, CPU s | ratio | controller, MB |"
-    yield "|---|---|---|---|---|"
+    """Yield the table of the first deployment, and of one more, for each number of hypervisors."""
+    yield "| hypervisors | wall s | controller, CPU s | controller, MB | one more, wall s | ratio |"
+    yield "|---|---|---|---|---|---|"
     least = None
     for count in sorted(counts):
-        with site(count) as hosts:
-            one = hosts.measure("deploy", changes=True)
-        least = least or one
+        with site(count + 1) as hosts:
+            whole = hosts.file.read_text()
+            text = yaml.safe_load(whole)
+            del text["nodes"][f"node{count + 1}"]
+            hosts.file.write_text(yaml.safe_dump(text, sort_keys=False))
+            first = hosts.measure("deploy", changes=True)
+            hosts.file.write_text(whole)
+            more = hosts.measure("deploy", changes=True)
+        least = least or more
         yield (
-            f"| {count} | {one.wall_s:.0f} | {one.controller_s:.0f} |"
-            f" {one.controller_s / least.controller_s:.1f} | {one.controller_mb:.0f} |"
+            f"| {count} | {first.wall_s:.0f} | {first.controller_s:.0f} |"
+            f" {first.controller_mb:.0f} | {more.wall_s:.0f} | {more.wall_s / least.wall_s:.1f} |"
         )
 
 
@@ -202,7 +211,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--against", nargs="?", default="d28adf5", metavar="COMMIT")
+    parser.add_argument("--against", nargs="?", default="d1c3352", metavar="COMMIT")
     parser.add_argument("--hypervisors", type=int, nargs="*", default=[5, 50])
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed b2ct is compiled

@@ -1,0 +1,243 @@
+"""The real oned with MariaDB and dummy hosts, without packages or containers.
+
+``ONE_LOCATION`` names a self-contained OpenNebula 7, as its ``install.sh -d`` makes it. The caller
+is root, and has namespaces of its own: see :func:`isolate`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+from ansible_collections.b2ct.cloud.plugins.module_utils.oned_conf import merged
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import (
+    compose,
+    normalised,
+)
+
+from b2ct.derived import starts
+from b2ct.inventory.restricted import with_restrictions
+from b2ct.model import Site
+from b2ct.node.client import DEFAULT_ENDPOINT, Client, OneError
+from b2ct.node.machines import ALL, NOT_DONE, RUNNING, Machine
+from tests.node_programs import at_oned, installed
+from tests.ssh_machines import ssh_server, sshd_command, users_with_sshd
+from tests.waiting import until
+
+#: The ssh server, which is fetched while there is a network. It is set only in the namespaces.
+_SSHD = "B2CT_TEST_ISOLATED_SSHD"
+_OWN_PROCESSES = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc")
+_BASE = {
+    "HOSTNAME": "front",
+    "DB": {"BACKEND": "mysql", "SERVER": "127.0.0.1", "PORT": 3306, "USER": "one", "PASSWD": "one",
+           "DB_NAME": "opennebula", "CONNECTIONS": 25, "COMPARE_BINARY": "no"},
+    "VM_MAD": {"NAME": "dummy", "EXECUTABLE": "one_vmm_dummy", "TYPE": "xml"},
+}  # fmt: skip
+_MONITOR = {
+    "IM_MAD": {"NAME": "dummy", "EXECUTABLE": "one_im_sh", "ARGUMENTS": "-r 3 -t 15 -w 90 dummy",
+               "THREADS": 0},
+}  # fmt: skip
+_HYPERVISOR = """
+set -e
+hostname {name}
+mount -t tmpfs -o size={megabytes}m none {datastores}
+mount -t tmpfs none /var/tmp
+ln -s {remotes} /var/tmp/one
+exec ip netns exec {name} {sshd}
+"""
+
+
+def sh(script: str) -> str:
+    return subprocess.check_output(["sh", "-ec", script], text=True)
+
+
+def isolate() -> None:
+    """Run this program again with its own processes, mounts, network and host name."""
+    if "ONE_LOCATION" not in os.environ or os.getuid():
+        raise SystemExit("run it as root, and set ONE_LOCATION: see tests/opennebula/README.md")
+    if _SSHD not in os.environ:
+        folder = Path(__file__).parents[2] / "build/sshd"
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir(parents=True)
+        os.environ[_SSHD] = str(ssh_server(folder))
+        argv = [*_OWN_PROCESSES, "--net", "--uts", *sys.orig_argv]
+        os.execvp(argv[0], argv)
+    hosts = "".join(f"10.9.0.{n + 1} node{n}\n" for n in range(1, 10))
+    sh(
+        "hostname front; ip link set lo up; mount -t tmpfs none /run\n"
+        "ip link add front type bridge; ip link set front up\n"
+        "ip address add 10.9.0.1/24 dev front\n"
+        f"echo '127.0.0.1 localhost\n10.9.0.1 front\n{hosts}' > /run/hosts\n"
+        "mount --bind /run/hosts /etc/hosts; mount -t tmpfs none /etc/ssh"
+    )
+
+
+def settings_of(site: Site) -> dict[str, Mapping[str, object]]:
+    """Return what b2ct sets for starts, by file."""
+    return {
+        "oned.conf": with_restrictions(site, starts.with_limits(site, {})),
+        site.opennebula.line.scheduler_file: starts.scheduler_limits(site),
+    }
+
+
+class RealCloud(contextlib.ExitStack):
+    """A new OpenNebula in a folder; use it in a ``with``."""
+
+    def __init__(self, folder: Path, settings: Mapping[str, Mapping[str, object]]) -> None:
+        super().__init__()
+        self.folder, self.one, source = folder, folder / "one", Path(os.environ["ONE_LOCATION"])
+        for name in ("etc", "var"):
+            shutil.copytree(source / name, self.one / name, symlinks=True)
+        for name in ("bin", "lib", "share"):
+            (self.one / name).symlink_to(source / name)
+        # Unlike real probes, these ask oned for each machine of the cloud, every five seconds.
+        for probe in self.one.glob("var/remotes/im/dummy-probes.d/vm/*/*.rb"):
+            probe.unlink()
+        files = [("oned.conf", _BASE), ("monitord.conf", _MONITOR), *settings.items()]
+        for name, values in files:
+            file = self.one / "etc" / name
+            file.write_text(merged(file.read_text(), values, frozenset({"DB"})))
+        self.login = folder / "one_auth"
+        self.login.write_text("oneadmin:a-long-password\n")
+        self.oned = Client(auth_file=str(self.login), timeout=120)
+        self.datastores = self.one / "var/datastores"
+
+    def spawn(self, name: str, *argv: str | Path) -> subprocess.Popen[bytes]:
+        """Start a program, which ends with the cloud, and all its children with it."""
+        variables = {
+            "ONE_LOCATION": str(self.one),
+            "ONE_AUTH": str(self.login),
+            "RUBYLIB": str(self.one / "lib/ruby"),
+            "SSH_AUTH_SOCK": "",
+        }
+        with (self.folder / f"{name}.log").open("w") as log:
+            process = subprocess.Popen(
+                [*_OWN_PROCESSES, *argv], env=os.environ | variables, stdout=log, stderr=log
+            )
+        self.callback(process.wait)
+        self.callback(process.kill)
+        return process
+
+    def start(self, hosts: int, *, copies: bool = False, **attributes: object) -> None:
+        """Start oned, with hosts that have these attributes.
+
+        :param copies: images are really copied: see :meth:`add_disks`.
+        """
+        data = self.folder / "database"
+        own = ("--no-defaults", "--user=root", f"--datadir={data}")
+        subprocess.run(["mariadb-install-db", *own], check=True, capture_output=True)
+        self.spawn(
+            "mariadb", "mariadbd", *own, f"--socket={data}/socket", "--skip-grant-tables",
+            "--bind-address=127.0.0.1", "--transaction-isolation=READ-COMMITTED",
+            "--character-set-server=utf8mb4",
+        )  # fmt: skip
+        until("MariaDB runs", (data / "socket").exists)
+        oned = self.spawn("oned", self.one / "bin/oned", "-f")
+        until("oned answers", lambda: oned.poll() is not None or self._answers(), pause_s=1)
+        assert oned.poll() is None, (self.one / "var/oned.log").read_text()[-2000:]
+        if not copies:
+            self.oned.call("one.datastore.update", 0, "TM_MAD=dummy", 1)
+        for number in range(hosts):
+            self.oned.call("one.host.allocate", f"node{number + 1}", "dummy", "dummy", -1)
+            if attributes:
+                self.oned.call("one.host.update", number, compose(normalised(attributes)), 1)
+        until("all is monitored", lambda: self._is_monitored(0 if not copies else 1), pause_s=1)
+
+    def _answers(self) -> bool:
+        try:
+            return bool(self.oned.call("one.system.version"))
+        except OneError:
+            return False
+
+    def _is_monitored(self, datastore: int) -> bool:
+        hosts = self.oned.info("one.hostpool.info")
+        sizes = [self.oned.info("one.datastore.info", datastore).findtext("TOTAL_MB")]
+        sizes += [one.findtext("HOST_SHARE/TOTAL_CPU") for one in hosts]
+        return "0" not in sizes and {one.findtext("STATE") for one in hosts} == {"2"}
+
+    def add_disks(self, hosts: int, megabytes: int) -> None:
+        """Give each host an ssh server, a network card and a disk of its own."""
+        key, sshd = self.folder / "key", Path(os.environ[_SSHD])
+        sh(f"ssh-keygen -q -t ed25519 -N '' -f {key}")
+        (self.folder / "passwd").write_text(users_with_sshd())
+        Path("/etc/ssh/ssh_config").write_text(
+            f"IdentityFile {key}\nUserKnownHostsFile /dev/null\nStrictHostKeyChecking no\n"
+            "LogLevel ERROR\n"
+        )
+        configuration = self.folder / "sshd_config"
+        configuration.write_text(
+            f"HostKey {key}\nAuthorizedKeysFile {key}.pub\nPidFile none\nStrictModes no\n"
+            "UsePAM no\nMaxStartups 100\nSubsystem sftp internal-sftp\n"
+        )
+        command = sshd_command(sshd, configuration)
+        self.spawn("sshd", *command)
+        for number in range(1, hosts + 1):
+            name = f"node{number}"
+            sh(
+                f"ip netns add {name}; ip link add {name} type veth peer eth0 netns {name}\n"
+                f"ip link set {name} master front up; ip -n {name} link set lo up\n"
+                f"ip -n {name} address add 10.9.0.{number + 1}/24 dev eth0\n"
+                f"ip -n {name} link set eth0 up"
+            )
+            self.callback(sh, f"ip link delete {name}; ip netns delete {name}")
+            script = _HYPERVISOR.format(
+                name=name, megabytes=megabytes, datastores=self.datastores,
+                remotes=self.one / "var/remotes", sshd='"$@"',
+            )  # fmt: skip
+            self.spawn(name, "unshare", "--mount", "--uts", "sh", "-c", script, "sh", *command)
+            until(name, lambda it=name: not subprocess.call(["ssh", "-q", it, "true"]), pause_s=0.5)
+
+    def sent(self) -> int:
+        """Return the bytes that the hypervisors have got from the front-end."""
+        line = next(it for it in Path("/proc/net/dev").read_text().splitlines() if "front:" in it)
+        return int(line.split()[9])
+
+    def install_cache(self, percent: int) -> Path:
+        """Do what the roles do for the caches of images, and return the program."""
+        settings = self.folder / "image-cache.json"
+        settings.write_text(f'{{"percent": {percent}}}')
+        self.oned.call("one.datastore.update", 1, compose(starts.THROUGH_CACHE), 1)
+        program = self.one / "var/remotes/tm/local/clone.b2ct"
+        return installed("image_cache", program, {"/etc/b2ct/image-cache.json": str(settings)})
+
+    def add_image(self, name: str, megabytes: int) -> int:
+        """Import an image of random data."""
+        file = self.folder / name
+        file.write_bytes(os.urandom(megabytes << 20))
+        self.oned.call("one.datastore.update", 1, f'SAFE_DIRS="{self.folder}"', 1)
+        number = self.oned.call("one.image.allocate", f'NAME="{name}"\nPATH="{file}"', 1, False)
+        until("it is ready", lambda: "<STATE>1<" in self.oned.call("one.image.info", number))
+        return number
+
+    def dispatch(self, users: Sequence[str], opportunistic: Sequence[str] = ()) -> None:
+        """Start the dispatcher."""
+        place = at_oned(DEFAULT_ENDPOINT, self.login)
+        program = installed("dispatcher", self.folder / "b2ct-dispatcher", place)
+        options = (f"--opportunistic={name}" for name in opportunistic)
+        self.spawn("dispatcher", program, *users, *options)
+
+    def user(self, name: str) -> Client:
+        """Create a user, and return a client with its login."""
+        self.oned.call("one.user.allocate", name, "a-long-password", "core", [1])
+        return Client(login=f"{name}:a-long-password", timeout=120)
+
+    def template(self, attributes: Mapping[str, object]) -> int:
+        """Create a template that everybody may use."""
+        number = self.oned.call("one.template.allocate", compose(normalised(attributes)))
+        self.oned.call("one.template.chmod", number, *[-1] * 6, 1, 0, 0)
+        return number
+
+    def machines(self) -> Iterator[Machine]:
+        return map(Machine, self.oned.info("one.vmpool.info", ALL, -1, -1, NOT_DONE))
+
+    def states(self) -> Counter[tuple[int, int]]:
+        return Counter((one.state, one.lcm) for one in self.machines())
+
+    def running(self) -> list[int]:
+        return sorted(one.number for one in self.machines() if one.lcm == RUNNING)
