@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from b2ct.derived.datastores import datastores
+from b2ct.derived.once import once
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.node.machines import MOST_PENDING
@@ -83,6 +84,7 @@ def cached_datastores(site: Site, *, bare: bool = False) -> list[str]:
     ]
 
 
+@once
 def cache_percent(site: Site) -> int:
     """Return the size of the hypervisors' caches of images; 0 if there are none."""
     chosen = site.opennebula.image_cache_percent

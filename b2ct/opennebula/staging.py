@@ -14,7 +14,7 @@ from b2ct.derived.starts import cache_percent, cached_datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
 from b2ct.node.ours import Ours
-from b2ct.node.user_text import printable, text_of
+from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import Oned, open_oned
 from b2ct.remote.connection import LineProgram, NodeBackend
@@ -109,6 +109,8 @@ def _find(oned: Oned, site: Site, name: str) -> Element:
     store = text_of(found, "DATASTORE")
     if store not in cached_datastores(site):
         why = f"its datastore {printable(store)} is not one of site.yml with the driver local"
+    elif not _is_cached(oned.info("one.datastore.info", number_of(found, "DATASTORE_ID"), False)):
+        why = f"in OpenNebula, its datastore {store} lacks the driver local or the cache"
     elif text_of(found, "PERSISTENT") != "0":
         why = "it is persistent"
     elif text_of(found, "STATE") not in _USABLE:
@@ -116,3 +118,8 @@ def _find(oned: Oned, site: Site, name: str) -> Element:
     else:
         return found
     raise B2ctError(f"no machine gets the image {name} from a cache: {why}", "see oneimage show")
+
+
+def _is_cached(store: Element) -> bool:
+    """A site that was upgraded from 6.10 keeps the driver ssh."""
+    return text_of(store, "TM_MAD") == "local" and bool(text_of(store, "TEMPLATE/B2CT_CACHE"))

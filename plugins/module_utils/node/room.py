@@ -53,13 +53,19 @@ def needs_of(machine: Machine) -> Needs:
         machine.number,
         int(machine.cpu * 100),
         machine.memory << 10,
-        sum(size_of(one, "SIZE") for one in machine.files),
+        sum(size_of(one, "SIZE") for one in machine.files if _is_copied(one)),
         (
             text_of(machine.element, "TEMPLATE/AUTOMATIC_REQUIREMENTS").strip(),
             machine.attribute("SCHED_REQUIREMENTS"),
         ),
         tuple(map(_parts, machine.element.findall("TEMPLATE/PCI"))),
     )
+
+
+def _is_copied(disk: Element) -> bool:
+    """Whether the scheduler counts a disk for the system datastore (VirtualMachineXML.cc)."""
+    target = "LN_TARGET" if text_of(disk, "CLONE").upper() == "NO" else "CLONE_TARGET"
+    return text_of(disk, target, "SYSTEM").upper() == "SYSTEM"
 
 
 def add_measurements(hosts: "Iterable[Element]", ask: "Callable[..., Element]") -> None:

@@ -5,10 +5,13 @@ from __future__ import annotations
 import pytest
 
 from b2ct.node import client
-from b2ct.node.machines import ACTIVE, DONE, HOLD, MOST_PENDING, PENDING
+from b2ct.node.machines import ACTIVE, DONE, HOLD, MOST_PENDING, PENDING, Machine
 from b2ct.node.programs import dispatcher
+from b2ct.node.programs.dispatcher import backfill
 from b2ct.node.programs.dispatcher.backfill import MOST_HOSTS, PATIENCE_S, Backfill
 from b2ct.node.programs.dispatcher.cloud import Cloud
+from b2ct.node.room import needs_of
+from b2ct.node.user_text import read_xml
 from tests.oned import Fate
 from tests.unit.opennebula.client import LOGIN, Client
 from tests.waiting import until
@@ -236,3 +239,66 @@ def test_the_workers_of_a_banned_user_stay_on_hold(site) -> None:
     site("one.user.enable", site.users["belle"], False)
     site.round()
     assert site.having(HOLD) == waiting[:1]
+
+
+def test_no_worker_goes_for_a_disk_that_is_not_free(site, monkeypatch) -> None:
+    monkeypatch.setattr(backfill, "_free_disk", lambda *_: 100)
+    disk = "DISK=[TYPE=fs,SIZE={},FORMAT=qcow2]".format
+    site.hosts(1)
+    site.until(worker := site.start("fill", 8, disk(40)), ACTIVE, 3)
+    site.stop_scheduler()
+    site.start("ada", 8, disk(130))
+    site.round()
+    assert site.removed == []
+    site.start("ada", 8, disk(100))
+    site.round()
+    assert site.removed == [worker]
+
+
+def test_an_image_that_is_only_linked_needs_no_disk() -> None:
+    disks = "".join(
+        f"<DISK><CLONE>{clone}</CLONE><CLONE_TARGET>SYSTEM</CLONE_TARGET>"
+        f"<LN_TARGET>NONE</LN_TARGET><SIZE>{size}</SIZE></DISK>"
+        for clone, size in (("NO", 9000), ("YES", 7))
+    )
+    assert needs_of(Machine(read_xml(f"<VM><TEMPLATE>{disks}</TEMPLATE></VM>"))).disk == 7
+
+
+def test_a_machine_whose_room_is_always_taken_costs_a_few_hosts_at_most(site) -> None:
+    site.hosts(5)
+    site.fill("fill", *[8] * 5)
+    site.stop_scheduler()
+    site.start("ada", 8)
+    for _ in range(5):
+        before = len(site.removed)
+        site.round()
+        until("they are gone", lambda: site.removed == site.having(DONE))
+        site.oned.fate = lambda _: Fate()
+        site.fill("belle", *[8] * (len(site.removed) - before))
+    assert len(site.removed) == MOST_HOSTS
+
+
+@pytest.mark.parametrize(("count", "gone"), [(2, [2, 3]), (3, [])])
+def test_machines_that_must_share_a_host_get_one_or_none(site, monkeypatch, count, gone) -> None:
+    site.hosts(2)
+    site.fill("fill", 4, 4, 4, 4)
+    site.stop_scheduler()
+    numbers = ",".join(str(site.start("ada", 4)) for _ in range(count))
+    role = f"<ROLE><POLICY>AFFINED</POLICY><VMS>{numbers}</VMS></ROLE>"
+    rules = backfill.Affinities([read_xml(f"<VM_GROUP><ROLES>{role}</ROLES></VM_GROUP>")])
+    monkeypatch.setattr(backfill, "Affinities", lambda _: rules)
+    site.round()
+    assert site.removed == gone
+
+
+def test_no_worker_goes_before_the_scheduler_has_had_its_turn(site) -> None:
+    site.hosts(2)
+    site.fill("fill", 4, 6)
+    site.stop_scheduler()
+    # Both fit, but not if the first takes the larger gap.
+    site.start("ada", 2), site.start("ada", 4)
+    site.round()
+    assert site.removed == []
+    site.now += backfill.PLACING_S
+    site.round()
+    assert len(site.removed) == 1

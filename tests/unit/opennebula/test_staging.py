@@ -21,6 +21,7 @@ echo '{"node": "node1", "problem": ""}'
 def cloud(tmp_path, monkeypatch):
     monkeypatch.setattr(staging, "COMMAND", ("sh", "-c", PROGRAM, str(tmp_path / "words")))
     with small_cloud(tmp_path / "no-sshd", tmp_path) as cloud:
+        cloud.call("one.datastore.update", 1, 'TM_MAD="local"\nB2CT_CACHE="YES"', 1)
         yield cloud
 
 
@@ -57,4 +58,7 @@ def test_an_image_that_no_cache_serves(cloud) -> None:
         staging.stage(cloud.hosts, cloud.frontend, "worker", ["node1"])
     cloud.call("one.image.persistent", 0, True)
     with pytest.raises(B2ctError, match="it is persistent"):
+        staging.stage(cloud.hosts, cloud.frontend, "0", ["node1"])
+    cloud.call("one.datastore.update", 1, 'TM_MAD="ssh"', 1)
+    with pytest.raises(B2ctError, match="lacks the driver local or the cache"):
         staging.stage(cloud.hosts, cloud.frontend, "0", ["node1"])

@@ -3,7 +3,7 @@
 The scheduler places all machines. This only removes workers, and tells how many may be pending.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from xml.etree.ElementTree import Element
 
 from ...machines import (
@@ -27,6 +27,8 @@ from .cloud import Cloud
 #: If a machine has had room for so many seconds and still waits, another host is tried: at most so
 #: many hosts in so many seconds.
 PATIENCE_S, MOST_HOSTS, MEMORY_S = 300, 3, 3600
+#: The scheduler places a machine that has room within so many seconds.
+PLACING_S = 60
 #: ``STATE`` of the hosts that the scheduler uses.
 _ON = (1, 2)
 _READY_SYSTEM_DATASTORE = "DATASTORE[TYPE='1'][STATE='0']"
@@ -39,12 +41,21 @@ class _Attempts:
         self._chosen: int | None = None  # novermin
         #: Since when the machine has had room on a host.
         self.had_room: dict[int, float] = {}  # novermin
+        #: When it has cost a host workers.
+        self.cost: dict[int, float] = {}  # novermin
+
+    def is_being_placed(self, now: float) -> bool:
+        """Whether it has just got room, and the scheduler may still choose another host."""
+        return self._chosen in self.had_room and now - self.had_room[self._chosen] < PLACING_S
 
     def choose(self, losses: "dict[int, tuple[int, ...]]", now: float) -> "int | None":
         """Return the best host that has not been in vain; the former one, if it costs no more."""
         self.had_room = {host: at for host, at in self.had_room.items() if now - at < MEMORY_S}
         vain = {host for host, at in self.had_room.items() if now - at >= PATIENCE_S}
-        left = sorted(losses.keys() - vain, key=lambda host: (losses[host], host))
+        self.cost = {host: at for host, at in self.cost.items() if now - at < MEMORY_S}
+        spent = len(self.cost) >= MOST_HOSTS
+        dear = {host for host in losses if spent and losses[host][0] and host != self._chosen}
+        left = sorted(losses.keys() - vain - dear, key=lambda host: (losses[host], host))
         cheapest = [host for host in left if losses[host][0] == losses[left[0]][0]]
         if len(vain) >= MOST_HOSTS:
             self._chosen = None
@@ -77,8 +88,12 @@ class Backfill:
         # Before the hosts: the room of a worker that ends meanwhile must not count as taken.
         workers = self._workers(now) if others else {}
         site = _Site(self._cloud)
-        leaving = [self._make_room(site, one, workers, now) for one in others]
-        if any(leaving) or site.is_draining:
+        leaving = unsure = False
+        for one in others:
+            # Where the scheduler puts an earlier machine may leave room for this one.
+            leaving |= self._make_room(site, site.unit(one, others), workers, now, unsure)
+            unsure |= self._attempts[one.number].is_being_placed(now)
+        if leaving or site.is_draining:
             return allowed  # they would take the room that is being made
         # The workers of a user come from one template. The users take turns.
         firsts = self._cloud.whole(one for user in self._users for one in queues[user][:1])
@@ -128,14 +143,19 @@ class Backfill:
         return {one.number: one for one in found}
 
     def _make_room(
-        self, site: "_Site", machine: Machine, workers: "dict[int, Machine]", now: float
+        self,
+        site: "_Site",
+        unit: "Sequence[Machine]",
+        workers: "dict[int, Machine]",
+        now: float,
+        wait: bool,
     ) -> bool:
-        """Plan a machine's place, and remove workers there. Return whether any are to leave."""
-        needs, attempts = needs_of(machine), self._attempts[machine.number]
-        if machine.state == PENDING and any(needs.number in it.machines for it in site.rooms):
-            return False  # it was placed a moment ago
+        """Plan a place for a unit, and remove workers there. Return whether any are to leave."""
+        machine, attempts = unit[0], self._attempts[unit[0].number]
+        if machine.state == PENDING and any(machine.number in it.machines for it in site.rooms):
+            return False  # it was placed a moment ago, or planned with its group
         try:
-            places = {room.number: (room, gone) for room, gone in site.places(machine, workers)}
+            places = {room.number: (room, gone) for room, gone in site.places(unit, workers)}
         except ValueError:
             self._cloud.complain(f"no worker gives way to {machine}: unreadable requirements")
             return False
@@ -145,7 +165,11 @@ class Backfill:
         room, gone = places[host]
         if not gone:
             attempts.had_room.setdefault(host, now)
-        room.take([needs], gone, 0)
+        elif wait:
+            return True
+        else:
+            attempts.cost.setdefault(host, now)
+        room.take([*map(needs_of, unit)], gone, 0)
         for worker in (workers.pop(one.number) for one in gone):
             is_new = worker.number not in self._asked
             self._asked.setdefault(worker.number, now)
@@ -174,32 +198,40 @@ class _Site:
         self._rules = Affinities(groups)
         self._stores = ask("one.datastorepool.info").findall(_READY_SYSTEM_DATASTORE)
 
+    def unit(self, machine: Machine, waiting: "Sequence[Machine]") -> "list[Machine]":
+        """Return a machine, and those of its VM group that are placed with it or not at all."""
+        mates = self._rules.together.get(machine.number, frozenset()) - {machine.number}
+        if not mates or any(mates & room.machines for room in self.rooms):
+            return [machine]
+        return [machine, *(one for one in waiting if one.number in mates)]
+
     def places(
-        self, machine: Machine, workers: "dict[int, Machine]"
+        self, unit: "Sequence[Machine]", workers: "dict[int, Machine]"
     ) -> "Iterator[tuple[Room, list[Needs]]]":
-        """Yield each host that can take a machine, with the workers that must go there.
+        """Yield each host that can take a :meth:`unit`, with the workers that must go there.
 
         :raises ValueError: its requirements cannot be read.
         """
-        needs = needs_of(machine)
+        machine, needs = unit[0], [*map(needs_of, unit)]
         stores = self._stores
         automatic = text_of(machine.element, "TEMPLATE/AUTOMATIC_DS_REQUIREMENTS")
         for text in (automatic, machine.attribute("SCHED_DS_REQUIREMENTS")):
             stores = [one for one in stores if requirement(text)(one, ())]
-        mates = self._rules.together.get(needs.number, frozenset()) - {needs.number}
+        mates = self._rules.together.get(machine.number, frozenset()) - {machine.number}
         for room in [one for one in self.rooms if mates & one.machines] or self.rooms:
             here = (needs_of(one) for number, one in workers.items() if number in room.machines)
-            gone = room.displaced([needs], here)
-            if room.lack([needs], gone) or any(room.objections(needs, self._rules)):
+            gone = room.displaced(needs, here)
+            if room.lack(needs, gone) or any(any(room.objections(it, self._rules)) for it in needs):
                 continue
-            size = needs.disk - sum(one.disk for one in gone)
-            if any(_free_disk(one, room, machine) >= max(size, 0) for one in stores):
+            # A worker's disk is mostly holes, and what it frees is measured minutes later.
+            size = sum(one.disk for one in needs)
+            if any(_free_disk(one, room, machine) >= size for one in stores):
                 yield room, gone
 
     def free_places(self, worker: Machine) -> "Iterator[bool]":
         """Plan one more worker of a kind in the free room, for as long as there is some."""
         try:
-            rooms = [room for room, _ in self.places(worker, {})]
+            rooms = [room for room, _ in self.places([worker], {})]
         except ValueError:
             rooms = self.rooms  # the scheduler may be able to read their requirements
         unit = [needs_of(worker)]
