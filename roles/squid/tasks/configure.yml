@@ -3,11 +3,20 @@
   b2ct.cloud.package:
     name: "{{ __squid_chosen.packages }}"
     state: present
+  register: __squid_packages
 
 - name: Check whether squid has used the cache's folder before
   ansible.builtin.stat:
     path: "{{ __squid_chosen.cache }}/00"
   register: __squid_used
+
+# Debian has started it, with settings by which it has no clients, and waits 30 seconds for them when it is stopped.
+- name: End the squid of a new installation  # noqa: no-handler
+  ansible.builtin.command:
+    argv: ["{{ __squid_chosen.program }}", -k, interrupt]
+  changed_when: false  # it is started below
+  failed_when: false  # it need not run
+  when: __squid_packages is changed and not __squid_used.stat.exists
 
 - name: Check whether squid is installed
   ansible.builtin.stat:

@@ -202,3 +202,10 @@ def test_the_role_refuses_before_anything_is_changed(tmp_path: Path) -> None:
         recap = next(line for line in done.stdout.splitlines() if line.startswith(f"case{number} "))
         assert "changed=0" in recap
         assert "failed=1" in recap
+
+
+@pytest.mark.parametrize("cache", CACHES)
+def test_the_deployment_did_not_wait_for_the_package_s_own_squid(node: Connect, cache: str) -> None:
+    log = node(cache).check_output("cat /var/log/squid/cache.log*")
+    assert "Accepting HTTP Socket connections" in log
+    assert "Waiting 30 seconds" not in log
