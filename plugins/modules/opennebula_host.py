@@ -39,6 +39,14 @@ options:
     elements: str
     default: []
     version_added: "0.3.0"
+  wait_for:
+    description:
+      - Names of O(hosts) that are waited for although they do not change, such as the
+        RV(changed_hosts) of an earlier task that did not wait.
+    type: list
+    elements: str
+    default: []
+    version_added: "0.4.0"
   cluster:
     description: Cluster of the host. Not changed when omitted; a new host is in C(default).
     type: str
@@ -81,6 +89,11 @@ changes:
   type: list
   elements: str
   sample: [create host 'node1']
+changed_hosts:
+  description: The names of the hosts that were added or changed.
+  returned: with O(hosts)
+  type: list
+  elements: str
 id:
   description: ID of the object; null when it does not exist (yet).
   returned: success
@@ -186,7 +199,7 @@ def _manage(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, 
     params = subject.params
     if params["hosts"] is None:
         return manage(module, subject, done)
-    problems, diffs, changed, changes = {}, [], {}, []
+    problems, diffs, awaited, changes, names = {}, [], {}, [], []
     for entry in params["hosts"]:
         name, host = entry["name"], _one_of_several(subject, entry)
         if name in params["not_ready"] and host.find() is None:
@@ -195,11 +208,13 @@ def _manage(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, 
         result = manage(module, host, done)
         if result["changed"]:
             diffs.append({key: f"{host.label}\n{text}" for key, text in result["diff"].items()})
-            changed[result["id"]] = host
+            names.append(name)
             changes += result["changes"]
+        if result["changed"] or name in params["wait_for"]:
+            awaited[result["id"]] = host
     since = time.monotonic()
     waits = params["wait"] and params["state"] == "present" and not module.check_mode
-    for number, host in changed.items():
+    for number, host in awaited.items():
         if waits and host.params["name"] not in params["not_ready"]:
             element = host.read(number)
             try:
@@ -207,7 +222,8 @@ def _manage(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, 
                 since = time.monotonic() if host.pending(element) else since
             except OneError as error:
                 problems[host.params["name"]] = " ".join(str(error).split())
-    return {"changed": bool(diffs), "changes": changes, "diff": diffs, "problems": problems}
+    said = {"changes": changes, "changed_hosts": names, "diff": diffs, "problems": problems}
+    return {"changed": bool(diffs), **said}
 
 
 def main() -> None:
@@ -235,6 +251,7 @@ def main() -> None:
         "fail_on_error": {"type": "bool", "default": False},
         "hosts": {"type": "list", "elements": "dict", "options": entry},
         "not_ready": {"type": "list", "elements": "str", "default": []},
+        "wait_for": {"type": "list", "elements": "str", "default": []},
     }
     exclusive = [("hosts", key) for key in (*own, "template")]
     run(Host, options, _manage, required_one_of=[("name", "hosts")], mutually_exclusive=exclusive)

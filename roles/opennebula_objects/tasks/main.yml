@@ -64,11 +64,17 @@
         - name: Manage hosts
           ansible.builtin.include_tasks: hosts.yml
 
-        - name: Manage groups and users
-          ansible.builtin.include_tasks: users.yml
+        - name: Manage other objects while oned copies its probes to new hosts
+          block:
+            - name: Manage groups and users
+              ansible.builtin.include_tasks: users.yml
 
-        - name: Manage datastores, networks, images and templates
-          ansible.builtin.include_tasks: resources.yml
+            - name: Manage datastores, networks, images and templates
+              ansible.builtin.include_tasks: resources.yml
+          # The next run would not know which hosts are new. The hook that fences a host comes after this.
+          always:
+            - name: Wait for the hosts
+              ansible.builtin.import_tasks: hosts_monitored.yml
 
         - name: Manage quotas, ACL rules and hooks
           ansible.builtin.include_tasks: rules.yml

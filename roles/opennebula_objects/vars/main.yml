@@ -4,6 +4,10 @@ __opennebula_objects_dummies: "{{ opennebula_objects_hosts | selectattr('drivers
 __opennebula_objects_machines: >-
   {{ opennebula_objects_hosts | reject('in', __opennebula_objects_dummies) | map(attribute='name') | select('in', groups['all']) | list }}
 __opennebula_objects_host_keys: [name, cluster, status, drivers, attributes, secret_attributes]
+__opennebula_objects_host_entries: >-
+  {{ opennebula_objects_hosts | map('dict2items') | map('selectattr', 'key', 'in', __opennebula_objects_host_keys)
+     | map('list') | map('items2dict') | list }}
+__opennebula_objects_not_ready: "{{ __opennebula_objects_asked.results | rejectattr('exists') | map(attribute='item') | list }}"
 # Ansible prints the item of a loop with its result, and attributes may hold secrets. So the items of the loops lack them.
 __opennebula_objects_no_attributes: {attributes: {}}
 __opennebula_objects_all:

@@ -91,5 +91,7 @@ def test_such_hosts_do_not_keep_the_other_objects_from_being_made(
     assert [name for name in hosts if cloud.one("host", name)] == ["old", "broken1", "good"]
     assert not cloud.done("host", name="old", status="offline")["changed"]
     assert cloud.one("group", "physics")
-    played(tmp_path, hosts | {"new": HERE}, role)
+    output = played(tmp_path, hosts | {"new": HERE}, role)
     assert cloud.one("host", "new")
+    # Each would cost a login.
+    assert [name for name in hosts if f"(item={name})" in output] == ["new"]
