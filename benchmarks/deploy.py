@@ -29,7 +29,7 @@ import yaml
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from b2ct.deploy.playbook import FORKS  # noqa: E402 - needs the path
+from b2ct.deploy.playbook import forks_for  # noqa: E402 - needs the path
 from tests.containers import images, usage  # noqa: E402 - needs the path
 from tests.containers.places import SCENARIOS  # noqa: E402 - needs the path
 from tests.containers.runner import environment_of, images_of  # noqa: E402 - needs the path
@@ -114,7 +114,9 @@ class Site:
             changed = [row for row in rows if row.get("status") == "changed" and "host" in row]
             if bool(changed) != changes:
                 raise SystemExit(f"b2ct deploy {' '.join(words)} changed: {changed}")
-        return Measured(wall, after[0] - before[0], after[1] - before[1], max(samples) / 1e6)
+        used = Measured(wall, after[0] - before[0], after[1] - before[1], max(samples) / 1e6)
+        print(f"  {used}", file=sys.stderr, flush=True)
+        return used
 
 
 @contextmanager
@@ -135,7 +137,7 @@ def site(hypervisors: int = 0) -> Iterator[Site]:
         environment = {
             **environment_of(releases, session),
             "ANSIBLE_CONFIG": str(SCENARIOS / "ansible.cfg"),
-            "ANSIBLE_FORKS": str(FORKS),  # the scenarios lower it
+            "ANSIBLE_FORKS": str(forks_for(hypervisors + 1)),  # the scenarios have their own
             "MOLECULE_PROJECT_DIRECTORY": str(ROOT),
         }
         (session.folder / "molecule").mkdir(exist_ok=True)
@@ -163,13 +165,15 @@ def _grow(folder: Path, hypervisors: int) -> None:
 
 
 def _rounds(hosts: Site) -> dict[str, Measured]:
-    return {FIRST: hosts.measure("deploy", changes=True), SAME: hosts.measure("deploy")}
+    first = hosts.measure("deploy", changes=True)
+    same = sorted((hosts.measure("deploy") for _ in range(3)), key=lambda one: one.wall_s)[1]
+    return {FIRST: first, SAME: same, FULL: hosts.measure("deploy", "--full")}
 
 
 def against(commit: str) -> Iterator[str]:
     """Yield the table of the scenario `site`."""
     with site() as hosts:
-        now = _rounds(hosts) | {FULL: hosts.measure("deploy", "--full")}
+        now = _rounds(hosts)
         for what, texts in SMALL.items():
             hosts.file.write_text(hosts.file.read_text().replace(*texts))
             now[what] = hosts.measure("deploy", changes=True)
@@ -179,8 +183,8 @@ def against(commit: str) -> Iterator[str]:
     yield "| `b2ct deploy` | wall s | controller, CPU s | hosts, CPU s | against, s | ratio | aim |"
     yield "|---|---|---|---|---|---|---|"
     for what, one in now.items():
-        name, other = (commit, then.get(what)) if what not in SMALL else ("`--full`", now[FULL])
-        ratio = f"{name}: {other.wall_s:.0f} | {one.wall_s / other.wall_s:.2f}" if other else "|"
+        name, other = (commit, then[what]) if what in then else ("its `--full`", then[FULL])
+        ratio = f"{name}: {other.wall_s:.0f} | {one.wall_s / other.wall_s:.2f}"
         figures = f"{one.wall_s:.0f} | {one.controller_s:.0f} | {one.hosts_s:.0f}"
         yield f"| {what} | {figures} | {ratio} | {AIMS.get(what, '')} |"
 

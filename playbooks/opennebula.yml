@@ -18,6 +18,46 @@
     - role: b2ct.cloud.vm_network
       tags: [vm_network]
 
+# It also gathers the facts of all at once, from which the roles take the ssh host keys.
+- name: Install OpenNebula on new front-ends and hypervisors at the same time
+  hosts: control:hypervisor
+  strategy: free
+  become: true
+  gather_subset: [min]
+  tags: [opennebula]
+  vars:
+    b2ct_only_with: [opennebula_frontend, opennebula_node]
+    __new: "{{ not ansible_check_mode and __oneadmin.rc | default(0) != 0 }}"
+  tasks:
+    # The account oneadmin comes with the packages.
+    - name: Check whether OpenNebula is new here
+      ansible.builtin.command:
+        argv: [getent, passwd, oneadmin]
+      register: __oneadmin
+      changed_when: false
+      failed_when: false
+
+    - name: Install on a hypervisor
+      ansible.builtin.include_role:
+        name: b2ct.cloud.opennebula_node
+        tasks_from: install.yml
+      when: __new | bool and 'control' not in group_names
+      tags: [opennebula_node]
+
+    - name: Install on a front-end
+      when: __new | bool and 'control' in group_names
+      tags: [opennebula_frontend]
+      block:
+        - name: Install the front-end's packages
+          ansible.builtin.include_role:
+            name: b2ct.cloud.opennebula_frontend
+            tasks_from: install.yml
+      rescue:
+        # A failure in its own play ends the stage. After one here, each hypervisor would fail for lack of a front-end.
+        - name: Leave it to the front-end's play
+          ansible.builtin.debug:
+            msg: The installation is tried again.
+
 - name: Set up the front-end of OpenNebula
   hosts: control
   become: true

@@ -72,7 +72,7 @@ def stage_roles(stage: str) -> tuple[StageRole, ...]:
         return (StageRole(stage, OWN_ROLE, 0, "all"),)
     return tuple(
         StageRole(stage, _role_name(role), number, play["hosts"])
-        for number, play in enumerate(_plays(stage))
+        for number, play in enumerate(read(playbook(stage)))
         for role in play.get("roles", ())
     )
 
@@ -86,11 +86,17 @@ def plays_for(
     """Return the playbook of a stage without some hosts.
 
     :param hosts: the only roles to run, each with its hosts. A play without roles prepares the
-        others: it stays.
+        others: it stays, or with the variable ``b2ct_only_with`` keeps the hosts of those roles.
     :param steps: further hosts, by role and by the one file of its tasks that runs there.
     """
     plays = []
-    for play in _plays(stage):
+    for play in read(playbook(stage)):
+        if hosts is not None and (roles := play.get("vars", {}).get("b2ct_only_with")):
+            whole = {name for role in roles for name in hosts.get(role, ())}
+            stepping = (steps or {}).items()
+            if both := whole.union(*(names for (role, _), names in stepping if role in roles)):
+                plays.append({**play, "hosts": ",".join(sorted(both))})
+            continue
         if hosts is None or "roles" not in play:
             plays.append({**play, "hosts": [play["hosts"], *(f"!{name}" for name in without)]})
             continue
@@ -108,6 +114,15 @@ def plays_for(
     return yaml.safe_dump(plays, sort_keys=False)
 
 
+def with_mitogen(plays: Path | str) -> Path | str:
+    """Return a playbook in which the plays that name a strategy have Mitogen's kind of it."""
+    found = read(plays)
+    named = [play for play in found if "strategy" in play]
+    for play in named:
+        play["strategy"] = f"mitogen_{play['strategy']}"
+    return yaml.safe_dump(found, sort_keys=False) if named else plays
+
+
 def importing(files: Iterable[Path]) -> str:
     """Return a playbook that runs some others."""
     return yaml.safe_dump([{"ansible.builtin.import_playbook": str(f.absolute())} for f in files])
@@ -119,13 +134,20 @@ def ran_to_its_end(plays: Path | str, begun: int) -> bool:
     :param plays: its file, or its text.
     :param begun: how many of its plays began.
     """
-    found = yaml.safe_load(plays if isinstance(plays, str) else plays.read_text(encoding="utf-8"))
+    found = read(plays)
     return begun == len(found) and not any(play.get("any_errors_fatal") for play in found)
 
 
-def _plays(stage: str) -> list[dict[str, Any]]:
-    plays: list[dict[str, Any]] = yaml.safe_load(playbook(stage).read_text(encoding="utf-8"))
-    return plays
+def role_names(play: Mapping[str, Any]) -> list[str]:
+    """Return the roles that a play lists."""
+    return [_role_name(role) for role in play.get("roles", ())]
+
+
+def read(plays: Path | str) -> list[dict[str, Any]]:
+    """Return the plays in a file or a text."""
+    text = plays if isinstance(plays, str) else plays.read_text(encoding="utf-8")
+    found: list[dict[str, Any]] = yaml.safe_load(text)
+    return found
 
 
 def _full_name(role: str | Mapping[str, Any]) -> str:

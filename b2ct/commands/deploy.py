@@ -89,7 +89,7 @@ def deploy(
     """Deploy a site, and report on it; return whether every node is finished."""
     from b2ct.deploy.session import open_session, stages_of
     from b2ct.deploy.view import view
-    from b2ct.leftovers import report, sources
+    from b2ct.leftovers import report
 
     loaded, again = read_site(site), _again(site, names, nodes)
     chosen = stages_of(loaded.site, names)
@@ -106,15 +106,17 @@ def deploy(
         say(log)
         shown = view(sys.stdout, chosen, as_json=as_json)
         interrupted = f"Interrupted; Ansible has ended. {again}"
-        outcome = session.stages(chosen, shown, full=full or bool(names), interrupted=interrupted)
+        full, search = full or bool(names), chosen != (PRECHECK,)
+        outcome = session.stages(
+            chosen, shown, full=full, interrupted=interrupted, leftovers=search
+        )
         for one in outcome.unfinished:
             say(f"Not done: {one.host}: {one.message.strip()}")
         if outcome.stopped:
             say(f"The stage {outcome.stopped} failed, and the stages after it were not started.")
             say(f"{_again(site, names and chosen[len(outcome.ends) - 1 :], nodes)}\n{log}")
             return False
-        if chosen != (PRECHECK,):
-            found = sources.search_selected(loaded.site, session.selected, outcome.silent)
+        if found := outcome.leftovers:
             if not as_json:
                 click.echo(report.text(found.leftovers, found.unknown), nl=False)
             elif found.leftovers or found.unknown:

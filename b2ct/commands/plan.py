@@ -67,7 +67,6 @@ def show_plan(
     from b2ct.deploy import plan_text
     from b2ct.deploy.plan import Planner
     from b2ct.deploy.session import open_session, stages_of
-    from b2ct.leftovers import sources
 
     loaded = read_site(site)
     chosen, limit = stages_of(loaded.site, names), host_pattern(loaded.site, nodes, names)
@@ -78,11 +77,10 @@ def show_plan(
         ) as session:
             interrupted = "Interrupted; nothing was changed."
             outcome = session.stages(
-                chosen, planner, full=full or bool(names), interrupted=interrupted
+                chosen, planner, full=full or bool(names), interrupted=interrupted, leftovers=True
             )
         plan = planner.plan(session.selected.hosts, outcome)
-        if not plan.stopped:
-            found = sources.search_selected(loaded.site, session.selected, outcome.silent)
+        if found := outcome.leftovers:
             plan = replace(plan, leftovers=tuple(found.leftovers), not_searched=found.unknown)
     except BaseException:
         planner.abandon()

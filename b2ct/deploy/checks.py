@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from b2ct.deploy.receipts import CHECK_FAILS, Due
 from b2ct.deploy.run import Failure
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 #: How long a service that a role has just started may take to pass its check.
 PATIENCE_S: float = 60.0
 PAUSE_S: float = 5.0
+#: An area that takes as long as all others of its host, and so runs beside them.
+_SLOW: Final = "opennebula_frontend"
 
 
 class Checks:
@@ -111,21 +113,20 @@ class Checks:
 
     def _run(self, asked: Mapping[str, set[str]], sockets: Path | None = None) -> Sequence[Check]:
         """Run some areas on each host, and return the failed checks."""
-        from b2ct import verify
+        from b2ct.verify.engine import Limits, run_areas
+        from b2ct.verify.model import Outcome
 
-        chosen = {
-            target.name: tuple(
-                area
-                for name, area in self._areas.items()
-                if name in asked.get(target.name, ()) and area.concerns(target.groups)
-            )
-            for target in self._fleet.targets
-        }
-        if not any(chosen.values()):
-            return ()
-        limits = verify.Limits(narrow=True, explain=False, old_checks=False)
-        site, areas = self._loaded.site, tuple({it for mine in chosen.values() for it in mine})
-        return verify.verify(site, self._fleet, areas, limits, shared=sockets, chosen=chosen).failed
+        plan = []
+        for target in self._fleet.targets:
+            names = asked.get(target.name, ())
+            mine = [it for it in self._areas.values() if it.name in names]
+            mine = [it for it in mine if it.concerns(target.groups)]
+            slow = tuple(it for it in mine if it.name == _SLOW)
+            parts = slow, tuple(it for it in mine if it not in slow)
+            plan += [(target, part) for part in parts if part]
+        limits = Limits(explain=False, old_checks=False, advice=False)
+        results = run_areas(self._loaded.site, self._fleet, plan, limits, shared=sockets)
+        return [it for one in results for it in one.checks if it.outcome is Outcome.FAILED]
 
 
 def _key(check: Check) -> tuple[str, str, str]:

@@ -287,6 +287,10 @@ class _Keeper:
         end = _now() + _RELEASE_S
         while any(link.pending for link in asked) and _now() < end:
             self._read()
+        # The site's other lock may need this login for its own release: ssh waits for that.
+        for process in [link.process for link in asked if link.process]:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.communicate(timeout=max(end - _now(), 0))
         for link in self._links:
             link.close()
 

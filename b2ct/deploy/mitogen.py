@@ -28,9 +28,9 @@ _TRIAL: Final = """\
 """
 
 
-def trial(without: Collection[str]) -> str:
-    """Return the playbook that fails if Mitogen cannot be used on all but some hosts."""
-    return _TRIAL.replace("HOSTS", json.dumps(["all", *(f"!{name}" for name in sorted(without))]))
+def trial(hosts: Collection[str]) -> str:
+    """Return the playbook that fails if Mitogen cannot be used on one of some hosts."""
+    return _TRIAL.replace("HOSTS", json.dumps(sorted(hosts)))
 
 
 def settings() -> dict[str, str]:

@@ -31,8 +31,9 @@ from b2ct.text.redact import Redactor
 #: How long a playbook may take to end after Ctrl-C, in seconds.
 _PATIENCE_S: Final = 15.0
 _CHUNK: Final = 1 << 16
-#: Three rounds for 51 hosts. Each fork takes memory.
+#: Each fork takes 25 to 40 MB. With more hosts they are larger, and so there are fewer of them.
 FORKS: Final = 17
+_FEWEST_FORKS: Final = 6
 #: How many playbooks one Ansible takes: more than there are stages.
 _PLAYBOOKS: Final = 32
 #: With -P, Python does not take another b2ct from the current folder.
@@ -54,6 +55,7 @@ class Call:
     vault: tuple[tuple[str, bytes], ...] = field(default=(), repr=False)
     extra: tuple[str, ...] = ()
     verbosity: int = 0
+    forks: int = FORKS
     #: Report what is read outside of the inventory's folder.
     watch: bool = False
     #: By default Mitogen is used, unless Ansible's settings name a strategy.
@@ -75,15 +77,20 @@ class Ansible:
     of which it opens when it has finished the one before, and in which it waits for the next.
 
     :param unfinished: what earlier runs have left on each host, to make up for.
+    :param first: the text of a playbook that it begins at once; :meth:`run` without one waits.
     """
 
-    def __init__(self, call: Call, unfinished: Mapping[str, Unfinished] | None = None) -> None:
+    def __init__(
+        self, call: Call, unfinished: Mapping[str, Unfinished] | None = None, first: str = ""
+    ) -> None:
         with contextlib.ExitStack() as stack:
             folder = Path(stack.enter_context(TemporaryDirectory(prefix="b2ct-")))
             (folder / "unfinished.json").write_text(json.dumps(unfinished))
             self._pipes = [folder / str(number) for number in range(_PLAYBOOKS)]
             for pipe in self._pipes:
                 os.mkfifo(pipe)
+            (folder / "first.yml").write_text(first, encoding="utf-8")
+            files = [folder / "first.yml", *self._pipes] if first else self._pipes
             vault = [(name, stack.enter_context(_in_memory(text))) for name, text in call.vault]
             become = None
             if call.become_password is not None:
@@ -96,8 +103,7 @@ class Ansible:
                     self._process = subprocess.Popen(
                         # Ansible ends its workers in order when this process is gone.
                         tied(
-                            [*_PROGRAM, str(folder), *self._argv, *map(str, self._pipes)],
-                            signal.SIGTERM,
+                            [*_PROGRAM, str(folder), *self._argv, *map(str, files)], signal.SIGTERM
                         ),
                         bufsize=0,
                         stdin=subprocess.DEVNULL,
@@ -119,20 +125,22 @@ class Ansible:
         """Whether it takes another playbook."""
         return bool(self._pipes) and self._process.poll() is None
 
-    def run(self, playbook: Path | str, log: IO[str], redact: Redactor, on_event: OnEvent) -> Ended:
+    def run(
+        self, playbook: Path | str | None, log: IO[str], redact: Redactor, on_event: OnEvent
+    ) -> Ended:
         """Run a playbook to its end.
 
-        :param playbook: its file, or its text.
+        :param playbook: its file, or its text; None for the first one.
         """
         if isinstance(playbook, str):
             log.write(f"{playbook}\n")
             text, playbook = playbook, self._pipes[0].with_suffix(".yml")
             playbook.write_text(text, encoding="utf-8")
-        log.write(redact(f"$ ansible-playbook {' '.join(self._argv)} {playbook}\n"))
+        log.write(redact(f"$ ansible-playbook {' '.join(self._argv)} {playbook or 'first.yml'}\n"))
         reader = _Reader(log, redact, on_event)
         # If it could not start, its output says why.
         reader.read(self._process, self._events, until=self._has_opened)
-        if self._open:
+        if self._open and playbook:
             # Ansible would read it again to show the place of an error.
             self._pipes.pop(0).unlink()
             with contextlib.suppress(BrokenPipeError), self._open as pipe:
@@ -155,6 +163,11 @@ class Ansible:
                 # It ends at an empty playbook. A signal meanwhile would cut its clean-up short.
                 self._open.close()
                 self._process.wait(_PATIENCE_S)
+
+
+def forks_for(hosts: int) -> int:
+    """Return on how many hosts of a run Ansible works at the same time, unless it is told."""
+    return max(_FEWEST_FORKS, min(FORKS, FORKS * FORKS // max(hosts, 1)))
 
 
 def _argv(call: Call, secrets: Sequence[tuple[str, int]], become: int | None) -> list[str]:
@@ -195,7 +208,7 @@ def _environment(events: int, call: Call) -> Mapping[str, str]:
     kept.pop("ANSIBLE_FORCE_COLOR", None)
     kept |= ansible_locale()
     for setting, variable, value in (
-        ("DEFAULT_FORKS", "ANSIBLE_FORKS", str(FORKS)),
+        ("DEFAULT_FORKS", "ANSIBLE_FORKS", str(call.forks)),
         ("DEFAULT_GATHERING", "ANSIBLE_GATHERING", "smart"),
         ("ANSIBLE_PIPELINING", "ANSIBLE_PIPELINING", "true"),
     ):

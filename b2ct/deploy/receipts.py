@@ -25,6 +25,7 @@ from b2ct.collection.roles import declaration, inputs
 from b2ct.collection.stages import AFTER, OWN_ROLE, PRECHECK, StageRole, stage_roles
 from b2ct.data import collection_folder
 from b2ct.deploy import on_host
+from b2ct.deploy.playbook import FORKS
 from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError
 from b2ct.inventory import LOCAL_FILES
@@ -56,9 +57,10 @@ STEPS: Final = "only its steps "
 #: The beginning of the reason for a repair after a failed check.
 CHECK_FAILS: Final = "a check fails"
 
-#: The groups of the hosts on which a role may depend.
+#: The hosts on which a role may depend: two groups, and all but the hypervisors that do not run it.
 _ALL: Final = "all"
 _CONTROL: Final = "control"
+_NEAR: Final = "near"
 
 #: The variables by which other hosts know a host.
 _NAMES: Final = frozenset({"ansible_host", "b2ct_fqdn"})
@@ -94,20 +96,11 @@ class Receipts:
         #: Hashes that many hosts need, so that the work does not grow with the square of the site.
         self._of_shared: dict[int, str] = {}
         self._of_members: dict[StageRole, str | None] = {}
-        self._groups = self._keyed({name: sorted(hosts) for name, hosts in fleet.groups.items()})
+        self._of_others: dict[tuple[str, str], tuple[str, str] | None] = {}
         #: The stage that :meth:`finish` has begun on some hosts, and their answers.
         self._early: tuple[Due, dict[str, dict[str, Any]]] = {}, {}
         self._answers, _ = self._ask("read", {name: {} for name in self._targets})
-        #: Of what hosts know each other by, for each group of which all have answered.
-        names = {
-            name: [answer["identity"], self._values(name, _NAMES)]
-            for name, answer in self._answers.items()
-        }
-        self._known = {
-            group: self._keyed({name: names[name] for name in members})
-            for group in (_ALL, _CONTROL)
-            if names.keys() >= (members := set(fleet.groups.get(group, ())))
-        }
+        self._all_there = True
 
     @property
     def answering(self) -> Collection[str]:
@@ -121,12 +114,22 @@ class Receipts:
             _source(role.name)  # a wrong declaration is refused before anything runs
         return {role: dict.fromkeys(self._members(role), "") for role in roles}
 
-    def due(self, stages: Iterable[str], failed_checks: FailedChecks) -> Due:
-        """Return the roles of some stages that must run, and the precheck of their hosts."""
+    def due(
+        self,
+        stages: Iterable[str],
+        failed_checks: FailedChecks,
+        prepare: Callable[[Collection[str]], object] = set,
+    ) -> Due:
+        """Return the roles of some stages that must run, and the precheck of their hosts.
+
+        :param prepare: is called before the checks, with the hosts that have work in any case.
+        """
         due = {
             role: {name: why for name in hosts if (why := self._difference(role, name))}
             for role, hosts in self.every(stages).items()
         }
+        if busy := {name for hosts in self._with_others(due, {}).values() for name in hosts}:
+            prepare(busy & self._answers.keys())
         fitting = self._hosts_roles(
             {role: set(self._members(role)) - due[role].keys() for role in due}
         )
@@ -237,10 +240,27 @@ class Receipts:
 
     def miss_a_host(self) -> None:
         """Write no more receipts of roles that depend on other hosts: one of them is missing."""
-        self._known = {}
+        self._all_there = False
 
     def _members(self, role: StageRole) -> list[str]:
         return [name for name in self._fleet.matching(role.pattern) if name in self._targets]
+
+    def _others(self, role: StageRole, which: str) -> tuple[str, str] | None:
+        """Hash what some hosts know each other by, and their groups; None if one is missing."""
+        key, groups = (which, role.pattern), self._fleet.groups
+        if key not in self._of_others:
+            names = {*groups.get(_ALL if which == _NEAR else which, ())}
+            if which == _NEAR:
+                names -= {*groups.get("hypervisor", ())} - {*groups.get(_CONTROL, ())}
+                names.update(self._fleet.matching(role.pattern))
+            self._of_others[key] = None
+            if names <= self._answers.keys():
+                known = {
+                    it: [self._answers[it]["identity"], self._values(it, _NAMES)] for it in names
+                }
+                among = {group: sorted(names.intersection(groups[group])) for group in groups}
+                self._of_others[key] = self._keyed(known), self._keyed(among)
+        return self._of_others[key] if self._all_there else None
 
     def _by_host(self, due: Due) -> dict[str, list[StageRole]]:
         """Return the roles that are due on each host that has answered and has any."""
@@ -266,7 +286,7 @@ class Receipts:
             return NEW if _source(role.name).hash else UNDECLARED
         source, expected = _source(role.name), self._main_hash(role, name)
         if expected is None:
-            return OTHERS if source.others and source.others not in self._known else FACTS
+            return OTHERS if source.others and not self._others(role, source.others) else FACTS
         if not hmac.compare_digest(receipt["hash"][: len(expected)], expected):
             return CHANGED
         if receipt["changed"]:
@@ -285,7 +305,8 @@ class Receipts:
         """Hash what only one file of a role's tasks applies. What is not known never fits."""
         source = _source(role.name)
         values = self._values(name, source.steps[file])
-        others = self._known.get(_ALL) if source.others else ""
+        both = self._others(role, _ALL) if source.others else ("", "")
+        others = both and both[0]
         return self._keyed([file, values, others, self._run if None in (values, others) else ""])
 
     def _main_hash(self, role: StageRole, name: str) -> str | None:
@@ -297,13 +318,13 @@ class Receipts:
             each = {member: self._values(member, source.inputs) for member in self._members(role)}
             self._of_members[role] = None if None in each.values() else self._keyed(each)
         values = self._of_members[role] if source.together else self._values(name, source.inputs)
-        others = self._known.get(source.others) if source.others else ""
+        others = self._others(role, source.others) if source.others else ("", "")
         if values is None or not source.hash or others is None:
             return None
         answer = self._answers[name]
-        host = [name, answer["system"], answer["identity"], others]
+        host = [name, answer["system"], answer["identity"], others[0]]
         if "groups" in source.inputs:
-            host.append(self._groups if source.others else self._targets[name].groups)
+            host.append([others[1], self._targets[name].groups])
         # A workstation's system for the role follows the hash: without one, any receipt's fits.
         system: str = self._local.get(f"roles/{role.name}", {}).get("sha256", "")
         return self._keyed([str(role), _release(), source.hash, host, values]) + system
@@ -355,7 +376,9 @@ class Receipts:
             text = json.dumps({"file": FILE, "do": do, "run": self._run, **request})
             # With -I and -S, Python starts without searching for other packages.
             commands[name] = shlex.join([program, "-ISc", source, text])
-        results = self._remote.run_each(commands, timeout_s)
+        # Beside Ansible's own connections, so many that stay open would take too much memory.
+        remote = self._remote.passing() if do != "read" and len(commands) > FORKS else self._remote
+        results = remote.run_each(commands, timeout_s)
         answers = {name: json.loads(done.text) for name, done in results.items() if not done.code}
         for name, answer in answers.items():
             refuse_newer(answer, f"{FILE} on {name}", B2ctError)
@@ -394,7 +417,7 @@ class _Source:
     hash: str = ""
     inputs: frozenset[str] = frozenset()
     together: bool = False
-    #: The group of the other hosts that it depends on, beside its steps; those depend on all.
+    #: The other hosts that it depends on, beside its steps; those depend on all.
     others: str = ""
     #: Files of its tasks, with the inputs that only they read. Those are not among ``inputs``.
     steps: Mapping[str, frozenset[str]] = field(default_factory=dict)
@@ -415,11 +438,14 @@ def _source(role: str) -> _Source:
     own = declaration(role)
     assert own is not None
     parts = {file: frozenset(names) for file, names in own.steps.items()}
+    # A role that knows all hosts in a step does not need them otherwise.
+    everybody = "others" in hosts and not parts
+    near = _CONTROL if own.hosts == _CONTROL else _NEAR if hosts != {"alone"} else ""
     return _Source(
         hash="".join(_digest(collection_folder("roles") / name) for name in roles),
         inputs=frozenset[str]().union(*map(inputs, roles)).difference(*parts.values()),
         together="together" in hosts,
-        others=_CONTROL if own.hosts == _CONTROL else _ALL if hosts != {"alone"} else "",
+        others=_ALL if everybody else near,
         steps=parts,
     )
 

@@ -7,11 +7,11 @@ tag, that the run is to go on although something is not done.
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
-from typing import IO, Final
+from typing import IO, TYPE_CHECKING, Final
 
 from b2ct.collection import stages
 from b2ct.collection.stages import OWN_ROLE, PRECHECK
@@ -23,6 +23,9 @@ from b2ct.deploy.receipts import Due, Receipts, is_whole, steps
 from b2ct.text.console import say
 from b2ct.text.redact import Redactor
 
+if TYPE_CHECKING:
+    from b2ct.leftovers.sources import Found
+
 #: Ansible's code for a run that a Ctrl-C ended.
 _INTERRUPTED: Final = 99
 #: The tag of a task after whose change the connections to its host may be dead.
@@ -33,6 +36,8 @@ _LEAVES_OUT: Final = "leaves_out"
 _UNFINISHED: Final = "unfinished"
 #: The tag of a task whose message is a note, like the warning of a module.
 _NOTE: Final = "note"
+#: On so many hosts, Mitogen is tried while the checks run. More would take too much memory then.
+_BESIDE_CHECKS: Final = 5
 
 
 @dataclass(frozen=True)
@@ -76,6 +81,8 @@ class Outcome:
     stopped: str = ""
     #: The checks that have made roles run, and still fail.
     checks: tuple[Failure, ...] = ()
+    #: What site.yml no longer has, if that was searched for.
+    leftovers: Found | None = None
 
     @property
     def unfinished(self) -> list[Failure]:
@@ -128,10 +135,16 @@ class Runner:
     optional: frozenset[str] = frozenset()
     #: The playbooks of the stages that are the site's own.
     own: Mapping[str, Sequence[Path]] = field(default_factory=dict)
+    #: Divides the plays of a large site.
+    waves: Callable[[Path | str], Path | str] = lambda plays: plays
+    #: Connections that were made before may be dead.
+    changed_network: bool = False
     _ahead: Sequence[str] = ()
     _left_out: frozenset[str] = frozenset()
     _ansible: playbook.Ansible | None = None
-    _mitogen_tried: bool = False
+    #: The hosts on which Mitogen is tried before the precheck, and all on which it was tried.
+    _first: frozenset[str] = frozenset()
+    _tried: frozenset[str] = frozenset()
     #: The hosts of each note.
     _notes: dict[str, set[str]] = field(default_factory=dict)
 
@@ -144,10 +157,13 @@ class Runner:
         """Keep a note for the end of the run."""
         self._notes.setdefault(" ".join(text.split()), set()).add(host)
 
-    def prepare(self, unfinished: Mapping[str, Unfinished] | None = None) -> playbook.Ansible:
-        """Start Ansible for the next stages, unless it waits for them; :meth:`close` ends it."""
-        self._ansible = self._ansible or playbook.Ansible(self.call, unfinished)
-        return self._ansible
+    def prepare(self, hosts: Collection[str]) -> None:
+        """Start Ansible for some hosts that have let b2ct in; :meth:`close` ends it."""
+        # The site's own playbooks may install what Mitogen needs.
+        if self.call.mitogen and stages.BEFORE not in self.own:
+            self._first = frozenset(hosts)
+        first = mitogen.trial(self._first) if 0 < len(self._first) <= _BESIDE_CHECKS else ""
+        self._ansible = playbook.Ansible(self.call, first=first)
 
     def close(self) -> None:
         """End Ansible."""
@@ -186,9 +202,11 @@ class Runner:
                 if self.receipts
                 else ({}, {})
             )
-            plain = stage == PRECHECK or stage in self.own
-            if self.call.mitogen and not (self._mitogen_tried or silent or plain):
-                self._try_mitogen()
+            if self._first:
+                first, self._first = self._first, frozenset()
+                self._try_mitogen(first, begun=len(first) <= _BESIDE_CHECKS)
+            if not (silent or stage == PRECHECK or stage in self.own) and self._untried():
+                self._try_mitogen(self._untried())
             self.view.stage(stage)
             failed = [
                 Failure(stage, host, "Remove the receipts", why, unreachable=True, alone=True)
@@ -211,23 +229,27 @@ class Runner:
         elif receipts and not failed:
             receipts.finish(self._due(stage), played.paths, self._due(self._following()))
         seconds, once = time.monotonic() - begun, tuple(dict.fromkeys(unfinished))
-        end = StageEnd(stage, seconds, tuple(failed), unfinished=once)
+        end = StageEnd(stage, seconds, tuple(dict.fromkeys(failed)), unfinished=once)
         self.view.ended(end)
         return end
 
-    def _try_mitogen(self) -> None:
-        """Go on with plain ssh unless Mitogen works on all hosts that have something to do."""
-        self._mitogen_tried = True
-        played = _Played("")
-        ended = self._run(mitogen.trial(self._idle(self.due)), played.add)
+    def _untried(self) -> set[str]:
+        """Return the hosts that have something to do, and on which Mitogen may not work."""
+        busy = set(self.hosts or ["all"]) - self._idle(self.due)
+        return busy - self._tried if self.call.mitogen else set()
+
+    def _try_mitogen(self, hosts: Collection[str], *, begun: bool = False) -> None:
+        """Go on with plain ssh unless Mitogen works on some hosts."""
+        self._tried, played = self._tried.union(hosts), _Played("")
+        ended = self._run(None if begun else self.waves(mitogen.trial(hosts)), played.add)
         if ended.code:
             why = [f"{one.host}: {one.message}" for one in played.failed]
             why += [line for line in ended.last if "ERROR" in line] or ["the log says why"]
             say(f"note: plain ssh is used, because Mitogen fails: {why[0]}")
             self.call = replace(self.call, mitogen=False)
 
-    def _run(self, plays: Path | str, on_event: playbook.OnEvent) -> playbook.Ended:
-        ansible = self.prepare()
+    def _run(self, plays: Path | str | None, on_event: playbook.OnEvent) -> playbook.Ended:
+        ansible = self._ansible = self._ansible or playbook.Ansible(self.call)
         ended = ansible.run(plays, self.log, self.redact, on_event)
         if not ansible.waits:
             self.close()
@@ -278,11 +300,14 @@ class Runner:
                 self.view.event(event)
 
         own = self.own.get(stage)
-        plays = stages.importing(own) if own else self._reduced(stage, self._due(stage))
+        plays = stages.importing(own) if own else self.waves(self._reduced(stage, self._due(stage)))
+        if self.call.mitogen and not (own or self._untried()):
+            plays = stages.with_mitogen(plays)
         if before or own:
             self.close()
             self._ansible = playbook.Ansible(self._own_call() if own else self.call, before)
         ended = self._run(plays, on_event)
+        self.changed_network |= played.changed_network
         if before or own or played.changed_network:
             self.close()
         if not ended.code:
@@ -333,7 +358,8 @@ class _Played:
     #: The files that the stage's ``roles`` have written, by host and role.
     paths: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     roles: frozenset[str] = frozenset()
-    _role: str = ""
+    #: The last of them that has run, by host.
+    _role: dict[str, str] = field(default_factory=dict)
     #: How many plays began.
     plays: int = 0
     #: A task went on without a host that it asked.
@@ -345,6 +371,8 @@ class _Played:
     whole: bool = False
     #: For each role that began, the number of its last play.
     _begun: dict[str, int] = field(default_factory=dict)
+    #: The roles of which a task has ended, with its host.
+    _ran: set[tuple[str, str]] = field(default_factory=set)
     #: For each host that failed, the number of that play.
     _failed_in: dict[str, int] = field(default_factory=dict)
 
@@ -352,8 +380,10 @@ class _Played:
         """Return the roles that owe no reload although the stage has failed, with their hosts."""
 
         def owes_nothing(role: str, host: str) -> bool:
-            if role in self._begun:
-                return self._begun[role] < self._failed_in.get(host, self.plays)
+            if role in self._begun and self._begun[role] >= self._failed_in.get(host, self.plays):
+                return False
+            if (role, host) in self._ran:
+                return True
             return host not in before or role in before[host]["finished"]
 
         return {
@@ -369,17 +399,18 @@ class _Played:
             self.outside = self.outside or event.what
         if isinstance(event, TaskBegun):
             self._begun[OWN_ROLE if own else event.task.role] = self.plays
-        if not isinstance(event, TaskBegun | Result):
+        if not isinstance(event, Result):
             return
         task = event.task
         # A role that another one includes counts for that one.
-        self._role = OWN_ROLE if own else task.role if task.role in self.roles else self._role
-        if not isinstance(event, Result):
-            return
+        if own or task.role in self.roles:
+            self._role[event.host] = OWN_ROLE if own else task.role
+            self._ran.add((self._role[event.host], event.host))
         if own and task.module == "synchronize":
             self.outside = self.outside or "files with rsync"
         if task.module in WRITING:
-            self.paths.setdefault((event.host, self._role), set()).update(event.paths)
+            role = self._role.get(event.host, "")
+            self.paths.setdefault((event.host, role), set()).update(event.paths)
         self.missed |= event.missed
         self.changed_network |= event.status is Status.CHANGED and _NETWORK in task.tags
         if event.status.bad:

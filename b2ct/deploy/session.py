@@ -22,7 +22,9 @@ from b2ct.deploy.own_playbooks import folder_digest
 from b2ct.deploy.receipts import CHECK_FAILS, Receipts, key_from, reasons
 from b2ct.deploy.run import Outcome, Runner, StageEnd, View
 from b2ct.deploy.view import view as view_for
+from b2ct.deploy.waves import Waves
 from b2ct.errors import B2ctError, Interrupted, Problem, ProblemsError
+from b2ct.leftovers.sources import search_selected
 from b2ct.load import LoadedSite, VaultOptions
 from b2ct.load.own_steps import check_playbook
 from b2ct.model import Role, Site
@@ -75,8 +77,19 @@ class Session:
         with self._runner(call, shown, interrupted) as runner:
             return runner.stage(name)
 
-    def stages(self, names: Sequence[str], view: View, *, full: bool, interrupted: str) -> Outcome:
-        """Run the roles of some stages that are due, and say why; with ``full`` all of them."""
+    def stages(
+        self,
+        names: Sequence[str],
+        view: View,
+        *,
+        full: bool,
+        interrupted: str,
+        leftovers: bool = False,
+    ) -> Outcome:
+        """Run the roles of some stages that are due, and say why; with ``full`` all of them.
+
+        :param leftovers: search for them after the last stage.
+        """
         with socket_folder() as sockets, self._runner(self.call, view, interrupted) as runner:
             runner.hosts = self.selected.hosts
             runner.own = self.loaded.site.site.playbooks.stages
@@ -85,18 +98,24 @@ class Session:
             if set(names) != {PRECHECK} and not (full and self.call.check):
                 checks = self._read_receipts(runner, names, sockets, full=full)
             outcome = runner.run(names)
-            if checks and runner.receipts and not (outcome.stopped or self.call.check):
-                outcome = _repaired(runner, runner.receipts, checks, outcome)
-            # Other work has steps left after its deployment, and ends with checks of its own.
-            if not checks or outcome.stopped or self.call.check or self.held:
+            if outcome.stopped:
                 return outcome
-            behind = {one.host for one in outcome.unfinished}
-            failed, later = checks.again(runner.due, behind, all_stages=set(names) >= set(STAGES))
-            for one in later:
-                runner.note(one.host, one.message)
-            if failed:
-                view.checked(failed)
-            return replace(outcome, checks=tuple(failed))
+            if checks and runner.receipts and not self.call.check:
+                outcome = _repaired(runner, runner.receipts, checks, outcome, sockets)
+            shared = None if runner.changed_network else sockets
+            # Other work has steps left after its deployment, and ends with checks of its own.
+            if checks and not (outcome.stopped or self.call.check or self.held):
+                behind, whole = {one.host for one in outcome.unfinished}, {*names} >= {*STAGES}
+                failed, later = checks.again(runner.due, behind, all_stages=whole)
+                for one in later:
+                    runner.note(one.host, one.message)
+                if failed:
+                    view.checked(failed)
+                outcome = replace(outcome, checks=tuple(failed))
+            if leftovers and not outcome.stopped:
+                found = search_selected(self.loaded.site, self.selected, outcome.silent, shared)
+                outcome = replace(outcome, leftovers=found)
+            return outcome
 
     def _read_receipts(
         self, runner: Runner, names: Sequence[str], sockets: Path, *, full: bool
@@ -111,8 +130,7 @@ class Session:
         if not full:
             say("Looking for what has changed since the last run.")
         runner.call = replace(runner.call, extra=(*runner.call.extra, *installed.CHECKED))
-        runner.prepare()
-        site = self.loaded.site
+        site, runner.waves = self.loaded.site, Waves(fleet)
         remote = RemoteHosts(site, {one.name: one.connection for one in fleet.targets}, sockets)
         key = key_from((password for _, password in self.selected.vault), site.site.name)
         own = folder_digest(self.loaded.path.parent) if runner.own.keys() & set(names) else ""
@@ -120,9 +138,11 @@ class Session:
         self._refuse_unfinished(remote, runner.receipts.answering)
         runner.due = every = runner.receipts.every(names)
         if full:
+            busy = {name for hosts in every.values() for name in hosts}
+            runner.prepare(busy.intersection(runner.receipts.answering))
             return None
         checks = Checks(self.loaded, fleet)
-        runner.due = runner.receipts.due(names, partial(checks.failed, sockets))
+        runner.due = runner.receipts.due(names, partial(checks.failed, sockets), runner.prepare)
         for line in reasons(runner.due, every):
             say(line)
         return checks
@@ -164,15 +184,17 @@ class Session:
                 view.notes(runner.notes)
 
 
-def _repaired(runner: Runner, receipts: Receipts, checks: Checks, outcome: Outcome) -> Outcome:
+def _repaired(
+    runner: Runner, receipts: Receipts, checks: Checks, outcome: Outcome, sockets: Path
+) -> Outcome:
     """Run all of a role whose checks fail after only its steps have run."""
     behind = {one.host for one in outcome.unfinished}
     ran = {
         role: {name: why for name, why in hosts.items() if name not in behind}
         for role, hosts in runner.due.items()
     }
-    # New connections: the run may have changed the network.
-    due = receipts.after_steps(ran, partial(checks.failed, None))
+    shared = None if runner.changed_network else sockets
+    due = receipts.after_steps(ran, partial(checks.failed, shared))
     names = [*dict.fromkeys(role.stage for role in due if due[role])]
     if not names:
         return outcome
@@ -240,6 +262,7 @@ def open_session(
             become_password=login.become_password,
             vault=selected.vault,
             verbosity=verbosity,
+            forks=playbook.forks_for(len(selected.hosts)),
         )
         redact = Redactor([*selected.secrets, login.become_password or ""])
         log, stream = state.open_log(folder, what)
@@ -274,11 +297,12 @@ def locked(
         yield
         return
     folder = state.state_folder(loaded.path, loaded.site.site.name)
-    with contextlib.ExitStack() as stack:
+    with socket_folder() as sockets, contextlib.ExitStack() as stack:
 
         def take(suffix: str = "") -> str:
             stack.enter_context(lock.hold(loaded.path.parent, folder, suffix))
-            return stack.enter_context(site_lock.hold(loaded.site, connection_to, folder, suffix))
+            on_nodes = site_lock.hold(loaded.site, connection_to, folder, suffix, sockets)
+            return stack.enter_context(on_nodes)
 
         if command not in _PATIENT:
             take("-work")  # all that an emergency beside a backup has

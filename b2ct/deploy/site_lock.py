@@ -40,7 +40,13 @@ ConnectionTo = Callable[[str], Connection]
 
 
 @contextlib.contextmanager
-def hold(site: Site, connection_to: ConnectionTo, state: Path, suffix: str = "") -> Iterator[str]:
+def hold(
+    site: Site,
+    connection_to: ConnectionTo,
+    state: Path,
+    suffix: str = "",
+    sockets: Path | None = None,
+) -> Iterator[str]:
     """Hold the lock on the nodes until the block ends; only in the main thread.
 
     If the lock is lost, the block is interrupted as by Ctrl-C.
@@ -48,10 +54,12 @@ def hold(site: Site, connection_to: ConnectionTo, state: Path, suffix: str = "")
     :param state: this user's folder for this copy of the site. The caller holds the copy's
         :func:`b2ct.deploy.lock.hold`, so a lock that was taken from it belongs to no living run.
     :param suffix: of the file's name, for a second lock of the same site.
+    :param sockets: a folder for both locks. The one without a suffix uses the logins of the other,
+        which must be held longer; where there is none, it logs in by itself.
     :return: why no node keeps the lock, if none does.
     :raises B2ctError: another run holds the lock, or it was lost.
     """
-    nodes, why_not = _nodes(site, connection_to, suffix=suffix)
+    nodes, why_not = _nodes(site, connection_to, None, suffix, sockets)
     if not nodes:
         yield why_not
         return
@@ -79,7 +87,11 @@ def holder(site: Site, connection_to: ConnectionTo) -> lock.Holder | None:
 
 
 def _nodes(
-    site: Site, connection_to: ConnectionTo, count: int | None = None, suffix: str = ""
+    site: Site,
+    connection_to: ConnectionTo,
+    count: int | None = None,
+    suffix: str = "",
+    sockets: Path | None = None,
 ) -> tuple[list[lock_keeper.Node], str]:
     """Return the nodes that b2ct can reach itself, control nodes first, and why one is missing.
 
@@ -96,7 +108,10 @@ def _nodes(
         except B2ctError as error:
             why_not = error.message
             continue
-        argv, typed = NodeBackend(connection, None, 0).call(command)
+        # ssh takes the first value of an option.
+        own = ("-o", f"ControlMaster={'auto' if suffix else 'no'}", "-o", "ControlPersist=no")
+        connection = replace(connection, options=(*own, *connection.options))
+        argv, typed = NodeBackend(connection, sockets, 0).call(command)
         nodes.append({"name": name, "argv": argv, "typed": (typed or b"").decode()})
         if len(nodes) == count:
             break

@@ -21,6 +21,8 @@ _IMPORTED_ONCE = (
     *(f"ansible.plugins.test.{name}" for name in ("core", "files", "mathstuff")),
     *("b2ct.inventory", "b2ct.render.debian.network", "b2ct.render.el.network_files"),
 )
+#: From so many processors on, Mitogen's way to bind processes to them leaves enough for tasks.
+_MANY = 4
 
 if __name__ == "__main__":
     collect_rarely()
@@ -32,6 +34,10 @@ if __name__ == "__main__":
     # that takes a whole core if there are more hosts than forks.
     patient = vars(time) | {"sleep": lambda seconds: time.sleep(max(seconds, 0.01))}
     vars(import_module("ansible.plugins.strategy"))["time"] = SimpleNamespace(**patient)
+    # With two or three processors, Mitogen keeps one for a process that is mostly idle.
+    if "mitogen" in os.environ.get("ANSIBLE_STRATEGY", "") and (os.cpu_count() or 1) < _MANY:
+        affinity = import_module("ansible_mitogen.affinity")
+        vars(affinity)["policy"] = affinity.Policy()
     # Before ansible-core 2.19, no_log also hides a module's warnings.
     results = vars(import_module("ansible.executor.task_result"))
     results["_PRESERVE"] = {*results["_PRESERVE"], "warnings"}

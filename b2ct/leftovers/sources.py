@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Final
 
 from b2ct.errors import B2ctError
@@ -30,19 +31,25 @@ class Found:
 
 
 @contextlib.contextmanager
-def connect(site: Site, fleet: Fleet) -> Iterator[RemoteHosts]:
-    """Open connections to the nodes of a fleet, and leave none of them behind."""
-    with socket_folder() as sockets, contained():
-        yield RemoteHosts(site, {one.name: one.connection for one in fleet.targets}, sockets)
+def connect(site: Site, fleet: Fleet, shared: Path | None = None) -> Iterator[RemoteHosts]:
+    """Open connections to the nodes of a fleet, and leave none of them behind.
+
+    :param shared: the folder of the caller's ssh connections, which are used.
+    """
+    with socket_folder() as own, contained():
+        connections = {one.name: one.connection for one in fleet.targets}
+        yield RemoteHosts(site, connections, shared or own)
 
 
-def search(site: Site, fleet: Fleet) -> Found:
+def search(site: Site, fleet: Fleet, shared: Path | None = None) -> Found:
     """Connect to the nodes of a fleet, and return their leftovers."""
-    with connect(site, fleet) as hosts:
+    with connect(site, fleet, shared) as hosts:
         return find(hosts, fleet)
 
 
-def search_selected(site: Site, selected: SelectedHosts, silent: Collection[str]) -> Found:
+def search_selected(
+    site: Site, selected: SelectedHosts, silent: Collection[str], shared: Path | None = None
+) -> Found:
     """Return the leftovers of the hosts of a run, without asking the ``silent`` ones again."""
     try:
         fleet = selected.fleet()
@@ -50,7 +57,7 @@ def search_selected(site: Site, selected: SelectedHosts, silent: Collection[str]
         # Ansible may reach hosts that b2ct itself does not.
         return Found({}, tuple(Unknown(name, error.message) for name in selected.hosts))
     targets = tuple(one for one in fleet.targets if one.name not in silent)
-    found = search(site, replace(fleet, targets=targets))
+    found = search(site, replace(fleet, targets=targets), shared)
     missed = (Unknown(name, "it does not answer") for name in selected.hosts if name in silent)
     return Found(found.leftovers, (*found.unknown, *missed))
 

@@ -73,7 +73,7 @@ class Fleet:
     targets: tuple[Target, ...]
     groups: Mapping[str, tuple[str, ...]]
     connection_to: Callable[[str], Connection]
-    matching: Callable[[str], Iterable[str]] = lambda pattern: ()
+    matching: Callable[[str | list[str]], Iterable[str]] = lambda pattern: ()
 
 
 @dataclass(frozen=True)
@@ -206,7 +206,7 @@ class _Site:
             for name, group in self._inventory.groups.items()
         }
 
-    def matching(self, pattern: str | None) -> list[str]:
+    def matching(self, pattern: str | list[str] | None) -> list[str]:
         return [str(host.name) for host in self._inventory.get_hosts(pattern or "all")]
 
     def named(self, names: tuple[str, ...]) -> list[str]:

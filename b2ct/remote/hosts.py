@@ -6,7 +6,7 @@ import contextlib
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -23,6 +23,8 @@ from b2ct.remote.fleet import Login, fleet
 
 #: Time limit for an answer: a node that waits for a lost disk or peer, or for a lock, is slow.
 ANSWER_S: Final = 60.0
+#: With so many hosts at most, connections are open at the same time. Each takes 2 MB.
+AT_ONCE: Final = 60
 #: Marks the begin of a section in an answer; the name of the section follows.
 SECTION: Final = "@@"
 #: For each node that the running command has asked: why it has never answered; empty if it has.
@@ -55,7 +57,8 @@ class RemoteHosts:
         self, name: str, command: str, *args: str, timeout_s: float = ANSWER_S, feed: str = ""
     ) -> CommandResult:
         """Run a command on a host as root. It reads the lines of ``feed``."""
-        backend = NodeBackend(self.connections[name], self.sockets, timeout_s)
+        sockets = self.sockets if len(self.connections) <= AT_ONCE else None
+        backend = NodeBackend(self.connections[name], sockets, timeout_s)
         try:
             done = backend.run(command, *args, feed=feed)
         except NotReachableError as error:
@@ -66,11 +69,19 @@ class RemoteHosts:
         text = done.stdout if done.rc == 0 else f"{done.stdout}{done.stderr}"
         return CommandResult(done.rc, text.strip())
 
+    def passing(self) -> RemoteHosts:
+        """Return the same hosts, whose commands use open connections but leave no new one open."""
+        connections = {
+            name: replace(one, options=("-o", "ControlMaster=no", *one.options))
+            for name, one in self.connections.items()
+        }
+        return RemoteHosts(self.site, connections, self.sockets)
+
     def run_each(
         self, commands: Mapping[str, str], timeout_s: float = ANSWER_S, feed: str = ""
     ) -> dict[str, CommandResult]:
-        """Run a command on each host, on all at the same time."""
-        with ThreadPoolExecutor(max(len(commands), 1)) as pool:
+        """Run a command on each host, on up to :data:`AT_ONCE` at the same time."""
+        with ThreadPoolExecutor(AT_ONCE) as pool:
             results = {
                 name: pool.submit(self.run, name, command, timeout_s=timeout_s, feed=feed)
                 for name, command in commands.items()

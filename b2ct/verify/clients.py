@@ -195,10 +195,12 @@ attempt() {
     shift
     said=$("$@" 2>&1) || { echo "$way: $(echo "$said" | tail -n 1)"; return 1; }
 }
-attempt "from the front-end to itself" $ssh "$front" true
+attempt "from the front-end to itself" $ssh "$front" true &
 for other; do :; done
 for host; do
-    {
+    [ "$other" = "$host" ] && onward=true || onward="$ssh $other true"
+    # Three logins tell that all is well; the others tell what is not.
+    $ssh -o ForwardAgent=yes "$host" "$ssh $front true && $onward" >/dev/null 2>&1 || {
         attempt "to $host" $ssh "$host" true &&
             attempt "from $host to $front" $ssh -o ForwardAgent=yes "$host" "$ssh $front true" &&
             [ "$other" != "$host" ] && $ssh "$other" true 2>/dev/null &&

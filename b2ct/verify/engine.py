@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import multiprocessing
 import time
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -20,7 +21,8 @@ from b2ct.compat.old_names import successors
 from b2ct.errors import B2ctError
 from b2ct.model import Site
 from b2ct.remote.connection import NodeBackend, SessionBackend, socket_folder
-from b2ct.remote.fleet import Fleet
+from b2ct.remote.fleet import Fleet, Target
+from b2ct.remote.hosts import AT_ONCE
 from b2ct.system.process import contained, lead_group
 from b2ct.verify import reach, worker
 from b2ct.verify.areas import BUILTIN_CHECKS, SITE_CHECKS, Area, areas, select_areas
@@ -43,7 +45,8 @@ class Limits:
 
     ``narrow`` is for a selection of areas: hosts that they do not concern are left out. Otherwise
     a host without checks is a failure. Without ``explain``, a failed assertion does not show its
-    values, and the checks start sooner. ``old_checks`` also runs those with earlier names.
+    values, and the checks start sooner. ``old_checks`` also runs those with earlier names,
+    and ``advice`` the slow ones that only warn.
     """
 
     workers: int = 8
@@ -52,6 +55,7 @@ class Limits:
     command_s: float = COMMAND_LIMIT_S
     host_s: float = HOST_LIMIT_S
     old_checks: bool = True
+    advice: bool = True
 
 
 def find_areas(site_folder: Path, names: Iterable[str]) -> tuple[Area, ...]:
@@ -74,19 +78,15 @@ def verify(
     progress: Progress = silent,
     *,
     shared: Path | None = None,
-    chosen: Mapping[str, tuple[Area, ...]] | None = None,
 ) -> Report:
     """Check every target of a fleet, and return the report.
 
     :param shared: the folder of the caller's ssh connections, which are used and stay open.
-    :param chosen: the areas for each host, in place of all that concern it.
     :raises B2ctError: nothing would be checked at all.
     """
     limits = limits or Limits()
     plan = [
         (target, tuple(area for area in available if area.concerns(target.groups)))
-        if chosen is None
-        else (target, chosen[target.name])
         for target in fleet.targets
     ]
     if not any(mine for _, mine in plan):
@@ -95,16 +95,7 @@ def verify(
     if limits.narrow:
         plan = [(target, mine) for target, mine in plan if mine]
     begun, epoch = datetime.now(UTC), time.time()
-    with nullcontext(shared) if shared else socket_folder() as sockets:
-        runs = []
-        for target, mine in plan:
-            patience = _LAB_PATIENCE if target.variables.get("b2ct_lab") else 1
-            host = Host(SessionBackend(target.connection, sockets, limits.command_s * patience))
-            job = Job(site, target, mine, fleet, host, epoch, limits.explain, limits.old_checks)
-            runs.append(_Run(job, limits, log_out=not shared))
-        with contained():
-            _run_all(runs, limits, progress)
-    hosts = tuple(run.result() for run in runs)
+    hosts = run_areas(site, fleet, plan, limits, progress, shared=shared)
     return Report(
         site=site.site.name,
         begun=begun,
@@ -113,6 +104,32 @@ def verify(
         hosts=hosts,
         reach=reach.reaches(site, hosts) if reach.AREA in (one.name for one in available) else (),
     )
+
+
+def run_areas(
+    site: Site,
+    fleet: Fleet,
+    plan: Sequence[tuple[Target, tuple[Area, ...]]],
+    limits: Limits,
+    progress: Progress = silent,
+    *,
+    shared: Path | None = None,
+) -> tuple[HostResult, ...]:
+    """Return a result for each part of a plan, which may name a host more than once."""
+    epoch, flags = time.time(), (limits.explain, limits.old_checks, limits.advice)
+    # The owner of shared connections ends what is left. It may have started other programs.
+    cleaning = nullcontext() if shared else contained()
+    shared = shared if len(fleet.targets) <= AT_ONCE else None
+    with nullcontext(shared) if shared else socket_folder() as sockets:
+        runs, parts = [], Counter(target.name for target, _ in plan)
+        for target, mine in plan:
+            patience = _LAB_PATIENCE if target.variables.get("b2ct_lab") else 1
+            host = Host(SessionBackend(target.connection, sockets, limits.command_s * patience))
+            job = Job(site, target, mine, fleet, host, epoch, *flags)
+            runs.append(_Run(job, limits, log_out=not shared and parts[target.name] == 1))
+        with cleaning:
+            _run_all(runs, limits, progress)
+    return tuple(run.result() for run in runs)
 
 
 class _Run:

@@ -28,6 +28,7 @@ class Job:
     epoch: float
     explain: bool = True
     old_checks: bool = True
+    advice: bool = True
 
     @contextlib.contextmanager
     def open(self, kind: type[Hosts], names: Iterable[str]) -> Iterator[Hosts]:

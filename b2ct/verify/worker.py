@@ -171,6 +171,10 @@ class _Plugin:
     def pytest_configure(self, config: pytest.Config) -> None:
         config.stash[JOB] = self._job
 
+    def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
+        """For each file that it is given, pytest would look at all files beside it."""
+        return (collection_path.suffix == ".py" and collection_path not in self._areas) or None
+
     @pytest.hookimpl(wrapper=True)
     def pytest_make_collect_report(
         self, collector: pytest.Collector

@@ -15,7 +15,7 @@ import subprocess
 import sys
 import threading
 from pathlib import Path
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import pytest
@@ -572,9 +572,9 @@ def test_an_authority_without_limits_is_no_failure(ca: Machine, tmp_path: Path) 
     module, host = checks(), testinfra.get_host("local://")
     module.TLS_FOLDER = str(ca.ca)  # type: ignore[attr-defined]
     with pytest.raises(pytest.skip.Exception, match="can sign for any name"):
-        module.test_authority_is_limited(host)
+        module.test_authority_is_limited(host, SimpleNamespace(advice=True))
     module.TLS_FOLDER = str(limited(tmp_path / "m", *PERMITTED).ca)  # type: ignore[attr-defined]
-    module.test_authority_is_limited(host)
+    module.test_authority_is_limited(host, SimpleNamespace(advice=True))
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,7 @@ GROUPS = ("all",)
 UNITS = ("chronyd", "chrony", "sshd", "ssh", "firewalld", "nftables")
 #: chrony needs some answers first.
 LATER = ("test_clock_is_synchronised",)
+ZONE = "/etc/firewalld/zones/b2ct.xml"
 
 Variables = Mapping[str, Any]
 #: A rule as (protocol, port or range, source); an empty source is any.
@@ -234,8 +235,9 @@ def _of_firewalld(host: Host) -> set[Rule]:
     settings = dict(line.strip().partition(":")[::2] for line in listed.splitlines())
     zone = next(iter(listed.split()), "")
     assert zone == "b2ct", f"the default zone is {zone or 'unknown'}, not b2ct"
-    target = host.run("firewall-cmd --permanent --zone=b2ct --get-target").stdout.strip()
-    assert target == "DROP", f"the target of the zone b2ct is {target}, not DROP"
+    stored = re.search(r'<zone[^>]* target="(.*?)"', host.run("cat %s", ZONE).stdout)
+    for target in (settings["target"].strip(), stored[1] if stored else "default"):
+        assert target == "DROP", f"the target of the zone b2ct is {target}, not DROP"
     services = set(settings["services"].split())
     assert services <= {"dhcpv6-client"}, f"open services: {', '.join(sorted(services))}"
     rules: set[Rule] = set()

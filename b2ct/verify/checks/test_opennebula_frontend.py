@@ -46,6 +46,8 @@ INNER_CLASSIC = {ports.SUNSTONE_PORT: "Sunstone"}
 ONED_CONF = "/etc/one/oned.conf"
 #: Where opennebula-ssh-agent listens; oned gives it to its drivers.
 AGENT = "/var/run/one/ssh-agent.sock"
+#: So many hypervisors log in to the front-end at once. From ten on, sshd drops some (MaxStartups).
+LOGINS = 8
 
 
 @pytest.fixture
@@ -54,7 +56,7 @@ def units(variables: Mapping[str, Any]) -> tuple[str, ...]:
     return line_of(str(variables["opennebula_frontend_version"])).units
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def active(host: Host, variables: Mapping[str, Any]) -> None:
     """Skip the check on a standby front-end."""
     if not is_active(host.check_output, variables):
@@ -193,7 +195,7 @@ def test_guard_is_set_up(host: Host, variables: Mapping[str, Any]) -> None:
     assert not problems, f"{'; '.join(problems)}; run the stage opennebula"
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def guard(host: Host, active: None) -> dict[str, Any]:
     """Return the guard's report on its own trials."""
     done = host.run("cd / && runuser -u oneadmin -- /usr/local/sbin/b2ct-guard check")
@@ -232,8 +234,13 @@ def test_drivers_log_in(host: Host, job: Job, active: None) -> None:
     simulated = {n for n, one in job.site.opennebula.hosts.items() if one.drivers == "dummy"}
     hypervisors = [name for name in job.site.with_role(Role.HYPERVISOR) if name not in simulated]
     front = _setting(host, "HOSTNAME") or host.check_output("hostname --fqdn")
-    words = (f"SSH_AUTH_SOCK={AGENT}", "sh", "-c", clients.TRANSFER, "sh", front, *hypervisors)
-    failed = host.check_output("runuser -u oneadmin -- env" + " %s" * len(words), *words)
+    lines = []
+    for first in range(0, len(hypervisors) or 1, LOGINS):
+        some = hypervisors[first : first + LOGINS]
+        words = (f"SSH_AUTH_SOCK={AGENT}", "sh", "-c", clients.TRANSFER, "sh", front, *some)
+        said = host.check_output("runuser -u oneadmin -- env" + " %s" * len(words), *words)
+        lines += said.splitlines()
+    failed = "\n".join(dict.fromkeys(lines))
     assert not failed, f"images cannot be copied; run the stage opennebula on all nodes\n{failed}"
 
 

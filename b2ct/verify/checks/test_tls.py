@@ -94,6 +94,10 @@ def _speaking(host: Host) -> list[tuple[str, int]]:
 
 def test_authority_is_trusted(host: Host) -> None:
     """The site's certificate authority exists, and is valid for another year"""
+    # One call tells that all is well; the others tell what is not.
+    later = f"-attime $(($(date +%%s) + {AUTHORITY_DAYS * DAY}))"
+    if host.run(f"openssl verify {later} %s", f"{TLS_FOLDER}/ca.pem").rc == 0:
+        return
     done = host.run(
         "openssl verify -CAfile %s %s",
         f"{TLS_FOLDER}/ca.pem",
@@ -108,8 +112,10 @@ def test_authority_is_trusted(host: Host) -> None:
     )
 
 
-def test_authority_is_limited(host: Host) -> None:
+def test_authority_is_limited(host: Host, job: Job) -> None:
     """The site's certificate authority can sign for the site's own names only"""
+    if not job.advice:
+        pytest.skip("it only advises")
     certificate = host.run("openssl x509 -noout -text -in %s", f"{TLS_FOLDER}/ca.pem")
     assert certificate.rc == 0, f"{TLS_FOLDER}/ca.pem cannot be read: {certificate.stderr.strip()}"
     # Advice, not a failure: the authority of an older version of b2ct still works.

@@ -74,9 +74,5 @@
     - __opennebula_frontend_authorized is changed
     - not ansible_check_mode
 
-- name: Add the machines' host keys to known_hosts
-  ansible.builtin.include_role:
-    name: b2ct.cloud.known_hosts
-  vars:
-    known_hosts_peers: "{{ opennebula_frontend_peers }}"
-  when: opennebula_frontend_peers | length > 0
+- name: Know the other machines
+  ansible.builtin.import_tasks: peers.yml

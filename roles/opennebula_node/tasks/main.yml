@@ -1,21 +1,7 @@
 ---
-- name: Load the variables of this distribution
-  ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
-
-- name: Check the settings
-  ansible.builtin.import_tasks: validate.yml
-
-- name: Set up the repository
-  ansible.builtin.include_role:
-    name: b2ct.cloud.opennebula_repository
-  vars:
-    opennebula_repository_url: "{{ opennebula_node_repository }}"
-    opennebula_repository_gpg_key: "{{ opennebula_node_gpg_key }}"
-    opennebula_repository_gpg_fingerprint: "{{ opennebula_node_gpg_fingerprint }}"
-  when: opennebula_node_repository | length > 0
-
-- name: Install the node's packages
-  ansible.builtin.import_tasks: packages.yml
+# The stage opennebula has done this before on new machines, on all at the same time.
+- name: Check the settings, and install the packages
+  ansible.builtin.import_tasks: install.yml
 
 - name: Prepare the folders of the datastores
   ansible.builtin.include_tasks: datastores.yml

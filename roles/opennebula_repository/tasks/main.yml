@@ -15,5 +15,21 @@
     - files: ["{{ ansible_facts['os_family'] }}.yml"]
       skip: true
 
-- name: Update apt's package lists now
-  ansible.builtin.meta: flush_handlers
+# No handler: with the strategy free, a host would get the one that another has loaded, with that one's conditions.
+# The distribution's lists are left alone for a day.
+- name: Update apt's package lists
+  ansible.builtin.shell: |
+    lists() { test -n "$(find /var/lib/apt/lists -maxdepth 1 -name "$@")"; }
+    {{ (__opennebula_repository_added is changed) | ternary('false', 'true') }} && lists '*_opennebula_binary-*' && exit
+    lists '*_dists_{{ ansible_facts.distribution_release }}-security_*' -cmin -1440 &&
+      set -- -o Dir::Etc::SourceList={{ __opennebula_repository_file }} -o Dir::Etc::SourceParts=- -o APT::Get::List-Cleanup=0
+    apt-get update -o APT::Update::Error-Mode=any "$@"
+  register: __opennebula_repository_lists
+  changed_when: false  # updated lists do not change the machine
+  # Another apt may have the lock.
+  until: __opennebula_repository_lists.rc == 0
+  retries: 5
+  delay: 4
+  when:
+    - ansible_facts['pkg_mgr'] == 'apt'
+    - not ansible_check_mode

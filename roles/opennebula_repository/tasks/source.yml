@@ -52,5 +52,4 @@
     gpg_key: "{{ __opennebula_repository_key }}"
     components: [opennebula]
     signed_metadata: true
-  notify: Update apt's package lists
   register: __opennebula_repository_added

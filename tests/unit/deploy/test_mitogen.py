@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 
 import pytest
@@ -62,6 +63,24 @@ def test_a_plan_is_the_same_with_and_without_it(b2ct, scratch):
     assert not used_mitogen(scratch)
     assert "node1.conf" in fast.stdout
     assert json.loads(fast.stdout) | {"log": ""} == json.loads(plain.stdout) | {"log": ""}
+
+
+def test_it_is_tried_once_and_only_where_there_is_work(b2ct, scratch, stages, site, tmp_path):
+    play = {"name": "Any", "hosts": "all", "gather_facts": False, "roles": ["maker"]}
+    (stages / "precheck.yml").write_text(yaml.safe_dump([play | {"strategy": "linear"}]))
+    (stages / "network.yml").write_text((stages / "cache.yml").read_text())
+
+    def deploy():
+        done = b2ct("deploy")
+        assert done.exit_code == 0, done.output
+        return re.findall(r"Find the library.*?\n(.*?)\n\n", last_log(tmp_path), re.DOTALL)
+
+    assert len(deploy()) == 1
+    assert used_mitogen(scratch), "the precheck needs no logins of its own"
+    assert deploy() == []
+    assert "ansible-playbook" not in last_log(tmp_path)
+    (scratch / "node1.conf").unlink()
+    assert deploy() == ["ok: [node1]"]
 
 
 def test_its_log_has_no_secret(b2ct, scratch, tmp_path, monkeypatch):

@@ -261,7 +261,11 @@ def test_a_replaced_server_concerns_those_who_know_it(machines: Machines, again:
     assert "node3" in due["base/base"] and "node1" not in due["base/base"]
     assert due["opennebula/opennebula_node"] == "node1 node2 node3"
     assert due["opennebula/opennebula_frontend"] == PAIR
-    assert "cache/squid" not in due
+    assert not {"cache/squid", "database/mariadb", "ha/drbd", "storage/san"} & due.keys()
+    (front,) = (hosts for role, hosts in again().items() if role.name == "opennebula_frontend")
+    assert steps(front["control1"]) == ["peers.yml"]
+    machines.changed["node1"] = {"identity": ["another", "keys"]}
+    assert shown(again())["storage/san"] == "node1 node2"
 
 
 def test_an_updated_system_runs_all_of_its_roles(machines: Machines, again: Again) -> None:
@@ -312,6 +316,10 @@ def test_a_new_node_costs_the_other_hypervisors_only_steps(
     assert {str(role): steps(due[role]["node3"]) for role in due if "node3" in due[role]} == {
         "base/base": ["hosts.yml"],
         "opennebula/opennebula_node": ["peers.yml"],
+    }
+    # The pair must be able to fence it. Its database, volumes and resources are left alone.
+    assert {role.name for role in due if "control2" in due[role]} == {
+        *("precheck", "base", "fence", "cluster", "opennebula_frontend", "opennebula_objects")
     }
     asked = {}
     repairs = receipts.after_steps(due, lambda it: asked.update(it) or {("node3", "base"): "Time"})
@@ -507,11 +515,15 @@ def test_a_role_that_reads_the_groups_runs_when_they_change(again: Again, exampl
         for one in example.targets
     )
     groups = {**example.groups, "batch": ("node1",)}
-    assert shown(again(replace(example, targets=targets, groups=groups))) == {
-        "base/base": "node1",
-        "database/mariadb": PAIR,
-        "opennebula/opennebula_objects": PAIR,
-    }
+    assert shown(again(replace(example, targets=targets, groups=groups))) == {"base/base": "node1"}
+    groups = {**example.groups, "ha": ("control1",)}
+    assert (
+        shown(again(replace(example, groups=groups))).items()
+        >= {
+            "database/mariadb": PAIR,
+            "opennebula/opennebula_objects": PAIR,
+        }.items()
+    )
 
 
 def test_a_shared_value_counts_and_is_hashed_once(

@@ -50,7 +50,7 @@ def test_playbooks_and_stages_run_under_one_lock_into_one_log(
 def test_ctrl_c_is_reported_once_and_releases_the_lock(
     site: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def interrupt(*_: object) -> None:
+    def interrupt(*_: object, **__: object) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr("b2ct.deploy.playbook.Ansible.__init__", interrupt)

@@ -13,6 +13,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -24,7 +25,7 @@ from b2ct.deploy import site_lock
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.model import Site
-from b2ct.remote.connection import Connection
+from b2ct.remote.connection import Connection, socket_folder
 from b2ct.system.process import _below, _children
 from tests.ssh_machines import USER, ssh_server, sshd_command, users_with_sshd
 from tests.unit.deploy.conftest import PASSWORD
@@ -384,3 +385,23 @@ def test_sudo_gets_its_password_once(nodes: Nodes, password: str) -> None:
     tries = "".join(file.read_text() for file in nodes.folder.glob("*/tries")).split()
     assert set(tries) <= {password}
     assert len(tries) <= len(NAMES)
+
+
+def test_both_locks_cost_one_login_and_outlive_its_loss(nodes: Nodes, tmp_path: Path) -> None:
+    def locks() -> list[list[str]]:
+        return [file.read_text().split() for file in (nodes.folder / "control1").glob("lock*")]
+
+    def both_run() -> bool:
+        return [words[2:3] for words in locks()] == [["running"]] * 2
+
+    with socket_folder() as sockets:
+        hold = partial(site_lock.hold, nodes.site, nodes.connection, tmp_path, sockets=sockets)
+        with hold("-work"):
+            until("it has logged in", locks)
+            with hold():
+                until("both are taken", both_run)
+                assert (nodes.folder / "control1.log").read_text().count("Accepted") == 1
+                nodes.power_off("control1")
+                nodes.power_on("control1")
+                until("both are taken again", both_run)
+    assert [words[3] for words in locks()] == ["0", "0"]

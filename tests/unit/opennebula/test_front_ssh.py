@@ -8,9 +8,11 @@ import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from b2ct.verify.checks import test_opennebula_frontend as checks
 from b2ct.verify.clients import TRANSFER
 from tests.ssh_machines import _AS_ROOT, _CONFIGURATION, ssh_server, users_with_sshd
 from tests.unit.opennebula.front import free_ports, serving
@@ -76,3 +78,24 @@ def test_the_way_of_a_migration_is_tried(folder: Path) -> None:
     remote = 'Match originalhost kvm2 exec "printenv SSH_CONNECTION"\nHostKeyAlias unknown\n'
     config.write_text(f"{remote}Match all\n{config.read_text()}")
     assert failed(folder, "kvm1", "kvm2") == ["from kvm1 to kvm2"]
+
+
+def test_fewer_hypervisors_log_in_at_once_than_sshd_takes() -> None:
+    calls = []
+
+    def check_output(command: str, *words: str) -> str:
+        if not command.startswith("runuser"):
+            return "front"
+        calls.append(words[words.index("front") + 1 :])
+        return "from the front-end to itself: denied"
+
+    names = tuple(f"kvm{number}" for number in range(50))
+    site = SimpleNamespace(opennebula=SimpleNamespace(hosts={}), with_role=lambda _: names)
+    with pytest.raises(AssertionError) as caught:
+        checks.test_drivers_log_in(
+            SimpleNamespace(check_output=check_output), SimpleNamespace(site=site), None
+        )
+    assert str(caught.value).partition("assert")[0].count("denied") == 1
+    assert sum(calls, ()) == names
+    # MaxStartups is 10:30:100, and the front-end logs in to itself, too.
+    assert max(map(len, calls)) + 1 < 10
