@@ -91,6 +91,7 @@ def failures(cloud: Any, file: Path, variables: Mapping[str, Any] | None = None)
     fixtures = {
         "cloud": checks.Cloud(read_answer(answer), variables or variables_of(file)),
         "job": SimpleNamespace(
+            advice=True,
             site=(site := load_site(file)),
             fleet=SimpleNamespace(groups={"all": ()}),  # no node can be asked
             open=lambda kind, _: contextlib.nullcontext(kind(site, {}, file.parent)),
