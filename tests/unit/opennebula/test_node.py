@@ -46,7 +46,7 @@ PLAY = """
   gather_facts: false
   tasks:
     - ansible.builtin.include_role:
-        name: b2ct.cloud.opennebula_node
+        name: b2ct.cloud.{{ role | default('opennebula_node') }}
         tasks_from: "{{ part }}.yml"
         vars_from: "{{ family }}.yml"
 """
@@ -192,3 +192,21 @@ def test_apparmor_can_be_switched_off_for_backups_and_on_again(machine: Path) ->
     assert '\nsecurity_driver = "none"' in file.read_text()
     assert played(machine, "libvirt", "Debian") == ["restart libvirtd"]
     assert file.read_text() == before
+
+
+def test_a_front_end_s_masks_end_after_an_installation_that_has_failed(machine: Path) -> None:
+    (machine / "etc/one").mkdir()
+    (machine / "etc/one/oned.conf").touch()
+    (machine / "bin/dpkg-query").write_text("#!/bin/sh\necho install ok installed\n")
+    (machine / "bin/dpkg-query").chmod(0o755)
+    (machine / "run/systemd/system").mkdir(parents=True)
+    front = {
+        "role": "opennebula_frontend",
+        "opennebula_frontend_version": "7.4",
+        "ansible_facts": {"pkg_mgr": "apt"},
+    }
+    assert played(machine, "packages", "main", **front) == []
+    for unit in ("opennebula", "opennebula-flow", "nginx"):
+        (machine / f"run/systemd/system/{unit}.service").symlink_to("/dev/null")
+    calls = played(machine, "packages", "main", **front)
+    assert calls == ["unmask --runtime opennebula.service opennebula-flow.service"]
