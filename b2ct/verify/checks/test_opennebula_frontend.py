@@ -234,9 +234,9 @@ def test_drivers_log_in(host: Host, job: Job, active: None) -> None:
     simulated = {n for n, one in job.site.opennebula.hosts.items() if one.drivers == "dummy"}
     hypervisors = [name for name in job.site.with_role(Role.HYPERVISOR) if name not in simulated]
     front = _setting(host, "HOSTNAME") or host.check_output("hostname --fqdn")
-    lines = []
-    for first in range(0, len(hypervisors) or 1, LOGINS):
-        some = hypervisors[first : first + LOGINS]
+    # The groups are of even size: a hypervisor alone in one would log in to no other.
+    lines, groups = [], -(-len(hypervisors) // LOGINS) or 1
+    for some in (hypervisors[first::groups] for first in range(groups)):
         words = (f"SSH_AUTH_SOCK={AGENT}", "sh", "-c", clients.TRANSFER, "sh", front, *some)
         said = host.check_output("runuser -u oneadmin -- env" + " %s" * len(words), *words)
         lines += said.splitlines()

@@ -89,13 +89,14 @@ def test_fewer_hypervisors_log_in_at_once_than_sshd_takes() -> None:
         calls.append(words[words.index("front") + 1 :])
         return "from the front-end to itself: denied"
 
-    names = tuple(f"kvm{number}" for number in range(50))
+    names = tuple(f"kvm{number}" for number in range(49))
     site = SimpleNamespace(opennebula=SimpleNamespace(hosts={}), with_role=lambda _: names)
     with pytest.raises(AssertionError) as caught:
         checks.test_drivers_log_in(
             SimpleNamespace(check_output=check_output), SimpleNamespace(site=site), None
         )
     assert str(caught.value).partition("assert")[0].count("denied") == 1
-    assert sum(calls, ()) == names
+    assert sorted(sum(calls, ())) == sorted(names)
+    assert min(map(len, calls)) > 1, "one alone tries no migration"
     # MaxStartups is 10:30:100, and the front-end logs in to itself, too.
     assert max(map(len, calls)) + 1 < 10
