@@ -3,10 +3,11 @@
     .venv/bin/python benchmarks/deploy.py [--against COMMIT] [--hypervisors 5 50]
 
 The hosts are containers with systemd, and share the cores of this machine with the controller.
-The first table is of the scenario `site`: a control node, two hypervisors and a cache. The second
-is of a control node with the given numbers of Debian 12 hypervisors, which have Debian's packages
-already, as after an installation from a system image. The time to create the containers is not
-included. Give an option without a value to leave its part out.
+They have Debian 12 and OpenNebula 7.4; tests/opennebula/README.md tells how to give the real
+packages. The first table is of a control node and two hypervisors, which a cache joins before the
+small changes. In the second, the hypervisors have Debian's packages already, as after an
+installation from a system image. The time to create the containers is not included. Give an option
+without a value to leave its part out.
 """
 
 from __future__ import annotations
@@ -32,15 +33,17 @@ sys.path.insert(0, str(ROOT))
 from b2ct.deploy.playbook import forks_for  # noqa: E402 - needs the path
 from tests.containers import images, usage  # noqa: E402 - needs the path
 from tests.containers.places import SCENARIOS  # noqa: E402 - needs the path
-from tests.containers.runner import environment_of, images_of  # noqa: E402 - needs the path
+from tests.containers.runner import environment_of  # noqa: E402 - needs the path
 from tests.containers.session import Session  # noqa: E402 - needs the path
 from tests.opennebula import which  # noqa: E402 - needs the path
 
+LINE = "7.4"
 FIRST, FULL, SAME = "first deployment", "`--full`, nothing to change", "nothing has changed"
 #: A small change of site.yml: a text, and what replaces it.
 SMALL = {
     "one more user": ("  names: [", "  users: {ada: {}}\n  names: ["),
-    "one line of a service": ("memory: 64MiB", "memory: 65MiB"),
+    "one line of squid's settings": ("memory: 64MiB", "memory: 65MiB"),
+    "one line of oned.conf": ("  names: [", "  settings: {MAX_CONN: 100}\n  names: ["),
 }
 AIMS = {FIRST: 0.7, SAME: 0.5, **dict.fromkeys(SMALL, 0.15)}
 #: Scenarios start a program for each address of their packages. Real sites have plain values.
@@ -94,6 +97,18 @@ class Site:
         subprocess.run([sys.executable, "-m", "compileall", "-q", tree / "b2ct"], check=True)
         self.environment |= {"PYTHONPATH": str(tree), "ANSIBLE_COLLECTIONS_PATH": str(collections)}
 
+    @contextmanager
+    def without(self, *nodes: str) -> Iterator[None]:
+        """Leave some nodes out of site.yml until the block ends."""
+        whole = self.file.read_text()
+        text = yaml.safe_load(whole)
+        text["nodes"] = {name: one for name, one in text["nodes"].items() if name not in nodes}
+        if "cache1" in nodes:
+            del text["squid"], text["cvmfs"], text["hardware"]["cache"]
+        self.file.write_text(yaml.safe_dump(text, sort_keys=False))
+        yield
+        self.file.write_text(whole)
+
     def run(self, *argv: str | Path) -> str:
         """Run a command that must succeed."""
         done = self.session.run([str(word) for word in argv], extra=self.environment,
@@ -120,20 +135,20 @@ class Site:
 
 
 @contextmanager
-def site(hypervisors: int = 0) -> Iterator[Site]:
-    """Start the containers of the scenario `site`, or its control node with some hypervisors."""
-    releases = images_of("site") + ["installed"] * bool(hypervisors)
+def site(hypervisors: int = 2, *, installed: bool = False) -> Iterator[Site]:
+    """Start the control node and the cache of the scenario `site`, and some hypervisors."""
+    releases = ["debian12", *["installed"] * installed]
     images.ensure(releases)
     session = Session(f"bench-{os.getpid()}")
     try:
         session.start()
         folder = shutil.copytree(SCENARIOS / "site/inventory", session.folder / "inventory")
         for file in folder.glob("host_vars/*.yml"):
-            file.write_text(_LOOKUP.sub(lambda it: which.answer(it[1]).strip(), file.read_text()))
+            text = file.read_text().replace("/7.0/", f"/{LINE}/")
+            file.write_text(_LOOKUP.sub(lambda it: which.answer(it[1]).strip(), text))
         with (folder / "group_vars/all.yml").open("a") as variables:
             variables.write("vault_opennebula_user_passwords: {ada: correct-horse-battery}\n")
-        if hypervisors:
-            _grow(folder, hypervisors)
+        _grow(folder, hypervisors, yaml.safe_dump(_INSTALLED) if installed else "")
         environment = {
             **environment_of(releases, session),
             "ANSIBLE_CONFIG": str(SCENARIOS / "ansible.cfg"),
@@ -149,31 +164,32 @@ def site(hypervisors: int = 0) -> Iterator[Site]:
         session.stop()
 
 
-def _grow(folder: Path, hypervisors: int) -> None:
+def _grow(folder: Path, hypervisors: int, more_variables: str) -> None:
     text = yaml.safe_load((folder / "site.yml").read_text())
     like, variables = text["nodes"]["node2"], (folder / "host_vars/node2.yml").read_text()
-    text["nodes"] = {"control1": text["nodes"]["control1"]}
-    del text["squid"], text["cvmfs"], text["hardware"]["cache"]
-    (folder / "host_vars/cache1.yml").unlink()
+    text["nodes"] = {name: text["nodes"][name] for name in ("control1", "cache1")}
+    text["opennebula"]["version"] = LINE
     for number in range(1, hypervisors + 1):
         text["nodes"][f"node{number}"] = like | {
             "roles": ["hypervisor"],
             "addresses": {"service": f"10.89.0.{100 + number}"},
         }
-        (folder / f"host_vars/node{number}.yml").write_text(variables + yaml.safe_dump(_INSTALLED))
+        (folder / f"host_vars/node{number}.yml").write_text(variables + more_variables)
     (folder / "site.yml").write_text(yaml.safe_dump(text, sort_keys=False))
 
 
 def _rounds(hosts: Site) -> dict[str, Measured]:
-    first = hosts.measure("deploy", changes=True)
-    same = sorted((hosts.measure("deploy") for _ in range(3)), key=lambda one: one.wall_s)[1]
-    return {FIRST: first, SAME: same, FULL: hosts.measure("deploy", "--full")}
+    with hosts.without("cache1"):
+        first = hosts.measure("deploy", changes=True)
+        same = sorted((hosts.measure("deploy") for _ in range(3)), key=lambda one: one.wall_s)[1]
+        return {FIRST: first, SAME: same, FULL: hosts.measure("deploy", "--full")}
 
 
 def against(commit: str) -> Iterator[str]:
-    """Yield the table of the scenario `site`."""
+    """Yield the table of three hosts."""
     with site() as hosts:
         now = _rounds(hosts)
+        hosts.measure("deploy", changes=True)  # the cache joins
         for what, texts in SMALL.items():
             hosts.file.write_text(hosts.file.read_text().replace(*texts))
             now[what] = hosts.measure("deploy", changes=True)
@@ -195,13 +211,9 @@ def growth(counts: Sequence[int]) -> Iterator[str]:
     yield "|---|---|---|---|---|---|"
     least = None
     for count in sorted(counts):
-        with site(count + 1) as hosts:
-            whole = hosts.file.read_text()
-            text = yaml.safe_load(whole)
-            del text["nodes"][f"node{count + 1}"]
-            hosts.file.write_text(yaml.safe_dump(text, sort_keys=False))
-            first = hosts.measure("deploy", changes=True)
-            hosts.file.write_text(whole)
+        with site(count + 1, installed=True) as hosts, hosts.without("cache1"):
+            with hosts.without(f"node{count + 1}"):
+                first = hosts.measure("deploy", changes=True)
             more = hosts.measure("deploy", changes=True)
         least = least or more
         yield (
@@ -219,7 +231,7 @@ def main() -> None:
     parser.add_argument("--hypervisors", type=int, nargs="*", default=[5, 50])
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed b2ct is compiled
-    print(f"{os.cpu_count()} cores; load {os.getloadavg()[0]:.1f}\n")
+    print(f"{os.cpu_count()} cores; load {os.getloadavg()[0]:.1f}\n{which.told()}\n")
     if options.against:
         print(*against(options.against), "", sep="\n", flush=True)
     for line in growth(options.hypervisors) if options.hypervisors else ():
