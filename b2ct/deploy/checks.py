@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 #: How long a service that a role has just started may take to pass its check.
 PATIENCE_S: float = 60.0
 PAUSE_S: float = 5.0
-#: An area that takes as long as all others of its host, and so runs beside them.
+#: An area that takes twice as long as all others of its host: its halves run beside them.
 _SLOW: Final = "opennebula_frontend"
 
 
@@ -122,7 +122,7 @@ class Checks:
             mine = [it for it in self._areas.values() if it.name in names]
             mine = [it for it in mine if it.concerns(target.groups)]
             slow = tuple(it for it in mine if it.name == _SLOW)
-            parts = slow, tuple(it for it in mine if it not in slow)
+            parts = slow, slow, tuple(it for it in mine if it not in slow)
             plan += [(target, part) for part in parts if part]
         limits = Limits(explain=False, old_checks=False, advice=False)
         results = run_areas(self._loaded.site, self._fleet, plan, limits, shared=sockets)

@@ -137,14 +137,15 @@ class Runner:
     own: Mapping[str, Sequence[Path]] = field(default_factory=dict)
     #: Divides the plays of a large site.
     waves: Callable[[Path | str], Path | str] = lambda plays: plays
-    #: Connections that were made before may be dead.
-    changed_network: bool = False
+    _changed_network: bool = False
     _ahead: Sequence[str] = ()
     _left_out: frozenset[str] = frozenset()
     _ansible: playbook.Ansible | None = None
     #: The hosts on which Mitogen is tried before the precheck, and all on which it was tried.
     _first: frozenset[str] = frozenset()
     _tried: frozenset[str] = frozenset()
+    #: Whether that first trial has begun already, beside the checks.
+    _trying: bool = False
     #: The hosts of each note.
     _notes: dict[str, set[str]] = field(default_factory=dict)
 
@@ -152,6 +153,10 @@ class Runner:
     def notes(self) -> list[str]:
         """What the admin should know of the run so far; each text once, with its hosts."""
         return [f"{', '.join(sorted(hosts))}: {text}" for text, hosts in self._notes.items()]
+
+    def usable(self, sockets: Path) -> Path | None:
+        """Return a folder of connections from before the run, unless they may be dead."""
+        return None if self._changed_network else sockets
 
     def note(self, host: str, text: str) -> None:
         """Keep a note for the end of the run."""
@@ -162,7 +167,8 @@ class Runner:
         # The site's own playbooks may install what Mitogen needs.
         if self.call.mitogen and stages.BEFORE not in self.own:
             self._first = frozenset(hosts)
-        first = mitogen.trial(self._first) if 0 < len(self._first) <= _BESIDE_CHECKS else ""
+        self._trying = 0 < len(self._first) <= _BESIDE_CHECKS
+        first = mitogen.trial(self._first) if self._trying else ""
         self._ansible = playbook.Ansible(self.call, first=first)
 
     def close(self) -> None:
@@ -204,7 +210,7 @@ class Runner:
             )
             if self._first:
                 first, self._first = self._first, frozenset()
-                self._try_mitogen(first, begun=len(first) <= _BESIDE_CHECKS)
+                self._try_mitogen(first, begun=self._trying)
             if not (silent or stage == PRECHECK or stage in self.own) and self._untried():
                 self._try_mitogen(self._untried())
             self.view.stage(stage)
@@ -307,7 +313,7 @@ class Runner:
             self.close()
             self._ansible = playbook.Ansible(self._own_call() if own else self.call, before)
         ended = self._run(plays, on_event)
-        self.changed_network |= played.changed_network
+        self._changed_network |= played.changed_network
         if before or own or played.changed_network:
             self.close()
         if not ended.code:

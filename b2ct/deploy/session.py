@@ -102,7 +102,6 @@ class Session:
                 return outcome
             if checks and runner.receipts and not self.call.check:
                 outcome = _repaired(runner, runner.receipts, checks, outcome, sockets)
-            shared = None if runner.changed_network else sockets
             # Other work has steps left after its deployment, and ends with checks of its own.
             if checks and not (outcome.stopped or self.call.check or self.held):
                 behind, whole = {one.host for one in outcome.unfinished}, {*names} >= {*STAGES}
@@ -113,6 +112,7 @@ class Session:
                     view.checked(failed)
                 outcome = replace(outcome, checks=tuple(failed))
             if leftovers and not outcome.stopped:
+                shared = runner.usable(sockets)
                 found = search_selected(self.loaded.site, self.selected, outcome.silent, shared)
                 outcome = replace(outcome, leftovers=found)
             return outcome
@@ -193,8 +193,7 @@ def _repaired(
         role: {name: why for name, why in hosts.items() if name not in behind}
         for role, hosts in runner.due.items()
     }
-    shared = None if runner.changed_network else sockets
-    due = receipts.after_steps(ran, partial(checks.failed, shared))
+    due = receipts.after_steps(ran, partial(checks.failed, runner.usable(sockets)))
     names = [*dict.fromkeys(role.stage for role in due if due[role])]
     if not names:
         return outcome

@@ -115,17 +115,22 @@ def run_areas(
     *,
     shared: Path | None = None,
 ) -> tuple[HostResult, ...]:
-    """Return a result for each part of a plan, which may name a host more than once."""
+    """Return a result for each part of a plan, which may name a host more than once.
+
+    Parts that are the same share their checks.
+    """
     epoch, flags = time.time(), (limits.explain, limits.old_checks, limits.advice)
     # The owner of shared connections ends what is left. It may have started other programs.
     cleaning = nullcontext() if shared else contained()
     shared = shared if len(fleet.targets) <= AT_ONCE else None
     with nullcontext(shared) if shared else socket_folder() as sockets:
         runs, parts = [], Counter(target.name for target, _ in plan)
-        for target, mine in plan:
+        keys = [(target.name, mine) for target, mine in plan]
+        for number, (target, mine) in enumerate(plan):
+            share = keys[:number].count(keys[number]), keys.count(keys[number])
             patience = _LAB_PATIENCE if target.variables.get("b2ct_lab") else 1
             host = Host(SessionBackend(target.connection, sockets, limits.command_s * patience))
-            job = Job(site, target, mine, fleet, host, epoch, *flags)
+            job = Job(site, target, mine, fleet, host, epoch, *flags, share)
             runs.append(_Run(job, limits, log_out=not shared and parts[target.name] == 1))
         with cleaning:
             _run_all(runs, limits, progress)

@@ -29,6 +29,8 @@ class Job:
     explain: bool = True
     old_checks: bool = True
     advice: bool = True
+    #: Which of how many equal parts of the checks it runs.
+    share: tuple[int, int] = 0, 1
 
     @contextlib.contextmanager
     def open(self, kind: type[Hosts], names: Iterable[str]) -> Iterator[Hosts]:

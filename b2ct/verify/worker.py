@@ -69,7 +69,7 @@ def run(job: Job, send: Send) -> None:
     if code not in good and not plugin.broken:
         title = "The checks can be run"
         writer.add(CONNECTION, "run", title, Outcome.FAILED, detail="\n".join(lines))
-    elif not plugin.seen:
+    elif not plugin.seen and job.share[0] + 1 == job.share[1]:  # only the last is never empty
         writer.add(
             CONNECTION,
             "some",
@@ -195,6 +195,8 @@ class _Plugin:
             items[:] = [
                 one for one in items if not successors(self._areas[one.path].name, one.name)
             ]
+        part, parts = self._job.share
+        items[:] = items[part * len(items) // parts : (part + 1) * len(items) // parts]
 
     def pytest_runtest_setup(self) -> None:
         if self._lost:

@@ -128,7 +128,7 @@ def test_hosts_are_on(cloud: Cloud, warn: Callable[[str], None]) -> None:
 def test_guests_are_managed(cloud: Cloud, job: Job, warn: Callable[[str], None]) -> None:
     """OpenNebula manages all guests of the hypervisors"""
     if not job.advice:
-        pytest.skip("it only warns")
+        pytest.skip("a deployment does not ask: this only warns, and logs in to all hypervisors")
     known = [host_of(there) for _, there in cloud.wanted("hosts")]
     names = {one.name for one in known} & set(job.fleet.groups["all"])
     with job.open(RemoteHosts, names) as hosts:

@@ -54,7 +54,7 @@ WAITING: dict[str, Any] = {
 OWNERS: dict[str, Any] = {"owners": {"type": "dict", "default": {}}}
 APPEND = 1
 _ROUNDS = 4
-_LONGEST_PAUSE_S = 3.0
+_LONGEST_PAUSE_S = 1.0
 _DELETION_S = 30
 
 

@@ -18,7 +18,7 @@
   register: __opennebula_objects_asked
 
 # A new host that is not ready would be in the state ERROR, for which the front-end fences it.
-- name: Manage the hosts  # noqa: no-handler
+- name: Manage the hosts  # noqa: no-handler - the tasks after it need the hosts
   b2ct.cloud.opennebula_host:
     hosts: "{{ __opennebula_objects_host_entries }}"
     not_ready: "{{ __opennebula_objects_not_ready }}"

@@ -11,7 +11,7 @@
   register: __squid_used
 
 # Debian has started it, with settings by which it has no clients, and waits 30 seconds for them when it is stopped.
-- name: End the squid of a new installation  # noqa: no-handler
+- name: End the squid of a new installation  # noqa: no-handler - it must end before its settings change
   ansible.builtin.command:
     argv: ["{{ __squid_chosen.program }}", -k, interrupt]
   changed_when: false  # it is started below

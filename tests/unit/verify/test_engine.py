@@ -16,6 +16,7 @@ from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_site
 from b2ct.remote.connection import LineProgram
 from b2ct.verify import Limits, Outcome, Report, find_areas, fleet, json_text, junit, text, verify
+from b2ct.verify.engine import run_areas
 from tests.unit.site_texts import BASE
 
 pytestmark = pytest.mark.slow
@@ -208,6 +209,20 @@ def test_a_host_that_the_chosen_areas_do_not_concern_is_left_out(site: Path) -> 
     limits = Limits(command_s=2, narrow=True)
     report = verify(load_site(site), ships, find_areas(site, ["own"]), limits)
     assert [host.host for host in report.hosts] == ["node1"]
+
+
+@pytest.mark.parametrize("count", [1, 5])
+def test_equal_parts_of_a_plan_run_each_check_once(site: Path, tmp_path: Path, count: int) -> None:
+    names = [f"test_{number}" for number in range(count)]
+    (tmp_path / "checks").mkdir()
+    (tmp_path / "checks/test_own.py").write_text(
+        'GROUPS = ("all",)\n' + "".join(f"def {name}(): pass\n" for name in names)
+    )
+    hosts = fleet(site / "site.yml", ["node1"], VAULT)
+    plan = [(hosts.targets[0], find_areas(tmp_path, ["own"]))] * 2
+    halves = run_areas(load_site(site), hosts, plan, Limits())
+    ran = [[one.name for one in half.checks if one.name != "reachable"] for half in halves]
+    assert ran == [names[: count // 2], names[count // 2 :]]
 
 
 def test_no_checks_at_all_is_an_error(site: Path) -> None:
