@@ -41,9 +41,9 @@ LINE = "7.4"
 FIRST, FULL, SAME = "first deployment", "`--full`, nothing to change", "nothing has changed"
 #: A small change of site.yml: a text, and what replaces it.
 SMALL = {
-    "one more user": ("  names: [", "  users: {ada: {}}\n  names: ["),
+    "one more user": ("\nopennebula:", "\nopennebula:\n  users: {ada: {}}"),
     "one line of squid's settings": ("memory: 64MiB", "memory: 65MiB"),
-    "one line of oned.conf": ("  names: [", "  settings: {MAX_CONN: 100}\n  names: ["),
+    "one line of oned.conf": ("\nopennebula:", "\nopennebula:\n  settings: {MAX_CONN: 100}"),
 }
 AIMS = {FIRST: 0.7, SAME: 0.5, **dict.fromkeys(SMALL, 0.15)}
 #: Scenarios start a program for each address of their packages. Real sites have plain values.
