@@ -33,7 +33,8 @@ if __name__ == "__main__":
     # It would look for results a thousand times a second, and for a free fork ten times as often:
     # that takes a whole core if there are more hosts than forks.
     patient = vars(time) | {"sleep": lambda seconds: time.sleep(max(seconds, 0.01))}
-    vars(import_module("ansible.plugins.strategy"))["time"] = SimpleNamespace(**patient)
+    for name in ("ansible.plugins.strategy", "ansible.plugins.strategy.free"):
+        vars(import_module(name))["time"] = SimpleNamespace(**patient)
     # With two or three processors, Mitogen keeps one for a process that is mostly idle.
     if "mitogen" in os.environ.get("ANSIBLE_STRATEGY", "") and (os.cpu_count() or 1) < _MANY:
         affinity = import_module("ansible_mitogen.affinity")
