@@ -17,8 +17,10 @@ import json
 import os
 import re
 import shutil
+import statistics
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -46,6 +48,7 @@ SMALL = {
     "one line of oned.conf": ("\nopennebula:", "\nopennebula:\n  settings: {MAX_CONN: 100}"),
 }
 AIMS = {FIRST: 0.7, SAME: 0.5, **dict.fromkeys(SMALL, 0.15)}
+_RATIO = "ratio | at equal speed"
 #: Scenarios start a program for each address of their packages. Real sites have plain values.
 _LOOKUP = re.compile(r"\{\{ lookup\([^)]*tests\.opennebula\.which (\w+)'\) \}\}")
 
@@ -72,11 +75,39 @@ class Measured:
     controller_s: float
     hosts_s: float
     controller_mb: float
+    #: What a fixed loop has taken meanwhile. A shared machine's speed changes twofold in minutes.
+    loop_ms: float
 
     @property
     def cpu_s(self) -> float:
         """The CPU time of controller and hosts together."""
         return self.controller_s + self.hosts_s
+
+    def against(self, other: Measured) -> str:
+        """Return two cells: the ratio of the wall times, and that at the same speed of the loop."""
+        ratio = self.wall_s / other.wall_s
+        return f"{ratio:.2f} | {ratio * other.loop_ms / self.loop_ms:.2f}"
+
+
+@contextmanager
+def _loop_times() -> Iterator[list[float]]:
+    """Sample the CPU time of a short loop twice a second."""
+    samples: list[float] = []
+    end = threading.Event()
+
+    def sample() -> None:
+        while not (samples and end.wait(0.5)):
+            begun = time.thread_time()
+            sum(number * number for number in range(50_000))
+            samples.append(time.thread_time() - begun)
+
+    thread = threading.Thread(target=sample)
+    thread.start()
+    try:
+        yield samples
+    finally:
+        end.set()
+        thread.join()
 
 
 @dataclass
@@ -121,7 +152,7 @@ class Site:
         """Measure a command of b2ct, which must change something, or else nothing."""
         print(f"b2ct {command}", *words, file=sys.stderr, flush=True)
         before, begun = usage.cpu_seconds(self.session), time.monotonic()
-        with usage.controller_memory(self.session) as samples:
+        with usage.controller_memory(self.session) as samples, _loop_times() as loops:
             said = self.run("b2ct", command, self.file, "--json", *words)
         wall, after = time.monotonic() - begun, usage.cpu_seconds(self.session)
         if command == "deploy":
@@ -129,7 +160,8 @@ class Site:
             changed = [row for row in rows if row.get("status") == "changed" and "host" in row]
             if bool(changed) != changes:
                 raise SystemExit(f"b2ct deploy {' '.join(words)} changed: {changed}")
-        used = Measured(wall, after[0] - before[0], after[1] - before[1], max(samples) / 1e6)
+        cpu = after[0] - before[0], after[1] - before[1]
+        used = Measured(wall, *cpu, max(samples) / 1e6, statistics.mean(loops) * 1000)
         print(f"  {used}", file=sys.stderr, flush=True)
         return used
 
@@ -196,19 +228,19 @@ def against(commit: str) -> Iterator[str]:
     with site() as hosts:
         hosts.use(commit)
         then = _rounds(hosts)
-    yield "| `b2ct deploy` | wall s | controller, CPU s | hosts, CPU s | against, s | ratio | aim |"
-    yield "|---|---|---|---|---|---|---|"
+    yield f"| deploy | wall s | controller, CPU s | hosts, CPU s | against, s | {_RATIO} | aim |"
+    yield "|---|---|---|---|---|---|---|---|"
     for what, one in now.items():
         name, other = (commit, then[what]) if what in then else ("its `--full`", then[FULL])
-        ratio = f"{name}: {other.wall_s:.0f} | {one.wall_s / other.wall_s:.2f}"
+        ratio = f"{name}: {other.wall_s:.0f} | {one.against(other)}"
         figures = f"{one.wall_s:.0f} | {one.controller_s:.0f} | {one.hosts_s:.0f}"
         yield f"| {what} | {figures} | {ratio} | {AIMS.get(what, '')} |"
 
 
 def growth(counts: Sequence[int]) -> Iterator[str]:
     """Yield the table of the first deployment, and of one more, for each number of hypervisors."""
-    yield "| hypervisors | wall s | controller, CPU s | controller, MB | one more, wall s | ratio |"
-    yield "|---|---|---|---|---|---|"
+    yield f"| hypervisors | wall s | controller, CPU s | its MB | one more, wall s | {_RATIO} |"
+    yield "|---|---|---|---|---|---|---|"
     least = None
     for count in sorted(counts):
         with site(count + 1, installed=True) as hosts, hosts.without("cache1"):
@@ -218,7 +250,7 @@ def growth(counts: Sequence[int]) -> Iterator[str]:
         least = least or more
         yield (
             f"| {count} | {first.wall_s:.0f} | {first.controller_s:.0f} |"
-            f" {first.controller_mb:.0f} | {more.wall_s:.0f} | {more.wall_s / least.wall_s:.1f} |"
+            f" {first.controller_mb:.0f} | {more.wall_s:.0f} | {more.against(least)} |"
         )
 
 
