@@ -264,11 +264,19 @@ def test_an_image_that_is_only_linked_needs_no_disk() -> None:
     assert needs_of(Machine(read_xml(f"<VM><TEMPLATE>{disks}</TEMPLATE></VM>"))).disk == 7
 
 
-def test_a_machine_whose_room_is_always_taken_costs_a_few_hosts_at_most(site) -> None:
+def start_together(site, monkeypatch, count: int, cpu: int) -> None:
+    numbers = ",".join(str(site.start("ada", cpu)) for _ in range(count))
+    role = f"<ROLE><POLICY>AFFINED</POLICY><VMS>{numbers}</VMS></ROLE>"
+    rules = backfill.Affinities([read_xml(f"<VM_GROUP><ROLES>{role}</ROLES></VM_GROUP>")])
+    monkeypatch.setattr(backfill, "Affinities", lambda _: rules)
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_machines_whose_room_is_always_taken_cost_a_few_hosts(site, monkeypatch, count) -> None:
     site.hosts(5)
     site.fill("fill", *[8] * 5)
     site.stop_scheduler()
-    site.start("ada", 8)
+    start_together(site, monkeypatch, count, 8 // count)
     for _ in range(5):
         before = len(site.removed)
         site.round()
@@ -283,10 +291,7 @@ def test_machines_that_must_share_a_host_get_one_or_none(site, monkeypatch, coun
     site.hosts(2)
     site.fill("fill", 4, 4, 4, 4)
     site.stop_scheduler()
-    numbers = ",".join(str(site.start("ada", 4)) for _ in range(count))
-    role = f"<ROLE><POLICY>AFFINED</POLICY><VMS>{numbers}</VMS></ROLE>"
-    rules = backfill.Affinities([read_xml(f"<VM_GROUP><ROLES>{role}</ROLES></VM_GROUP>")])
-    monkeypatch.setattr(backfill, "Affinities", lambda _: rules)
+    start_together(site, monkeypatch, count, 4)
     site.round()
     assert site.removed == gone
 

@@ -89,9 +89,14 @@ class Backfill:
         workers = self._workers(now) if others else {}
         site = _Site(self._cloud)
         leaving = unsure = False
+        seen: set[int] = set()  # novermin
         for one in others:
+            if one.number in seen:
+                continue  # a unit has only the attempts of its first machine
+            unit = site.unit(one, others)
+            seen.update(it.number for it in unit)
             # Where the scheduler puts an earlier machine may leave room for this one.
-            leaving |= self._make_room(site, site.unit(one, others), workers, now, unsure)
+            leaving |= self._make_room(site, unit, workers, now, unsure)
             unsure |= self._attempts[one.number].is_being_placed(now)
         if leaving or site.is_draining:
             return allowed  # they would take the room that is being made
@@ -153,7 +158,7 @@ class Backfill:
         """Plan a place for a unit, and remove workers there. Return whether any are to leave."""
         machine, attempts = unit[0], self._attempts[unit[0].number]
         if machine.state == PENDING and any(machine.number in it.machines for it in site.rooms):
-            return False  # it was placed a moment ago, or planned with its group
+            return False  # it was placed a moment ago
         try:
             places = {room.number: (room, gone) for room, gone in site.places(unit, workers)}
         except ValueError:
@@ -198,9 +203,12 @@ class _Site:
         self._rules = Affinities(groups)
         self._stores = ask("one.datastorepool.info").findall(_READY_SYSTEM_DATASTORE)
 
+    def _mates(self, machine: Machine) -> "frozenset[int]":
+        return self._rules.together.get(machine.number, frozenset()) - {machine.number}
+
     def unit(self, machine: Machine, waiting: "Sequence[Machine]") -> "list[Machine]":
         """Return a machine, and those of its VM group that are placed with it or not at all."""
-        mates = self._rules.together.get(machine.number, frozenset()) - {machine.number}
+        mates = self._mates(machine)
         if not mates or any(mates & room.machines for room in self.rooms):
             return [machine]
         return [machine, *(one for one in waiting if one.number in mates)]
@@ -217,7 +225,7 @@ class _Site:
         automatic = text_of(machine.element, "TEMPLATE/AUTOMATIC_DS_REQUIREMENTS")
         for text in (automatic, machine.attribute("SCHED_DS_REQUIREMENTS")):
             stores = [one for one in stores if requirement(text)(one, ())]
-        mates = self._rules.together.get(machine.number, frozenset()) - {machine.number}
+        mates = self._mates(machine)
         for room in [one for one in self.rooms if mates & one.machines] or self.rooms:
             here = (needs_of(one) for number, one in workers.items() if number in room.machines)
             gone = room.displaced(needs, here)
