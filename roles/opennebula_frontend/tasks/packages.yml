@@ -6,14 +6,9 @@
 
 # Debian starts a service when its package is installed: oned must not run before it is configured.
 - name: Mask the services during their installation
-  ansible.builtin.file:
-    src: /dev/null
-    dest: /run/systemd/system/{{ item }}.service
-    state: link
-  loop: "{{ __opennebula_frontend_core + __opennebula_frontend_others }}"
+  ansible.builtin.shell: touch {{ __opennebula_frontend_masked }} && systemctl mask --runtime {{ __opennebula_frontend_all_units }}
   when: not __opennebula_frontend_installed.stat.exists
-  # A runtime mask, removed right after the installation.
-  changed_when: false
+  changed_when: false  # until the installation has ended
 
 # Each run of apt or dnf takes seconds, so those of the guard and the proxy come with them.
 - name: Install OpenNebula's packages
@@ -25,11 +20,9 @@
 
 # Also after an installation that has failed, or was killed, when oned.conf was there already.
 - name: Unmask the services
-  ansible.builtin.shell: |
-    for unit in {{ (__opennebula_frontend_core + __opennebula_frontend_others) | join(' ') }}; do
-      [ ! -L /run/systemd/system/$unit.service ] || set -- "$@" $unit.service
-    done
-    [ $# = 0 ] || systemctl unmask --runtime "$@"
+  ansible.builtin.shell:
+    cmd: systemctl unmask --runtime {{ __opennebula_frontend_all_units }} && rm {{ __opennebula_frontend_masked }}
+    removes: "{{ __opennebula_frontend_masked }}"
   changed_when: false  # as the masks
 
 - name: Check whether OpenNebula is installed

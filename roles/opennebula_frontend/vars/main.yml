@@ -5,6 +5,9 @@ __opennebula_frontend_packages: "{{ __opennebula_frontend_line.frontend_packages
 __opennebula_frontend_core: "{{ __opennebula_frontend_line.core_units }}"
 # opennebula-hem executes the hooks. It reads them and oneadmin's password when it starts, so it must not start before oned.
 __opennebula_frontend_others: "{{ ['opennebula-hem'] + __opennebula_frontend_line.services | map(attribute='unit') | list }}"
+__opennebula_frontend_all_units: "{{ (__opennebula_frontend_core + __opennebula_frontend_others) | join(' ') }}"
+# It tells b2ct's masks from an admin's.
+__opennebula_frontend_masked: /run/b2ct-opennebula-masked
 
 __opennebula_frontend_home: /var/lib/one
 __opennebula_frontend_folders: >-

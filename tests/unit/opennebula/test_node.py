@@ -195,18 +195,21 @@ def test_apparmor_can_be_switched_off_for_backups_and_on_again(machine: Path) ->
 
 
 def test_a_front_end_s_masks_end_after_an_installation_that_has_failed(machine: Path) -> None:
-    (machine / "etc/one").mkdir()
-    (machine / "etc/one/oned.conf").touch()
-    (machine / "bin/dpkg-query").write_text("#!/bin/sh\necho install ok installed\n")
-    (machine / "bin/dpkg-query").chmod(0o755)
-    (machine / "run/systemd/system").mkdir(parents=True)
     front = {
         "role": "opennebula_frontend",
         "opennebula_frontend_version": "7.4",
         "ansible_facts": {"pkg_mgr": "apt"},
+        "ansible_package_use": "ansible.builtin.fail",
     }
-    assert played(machine, "packages", "main", **front) == []
-    for unit in ("opennebula", "opennebula-flow", "nginx"):
-        (machine / f"run/systemd/system/{unit}.service").symlink_to("/dev/null")
-    calls = played(machine, "packages", "main", **front)
-    assert calls == ["unmask --runtime opennebula.service opennebula-flow.service"]
+    query = machine / "bin/dpkg-query"
+    query.write_text("#!/bin/sh\nexit 1\n")
+    query.chmod(0o755)
+    with pytest.raises(AssertionError, match="Install OpenNebula's packages"):
+        played(machine, "packages", "main", **front)
+    (masked,) = (machine / "calls").read_text().splitlines()
+    assert masked.startswith("mask --runtime opennebula opennebula-hem ")
+    (machine / "etc/one").mkdir()
+    (machine / "etc/one/oned.conf").touch()
+    query.write_text("#!/bin/sh\necho install ok installed\n")
+    assert played(machine, "packages", "main", **front) == [f"un{masked}"]
+    assert played(machine, "packages", "main", **front) == [], "later masks are the admin's"
