@@ -107,7 +107,14 @@ class ReadOutside:
     what: str
 
 
-Event = PlayBegun | TaskBegun | Notified | Result | ReadOutside
+@dataclass(frozen=True)
+class Recap:
+    """A playbook has ended. On the ``sound`` hosts, each failure was rescued or ignored."""
+
+    sound: frozenset[str]
+
+
+Event = PlayBegun | TaskBegun | Notified | Result | ReadOutside | Recap
 
 
 def parse(line: str) -> Event | None:
@@ -119,8 +126,13 @@ def parse(line: str) -> Event | None:
     kind = data.get("event") if isinstance(data, dict) else None
     if kind in {"play", "outside"}:
         return PlayBegun(data["name"]) if kind == "play" else ReadOutside(data["what"])
-    if kind not in {"task", "notify", "result"}:
-        return None
+    if kind == "stats":
+        bad = {name: it["failures"] + it["unreachable"] for name, it in data["hosts"].items()}
+        return Recap(frozenset(name for name in bad if not bad[name]))
+    return _of_task(kind, data) if kind in {"task", "notify", "result"} else None
+
+
+def _of_task(kind: str, data: Mapping[str, Any]) -> Event:
     task = _made(Task, data, name=data["task"], module=data["module"].rpartition(".")[2])
     if kind == "task":
         return TaskBegun(task)

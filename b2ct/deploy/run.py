@@ -17,7 +17,7 @@ from b2ct.collection import stages
 from b2ct.collection.stages import OWN_ROLE, PRECHECK
 from b2ct.deploy import mitogen, playbook
 from b2ct.deploy.catch_up import WRITING
-from b2ct.deploy.events import Event, PlayBegun, ReadOutside, Result, Status, TaskBegun
+from b2ct.deploy.events import Event, PlayBegun, ReadOutside, Recap, Result, Status, TaskBegun
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.receipts import Due, Receipts, is_whole, steps
 from b2ct.text.console import say
@@ -302,7 +302,7 @@ class Runner:
                 is_note = _NOTE in event.task.tags and event.status is Status.OK
                 for text in filter(None, (*event.warnings, event.message if is_note else "")):
                     self.note(event.host, text)
-            if not isinstance(event, ReadOutside):
+            if not isinstance(event, ReadOutside | Recap):
                 self.view.event(event)
 
         own = self.own.get(stage)
@@ -317,7 +317,7 @@ class Runner:
         if before or own or played.changed_network:
             self.close()
         if not ended.code:
-            # Ansible handled the failures in a rescue block: the stage did not fail.
+            # Also after meta: clear_host_errors, which the recap does not show.
             played.failed.clear()
         elif not played.failed:
             output = "\n".join(ended.last[-6:])
@@ -403,6 +403,8 @@ class _Played:
         own = self.stage in stages.OWN_STAGES
         if isinstance(event, ReadOutside):
             self.outside = self.outside or event.what
+        if isinstance(event, Recap):
+            self.failed = [one for one in self.failed if one.host not in event.sound]
         if isinstance(event, TaskBegun):
             self._begun[OWN_ROLE if own else event.task.role] = self.plays
         if not isinstance(event, Result):

@@ -217,3 +217,19 @@ def test_members_without_their_shared_file_system_wait(
     (scratch / "control1.conf").unlink()
     assert ansible(site, stages, "precheck", "storage", "monitoring").returncode != 0
     assert deployed(scratch) == {"control1"}
+
+
+def test_a_rescued_failure_stays_so_when_another_node_is_lost(
+    b2ct: Run, site: Path, stages: Path
+) -> None:
+    switch(site, "node2", on=True)
+    rescued = {"block": [{"fail": {}}], "rescue": [{"debug": {}}]}
+    lost = {"ping": {}, "vars": DEAD}
+    plays = [
+        {"hosts": hosts, "gather_facts": False, "tasks": [task]}
+        for hosts, task in (("control", rescued), ("node2", lost), ("control", {"ping": {}}))
+    ]
+    (stages / "opennebula.yml").write_text(yaml.safe_dump(plays))
+    done = b2ct("deploy", "--full", "--plain-ssh")
+    assert "Not finished: node2.\n" in done.stderr, done.output
+    assert "The stage opennebula failed" not in done.stderr

@@ -122,5 +122,5 @@ def test_a_stage_without_work_is_told() -> None:
 
 def test_lines_that_are_no_events_are_passed_over() -> None:
     assert parse("not json") is None
-    assert parse('{"event": "stats"}') is None
+    assert parse('{"event": "other"}') is None
     assert parse("[1]") is None
