@@ -122,4 +122,4 @@ def _find(oned: Oned, site: Site, name: str) -> Element:
 
 def _is_cached(store: Element) -> bool:
     """A site that was upgraded from 6.10 keeps the driver ssh."""
-    return text_of(store, "TM_MAD") == "local" and bool(text_of(store, "TEMPLATE/B2CT_CACHE"))
+    return text_of(store, "TM_MAD") == "local" and store.find("TEMPLATE/B2CT_CACHE") is not None

@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import (
+    compose,
+    normalised,
+)
 
+from b2ct.derived.starts import THROUGH_CACHE
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
 from b2ct.opennebula import staging
@@ -21,7 +26,8 @@ echo '{"node": "node1", "problem": ""}'
 def cloud(tmp_path, monkeypatch):
     monkeypatch.setattr(staging, "COMMAND", ("sh", "-c", PROGRAM, str(tmp_path / "words")))
     with small_cloud(tmp_path / "no-sshd", tmp_path) as cloud:
-        cloud.call("one.datastore.update", 1, 'TM_MAD="local"\nB2CT_CACHE="YES"', 1)
+        deployed = compose(normalised({"TM_MAD": "local", **THROUGH_CACHE}))
+        cloud.call("one.datastore.update", 1, deployed, 1)
         yield cloud
 
 
