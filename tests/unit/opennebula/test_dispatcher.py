@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from b2ct.node import client
-from b2ct.node.machines import ACTIVE, DONE, HOLD, MOST_PENDING, PENDING, Machine
+from b2ct.node.machines import ACTIVE, DONE, FAILURES, HOLD, MOST_PENDING, PENDING, Machine
 from b2ct.node.programs import dispatcher
 from b2ct.node.programs.dispatcher import backfill
 from b2ct.node.programs.dispatcher.backfill import MOST_HOSTS, PATIENCE_S, Backfill
@@ -120,6 +120,20 @@ def test_as_few_as_needed_go_the_youngest_first(site, sizes, needed, gone) -> No
     site.until(machine, ACTIVE, 3)
     site.round()
     assert site.removed == gone
+
+
+@pytest.mark.parametrize("step", ["copy", "boot"])
+def test_a_worker_that_has_failed_goes_first(site, step) -> None:
+    site.hosts(1)
+    site.oned.fate = lambda _: Fate(fails=step)
+    failed = site.start("fill", 4)
+    until("it has failed", lambda: {one.lcm for one in site.cloud.machines()} & FAILURES)
+    site.oned.fate = lambda _: Fate()
+    site.fill("fill", 4)
+    machine = site.start("ada", 4)
+    site.round()
+    site.until(machine, ACTIVE, 3)
+    assert site.removed == [failed]
 
 
 def test_no_more_go_and_none_starts_while_they_end(site) -> None:

@@ -122,7 +122,7 @@ class Backfill:
         return [one for one in found if one.owner_name not in self._users and not one.locked]
 
     def _workers(self, now: float) -> "dict[int, Machine]":
-        """Return the workers that can give way: those that end anyway, then the youngest."""
+        """Return the workers that can give way: those that do no work, then the youngest."""
         if self._ids.keys() != set(self._users):
             pool = read_pool(self._cloud.oned.info, "one.userpool.info", lambda *_: None)
             ids = {text_of(one, "NAME"): number_of(one, "ID") for one in pool}
@@ -131,7 +131,7 @@ class Backfill:
             one
             for owner in self._ids.values()
             for one in self._cloud.machines(owner=owner)
-            if one.state in (ACTIVE, POWEROFF) and one.lcm not in (UNKNOWN, *FAILURES)
+            if one.state in (ACTIVE, POWEROFF) and one.lcm != UNKNOWN
         ]
         numbers = {one.number for one in found}
         self._asked = {number: at for number, at in self._asked.items() if number in numbers}
@@ -264,7 +264,7 @@ def _machines_of(host: Element) -> "set[int]":
 
 
 def _ends(worker: Machine) -> bool:
-    return worker.lcm in ENDING or worker.state == POWEROFF
+    return worker.lcm in ENDING | FAILURES or worker.state == POWEROFF
 
 
 def _loss(gone: "list[Needs]", workers: "dict[int, Machine]") -> "tuple[int, ...]":
