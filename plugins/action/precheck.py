@@ -17,6 +17,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.precheck import (
     too_new,
 )
 
+#: With more nodes, each connection is closed at once, as after a wave: it takes 2 MB.
+MOST_OPEN = 60
 _ROUNDS = 3
 _PYTHONS = ("python3", "/usr/bin/python3", "/usr/libexec/platform-python")
 
@@ -36,6 +38,8 @@ class ActionModule(ActionBase):
         result["secrets"] = list(_unfit(secrets, task_vars or {}))
         try:
             result["problems"] = list(self._problems(result, task_vars or {}))
+            if len((task_vars or {}).get("ansible_play_hosts_all", ())) > MOST_OPEN:
+                self._connection.reset()
         except AnsibleConnectionFailure as error:
             result["left_out"] = optional
             message = _one_line(error)

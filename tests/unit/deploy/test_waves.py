@@ -7,13 +7,16 @@ import re
 import subprocess
 import sys
 from functools import partial
+from unittest.mock import Mock
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.action import precheck
 
 from b2ct.collection import stages as real
 from b2ct.deploy.events import PlayBegun, Result, Status, Task, TaskBegun
 from b2ct.deploy.run import _Played
 from b2ct.deploy.waves import Waves
+from b2ct.remote.hosts import AT_ONCE
 from tests.unit.deploy.test_receipts import ROOT, read
 
 
@@ -142,3 +145,13 @@ def test_nothing_that_runs_with_the_strategy_free_notifies_a_handler():
         for role in re.findall(r"name: b2ct\.cloud\.(\w+)", text):
             files += [it for it in (roles / role).glob("tasks/*.yml") if it not in files]
     assert roles / "opennebula_repository/tasks/source.yml" in files
+
+
+@pytest.mark.parametrize(("count", "closed"), [(AT_ONCE, 0), (AT_ONCE + 1, 1)])
+def test_the_precheck_of_more_nodes_than_a_wave_keeps_no_connection(count, closed, monkeypatch):
+    connection = Mock()
+    action = precheck.ActionModule(Mock(args={}), connection, *[Mock()] * 4)
+    monkeypatch.setattr(precheck.ActionBase, "run", lambda *_: {})
+    monkeypatch.setattr(action, "_problems", lambda *_: ())
+    action.run(task_vars={"ansible_play_hosts_all": ["node"] * count})
+    assert connection.reset.call_count == closed
