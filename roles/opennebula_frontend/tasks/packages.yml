@@ -19,7 +19,7 @@
   when: not ansible_check_mode or __opennebula_frontend_installed.stat.exists
 
 # Also after an installation that has failed, or was killed, when oned.conf was there already.
-- name: Unmask the services
+- name: Unmask the services  # noqa: command-instead-of-module - the module knows no runtime masks
   ansible.builtin.shell:
     cmd: systemctl unmask --runtime {{ __opennebula_frontend_all_units }} && rm {{ __opennebula_frontend_masked }}
     removes: "{{ __opennebula_frontend_masked }}"
