@@ -25,6 +25,7 @@ from b2ct.deploy import mitogen
 from b2ct.deploy.events import Event, parse
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.own_playbooks import WATCH
+from b2ct.remote.hosts import AT_ONCE
 from b2ct.system.process import ansible_locale, tied
 from b2ct.text.redact import Redactor
 
@@ -34,6 +35,8 @@ _CHUNK: Final = 1 << 16
 #: Each fork takes 25 to 40 MB. With more hosts they are larger, and so there are fewer of them.
 FORKS: Final = 17
 _FEWEST_FORKS: Final = 6
+#: With the variables of 150 hosts, one takes up to 70 MB.
+_FORKS_OF_WAVES: Final = 4
 #: How many playbooks one Ansible takes: more than there are stages.
 _PLAYBOOKS: Final = 32
 #: With -P, Python does not take another b2ct from the current folder.
@@ -167,6 +170,8 @@ class Ansible:
 
 def forks_for(hosts: int) -> int:
     """Return on how many hosts of a run Ansible works at the same time, unless it is told."""
+    if hosts > AT_ONCE:
+        return _FORKS_OF_WAVES
     return max(_FEWEST_FORKS, min(FORKS, FORKS * FORKS // max(hosts, 1)))
 
 

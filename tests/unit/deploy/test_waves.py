@@ -14,6 +14,7 @@ from ansible_collections.b2ct.cloud.plugins.action import precheck
 
 from b2ct.collection import stages as real
 from b2ct.deploy.events import PlayBegun, Result, Status, Task, TaskBegun
+from b2ct.deploy.playbook import forks_for
 from b2ct.deploy.run import _Played
 from b2ct.deploy.waves import Waves
 from b2ct.remote.hosts import AT_ONCE
@@ -36,6 +37,10 @@ def test_each_host_is_in_one_wave_and_control_nodes_come_first(example):
     closing = [play["post_tasks"][-1]["ansible.builtin.meta"] for play in real.read(plays)]
     assert closing == ["reset_connection"] * 2
     assert Waves(example, 6)(real.playbook("base")) == real.playbook("base")
+
+
+def test_larger_sites_get_fewer_forks():
+    assert [*map(forks_for, (1, 17, 25, 42, 60, 61))] == [17, 17, 11, 6, 6, 4]
 
 
 def test_hosts_that_are_left_out_are_in_no_wave(example):
