@@ -21,6 +21,7 @@ class ActionModule(ActionBase):
             {
                 "path": {"type": "str", "default": ""},
                 "gather_subset": {"type": "list", "elements": "str", "default": []},
+                "close": {"type": "bool", "default": False},
             }
         )
         result |= {"changed": False, "answers": False, "exists": False}
@@ -33,6 +34,8 @@ class ActionModule(ActionBase):
                 seen = self._execute_module(
                     "ansible.legacy.setup", {"gather_subset": subset}, task_vars=task_vars
                 )
+            if options["close"]:
+                self._connection.reset()
         except AnsibleError as error:
             return result | {"msg": " ".join(str(error).split())}
         if seen.get("failed") or seen.get("unreachable"):

@@ -23,6 +23,10 @@ options:
     type: list
     elements: str
     default: []
+  close:
+    description: Close the connection afterwards. No other task may be using it.
+    type: bool
+    default: false
 """
 
 EXAMPLES = r"""

@@ -13,6 +13,8 @@
   b2ct.cloud.peer:
     # In check mode, a new one has not got the key that a real run gives it.
     path: "{{ '/var/lib/one/.ssh/authorized_keys' if item in opennebula_objects_fenced_hosts and not ansible_check_mode else '' }}"
+    # As after a wave. The hosts of this play go on using theirs.
+    close: "{{ __opennebula_objects_machines | length > 60 and item not in ansible_play_hosts_all }}"
   delegate_to: "{{ item }}"
   loop: "{{ __opennebula_objects_machines | select('in', __opennebula_objects_differing.changed_hosts | default([])) | list }}"
   register: __opennebula_objects_asked
