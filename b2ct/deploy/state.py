@@ -33,6 +33,8 @@ def open_log(folder: Path, what: str) -> tuple[Path, IO[str]]:
     """Open a new log file, readable by its owner only, and delete the oldest ones."""
     for old in sorted(folder.glob(f"{what}-*.log"))[: -_LOGS_KEPT + 1]:
         old.unlink(missing_ok=True)
-    path = folder / f"{what}-{datetime.now().astimezone():%Y%m%d-%H%M%S}-{os.getpid()}.log"
+    name = f"{what}-{datetime.now().astimezone():%Y%m%d-%H%M%S}-{os.getpid()}"
+    earlier = len([*folder.glob(f"{name}*")])  # a process may run twice in a second
+    path = folder / (f"{name}_{earlier}.log" if earlier else f"{name}.log")
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o600)
     return path, os.fdopen(descriptor, "w", encoding="utf-8")
