@@ -7,7 +7,8 @@ from tests.containers.places import SCENARIOS
 
 
 def test_after_a_kill_the_next_deployment_ends_like_a_whole_one(tmp_path):
-    old = SCENARIOS / "base" / "inventory"
+    # A deployment keeps its lock beside site.yml, and other tests watch the checkout meanwhile.
+    old = shutil.copytree(SCENARIOS / "base" / "inventory", tmp_path / "old")
     new = shutil.copytree(old, tmp_path / "inventory")
     settings = new / "group_vars" / "all.yml"
     settings.write_text(settings.read_text().replace('"8080"', '"8082"'))
