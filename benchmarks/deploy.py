@@ -20,7 +20,6 @@ import shutil
 import statistics
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -37,6 +36,7 @@ from tests.containers import images, usage  # noqa: E402 - needs the path
 from tests.containers.places import SCENARIOS  # noqa: E402 - needs the path
 from tests.containers.runner import environment_of  # noqa: E402 - needs the path
 from tests.containers.session import Session  # noqa: E402 - needs the path
+from tests.containers.watching import sampled  # noqa: E402 - needs the path
 from tests.opennebula import which  # noqa: E402 - needs the path
 
 LINE = "7.4"
@@ -89,25 +89,11 @@ class Measured:
         return f"{ratio:.2f} | {ratio * other.loop_ms / self.loop_ms:.2f}"
 
 
-@contextmanager
-def _loop_times() -> Iterator[list[float]]:
-    """Sample the CPU time of a short loop twice a second."""
-    samples: list[float] = []
-    end = threading.Event()
-
-    def sample() -> None:
-        while not (samples and end.wait(0.5)):
-            begun = time.thread_time()
-            sum(number * number for number in range(50_000))
-            samples.append(time.thread_time() - begun)
-
-    thread = threading.Thread(target=sample)
-    thread.start()
-    try:
-        yield samples
-    finally:
-        end.set()
-        thread.join()
+def _loop_time() -> Iterator[float]:
+    """Yield the CPU time of a short loop."""
+    begun = time.thread_time()
+    sum(number * number for number in range(50_000))
+    yield time.thread_time() - begun
 
 
 @dataclass
@@ -152,7 +138,7 @@ class Site:
         """Measure a command of b2ct, which must change something, or else nothing."""
         print(f"b2ct {command}", *words, file=sys.stderr, flush=True)
         before, begun = usage.cpu_seconds(self.session), time.monotonic()
-        with usage.controller_memory(self.session) as samples, _loop_times() as loops:
+        with usage.controller_memory(self.session) as samples, sampled(_loop_time, 0.5) as loops:
             said = self.run("b2ct", command, self.file, "--json", *words)
         wall, after = time.monotonic() - begun, usage.cpu_seconds(self.session)
         if command == "deploy":

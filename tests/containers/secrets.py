@@ -5,10 +5,11 @@ from __future__ import annotations
 import contextlib
 import os
 import subprocess
-import threading
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+
+from tests.containers.watching import sampled
 
 #: Where services and people keep files; the rest comes with packages.
 _FOLDERS = "/etc /var /run /tmp /srv /opt /home /root /usr/local"
@@ -16,36 +17,26 @@ _FOLDERS = "/etc /var /run /tmp /srv /opt /home /root /usr/local"
 _YOUNG = 30
 
 
-@contextlib.contextmanager
-def processes(secrets: Sequence[str]) -> Iterator[list[str]]:
+def processes(secrets: Sequence[str]) -> contextlib.AbstractContextManager[list[str]]:
     """Watch the arguments of every process of the session, those in its containers among them.
 
     Gives a list that fills with the command lines that hold one of the secrets. New processes are
     looked at a hundred times a second, old ones ten times: what ends sooner may be missed.
     """
-    found: list[str] = []
     wanted = [secret.encode() for secret in secrets]
-    stop = threading.Event()
+    seen: Counter[str] = Counter()
 
-    def look() -> None:
-        seen: Counter[str] = Counter()
-        while not stop.wait(0.01):
-            for process in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - it is fast
-                seen[process] += 1
-                if seen[process] > _YOUNG and seen[process] % 10:
-                    continue
-                with contextlib.suppress(OSError):
-                    line = Path("/proc", process, "cmdline").read_bytes()
-                    if any(secret in line for secret in wanted):
-                        found.append(line.replace(b"\0", b" ").decode(errors="replace")[:300])
+    def look() -> Iterator[str]:
+        for process in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - it is fast
+            seen[process] += 1
+            if seen[process] > _YOUNG and seen[process] % 10:
+                continue
+            with contextlib.suppress(OSError):
+                line = Path("/proc", process, "cmdline").read_bytes()
+                if any(secret in line for secret in wanted):
+                    yield line.replace(b"\0", b" ").decode(errors="replace")[:300]
 
-    thread = threading.Thread(target=look)
-    thread.start()
-    try:
-        yield found
-    finally:
-        stop.set()
-        thread.join()
+    return sampled(look, 0.01)
 
 
 def printed(run: subprocess.CompletedProcess[str], secrets: Sequence[str]) -> list[str]:

@@ -6,11 +6,11 @@ import contextlib
 import os
 import re
 import resource
-import threading
 from collections.abc import Iterator
 from pathlib import Path
 
 from tests.containers.session import Session
+from tests.containers.watching import sampled
 
 
 def _processes(session: Session) -> Iterator[tuple[Path, bool]]:
@@ -45,19 +45,6 @@ def _controller_bytes(session: Session) -> int:
     return total * 1024
 
 
-@contextlib.contextmanager
-def controller_memory(session: Session) -> Iterator[list[int]]:
+def controller_memory(session: Session) -> contextlib.AbstractContextManager[list[int]]:
     """Sample the bytes of the controller every two seconds; shared pages count once."""
-    samples, end = [0], threading.Event()
-
-    def sample() -> None:
-        while not end.wait(2):
-            samples.append(_controller_bytes(session))
-
-    thread = threading.Thread(target=sample)
-    thread.start()
-    try:
-        yield samples
-    finally:
-        end.set()
-        thread.join()
+    return sampled(lambda: [_controller_bytes(session)], 2)
