@@ -136,6 +136,22 @@ def test_a_worker_that_has_failed_goes_first(site, step) -> None:
     assert site.removed == [failed]
 
 
+def test_a_worker_that_fails_after_it_was_asked_is_asked_again(site) -> None:
+    site.hosts(1)
+    site.fill("fill", 4)
+    site.oned.fate = lambda _: Fate(booted=None, fails="boot")
+    young = site.start("fill", 4)
+    site.until(young, ACTIVE, 2)
+    site.stop_scheduler()
+    site.start("ada", 4)
+    site.round()
+    site.oned.world.get("vm", young)["due"] = 0.0
+    until("it has failed", lambda: {one.lcm for one in site.cloud.machines()} & FAILURES)
+    site.round()
+    site.until(young, DONE, 0)
+    assert site.removed == [young]
+
+
 def test_no_more_go_and_none_starts_while_they_end(site) -> None:
     site.hosts(2)
     site.oned.fate = lambda _: Fate(shutdown=None)

@@ -178,9 +178,9 @@ class Backfill:
         for worker in (workers.pop(one.number) for one in gone):
             is_new = worker.number not in self._asked
             self._asked.setdefault(worker.number, now)
-            # It is refused while the worker boots; the next round tries again. After a shutdown
-            # of the guest, Slurm would count its jobs as failed.
-            if (is_new or not _ends(worker)) and self._cloud.act("terminate-hard", worker):
+            # It is refused while the worker boots, and may fail; the next round tries again. After
+            # a shutdown of the guest, Slurm would count its jobs as failed.
+            if (is_new or worker.lcm not in ENDING) and self._cloud.act("terminate-hard", worker):
                 self._asked[worker.number] = now
                 print(f"{worker} gives way to {machine} on {text_of(room.element, 'NAME')}")
         return bool(gone)
