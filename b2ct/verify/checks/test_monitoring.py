@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import time
 from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import quote
@@ -32,6 +33,8 @@ LATER = (
     "test_alerts_reach_somebody",
     "test_page_is_served",
 )
+#: A new node is on the page when Prometheus has asked it, and the page has been written again.
+NEXT_PAGE_S = 130
 METRICS = "/var/lib/b2ct/metrics/b2ct.prom"
 NRPE = "/etc/nagios/b2ct-nrpe.cfg"
 PROMETHEUS = "http://127.0.0.1:9090"
@@ -181,8 +184,13 @@ def test_page_is_served(host: Host, variables: Mapping[str, Any]) -> None:
     address = variables["monitoring_address"]
     name = f"[{address}]" if ":" in address else address
     scheme = "https" if variables.get("monitoring_page_certificate") else "http"
-    text = _get(host, f"{scheme}://{name}:{variables['monitoring_page_port']}/")
-    missing = [one["name"] for one in variables["monitoring_targets"] if one["name"] not in text]
+    end = time.monotonic() + NEXT_PAGE_S
+    while True:
+        text = _get(host, f"{scheme}://{name}:{variables['monitoring_page_port']}/")
+        missing = [it["name"] for it in variables["monitoring_targets"] if it["name"] not in text]
+        if not missing or time.monotonic() > end:
+            break
+        time.sleep(5)
     assert not missing, f"the page lacks {', '.join(missing)}"
     assert "<script" not in text
     found = _listeners(host, variables["monitoring_page_port"])
