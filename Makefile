@@ -35,7 +35,7 @@ QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load 
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test test-all real-test real-year-test real-starts-test real-cvmfs-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test test-all real-test real-year-test real-services-test real-starts-test real-cvmfs-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -147,6 +147,9 @@ real-test: setup-test ## Take a new site to a running virtual machine, with Open
 
 real-year-test: setup-test ## Follow "Your first year", and restore across its upgrade, with the same packages
 	$(MOLECULE) first_year
+
+real-services-test: setup-test ## Try EC2 with HTCondor, secrets, the jail and the list of bans, with the same packages
+	$(MOLECULE) first_services
 
 real-starts-test: setup-test ## Let workers give way, and fill a cache of images, with the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_starts

@@ -95,6 +95,16 @@
     - role: b2ct.cloud.ceph_client
       tags: [ceph_client]
 
+# Before a new hypervisor becomes a host, and gets machines.
+- name: Keep new virtual machines in the jail
+  hosts: all:&jail
+  become: true
+  gather_facts: false
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.jail
+      tags: [jail]
+
 - name: Create the site's objects in OpenNebula
   hosts: control
   become: true
@@ -131,3 +141,30 @@
   roles:
     - role: b2ct.cloud.idle
       tags: [idle]
+
+- name: Offer the EC2 interface
+  hosts: all:&ec2
+  become: true
+  gather_facts: false
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.ec2
+      tags: [ec2]
+
+- name: Bring secrets to virtual machines
+  hosts: all:&machine_secrets
+  become: true
+  gather_facts: false
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.machine_secrets
+      tags: [machine_secrets]
+
+- name: Take bans from a list
+  hosts: all:&ban_list
+  become: true
+  gather_facts: false
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.ban_list
+      tags: [ban_list]

@@ -46,8 +46,8 @@ def handover(
     """Write what the organisation's administrators need to start workers.
 
     This is the address of OpenNebula, the certificate of the site's authority, the user, the
-    template, the limits, and the configuration for DIRAC. The password is left out: send it
-    separately. Without NAME, all workers of the site are described.
+    template, the limits, and the configuration for DIRAC, or for HTCondor and boto3. The password
+    is left out: send it separately. Without NAME, all workers of the site are described.
 
     \b
     Example:
@@ -71,12 +71,12 @@ def handover(
 def probe(
     site: Path, *, names: tuple[str, ...], as_json: bool, login: Login, vault: VaultOptions
 ) -> None:
-    """Check that DIRAC can start workers, with the calls that it makes itself.
+    """Check that DIRAC, or a client of EC2, can start workers, with its own calls.
 
     It logs in as the user of the workers, from this machine. Nothing is started. It needs the
     password of the vault. It also reports if the hypervisors are too small for all workers.
 
-    The exit code is 0 if nothing would stop DIRAC, 1 if something would, 2 for bad input and if
+    The exit code is 0 if nothing would stop it, 1 if something would, 2 for bad input and if
     OpenNebula does not answer.
 
     \b

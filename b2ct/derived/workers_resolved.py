@@ -17,7 +17,7 @@ from b2ct.model.opennebula.cloud import (
     Right,
 )
 from b2ct.model.opennebula.software import OpenNebula
-from b2ct.model.services.workers import Workers
+from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.model.site import Site
 
 #: Machines with this attribute are removed when they have finished. The hook reads it, too.
@@ -51,6 +51,12 @@ def with_workers(site: Site) -> OpenNebula:
             "hooks": {HOOK: hook, **cloud.hooks},
         }
     )
+
+
+def ec2_users(site: Site) -> tuple[str, ...]:
+    """Return the users of the EC2 interface; there is none without them."""
+    workers = (name for name, one in site.workers.items() if one.started_by is StartedBy.EC2)
+    return tuple(dict.fromkeys([*workers, *(site.ec2.users if site.ec2 else ())]))
 
 
 def own_networks(site: Site) -> dict[str, str]:
@@ -152,6 +158,10 @@ def _rules(site: Site) -> tuple[CloudAcl, ...]:
     for name, one in site.workers.items():
         network = virtual_networks(site).get(one.network)
         groups = (network.security_groups if network else None) or ()
+        if one.started_by is StartedBy.EC2:  # key pairs are documents
+            rules.append(
+                CloudAcl(users=f"#{name}", resources=("DOCUMENT",), rights=(Right.CREATE,))
+            )
         rules += [
             CloudAcl(users=f"#{name}", resources=("TEMPLATE",), rights=(Right.CREATE,)),
             CloudAcl(

@@ -61,6 +61,13 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
         "use letters, digits and other signs",
     ),
     "vault_opennebula_user_passwords": SecretRule("users of OpenNebula", 8),
+    "vault_ec2_secrets": SecretRule(
+        "users of the EC2 interface",
+        20,
+        r"[^!-~]",
+        "holds a blank or a letter beyond ASCII",
+        "take what this prints: openssl rand -hex 20",
+    ),
     # The management boards and disk arrays have their own rules for the length.
     FENCES: SecretRule("the boards that switch the machines off"),
     BOARDS: SecretRule("the boards that install the machines"),

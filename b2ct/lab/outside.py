@@ -52,6 +52,9 @@ def cut_off(site: Site, data: dict[str, Any], guests: Collection[str]) -> tuple[
     if site.idle and site.idle.mail:
         data["idle"] |= {"mail": None, "action": "report"}
         places.append("idle.mail")
+    if site.ban_list:
+        del data["ban_list"]
+        places.append("ban_list")
     # They may register the guests, which have the names of real nodes, with real servers.
     for section, key in (("install", "script"), ("site", "playbooks")):
         if data[section].pop(key, None):

@@ -19,12 +19,17 @@ from b2ct.model.machines.node import Hardware, Node, NodeDefaults
 from b2ct.model.machines.releases import RELEASES, Release
 from b2ct.model.networks.lvs import Lvs
 from b2ct.model.networks.network import Network, Purpose
+from b2ct.model.opennebula.cloud import CloudName
 from b2ct.model.opennebula.software import OpenNebula
 from b2ct.model.services.backup import Backup
+from b2ct.model.services.ban_list import BanList
 from b2ct.model.services.batch import Batch
 from b2ct.model.services.cache import Belle2, Cvmfs, Squid
+from b2ct.model.services.ec2 import Ec2
 from b2ct.model.services.identity import Identity
 from b2ct.model.services.idle import Idle
+from b2ct.model.services.jail import Jail
+from b2ct.model.services.machine_secrets import MachineSecrets
 from b2ct.model.services.monitoring import Monitoring
 from b2ct.model.services.rocci import Rocci
 from b2ct.model.services.tls import Tls
@@ -70,6 +75,16 @@ class Sections(Model):
     )
     idle: Idle | None = Field(
         None, description="Idle and forgotten virtual machines; all are left alone if absent"
+    )
+    ec2: Ec2 | None = Field(None, description="Users of the EC2 interface; only workers if absent")
+    machine_secrets: dict[CloudName, MachineSecrets] = Field(
+        default_factory=dict, description="Files in a RAM disk, by the name of a virtual machine"
+    )
+    jail: Jail | None = Field(
+        None, description="New virtual machines wait for a check; none does if absent"
+    )
+    ban_list: BanList | None = Field(
+        None, description="Bans from a list on the web; none if absent"
     )
     rocci: Rocci = section(Rocci, "OCCI, for clients that speak nothing else")
     cluster: Cluster | None = Field(

@@ -61,10 +61,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import conflicts, lost
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     CONNECTION,
     Step,

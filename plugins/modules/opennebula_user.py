@@ -73,9 +73,9 @@ import hashlib
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     Kind,
     Plan,

@@ -29,7 +29,11 @@ from tests.opennebula import which
 _EL = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
 _LOGS = ROOT / "build" / "molecule"
 #: These need the real OpenNebula, so they run only when they are named: by these targets of make.
-REAL = {"first_cloud": "real-test", "first_year": "real-year-test"}
+REAL = {
+    "first_cloud": "real-test",
+    "first_year": "real-year-test",
+    "first_services": "real-services-test",
+}
 
 
 @dataclass
@@ -202,7 +206,7 @@ def main(arguments: Sequence[str]) -> int:
     if options.command == "test":
         every = [name for name in scenarios() if name not in REAL]
         names = [options.scenario, *options.rest] if options.scenario else every
-        if REAL.keys() & names:
+        if (REAL.keys() - {"first_services"}) & {*names}:
             which.guest_image()  # says at once what is missing
         workers = int(os.environ.get("WORKERS") or os.cpu_count() or 1)
         return run(_known(names), workers)

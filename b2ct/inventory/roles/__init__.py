@@ -18,15 +18,19 @@ from typing import Any, Final
 
 from b2ct.compat.old_names import Kind, old_names
 from b2ct.inventory.roles import (
+    ban_list,
     base,
     batch,
     cache,
     cluster,
+    ec2,
     fence,
     hardware,
     identity,
     idle,
+    jail,
     lvs,
+    machine_secrets,
     mariadb,
     monitoring,
     network,
@@ -84,6 +88,14 @@ PARTS: Final = (
     Part(identity.host_variables, group="identity", group_members=identity.group_members),
     Part(usage.host_variables, group="usage", group_members=usage.group_members),
     Part(idle.host_variables, group="idle", group_members=idle.group_members),
+    Part(ec2.host_variables, group="ec2", group_members=ec2.group_members),
+    Part(
+        machine_secrets.host_variables,
+        group="machine_secrets",
+        group_members=machine_secrets.group_members,
+    ),
+    Part(jail.host_variables, group="jail", group_members=jail.group_members),
+    Part(ban_list.host_variables, group="ban_list", group_members=ban_list.group_members),
     Part(san.host_variables, group="san", group_members=san.group_members),
 )
 

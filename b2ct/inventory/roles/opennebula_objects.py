@@ -32,6 +32,8 @@ from b2ct.model.vault_values import secret_keys, with_secrets
 PASSWORDS = "vault_opennebula_user_passwords"
 #: The disk is a virtio device: the fastest, and all cloud images have its driver.
 _VIRTIO = {"DEV_PREFIX": "vd"}
+#: What writes a guest's memory to a disk, now or later, is left to admins.
+_NO_SAVING = {"VM_ADMIN_OPERATIONS": "suspend,stop,snapshot,sched-action"}
 _HOSTS = "opennebula_objects_hosts"
 _OWNED = {"owner", "group", "mode", "attributes"}
 
@@ -58,7 +60,7 @@ def site_variables(site: Site) -> dict[str, Any]:
         "opennebula_objects_groups": [
             _plain(name, group, {"admins", "attributes"}) for name, group in cloud.groups.items()
         ],
-        "opennebula_objects_users": [_user(name, user) for name, user in cloud.users.items()],
+        "opennebula_objects_users": [_user(site, *named) for named in cloud.users.items()],
         "opennebula_objects_quotas": _quotas(cloud) + _default_quotas(site),
         "opennebula_objects_acls": [rule.model_dump(mode="json") for rule in cloud.acls],
         "opennebula_objects_hooks": _named(cloud.hooks.items()),
@@ -142,7 +144,7 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
     return found
 
 
-def _user(name: str, user: CloudAccount) -> dict[str, Any]:
+def _user(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:
     """Return a user, without the defaults for what OpenNebula or a directory decides."""
     keys = {"groups", "auth_driver", "enabled", "attributes"}
     if name in OWN_USERS:
@@ -150,6 +152,8 @@ def _user(name: str, user: CloudAccount) -> dict[str, Any]:
         keys &= user.model_fields_set - ({"auth_driver"} if name == "serveradmin" else set())
     elif user.auth_driver in DIRECTORY_DRIVERS:
         keys -= {"groups"} - user.model_fields_set
+    if any(one.owner == name for one in site.machine_secrets.values()):
+        user = user.model_copy(update={"attributes": user.attributes | _NO_SAVING})
     return _plain(name, user, keys) | ({"auth_driver": CERTIFICATE_DRIVER} if user.subject else {})
 
 

@@ -18,9 +18,10 @@ from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model.opennebula.cloud import OWN_USERS
 from b2ct.node import machines as vm
+from b2ct.node.bans import Keeper
 from b2ct.node.pools import RECORD_TYPE, read_pools
 from b2ct.node.user_text import number_of, printable
-from b2ct.opennebula.accounts import Account, mark, read_account, read_accounts, record_ban
+from b2ct.opennebula.accounts import Account, read_account, read_accounts
 from b2ct.opennebula.machines.state import Machine, State, read_machines
 from b2ct.opennebula.objects import compare
 from b2ct.opennebula.oned import BadAnswerError, Oned, RefusedError
@@ -160,8 +161,8 @@ def _shut_out(
                 number = users[name].number if name in users else _new_account(oned, name)
                 user = read_account(oned, number)
                 is_banned = bool(user.documents) or users.get(name, user).state == "banned"
-                own = user.ban if is_banned and not reason else note
-                wrong = _close(oned, user, own, is_last=is_last)
+                own = user.ban if is_banned and user.is_by_hand and not reason else note
+                wrong = Keeper(oned, B2ctError, say).close(user.element, own, is_last=is_last)
             except B2ctError as error:
                 wrong = [error.message]
             problems += [f"{printable(name)}: {one}" for one in wrong if one]
@@ -171,36 +172,6 @@ def _shut_out(
 def _new_account(oned: Oned, name: str) -> int:
     # oned 6.10 demands a password; the driver never looks at it.
     return int(oned.call("one.user.allocate", name, secrets.token_hex(16), "ldap", []))
-
-
-def _close(oned: Oned, user: Account, note: str, *, is_last: bool) -> list[str]:
-    """Close an account. Oned reports success even if it cannot store it, so it is read again."""
-    number, wrong = user.number, []
-    if not user.documents or note != user.ban:
-        wrong.append(_failure(record_ban, oned, user, note))
-    for alone in (False, True):
-        if alone:
-            say(f"  {printable(user.name)}: removing attributes that oned cannot store")
-        try:
-            prefix, unmarked = mark(oned, user, note, alone=alone), "oned has not stored it"
-        except B2ctError as error:
-            prefix, unmarked = "", error.message
-        is_enabled = user.state == "enabled"
-        refusal = _failure(oned.call, "one.user.enable", number, False) if is_enabled else ""
-        user = read_account(oned, number)
-        is_marked = bool(prefix) and user.gate_key.startswith(prefix)
-        if (user.state != "enabled" or refusal) and (is_marked or not is_last):
-            break
-    if user.state == "enabled":
-        wrong.append(f"the account is STILL ENABLED: {refusal or 'oned has not stored the change'}")
-    if not is_marked:
-        wrong.append(f"OneGate still accepts the machines, because the mark is missing: {unmarked}")
-    # An open session can make tokens for a disabled account; they would work after the ban.
-    if user.element.find("LOGIN_TOKEN") is not None:
-        wrong.append(_failure(oned.call, "one.user.login", user.name, "", 0, -1))
-    # Oned remembers an accepted token for 15 minutes. Disabling clears that only the first time;
-    # setting the same driver always does (User::set_auth_driver).
-    return [*wrong, _failure(oned.call, "one.user.chauth", number, user.driver, "")]
 
 
 def _failure(do: Callable[..., object], *arguments: object) -> str:
@@ -214,13 +185,7 @@ def _failure(do: Callable[..., object], *arguments: object) -> str:
 
 def _let_in(running: RunningSite, name: str) -> None:
     with running.oned() as oned:
-        user = read_accounts(oned)[name]
-        # The document goes last, so that a second run finds the ban and ends it.
-        if not user.documents:
-            record_ban(oned, user, user.ban)
-        oned.call("one.user.enable", user.number, True)
-        mark(oned, user, "")
-        record_ban(oned, read_account(oned, user.number), "")
+        Keeper(oned, B2ctError, say).lift(read_accounts(oned)[name].element)
 
 
 def _machines(oned: Oned, users: Sequence[Account]) -> list[Machine]:

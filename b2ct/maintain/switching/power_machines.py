@@ -14,6 +14,7 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import until_none
+from b2ct.opennebula.accounts import keeps_memory_off_disks
 from b2ct.opennebula.machines import locks
 from b2ct.opennebula.machines.measured import MEASURED_S, Measurements
 from b2ct.opennebula.machines.state import AT_REST, Host, Machine, State, read_hosts, read_machines
@@ -150,7 +151,8 @@ class Closer:
             raise B2ctError(
                 f"still running after {human_time(self.patience.grace_s)}: "
                 + ", ".join(map(str, stubborn)),
-                "shut them down yourself, or add --suspend or --force-off",
+                "shut them down yourself, or add "
+                + ("--suspend or " * ("suspend" not in self.patience.actions) + "--force-off"),
             )
         return [f"{human_count(len(left), 'machine')} not off yet", *map(str, left)]
 
@@ -173,6 +175,9 @@ class Closer:
         tried = self._tried[machine.number]
         for action in (one for one in actions if one not in tried):
             tried.append(action)
+            if action == "suspend" and keeps_memory_off_disks(self.oned, machine.owner):
+                say(f"  {machine}: is not suspended, because it may have secrets in its memory")
+                continue
             say(f"  {machine}: {action}")
             try:
                 locks.act(self.oned, machine, action)

@@ -23,6 +23,7 @@ class StartedBy(StrEnum):
 
     DIRAC = "dirac"
     SLURM = "slurm"
+    EC2 = "ec2"
 
 
 class WorkerSize(Model):

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from b2ct.errors import B2ctError
+from b2ct.opennebula.accounts import keeps_memory_off_disks
 from b2ct.opennebula.machines.guests import Witnesses
 from b2ct.opennebula.machines.placement import Consents, Goal, How, Move, Plan, plan
 from b2ct.opennebula.machines.state import (
@@ -200,6 +201,10 @@ class Mover:
             move.how is How.LIVE,
             int(bool(move.machine.devices or move.machine.has_folders)),
         )
+        if move.how is How.PAUSED and keeps_memory_off_disks(self.oned, move.machine.owner):
+            self._fail(move, "it may have secrets in its memory, which would be written to a disk;"
+                       " let its owner switch it off")  # fmt: skip
+            return
         try:
             self.oned.call("one.vm.migrate", number, move.target.number, live, True, -1, off)
         except RefusedError as error:

@@ -37,6 +37,7 @@ class Access:
     port: int
     authority: str
     passwords: dict[str, str] = field(repr=False)
+    ec2_secrets: dict[str, str] = field(default_factory=dict, repr=False)
 
     @property
     def endpoint(self) -> str:
@@ -44,17 +45,23 @@ class Access:
         host = f"[{self.host}]" if ":" in self.host else self.host
         return f"https://{host}:{self.port}/RPC2"
 
-    def password(self, user: str) -> str:
-        """Return the password of a user.
+    @property
+    def ec2_endpoint(self) -> str:
+        """Address of the EC2 interface."""
+        return self.endpoint.replace(f":{HTTPS_PORT}/", "/").removesuffix("RPC2") + "ec2/"
+
+    def password(self, user: str, *, ec2: bool = False) -> str:
+        """Return the password of a user, or the secret key for EC2.
 
         :raises B2ctError: the vault is locked.
         """
-        if user not in self.passwords:
+        known = self.ec2_secrets if ec2 else self.passwords
+        if user not in known:
             raise B2ctError(
                 f"the password of {user!r} is unknown",
                 "give the password of the vault, for example with --ask-vault-pass",
             )
-        return self.passwords[user]
+        return known[user]
 
 
 def chosen(site: Site, names: Sequence[str]) -> dict[str, Workers]:
@@ -106,4 +113,5 @@ def read_access(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Access
             )
         authority = f"{done.text}\n"
     passwords = control.variables.get("opennebula_objects_user_passwords") or {}
-    return Access(public_name(site), HTTPS_PORT, authority, dict(passwords))
+    secrets = control.variables.get("ec2_secrets") or {}
+    return Access(public_name(site), HTTPS_PORT, authority, dict(passwords), dict(secrets))

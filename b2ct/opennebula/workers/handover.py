@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from b2ct.model import Site, format_size
 from b2ct.model.services.workers import StartedBy, Workers
+from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.opennebula.workers.access import Access
 
 #: The driver of DIRAC's CloudComputingElement for OpenNebula.
@@ -15,6 +16,32 @@ _DRIVER: Final = "DIRAC.Resources.Computing.CloudProviders.OpenNebula.OpenNebula
 _AT_ONCE: Final = 10
 #: Hours of a worker's life for starting it, and for uploading results.
 _MARGIN_H: Final = 1
+_EC2: Final = """\
+HTCondor: write the access key into the file access-key, the secret key into secret-key, and submit:
+
+universe = grid
+grid_resource = ec2 {endpoint}
+executable = worker
+ec2_access_key_id = access-key
+ec2_secret_access_key = secret-key
+ec2_ami_id = {image_id}
+ec2_instance_type = {instance_type}
+ec2_user_data_file = user-data
+ec2_keypair_file = ssh-key.$(Cluster).$(Process)
+# A job beyond the limit is held.
+periodic_release = regexp("LimitExceeded", HoldReason) && time() - EnteredCurrentStatus > 300
+queue
+{condor_trust}
+boto3:
+
+ec2 = boto3.client(
+    "ec2",
+    endpoint_url="{endpoint}",
+    region_name="one",
+    aws_access_key_id="{access_key}",
+    aws_secret_access_key=secret_key,
+{verify})
+ec2.run_instances(ImageId="{image_id}", InstanceType="{instance_type}", MinCount=1, MaxCount=1)"""
 
 
 @dataclass(frozen=True)
@@ -34,8 +61,12 @@ class Handover:
 
     @property
     def password(self) -> str | None:
-        """The user's password, if it was asked for."""
-        return self.access.password(self.name) if self.with_password else None
+        """The user's password, or the secret key for EC2, if it was asked for."""
+        return self.access.password(self.name, ec2=self._by_ec2) if self.with_password else None
+
+    @property
+    def _by_ec2(self) -> bool:
+        return self.workers.started_by is StartedBy.EC2
 
     def as_json(self) -> dict[str, Any]:
         """Return it as JSON's types."""
@@ -61,16 +92,21 @@ class Handover:
             "repositories": list(one.needed_repositories),
             "dirac": self.configuration() if one.started_by is StartedBy.DIRAC else None,
             "element": self.element if one.started_by is StartedBy.DIRAC else None,
+            **({"ec2": self._ec2_facts()} if self._by_ec2 else {}),
         }
 
     def as_text(self) -> str:
         """Return the text for the administrators."""
         one, general = self.workers, self.site.site
         size = one.size
-        facts = {
+        login = {
             "OpenNebula": f"{self.access.endpoint} (XML-RPC, release {self._release})",
             "user": f"{self.name}, of the group {one.organisation}",
-            "password": self.password or "comes separately",
+        }
+        if self._by_ec2:
+            login = {"EC2": self.access.ec2_endpoint, "access key": self.name}
+        facts = login | {
+            "secret key" if self._by_ec2 else "password": self.password or "comes separately",
             "template": self.name,
             "image": one.image,
             "one worker": f"{size.cpu} processors, {format_size(size.memory)} of memory,"
@@ -95,11 +131,30 @@ class Handover:
             ]
         if one.started_by is StartedBy.DIRAC:
             lines += ["", *self._dirac()]
+        if self._by_ec2:
+            lines += ["", _EC2.format(**self._ec2_facts(), **self._trust())]
         return "\n".join(lines) + "\n"
 
     @property
     def _release(self) -> str:
         return self.site.opennebula.version
+
+    def _ec2_facts(self) -> dict[str, str]:
+        return {
+            "endpoint": self.access.ec2_endpoint,
+            "access_key": self.name,
+            "instance_type": self.name,
+            "image_id": image_id(self.workers.image),
+        }
+
+    def _trust(self) -> dict[str, str]:
+        if not self.access.authority:
+            return {"condor_trust": "", "verify": ""}
+        return {
+            "condor_trust": "\nSave the certificate above as ca.pem, and name it in HTCondor's"
+            " configuration:\n\nGAHP_SSL_CAFILE = /path/to/ca.pem\n",
+            "verify": '    verify="ca.pem",\n',
+        }
 
     def _dirac(self) -> list[str]:
         lines = [

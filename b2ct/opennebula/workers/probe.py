@@ -1,7 +1,7 @@
 """Ask the cloud what DIRAC asks it, as the same user, and find what would stop DIRAC.
 
 The calls are those of ``DIRAC.Resources.Computing.CloudProviders.OpenNebula`` (releases 8 and 9).
-Nothing is started or changed.
+Workers that are started through EC2 are asked for there. Nothing is started or changed.
 """
 
 from __future__ import annotations
@@ -15,10 +15,12 @@ from xml.etree import ElementTree
 
 from b2ct.errors import B2ctError
 from b2ct.model.opennebula.cloud import OWN_USERS
-from b2ct.model.services.workers import Workers
+from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node import client
 from b2ct.node.ours import find_own
 from b2ct.node.pools import read_pool
+from b2ct.node.programs.ec2.client import ask
+from b2ct.node.programs.ec2.errors import Ec2Error
 from b2ct.node.user_text import printable, text_of
 from b2ct.opennebula.workers.access import Access
 from b2ct.opennebula.workers.capacity import HostSize, too_many
@@ -85,6 +87,8 @@ def probe(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize]
     :param hosts: the sizes of the hypervisors, if they are known.
     :raises B2ctError: the cloud does not answer, or refuses the user.
     """
+    if workers.started_by is StartedBy.EC2:
+        return _by_ec2(access, name, workers, hosts)
     oned = partial(_ask, access, name)
     large: dict[str, None] = {}
     images, templates, every = (
@@ -104,6 +108,32 @@ def probe(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize]
     if problem := too_many(workers, hosts):
         problems.append(problem)
     return Probe(name, access.endpoint, len(machines), workers.number, tuple(problems))
+
+
+def _by_ec2(access: Access, name: str, workers: Workers, hosts: Sequence[HostSize]) -> Probe:
+    url, secret = access.ec2_endpoint, access.password(name, ec2=True)
+    trust = ssl.create_default_context(cadata=access.authority or None)
+    try:
+        images, types, instances = (
+            ask(url, name, secret, f"Describe{what}", trust)
+            for what in ("Images", "InstanceTypes", "Instances")
+        )
+    except Ec2Error as error:
+        hint = "run the stage opennebula again; on the front-end: journalctl -u b2ct-ec2"
+        raise B2ctError(f"EC2 for {name!r}: {printable(error)}", hint) from None
+    problems = [
+        f"the user cannot see the {kind} {wanted!r}; run the stage opennebula again"
+        for kind, wanted, found in (
+            ("image", workers.image, images.findall(".//name")),
+            ("template", name, types.findall(".//instanceType")),
+        )
+        if wanted not in {one.text for one in found}
+    ]
+    problems += filter(None, [too_many(workers, hosts)])
+    states = [one.text for one in instances.findall(".//instanceState/name")]
+    return Probe(
+        name, url, len(states) - states.count("terminated"), workers.number, tuple(problems)
+    )
 
 
 def _named(kind: str, pool: list[ElementTree.Element], name: str, owner: str) -> Iterator[str]:

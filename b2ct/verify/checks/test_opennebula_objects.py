@@ -9,13 +9,13 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
     conflicts,
     lost,
     quotas,
     ranges,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import permissions
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import requested_ranges
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject

@@ -169,6 +169,14 @@ SERVICES = {
     "idle": Service(
         "idle", "/usr/local/sbin/b2ct-idle", units=("b2ct-idle.timer",),
         files=("/etc/b2ct/idle.json",)),
+    **{name: Service(name.replace("-", "_"), f"{_UNITS}/b2ct-{name}.service",
+                     units=(f"b2ct-{name}.service",), doors=(f"/etc/b2ct/{name}.json",),
+                     files=(f"/usr/local/sbin/b2ct-{name}",))
+       for name in ("ec2", "machine-secrets", "jail", "ban-list")},
+    "jail-gate": Service(
+        "jail", "/etc/sudoers.d/b2ct_jail", doors=("/etc/b2ct/jail-gate.json",),
+        reload=("nft", "add table bridge b2ct_jail; delete table bridge b2ct_jail"),
+        files=("/usr/local/sbin/b2ct-jail",)),
     "fence": Service(
         "control ha", "/usr/local/sbin/b2ct-fence", files=("/etc/b2ct/fence",),
         busy=(_HEARTBEAT, _DRBD)),

@@ -11,7 +11,7 @@ from .machines import ALL, MINE, NOT_DONE, in_parts, left_out
 from .user_text import number_of, printable, text_of
 
 #: The types of b2ct's documents. oned takes any number; OneFlow and its like begin with 100.
-RECORD_TYPE, BAN_TYPE = 2228, 2229
+RECORD_TYPE, BAN_TYPE, KEY_PAIR_TYPE, JAIL_TYPE = 2228, 2229, 2230, 2231
 #: The pools that take an owner and a range of IDs, by their word in a method, and b2ct's words.
 _RANGED = {
     "vn": "network", "image": "image", "template": "template", "secgroup": "security group",

@@ -2,7 +2,7 @@
 
 import re
 from typing import Any
-from xml.etree.ElementTree import Element, TreeBuilder, tostring
+from xml.etree.ElementTree import Element, SubElement, TreeBuilder, tostring
 from xml.parsers import expat
 
 #: Numbers as oned reads them, with the >> of C++: from the beginning of a text, in ASCII.
@@ -138,3 +138,12 @@ def write_xml(element: Element) -> str:
     for one in level:
         del one[:]
     return tostring(element, "unicode")
+
+
+def write_template(values: "dict[str, str]", *vectors: Element) -> str:
+    """Return attributes as XML, because oned's other syntax cannot hold every text."""
+    template = Element("TEMPLATE")
+    for name, value in values.items():
+        SubElement(template, name).text = value
+    template.extend(vectors)
+    return write_xml(template)

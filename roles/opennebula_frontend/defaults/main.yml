@@ -31,6 +31,7 @@ opennebula_frontend_db_user: oneadmin
 opennebula_frontend_db_password: ""
 opennebula_frontend_db_name: opennebula
 
+opennebula_frontend_ec2: false
 opennebula_frontend_proxy: ""
 opennebula_frontend_proxy_direct: []
 opennebula_frontend_settings: {}

@@ -120,6 +120,9 @@ argument_specs:
       opennebula_frontend_secret_settings:
         type: bool
         description: Whether the settings hold secrets. The changes of oned.conf are then not shown.
+      opennebula_frontend_ec2:
+        type: bool
+        description: Whether nginx offers the gateway of the role C(ec2) at C(/ec2/).
       opennebula_frontend_proxy:
         type: str
         description: Address of the HTTP proxy for the downloads of images and for marketplaces; none if empty. A change restarts oned.

@@ -19,12 +19,13 @@ from .nagios import judged
 from .probe import CONFIGURATION, MetricsError, complain
 from .proxy import squid, squid_log
 from .samples import Sample, text
-from .system import backups, certificates, units
+from .system import backups, certificates, companions, units
 
 COLLECTORS: "dict[str, Callable[[dict[str, Any]], Iterable[Sample]]]" = {
     "units": units,
     "certificates": certificates,
     "backups": backups,
+    "companions": companions,
     "squid": squid,
     "squid_log": squid_log,
     "libvirt": libvirt,

@@ -1,4 +1,4 @@
-"""The collectors of failed units, certificates and backups."""
+"""The collectors of failed units, certificates, backups and the programs beside oned."""
 
 import calendar
 import contextlib
@@ -8,6 +8,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from ... import rounds
+from .cloud import stands_by
 from .probe import CONFIGURATION, run
 from .samples import Sample
 
@@ -19,6 +21,18 @@ def units(_: "dict[str, Any]") -> "Iterable[Sample]":
     yield "failed_units", {}, len(names)
     for name in names:
         yield "failed_unit", {"unit": name}, 1
+
+
+def companions(_: "dict[str, Any]") -> "Iterable[Sample]":
+    """Yield how many problems each program has that should run beside oned."""
+    wanted = [name for name in rounds.NAMES if Path(rounds.SETTINGS.format(name)).exists()]
+    if wanted and not stands_by():
+        for name in wanted:
+            state = ""
+            with contextlib.suppress(OSError):
+                state = Path(rounds.STATE.format(name)).read_text(encoding="utf-8")
+            problems = rounds.problems_of(state, time.time())
+            yield "companion_problems", {"name": name}, len(problems)
 
 
 def certificates(wishes: "dict[str, Any]") -> "Iterable[Sample]":

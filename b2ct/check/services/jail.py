@@ -1,0 +1,45 @@
+"""Rules about the jail: the hypervisors can shut its networks, and the check knows addresses."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from b2ct.check.report import Report, short_list
+from b2ct.derived.cloud_resolved import address_ranges
+from b2ct.derived.wiring import Wiring, wirings
+from b2ct.documents.yaml_path import YamlPath
+from b2ct.model import Site
+from b2ct.model.opennebula.cloud import BRIDGING, VLAN, VXLAN
+from b2ct.text.suggest import did_you_mean
+
+_NETWORKS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula", "virtual_networks"))
+_DRIVERS: Final = (*BRIDGING, VLAN, VXLAN)
+
+
+def networks(report: Report) -> None:
+    """Each network is known, and can be jailed."""
+    site = report.site
+    jailed = site.jail.networks if site.jail else ()
+    for number, name in enumerate(jailed):
+        known = wirings(site)
+        hint = did_you_mean(name, known) or "give a network vm_ranges"
+        found = _unfit(site, known[name], jailed) if name in known else ("is unknown", hint)
+        if found:
+            message = f"the virtual network {name!r} {found[0]}"
+            report.problem(("jail", "networks", number), message, found[1], depends_on=_NETWORKS)
+
+
+def _unfit(site: Site, one: Wiring, jailed: tuple[str, ...]) -> tuple[str, str] | None:
+    """Return why a network cannot be jailed, and what to do."""
+    if one.driver not in _DRIVERS:
+        return f"has the driver {one.driver}", f"the jail works with {', '.join(_DRIVERS)}"
+    if not one.real_bridge:
+        return "has no bridge of a known name", "give it one: bridge: NAME"
+    ranges = address_ranges(site, one.name, one.section)
+    if not ranges or not all(part.type.startswith("IP4") for part in ranges):
+        return "has machines without a known IPv4 address", "give it only ranges with IPv4"
+    same = (it.name for it in wirings(site).values() if it.real_bridge == one.real_bridge)
+    if others := [name for name in same if name not in jailed]:
+        shared = f"shares the bridge {one.real_bridge} with {short_list(others)}"
+        return f"{shared}, and the jail is for a whole bridge", "list these networks, too"
+    return None

@@ -1,0 +1,34 @@
+"""The role ``ec2``: an EC2 interface on the front-end."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from b2ct.derived.workers_resolved import ec2_users
+from b2ct.inventory.roles.opennebula_objects import PASSWORDS
+from b2ct.model import ResolvedNode, Role, Site
+from b2ct.model.opennebula.cloud import OWN_USERS
+from b2ct.model.service import Secret
+
+SECRETS: Final = "vault_ec2_secrets"
+
+
+def group_members(site: Site) -> tuple[str, ...]:
+    """Return the control nodes; it runs on the one that runs oned."""
+    return site.with_role(Role.CONTROL) if ec2_users(site) else ()
+
+
+def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
+    """Return the users with their secrets, and whose images and templates are the site's."""
+    if Role.CONTROL not in node.roles or not (users := ec2_users(site)):
+        return {}
+    objects = (*site.opennebula.images.values(), *site.opennebula.templates.values())
+    return {
+        "opennebula_frontend_ec2": True,
+        "ec2_users": list(users),
+        "ec2_secrets": Secret(SECRETS, keys=users),
+        "ec2_passwords": Secret(PASSWORDS, keys=users),
+        "ec2_owners": list(
+            dict.fromkeys([OWN_USERS[0], *(it.owner for it in objects if it.owner)])
+        ),
+    }

@@ -1,0 +1,37 @@
+"""What the checks ask of each program that runs beside oned."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.node import rounds
+from b2ct.opennebula.frontend import is_active
+
+
+def on_active_front_end(host: Host, variables: Mapping[str, Any]) -> None:
+    """Skip a check on any other node."""
+    if not variables["opennebula_frontend_address"] or not is_active(host.check_output, variables):
+        pytest.skip("this is not the active front-end")
+
+
+def follows_oned(host: Host, variables: Mapping[str, Any], name: str) -> None:
+    """Assert that a program runs where oned does, and that only root reads its settings."""
+    if not variables["opennebula_frontend_address"]:
+        pytest.skip("this is not a front-end")
+    unit, settings = host.service(f"b2ct-{name}.service"), host.file(rounds.SETTINGS.format(name))
+    assert unit.is_enabled, f"b2ct-{name} will not start with oned"
+    assert (settings.user, settings.mode) == ("root", 0o600), f"others can read {settings.path}"
+    if is_active(host.check_output, variables):
+        assert unit.is_running, f"b2ct-{name} does not run"
+
+
+def has_no_problems(host: Host, variables: Mapping[str, Any], name: str) -> None:
+    """Assert that the last round of a program has gone well."""
+    on_active_front_end(host, variables)
+    now, _, state = host.run(f"date +%s; cat {rounds.STATE.format(name)}").stdout.partition("\n")
+    problems = rounds.problems_of(state, float(now))
+    assert not problems, "\n".join(f"b2ct-{name}: {one}" for one in problems)

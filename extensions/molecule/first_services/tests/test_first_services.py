@@ -1,0 +1,318 @@
+"""The how-to pages on EC2, secrets, the jail and bans, on a site from `b2ct new`.
+
+The tests run in their order, with the real OpenNebula, HTCondor, nmap and guest agent.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import re
+import secrets
+import shlex
+import subprocess
+import time
+from xml.etree import ElementTree
+
+import boto3
+import pytest
+import yaml
+
+from tests.containers.places import ROOT
+from tests.opennebula import first_site, small_guest
+from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
+from tests.waiting import until
+
+MIRROR, URL = "10.89.0.5", f"https://{FRONT}/ec2/"
+KEYTAB = secrets.token_bytes(64)
+KEY, EC2_SECRET = secrets.token_hex(24), secrets.token_hex(20)
+USERS = ("ada", "storage", "mallory")
+#: Guests that later tests use.
+FACTS: dict[str, Guest] = {}
+TOFU = """
+terraform {{
+  required_providers {{
+    aws = {{ source = "hashicorp/aws" }}
+  }}
+}}
+{provider}
+resource "aws_key_pair" "own" {{
+  key_name   = "tofu"
+  public_key = "{key}"
+}}
+resource "aws_instance" "one" {{
+  ami           = "{image}"
+  instance_type = "debian-13"
+  key_name      = aws_key_pair.own.key_name
+  user_data     = "true"
+  tags          = {{ Name = "by tofu" }}
+}}
+"""
+
+
+def block(page: str, language: str) -> str:
+    text = (ROOT / "docs/how-to" / page).read_text()
+    return re.search(rf"```{language}\n(.*?)```", text, re.DOTALL)[1]
+
+
+def on(node: str, script: str, feed: str | None = None) -> str:
+    return run("podman", "exec", "-i", node, "sh", "-ec", script, feed=feed)
+
+
+def as_user(name: str, command: str) -> subprocess.CompletedProcess[str]:
+    script = f"echo {name}:password-of-{name} >/tmp/{name}; ONE_AUTH=/tmp/{name} {command}"
+    return attempt("podman", "exec", "control1", "sh", "-c", script)
+
+
+def ec2():
+    return boto3.client(
+        "ec2", endpoint_url=URL, region_name="one", verify=str(FOLDER / "ca.pem"),
+        aws_access_key_id="ada", aws_secret_access_key=EC2_SECRET,
+    )  # fmt: skip
+
+
+class Guest:
+    def __init__(self, number: int | str, key: str = "") -> None:
+        self.id, self.key = int(number), key or os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
+        self.address = self.shown("TEMPLATE/NIC/IP")
+
+    @classmethod
+    def of(cls, user: str, name: str) -> Guest:
+        done = as_user(user, f"onetemplate instantiate debian-13 --name {name}")
+        assert done.returncode == 0, done.stdout + done.stderr
+        return cls(done.stdout.split()[-1])
+
+    def shown(self, path: str) -> str:
+        return ElementTree.fromstring(oneadmin(f"onevm show --xml {self.id}")).findtext(path, "")
+
+    def ssh(self, command: str) -> subprocess.CompletedProcess[str]:
+        """From the control node, which is the scanner."""
+        options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes",
+                   "ConnectTimeout=20", "IdentitiesOnly=yes")  # fmt: skip
+        pid = run("podman", "inspect", "--format={{.State.Pid}}", "control1").strip()
+        login = ["ssh", "-i", self.key, *(f"-o{one}" for one in options), f"root@{self.address}"]
+        return attempt("nsenter", "--net", f"--target={pid}", *login, command)
+
+    def answers(self) -> None:
+        until("the guest answers", lambda: self.ssh("true").returncode == 0, pause_s=2)
+
+    def reaches(self, address: str, port: int) -> bool:
+        code = self.ssh(f"timeout 8 nc {address} {port} -e true; echo $?").stdout.strip()
+        assert code, "the guest does not answer"
+        return code == "0"
+
+    def is_free(self) -> bool:
+        return self.shown("USER_TEMPLATE/B2CT_JAIL").startswith("free")
+
+    def has_secrets(self) -> bool:
+        said = self.ssh(
+            "cd /run/secrets && test -e .ready && cat hostkey.pem && base64 -w0 *.keytab"
+        )
+        return said.stdout == KEY + base64.b64encode(KEYTAB).decode()
+
+
+def edit_site(change) -> None:
+    site = yaml.safe_load((SITE / "site.yml").read_text())
+    change(site)
+    (SITE / "site.yml").write_text(yaml.safe_dump(site, sort_keys=False))
+
+
+def describe_site(site: dict) -> None:
+    cloud = site["opennebula"]
+    for page in ("offer-ec2", "give-a-secret-to-a-machine", "jail-new-machines", "ban-a-user"):
+        given = yaml.safe_load(block(f"{page}.md", "yaml"))
+        given.pop("opennebula", None)
+        site |= given
+    key = {"SSH_PUBLIC_KEY": first_site.admin_public_key()}
+    cloud["users"] |= {name: {"attributes": dict(key)} for name in USERS}
+    for kind in ("images", "templates"):
+        cloud[kind]["debian-13"]["mode"] = "644"
+    template = cloud["templates"]["debian-13"]["attributes"]
+    template |= {"MEMORY": 256, "CPU": 0.1}
+    cloud.pop("test_template")  # the small guest cannot be measured
+    site["jail"] |= {"mirrors": ["https://packages.scenario.example.org"]}
+    site["ban_list"]["url"] = "https://packages.scenario.example.org/repo/bans.txt"
+
+
+def test_it_is_deployed_and_accepted(monkeypatch) -> None:
+    first_site.new("10.89.0.200-10.89.0.249", hypervisors=2)
+    small_guest.build(FOLDER / "guest.qcow2")
+    monkeypatch.setenv("B2CT_TEST_OPENNEBULA_IMAGE", str(FOLDER / "guest.qcow2"))
+    first_site.add_image()
+    edit_site(describe_site)
+    vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml")) | {
+        "vault_opennebula_user_passwords": {name: f"password-of-{name}" for name in USERS},
+        "vault_ec2_secrets": {"ada": EC2_SECRET},
+        "vault_se01_hostkey": KEY,
+        "vault_se01_keytab": base64.encodebytes(KEYTAB).decode(),
+    }
+    run("ansible-vault", "encrypt", "--output", SITE / "vault.yml", "-", feed=yaml.safe_dump(vault))
+    on("packages", "echo nobody >/srv/packages/repo/bans.txt")
+    run("b2ct", "check", "torino")
+    run("b2ct", "deploy", "torino")
+    run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
+    run("b2ct", "verify", "torino")
+
+
+def test_a_secret_reaches_its_machine_and_no_other() -> None:
+    own, other = FACTS["own"], FACTS["other"] = [Guest.of(it, "se01") for it in USERS[1:]]
+    own.answers()
+    print(f"secrets after {until('it has them', own.has_secrets, pause_s=1):.0f} s")
+    listing = own.ssh("stat -c '%a' /run/secrets /run/secrets/*; grep secrets /proc/mounts").stdout
+    assert listing.split()[:3] == ["700", "600", "600"] and " ramfs " in listing
+    other.answers()
+    assert other.ssh("ls /run/secrets").returncode == 1
+    for action in ("suspend", "stop", "snapshot-create", "suspend --schedule +60"):
+        refused = as_user("storage", f"onevm {action} {own.id}")
+        assert "Not authorized" in refused.stdout + refused.stderr, action
+
+
+def test_a_jailed_guest_reaches_its_neighbour_only_after_the_check() -> None:
+    neighbour = FACTS["other"]
+    until("the neighbour is free", neighbour.is_free, pause_s=2)
+    image = ec2().describe_images()["Images"][0]["ImageId"]
+    made = ec2().run_instances(
+        ImageId=image, InstanceType="debian-13", MinCount=1, MaxCount=1,
+        UserData=f"nc -ll -p 23 -e true &\nnc -w 3 {neighbour.address} 22 </dev/null >/run/early",
+    )  # fmt: skip
+    guest = Guest(int(made["Instances"][0]["InstanceId"][2:], 16))
+    guest.answers()
+    until("the owner is told", lambda: "23" in guest.shown("USER_TEMPLATE/B2CT_JAIL"), pause_s=2)
+    lift = f"echo B2CT_JAIL=free >/tmp/lift; ONE_AUTH=/tmp/ada onevm update -a {guest.id} /tmp/lift"
+    assert as_user("ada", f"true; {lift}").returncode == 0
+    assert guest.ssh("cat /run/early").stdout == ""
+    assert guest.reaches(MIRROR, 443)
+    assert not guest.reaches(MIRROR, 22) and not guest.reaches(FRONT, 22)
+    assert not guest.reaches(neighbour.address, 22) and not neighbour.reaches(guest.address, 22)
+    guest.ssh("killall nc")
+    until("it reaches the neighbour", lambda: guest.reaches(neighbour.address, 22), pause_s=2)
+    assert neighbour.reaches(guest.address, 22)
+    ec2().terminate_instances(InstanceIds=[made["Instances"][0]["InstanceId"]])
+
+
+def test_the_secret_is_back_after_a_restart_and_a_migration_and_nowhere_else() -> None:
+    own = FACTS["own"]
+    own.ssh("touch /run/before")
+    assert as_user("storage", f"onevm reboot --hard {own.id}").returncode == 0
+    until("it has restarted", lambda: own.ssh("test ! -e /run/before").returncode == 0, pause_s=1)
+    print(f"secrets after {until('it has them', own.has_secrets, pause_s=1):.0f} s")
+    host = own.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME")
+    oneadmin(f"onevm migrate --live {own.id} {'node1' if host == 'node2' else 'node2'}")
+    until("it has moved", lambda: own.shown("LCM_STATE") == "3", pause_s=2)
+    assert own.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME") != host
+    assert own.has_secrets() and own.reaches(FACTS["other"].address, 22)
+    own.ssh("rm -f /run/secrets/.ready /run/secrets/*")
+    until("it gets them on the new host", own.has_secrets, pause_s=2)
+    # As it is, and in each of the three positions that it can have within base64.
+    forms = [KEY, *(base64.b64encode(KEY[at : at + 42].encode()).decode() for at in range(3))]
+    search = "grep -rlsFf - /etc /var /run /tmp /root /home /srv /usr/local || true"
+    found = {node: on(node, search, "\n".join(forms)) for node in ("control1", "node1", "node2")}
+    assert found == {"control1": "/etc/b2ct/machine-secrets.json\n", "node1": "", "node2": ""}
+    assert attempt("grep", "-rlF", KEY, FOLDER).stdout == ""
+    assert on("control1", "stat -c '%U %a' /etc/b2ct/machine-secrets.json") == "root 600\n"
+
+
+def test_htcondor_runs_a_job_that_is_a_guest() -> None:
+    def add_workers(site: dict) -> None:
+        size = {"cpu": 1, "memory": "256MiB", "disk": "1GiB"}
+        site["workers"] = {"glide": {
+            "organisation": "cms", "repositories": [], "image": "debian-13", "size": size,
+            "number": 2, "network": "service", "started_by": "ec2",
+            "attributes": {"CPU_MODEL": {"MODEL": "qemu64"}},
+        }}  # fmt: skip
+
+    edit_site(add_workers)
+    vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
+    vault["vault_opennebula_user_passwords"]["glide"] = "password-of-glide"
+    vault["vault_ec2_secrets"]["glide"] = secret = secrets.token_hex(20)
+    run("ansible-vault", "encrypt", "--output", SITE / "vault.yml", "-", feed=yaml.safe_dump(vault))
+    run("b2ct", "deploy", "torino")
+    text = run("b2ct", "workers", "handover", "torino", "--with-password")
+    assert secret in text
+    assert json.loads(attempt("b2ct", "workers", "probe", "torino", "--json").stdout)["good"]
+    on("packages", "apt-get -qq -y --no-install-recommends install condor minicondor >/dev/null")
+    on("packages", f"useradd -m ada2; echo {FRONT} control1.scenario.example.org >>/etc/hosts")
+    files = {
+        "job": re.search(r"universe = .*?\nqueue\n", text, re.DOTALL)[0],
+        "ca.pem": re.search(r"-----BEGIN.*?-----END CERTIFICATE-----\n", text, re.DOTALL)[0],
+        "access-key": "glide",
+        "secret-key": secret,
+        "user-data": "echo from-htcondor >/run/user-data",
+    }
+
+    def submitter(command: str, feed: str | None = None) -> str:
+        return on("packages", f"runuser -l ada2 -c {shlex.quote(command)}", feed)
+
+    for name, content in files.items():
+        submitter(f"cat >{name}", content)
+    setting = "echo GAHP_SSL_CAFILE = /home/ada2/ca.pem >/etc/condor/config.d/ec2.conf"
+    on("packages", f"{setting}; systemctl restart condor")
+    submitter("until condor_q >/dev/null; do sleep 2; done; condor_submit job")
+
+    def attribute(name: str) -> str:
+        assert submitter("condor_q -af HoldReason").strip() == "undefined"
+        return submitter(f"condor_q -af {name}").strip()
+
+    until("it has an instance", lambda: attribute("EC2InstanceName")[:2] == "i-", pause_s=3)
+    key = FOLDER / "job-key"
+    key.write_text(submitter("cat ssh-key.*"))
+    key.chmod(0o600)
+    guest = Guest(int(attribute("EC2InstanceName")[2:], 16), str(key))
+    guest.answers()
+    assert guest.ssh("cat /run/user-data").stdout == "from-htcondor\n"
+    submitter("condor_rm -all")
+    until("the machine is gone", lambda: guest.shown("STATE") == "6", pause_s=3)
+    until("the job is gone", lambda: not submitter("condor_q -af JobStatus").strip(), pause_s=3)
+    assert "AccessKey" not in on("control1", "cat /var/log/nginx/*; journalctl -u b2ct-ec2")
+
+
+def test_the_second_plan_of_opentofu_is_empty(monkeypatch) -> None:
+    prefix = os.environ.get("B2CT_TEST_TOFU")
+    if not prefix:
+        pytest.skip("B2CT_TEST_TOFU is not set")
+    provider = block("offer-ec2.md", "hcl").replace("https://cloud.example.org/ec2/", URL)
+    image = ec2().describe_images()["Images"][0]["ImageId"]
+    key = first_site.admin_public_key()
+    (FOLDER / "main.tf").write_text(TOFU.format(provider=provider, key=key, image=image))
+    monkeypatch.setenv("AWS_CA_BUNDLE", str(FOLDER / "ca.pem"))
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", EC2_SECRET)
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "ada")
+    tofu = f"{prefix}/bin/tofu"
+    run(tofu, "init", f"-plugin-dir={prefix}/plugins")
+    run(tofu, "apply", "-auto-approve", "-no-color")
+    run(tofu, "plan", "-detailed-exitcode", "-no-color")
+    run(tofu, "destroy", "-auto-approve", "-no-color")
+    assert ec2().describe_key_pairs()["KeyPairs"] == []
+
+
+def test_the_list_bans_and_only_a_good_one_lifts() -> None:
+    def state_with(lines: str) -> str:
+        time.sleep(1)  # a list's date has whole seconds
+        on("packages", "cat >/srv/packages/repo/bans.txt", lines)
+        wait = "until test -e /run/b2ct-ban-list/state.json; do sleep 1; done"
+        on("control1", f"systemctl restart b2ct-ban-list; {wait}")
+        users = json.loads(run("b2ct", "user", "list", "torino", "--json"))["users"]
+        return " ".join(one["name"] for one in users if one["state"] == "banned")
+
+    assert state_with("mallory\noneadmin\n") == "mallory"
+    assert as_user("mallory", "onevm list").returncode
+    assert state_with("") == "mallory"
+    assert state_with("nobody\n") == ""
+    assert as_user("mallory", "onevm list").returncode == 0
+
+
+def test_a_full_run_changes_nothing_and_removed_sections_leave_nothing() -> None:
+    rows = map(json.loads, run("b2ct", "deploy", "torino", "--full", "--json").splitlines())
+    assert [row for row in rows if row["event"] == "result" and row["status"] == "changed"] == []
+    sections = ("ec2", "machine_secrets", "jail", "ban_list", "workers")
+    edit_site(lambda site: [site.pop(name, None) for name in sections])
+    run("b2ct", "deploy", "torino")
+    assert not re.search("ec2|secrets|jail|ban-list", on("control1", "ls /etc/b2ct /run"))
+    guest = Guest.of("ada", "afterwards")
+    guest.answers()
+    assert guest.reaches(FACTS["other"].address, 22)
+    attempt("b2ct", "prune", "torino", "--consent")
+    for node in ("control1", "node1"):
+        left = on(node, "ls /usr/local/sbin /etc/systemd/system /etc/sudoers.d")
+        assert not re.search("ec2|secrets|jail|ban-list", left)

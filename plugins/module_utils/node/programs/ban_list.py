@@ -1,0 +1,161 @@
+"""Ban the users who are on a list at an HTTPS address, and let in those who have left it.
+
+Each line of the list is a login or the subject of a certificate. Only a whole list with a recent
+date lifts a ban, and only one that a list has made.
+"""
+
+import email.utils
+import http.client
+import re
+import time
+import urllib.request
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+from xml.etree.ElementTree import Element
+
+from .. import rounds, serveradmin
+from ..bans import LISTED, Bans, Keeper, is_admin, is_enabled
+from ..client import Client, OneError
+from ..deadline import begin
+from ..pools import GATE_PREFIX
+from ..user_text import number_of, text_of
+
+NAME = "ban-list"
+PAUSE_S, ANSWER_S, LARGEST = 300, 30, 8 << 20
+_LOGIN = re.compile(r"[\w.@+-]{1,128}")
+_SUBJECT = re.compile(r"(/[\w.]+=[^\x00-\x1f\ufffd]+)")
+_COMMA = re.compile(r"(?<!\\),\s*(?=[\w.]+\s*=)")
+#: Of a ban: whether the account was enabled before, and whether site.yml had it.
+_WAS_ENABLED, _WAS_NAMED = "WAS_ENABLED", "WAS_NAMED"
+
+
+class BanList(NamedTuple):
+    """Logins and subjects, the list's date or 0, and what is wrong with it."""
+
+    entries: "frozenset[str]"
+    date: int
+    fault: str
+
+
+class _OnlyHttps(urllib.request.HTTPRedirectHandler):
+    def redirect_request(self, *words: Any) -> Any:  # noqa: ANN401
+        words[1].close()  # urllib would read the whole body into memory
+        return super().redirect_request(*words) if words[-1].startswith("https://") else None
+
+
+def download(url: str, proxy: str) -> BanList:
+    """Return the list at an address; an empty one with a fault if it cannot be had."""
+    headers = []
+
+    def read() -> bytes:
+        proxies = urllib.request.ProxyHandler({"https": proxy} if proxy else {})
+        request = urllib.request.Request(url, headers={"Cache-Control": "no-cache"})  # noqa: S310
+        with urllib.request.build_opener(proxies, _OnlyHttps).open(request, None, ANSWER_S) as got:
+            data = bytes(got.read(LARGEST + 1))
+            if got.status != http.client.OK or got.length or len(data) > LARGEST:
+                raise OSError("the answer is cut off, or too large")
+            headers.append(got.headers)
+            return data
+
+    try:
+        data = begin(read, ANSWER_S)()
+    except (OSError, ValueError, OverflowError, http.client.HTTPException) as error:
+        return BanList(frozenset(), 0, f"cannot be fetched ({error})")
+    date = email.utils.parsedate_tz(headers[0].get("Last-Modified", ""))
+    return parse(data, int(email.utils.mktime_tz(date)) if date else 0)
+
+
+def parse(data: bytes, date: int) -> BanList:
+    """Return the entries of a text. The good lines of a broken list count."""
+    is_wide = data[:2] in (b"\xff\xfe", b"\xfe\xff")
+    text = data.decode("utf-16" if is_wide else "utf-8-sig", "replace")
+    if text.lstrip()[:1] in ("<", "{", "["):
+        return BanList(frozenset(), date, "is a web page or other markup")
+    entries, fault = set(), ""
+    for number, line in enumerate(text.splitlines(), 1):
+        entry = re.sub(r'^"(.*)"$', r"\1", re.sub(r"(^|\s)#.*", "", line).strip())
+        if "=" in entry and not entry.startswith("/"):  # RFC 4514 has the reverse order
+            parts = (re.sub(r"\s*=\s*", "=", one, count=1) for one in _COMMA.split(entry))
+            entry = "/" + "/".join(reversed(list(parts))).replace("\\,", ",")
+        if _LOGIN.fullmatch(entry) or _SUBJECT.fullmatch(entry):
+            entries.add(entry.casefold())
+        elif entry:
+            fault = fault or f"has neither a login nor a subject in line {number}"
+    return BanList(frozenset(entries), date, fault)
+
+
+def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float) -> "Iterator[str]":
+    """Make the bans agree with a list, and yield the problems."""
+    keeper, bans, url = Keeper(oned, OneError, print), Bans.read(oned.info), settings["url"]
+    if listed.fault:
+        yield f"the list {url} {listed.fault}; no ban is lifted"
+    for user in serveradmin.accounts(oned):
+        name = text_of(user, "NAME")
+        # OpenNebula's own driver x509 keeps subjects as the password, with \20 for a blank.
+        subjects = text_of(user, "PASSWORD").replace("\\20", " ").split("|")
+        names = [name, settings["subjects"].get(name, "")]
+        names += subjects if text_of(user, "AUTH_DRIVER") == "x509" else []
+        is_listed = any(one.casefold() in listed.entries for one in names)
+        try:
+            if is_listed and (is_admin(user) or name == serveradmin.NAME):
+                yield f"the list {url} names the admin {name}, whom no list can ban"
+            elif bans.is_by_hand(user):
+                continue
+            elif is_listed:
+                yield from _ban(keeper, bans, user, settings, min(listed.date or now, now))
+            elif bans.documents(user):
+                ban = bans.documents(user)[-1]
+                doubt = _doubt(listed, ban, settings["max_age_days"], now)
+                if not doubt:
+                    keeper.lift(user, enable=_may_return(ban, name, settings["users"]))
+                    print(f"{name} has left the list, and is no longer banned")
+                    continue
+                yield from _ban(keeper, bans, user, settings, now)
+                if not listed.fault:
+                    yield f"{name} stays banned: the list {url} {doubt}; or use b2ct user unban"
+        except OneError as error:
+            yield f"{name}: {error.reason}"
+
+
+def _ban(
+    keeper: Keeper, bans: Bans, user: Element, settings: "dict[str, Any]", date: float
+) -> "Iterator[str]":
+    name, note = text_of(user, "NAME"), bans.note(user)
+    is_marked = GATE_PREFIX.match(text_of(user, "TEMPLATE/TOKEN_PASSWORD"))
+    if note and is_marked and not is_enabled(user) and user.find("LOGIN_TOKEN") is None:
+        return
+    note = note or f"{time.strftime('%Y-%m-%d %H:%M', time.gmtime())} UTC on {settings['url']}"
+    facts = {LISTED: date, _WAS_ENABLED: is_enabled(user), _WAS_NAMED: name in settings["users"]}
+    more: dict[str, Any] = {key: str(int(value)) for key, value in facts.items()}  # novermin
+    for wrong in keeper.close(user, note, **more):
+        yield f"{name}: {wrong}"
+    print(f"{name} is banned")
+
+
+def _doubt(listed: BanList, ban: Element, max_age_days: int, now: float) -> str:
+    """Return why a list cannot lift a ban."""
+    if listed.fault or not listed.entries:
+        return listed.fault or "is empty"
+    if not listed.date:
+        return "has no date (Last-Modified)"
+    if listed.date <= number_of(ban, f"TEMPLATE/{LISTED}"):
+        return "is not newer than the one that named the user"
+    return f"is older than {max_age_days} days" if now - listed.date > max_age_days * 86400 else ""
+
+
+def _may_return(ban: Element, name: str, users: "dict[str, bool]") -> bool:
+    """Return whether only the ban keeps an account disabled."""
+    was_named = number_of(ban, f"TEMPLATE/{_WAS_NAMED}") == 1
+    return number_of(ban, f"TEMPLATE/{_WAS_ENABLED}") == 1 and users.get(name, not was_named)
+
+
+def main() -> int:
+    """Run the program until it is stopped."""
+    settings = rounds.settings_of(NAME)
+
+    def work() -> "Iterator[str]":
+        oned = Client()
+        oned.call("one.system.version")  # or the list would be fetched for each attempt
+        return apply(oned, settings, download(settings["url"], settings["proxy"]), time.time())
+
+    rounds.repeat(NAME, work, PAUSE_S)

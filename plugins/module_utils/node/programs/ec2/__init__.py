@@ -1,0 +1,49 @@
+"""An EC2 interface to OpenNebula, which calls oned with the login of each request's signer.
+
+b2ct-ec2          run until it is stopped
+b2ct-ec2 URL      as root: print the enabled users who are refused at this address
+"""
+
+import os
+import pwd
+import ssl
+import sys
+import threading
+from pathlib import Path
+
+from ... import rounds
+from ...bans import is_enabled
+from ...client import Client
+from ...serveradmin import accounts
+from ...user_text import text_of
+from .client import ask
+from .errors import Ec2Error
+from .gateway import Gateway
+from .server import Server
+
+NAME, PAUSE_S = "ec2", 60
+#: Only root can listen on this port, so nobody can take the gateway's place while it is down.
+PORT = 264
+_USER = "daemon"
+
+
+def main() -> int:
+    """Run the program, and return the exit code."""
+    settings = rounds.settings_of(NAME)
+    if sys.argv[1:]:
+        context = ssl._create_unverified_context()  # noqa: S323 - other checks judge the certificate
+        enabled = {text_of(one, "NAME") for one in accounts(Client()) if is_enabled(one)}
+        for user in sorted(enabled.intersection(settings["secrets"])):
+            try:
+                ask(sys.argv[1], user, settings["secrets"][user], "DescribeInstanceTypes", context)
+            except Ec2Error as error:
+                print(f"{user}: {error}")
+        return 0
+    gateway = Gateway(settings)
+    server, account = Server(PORT, gateway), pwd.getpwnam(_USER)
+    os.chown(str(Path(rounds.STATE.format(NAME)).parent), account.pw_uid, account.pw_gid)
+    os.setgroups([])
+    os.setgid(account.pw_gid)
+    os.setuid(account.pw_uid)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return rounds.repeat(NAME, gateway.problems, PAUSE_S)

@@ -1,0 +1,80 @@
+"""A user of the gateway, and what the gateway keeps in that user's objects."""
+
+import base64
+import contextlib
+import json
+import threading
+import time
+from typing import Any
+from xml.etree.ElementTree import Element
+
+from ...bans import is_admin
+from ...client import Client
+from ...user_text import number_of, text_of
+from .errors import Ec2Error, denied
+
+#: The attribute of machines and key pairs: base64 of JSON, which oned stores whatever it says.
+ATTRIBUTE = "B2CT_EC2"
+#: Requests of one user: each second, at once after a pause, and at the same time.
+RATE, BURST, AT_ONCE = 20, 200, 8
+#: Seconds in which oned ends a call whose answer was lost.
+SETTLE_S = 5
+
+
+def packed(facts: "dict[str, Any]") -> str:
+    """Return the value of the attribute."""
+    return base64.b64encode(json.dumps(facts).encode()).decode()
+
+
+def unpacked(element: Element, template: str) -> "dict[str, Any]":
+    """Return the texts and ``tags`` in the attribute. Its owner can write anything into it."""
+    facts = None
+    with contextlib.suppress(ValueError, RecursionError):
+        facts = json.loads(base64.b64decode(text_of(element, f"{template}/{ATTRIBUTE}")))
+    tags = facts.get("tags") if isinstance(facts, dict) else None
+    return {**_texts(facts), "tags": _texts(tags)}
+
+
+def _texts(value: object) -> "dict[str, str]":
+    pairs = value.items() if isinstance(value, dict) else ()
+    return {key: text for key, text in pairs if isinstance(text, str)}
+
+
+class Account:
+    """A user.
+
+    :param owners: those whose images and templates are the site's.
+    """
+
+    def __init__(self, oned: Client, owners: "list[str]") -> None:
+        self.oned, self.owners, self.number = oned, [*owners, oned.user], -1
+        #: Held while something is looked up, and then made or changed.
+        self.lock = threading.Lock()
+        #: Until then, a machine may still appear that an earlier request has asked for.
+        self.unsettled = time.monotonic() + SETTLE_S
+        #: Machines that a client may know of, and when they were last there.
+        self.seen: dict[int, float] = {}  # novermin
+        self._turns = threading.Semaphore(AT_ONCE)
+        self._busy_until, self._counting = 0.0, threading.Lock()
+
+    def __enter__(self) -> None:
+        """Count a request, or refuse it."""
+        with self._counting:
+            now = time.monotonic()
+            if self._busy_until > now + BURST / RATE or not self._turns.acquire(timeout=1):
+                raise Ec2Error("RequestLimitExceeded", "Request limit exceeded.", 503)
+            self._busy_until = max(self._busy_until, now) + 1 / RATE
+
+    def __exit__(self, *_: object) -> None:
+        self._turns.release()
+
+    def log_in(self) -> None:
+        """Ask oned who the user is today."""
+        user = self.oned.info("one.user.info", -1)
+        self.number = number_of(user, "ID")
+        groups = (number_of(one, ".") for one in user.findall("GROUPS[1]/ID"))
+        if is_admin(user) or any(
+            self.oned.info("one.group.info", one).find(f"ADMINS[ID='{self.number}']") is not None
+            for one in groups
+        ):
+            raise denied("Administrators, also those of a group, cannot use this interface")

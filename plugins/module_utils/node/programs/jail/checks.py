@@ -1,0 +1,86 @@
+"""The site's own check of machines in the jail."""
+
+import os
+import subprocess
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any
+
+from ...machines import Machine
+from ...user_text import printable
+
+#: It reads what a guest answers, so it gets no rights.
+_AS_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs")
+#: Only the end of the output is kept; the code is that of the check.
+_SHELL = 'set -o pipefail; timeout --kill-after=5 "$0" sh -ec "$1" 2>&1 | tail -c 400'
+AT_ONCE = 4
+#: Seconds before the next attempt; a new guest is often still booting.
+PAUSES_S = (20, 40, 60, 120, 300, 900)
+_TIMED_OUT = (124, 137)
+
+
+def run_check(settings: "dict[str, Any]", machine: Machine, addresses: "list[str]") -> str:
+    """Check each address of a machine, and return why it has failed; nothing if it has passed."""
+    limit_s = settings["check_minutes"] * 60
+    for address in addresses:
+        given = {"ADDRESS": address, "MACHINE_ID": str(machine.number), "OWNER": machine.owner_name}
+        try:
+            done = subprocess.run(
+                ["timeout", str(limit_s + 10), *_AS_NOBODY, "bash", "-c", _SHELL, str(limit_s),
+                 settings["check"]],
+                env={"PATH": os.environ["PATH"], **given},
+                cwd="/",
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                check=False,
+            )  # fmt: skip
+        except (OSError, ValueError) as error:
+            return f"the check cannot run: {error}"
+        said = printable(done.stdout.decode("utf-8", "replace").strip().rpartition("\n")[2])
+        if done.returncode in _TIMED_OUT:
+            return "the check has not ended in time"
+        if done.returncode in (126, 127):
+            return f"the check cannot run: {said}"
+        if done.returncode:
+            return f"the check has failed: {said or f'exit code {done.returncode}'}"
+    return ""
+
+
+class Checks:
+    """Runs checks in the background, and repeats failed ones."""
+
+    def __init__(self, settings: "dict[str, Any]") -> None:
+        self._settings, self._pool = settings, ThreadPoolExecutor(AT_ONCE)
+        self._running: dict[int, tuple[object, Future[str]]] = {}  # novermin
+        #: By machine: how often its check has failed, when it is repeated, and why it has failed.
+        self.failed: dict[int, tuple[int, float, str]] = {}  # novermin
+
+    def begin(self, machine: Machine, addresses: "list[str]", run: object) -> None:
+        """Begin a check, if one is due.
+
+        :param run: changes whenever the machine starts again, moves, or gets another card.
+        """
+        number = machine.number
+        is_due = time.monotonic() >= self.failed.get(number, (0, 0.0))[1]
+        if is_due and number not in self._running:
+            begun = self._pool.submit(run_check, self._settings, machine, addresses)
+            self._running[number] = run, begun
+
+    def passed(self, runs: "dict[int, object]") -> "list[int]":
+        """Return the machines that have passed, and have run unchanged since their check began."""
+        self.failed = {number: one for number, one in self.failed.items() if number in runs}
+        found = []
+        for number, (run, check) in list(self._running.items()):
+            if runs.get(number) != run:
+                check.cancel()
+                del self._running[number]
+            elif check.done():
+                del self._running[number]
+                count = self.failed.pop(number, (0,))[0]
+                if check.result():
+                    again = time.monotonic() + PAUSES_S[min(count, len(PAUSES_S) - 1)]
+                    self.failed[number] = count + 1, again, check.result()
+                else:
+                    found.append(number)
+        return found

@@ -1,0 +1,111 @@
+"""The jail on a hypervisor: a table of nftables between the guests' cards and their bridges.
+
+OpenNebula applies security groups only after a guest has started. So its hook ``pre`` puts each
+card of a jailed bridge into the set ``shut`` before the card exists. The front-end says which of
+these are ``free``, and which address the others have. A card that it has not named has no network.
+"""
+
+import base64
+import re
+import subprocess
+from ipaddress import IPv4Address
+from pathlib import Path
+from typing import Any
+
+from ...user_text import number_of, read_xml, text_of
+
+HOOK = "/var/tmp/one/vnm/{}/pre.d/b2ct-jail"  # noqa: S108 - SCRIPTS_REMOTE_DIR of oned.conf
+_TABLE = "bridge b2ct_jail"
+#: Without connection tracking, which the bridge family lacks in some kernels. A scanner's UDP
+#: ports are those that Linux hands out.
+_RULES = """
+table bridge b2ct_jail {
+    set shut { type ifname; }
+    set free { type ifname; }
+    set held { type ifname . ipv4_addr; }
+    set near { type ipv4_addr; }
+    set scanners { type ipv4_addr; }
+    set mirrors { type ipv4_addr . inet_proto . inet_service; }
+    chain from_guest { type filter hook prerouting priority -300; }
+    chain to_guest { type filter hook postrouting priority 300; }
+}
+flush chain bridge b2ct_jail from_guest
+flush chain bridge b2ct_jail to_guest
+table bridge b2ct_jail {
+    chain from_guest {
+        iifname != @shut accept
+        iifname @free accept
+        iifname . arp saddr ip @held arp daddr ip @near accept
+        iifname . ip saddr @held ip daddr . ip protocol . th dport @mirrors accept
+        iifname . ip saddr @held ip daddr @scanners tcp flags & (ack | rst) != 0 accept
+        iifname . ip saddr @held ip daddr @scanners udp dport >= 32768 accept
+        iifname . ip saddr @held ip daddr @scanners icmp type { 0, 3 } accept
+        drop
+    }
+    chain to_guest {
+        oifname != @shut accept
+        oifname @free accept
+        oifname . arp daddr ip @held arp saddr ip @near accept
+        oifname . ip daddr @held ip saddr @scanners accept
+        tcp flags & (ack | rst) == 0 drop
+        oifname . ip daddr @held ip saddr . ip protocol . th sport @mirrors accept
+        oifname . ip daddr @held ip saddr @near icmp type 3 accept
+        drop
+    }
+}
+"""
+
+
+def card_name(machine: int, card: int) -> str:
+    """Return the name that OpenNebula gives a card's device; users cannot set NIC/TARGET."""
+    return f"one-{machine}-{card}"
+
+
+def _card(name: str) -> str:
+    if not re.fullmatch(r"one-[0-9]+-[0-9]+", name):
+        raise ValueError(f"{name!r} is not a card")
+    return f'"{name}"'
+
+
+def _elements(verb: str, name: str, elements: "list[str]") -> str:
+    return f"{verb} element {_TABLE} {name} {{ {', '.join(elements)} }}\n" if elements else ""
+
+
+def _load(changes: str) -> None:
+    subprocess.run(["nft", "-f", "-"], input=(_RULES + changes).encode(), check=True)
+
+
+def shut(description: bytes, bridges: "list[str]") -> None:
+    """Shut those cards of a machine that are on one of the bridges.
+
+    :param description: as a hook of the network drivers gets it.
+    """
+    machine = read_xml(base64.b64decode(description).decode("utf-8", "replace"))
+    cards: dict[str, bool] = {}  # novermin
+    for nic in machine.findall("TEMPLATE/NIC"):
+        name = _card(card_name(number_of(machine, "ID"), number_of(nic, "NIC_ID")))
+        cards[name] = cards.get(name) or text_of(nic, "BRIDGE") in bridges
+    # A name may have been that of another card. Only what is in a set can be deleted.
+    others = [name for name, is_jailed in cards.items() if not is_jailed]
+    _load(_elements("add", "shut", list(cards)) + _elements("delete", "shut", others))
+
+
+def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
+    """Replace in one step what the front-end has said before."""
+    sets = {
+        "free": [_card(name) for name in wish["free"]],
+        "held": [f"{_card(name)} . {IPv4Address(address)}" for name, address in wish["held"]],
+        "near": [str(IPv4Address(one)) for one in wish["near"]],
+        "scanners": [str(IPv4Address(one)) for one in wish["scanners"]],
+        "mirrors": [
+            f"{IPv4Address(address)} . {int(protocol)} . {int(port)}"
+            for address, protocol, port in wish["mirrors"]
+        ],
+    }
+    # The hook may have added a card since the front-end has looked, so none is ever taken out.
+    changes = _elements("add", "shut", [_card(name) for name, _ in wish["held"]])
+    for name, elements in sets.items():
+        changes += f"flush set {_TABLE} {name}\n{_elements('add', name, elements)}"
+    _load(changes)
+    if not all(Path(HOOK.format(driver)).exists() for driver in drivers):
+        raise ValueError("new machines start outside the jail; run: onehost sync --force")

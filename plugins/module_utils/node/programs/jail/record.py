@@ -1,0 +1,46 @@
+"""Which machines have passed the check. It is a document of oneadmin, which no user can write."""
+
+import base64
+import json
+
+from ...client import Client, OneError
+from ...pools import JAIL_TYPE, read_documents
+from ...user_text import number_of, text_of, write_template
+
+
+class Record:
+    """``passed`` has the time at which each machine was last seen running.
+
+    ``bridges`` are those whose machines from before the jail have been taken in.
+    """
+
+    def __init__(self, oned: Client) -> None:
+        self._oned = oned
+        documents = sorted(read_documents(oned.info, JAIL_TYPE), key=lambda it: number_of(it, "ID"))
+        self._number = number_of(documents[0], "ID") if documents else None
+        self.bridges: list[str] = []  # novermin
+        self.passed: dict[int, int] = {}  # novermin
+        if documents:
+            try:
+                stored = json.loads(base64.b64decode(text_of(documents[0], "TEMPLATE/RECORD")))
+                self.bridges = list(stored["bridges"])
+                self.passed = {int(key): int(seen) for key, seen in stored["passed"].items()}
+            except (ValueError, LookupError, TypeError, AttributeError):
+                raise OneError(f"the jail's record, document {self._number}, is damaged") from None
+        self._stored = self._text()
+
+    def _text(self) -> str:
+        record = json.dumps({"bridges": self.bridges, "passed": self.passed}, sort_keys=True)
+        encoded = base64.b64encode(record.encode()).decode()
+        return write_template({"NAME": "b2ct-jail", "RECORD": encoded})
+
+    def save(self) -> None:
+        """Store it, if it has changed."""
+        if self._text() == self._stored:
+            return
+        if self._number is None:
+            self._number = self._oned.call("one.document.allocate", self._text(), JAIL_TYPE)
+            self._oned.call("one.document.chmod", self._number, 1, 1, *[0] * 7)
+        else:
+            self._oned.call("one.document.update", self._number, self._text(), 0)
+        self._stored = self._text()

@@ -1,0 +1,2 @@
+hosts: alone
+includes: [companion]

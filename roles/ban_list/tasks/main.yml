@@ -1,0 +1,13 @@
+---
+- name: Set up the program that applies the list
+  ansible.builtin.include_role:
+    name: b2ct.cloud.companion
+  vars:
+    companion_name: ban-list
+    companion_title: Ban the users who are on a list
+    companion_settings:
+      url: "{{ ban_list_url }}"
+      max_age_days: "{{ ban_list_max_age_days | int }}"
+      proxy: "{{ ban_list_proxy }}"
+      users: "{{ ban_list_users }}"
+      subjects: "{{ ban_list_subjects }}"

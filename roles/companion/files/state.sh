@@ -1,0 +1,12 @@
+#!/bin/sh
+# Print the state that systemd should give the program $1. Its unit touches "started" at each start.
+set -eu
+
+if ! systemctl --quiet is-active opennebula; then
+    echo stopped
+elif newer=$(find "/usr/local/sbin/b2ct-$1" "/etc/b2ct/$1.json" "/etc/systemd/system/b2ct-$1.service" \
+    -cnewer "/run/b2ct-$1/started" 2>/dev/null) && [ -z "$newer" ]; then
+    echo started
+else
+    echo restarted
+fi

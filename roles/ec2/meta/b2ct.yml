@@ -1,0 +1,3 @@
+hosts: alone
+includes: [companion]
+packages: {python3-botocore: true, python3-cryptography: true}

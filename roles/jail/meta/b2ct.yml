@@ -1,0 +1,3 @@
+hosts: alone
+includes: [companion]
+packages: {nftables: jail_hypervisor}

@@ -1,0 +1,47 @@
+---
+- name: Set up the filter
+  ansible.builtin.include_tasks: gate.yml
+  when: jail_hypervisor
+
+# The front-end's copy goes to new hypervisors, and to all with onehost sync.
+- name: Find the hooks of the network drivers
+  ansible.builtin.command:
+    argv: "{{ ['sh', '-c', 'for one; do test ! -d $one/pre.d || echo $one/pre.d; done', 'sh'] + __jail_folders }}"
+  changed_when: false
+  check_mode: false
+  register: __jail_hooks
+
+- name: Add the hook that shuts a machine's cards
+  ansible.builtin.copy:
+    src: hook.sh
+    dest: "{{ item }}/b2ct-jail"
+    owner: oneadmin
+    group: oneadmin
+    mode: "0750"
+  loop: "{{ __jail_hooks.stdout_lines }}"
+
+- name: Install what the check needs
+  b2ct.cloud.package:
+    name: "{{ jail_packages }}"
+    state: present
+  when: jail_packages | length > 0
+
+- name: Set up the program that runs the check
+  ansible.builtin.include_role:
+    name: b2ct.cloud.companion
+  vars:
+    companion_name: jail
+    companion_title: Free the virtual machines that pass the check
+    companion_secure_logging: "{{ jail_secure_logging }}"
+    companion_settings:
+      bridges: "{{ jail_bridges }}"
+      check: "{{ jail_check }}"
+      check_minutes: "{{ jail_check_minutes | int }}"
+      off_days: "{{ jail_off_days | int }}"
+      mirrors: "{{ jail_mirrors }}"
+      name_servers: "{{ jail_name_servers }}"
+      routers: "{{ jail_routers }}"
+      scanners: "{{ jail_scanners }}"
+      mail: "{{ jail_mail }}"
+      mail_password: "{{ jail_mail_password | string }}"
+  when: jail_check | length > 0

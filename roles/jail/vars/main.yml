@@ -1,0 +1,3 @@
+---
+__jail_drivers: [fw, bridge, 802.1Q, vxlan]
+__jail_folders: "{{ ['/var/lib/one/remotes/vnm/', '/var/tmp/one/vnm/'] | product(__jail_drivers) | map('join') | list }}"

@@ -1,0 +1,3 @@
+hosts: alone
+includes: [companion]
+packages: {python3-libvirt: machine_secrets_hypervisor}
