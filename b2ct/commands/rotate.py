@@ -32,7 +32,8 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
     of the web services). All nodes that know a key must answer. With host-keys, NODE names the
     nodes whose keys are replaced; by default it is all.
 
-    Other passwords are in the vault. docs/how-to/rotate-secrets.md says how each one is applied:
+    Other passwords, the keys for EC2 and the secrets of machines are in the vault.
+    docs/how-to/rotate-secrets.md says how each one is applied:
     b2ct deploy does not change those of root, the admins, the boot menu and the backups.
 
     \b

@@ -298,6 +298,13 @@ def vm_lock(oned: Any, user: Any, oid: int, level: int, test: bool = False) -> i
     return oid
 
 
+def vm_rename(oned: Any, user: Any, oid: int, name: str) -> int:
+    oned.world.may(user, "MANAGE", "vm", oid)
+    check_name(name)
+    oned.world.get("vm", oid)["name"] = name
+    return oid
+
+
 def vm_unlock(oned: Any, user: Any, oid: int) -> int:
     return vm_lock(oned, user, oid, 0)
 

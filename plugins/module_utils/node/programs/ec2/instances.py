@@ -171,8 +171,9 @@ def _change(
             do(machine)
         changes.append({
             "InstanceId": instance_id(machine),
-            "PreviousState": _state(before),
+            # libcloud takes the first state that it finds.
             "CurrentState": _state(before if before in goal else goal[0]),
+            "PreviousState": _state(before),
         })  # fmt: skip
     return changes
 

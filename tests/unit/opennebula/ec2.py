@@ -1,0 +1,70 @@
+"""The gateway for EC2 in this process, in front of the double of oned."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterator
+
+import boto3
+from botocore.config import Config
+
+from b2ct.node.programs.ec2.catalogue import image_id
+from b2ct.node.programs.ec2.gateway import Gateway
+from b2ct.node.programs.ec2.server import Server
+from tests.unit.opennebula.client import Client
+
+PASSWORD, USERS = "a-long-password", ("ada", "bob")
+SECRETS = {name: f"the-secret-key-of-{name}" for name in USERS}
+ONE = {"ImageId": image_id("debian"), "InstanceType": "small", "MinCount": 1, "MaxCount": 1}
+_TEMPLATE = """NAME=small
+CPU=0.1
+MEMORY=64
+DISK=[IMAGE="other",IMAGE_UNAME="oneadmin",SIZE=200]
+CONTEXT=[NETWORK="YES",OWN="kept",USER_DATA="the template's"]"""
+
+
+class Site(Client):
+    """A cloud with two users, two images, a template and a host."""
+
+    def __init__(self, oned) -> None:
+        super().__init__(oned)
+        self.users = {
+            name: self("one.user.allocate", name, PASSWORD, "core", [1]) for name in USERS
+        }
+        self("one.host.allocate", "node1", "kvm", "kvm", -1)
+        for name in ("debian", "other"):
+            number = self("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=100", 1)
+            self("one.image.chtype", number, "OS")
+            self.share("image", number)
+        self.share("template", self("one.template.allocate", _TEMPLATE))
+        passwords = dict.fromkeys(USERS, PASSWORD)
+        self.settings = {
+            "endpoint": oned.endpoint, "secrets": SECRETS, "passwords": passwords,
+            "owners": ["oneadmin"],
+        }  # fmt: skip
+
+    def share(self, kind: str, number: int) -> None:
+        self(f"one.{kind}.chmod", number, *[-1] * 6, 1, 0, 0)
+
+    @contextlib.contextmanager
+    def serving(self) -> Iterator[None]:
+        with Server(0, Gateway(self.settings)) as self.server:
+            threading.Thread(target=self.server.serve_forever, args=(0.02,), daemon=True).start()
+            self.port = self.server.server_address[1]
+            self.url = f"http://127.0.0.1:{self.port}/ec2/"
+            try:
+                yield
+            finally:
+                self.server.shutdown()
+
+    def boto(self, user: str = "ada", secret: str = "", attempts: int = 1, **options):
+        return boto3.client(
+            "ec2", **{"endpoint_url": self.url} | options, region_name="one",
+            aws_access_key_id=user, aws_secret_access_key=secret or SECRETS[user],
+            config=Config(retries={"total_max_attempts": attempts}, proxies={}),
+        )  # fmt: skip
+
+    @property
+    def machines(self) -> list[dict]:
+        return list(self.oned.world.pool("vm").values())

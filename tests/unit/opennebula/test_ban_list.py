@@ -1,0 +1,128 @@
+"""Bans from a list, against the double of oned and a server with TLS."""
+
+from __future__ import annotations
+
+import ssl
+import threading
+import time
+from email.utils import formatdate
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+import trustme
+
+from b2ct.node import client
+from b2ct.node.bans import Bans, Keeper
+from b2ct.node.programs.ban_list import BanList, apply, download, parse
+from tests.unit.opennebula.client import LOGIN, Client
+
+NOW, DAY, SUBJECT = int(time.time()), 86400, "/O=Lab/CN=Carl Gauss"
+
+
+class Site(Client):
+    def __init__(self, oned) -> None:
+        super().__init__(oned)
+        self.users = {
+            name: self("one.user.allocate", name, "a-long-password", "core", groups)
+            for name, groups in {"ada": [1], "bob": [1], "carl": [1], "boss": [1, 0]}.items()
+        }
+        self.own = client.Client(oned.endpoint, login=LOGIN)
+        self.settings = {
+            "url": "https://example.org/l", "max_age_days": 7, "subjects": {"carl": SUBJECT},
+            "users": dict.fromkeys(self.users, True),
+        }  # fmt: skip
+
+    def take(self, text: str | BanList, date: int = NOW) -> list[str]:
+        listed = parse(text.encode(), date) if isinstance(text, str) else text
+        return list(apply(self.own, self.settings, listed, NOW))
+
+    @property
+    def disabled(self) -> list[str]:
+        users = self.own.info("one.userpool.info").findall("USER[ENABLED='0']")
+        return sorted(one.findtext("NAME") for one in users)
+
+
+@pytest.fixture
+def site(make_oned):
+    with make_oned() as oned:
+        yield Site(oned)
+
+
+def test_a_list_bans_and_a_newer_one_lifts(site):
+    assert site.take(f"ADA\n{SUBJECT}\nunknown\n", NOW - 9) == []
+    assert site.disabled == ["ada", "carl"]
+    changes = len(site.oned.changes())
+    site.take(f"ada\n{SUBJECT}\n", NOW - 9)
+    assert len(site.oned.changes()) == changes
+    assert site.take("ada\n") == []
+    assert site.disabled == ["ada"] and len(Bans.read(site.own.info).all) == 1
+
+
+@pytest.mark.parametrize(
+    ("text", "date"),
+    [
+        ("", NOW),
+        ("# nobody\n", NOW),
+        ("other\n", 0),
+        ("other\n", NOW - 21 * DAY),
+        ("other\n", NOW - 8 * DAY),
+        ("other\nBad Gateway\n", NOW),
+        ("<html>\nbob\n</html>", NOW),
+        (BanList(frozenset(), 0, "cannot be fetched"), 0),
+    ],
+)
+def test_an_empty_old_or_broken_list_lifts_nothing(site, text, date):
+    site.take("ada\n", NOW - 20 * DAY)
+    site("one.user.enable", site.users["ada"], True)  # as an administrator of her group can
+    assert len(site.take(text, date)) == 1
+    assert site.disabled == ["ada"]
+
+
+def test_no_list_bans_an_admin_and_the_other_lines_count(site):
+    problems = site.take("oneadmin\nserveradmin\nboss\n? ?\nbob\n")
+    assert site.disabled == ["bob"] and len(problems) == 4 and "line 4" in problems[0]
+
+
+@pytest.mark.parametrize("why", ["by hand", "disabled before", "disabled since", "removed since"])
+def test_a_list_gives_no_access_that_something_else_withholds(site, why):
+    ada = site.users["ada"]
+    if why == "disabled before":
+        site("one.user.enable", ada, False)
+    site.take("ada\n", NOW - 9)
+    if why == "by hand":
+        Keeper(site.own, client.OneError, print).close(site.own.info("one.user.info", ada), "x")
+    site.settings["users"] = {} if why == "removed since" else {"ada": why != "disabled since"}
+    site.take("other\n")
+    assert site.disabled == ["ada"]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("line", [SUBJECT, f'"{SUBJECT}"', "CN = Carl Gauss, O = Lab"])
+def test_a_list_as_people_save_it(encoding, line):
+    found = parse(f"# banned\r\n\r\n {line} # ticket 7\r\nada".encode(encoding), 1)
+    assert found == BanList(frozenset({SUBJECT.lower(), "ada"}), 1, "")
+
+
+def test_only_a_whole_answer_of_a_trusted_server_counts(tmp_path, monkeypatch):
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response({"/gone": 404, "/moved": 302}.get(self.path, 200))
+            self.send_header("Location", f"http://127.0.0.1:{server.server_port}/")
+            self.send_header("Content-Length", "9" if self.path == "/cut" else "4")
+            self.send_header("Last-Modified", formatdate(NOW, usegmt=True))
+            self.end_headers()
+            self.wfile.write(b"ada\n")
+
+    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        url = f"https://127.0.0.1:{server.server_port}"
+        untrusted = download(url, "")
+        authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+        good, *bad = (download(url + path, "") for path in ("/", "/cut", "/gone", "/moved"))
+        server.shutdown()
+    assert good == BanList(frozenset({"ada"}), NOW, "") and "302" in bad[-1].fault
+    assert all(one.fault and not one.entries for one in (untrusted, *bad))

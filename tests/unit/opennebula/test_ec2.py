@@ -1,0 +1,290 @@
+"""boto3 and libcloud use the gateway for EC2, against the double of oned."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import time
+from concurrent.futures import ThreadPoolExecutor
+from email.message import Message
+from types import SimpleNamespace
+from urllib.parse import parse_qsl
+from xml.etree import ElementTree
+
+import pytest
+import requests
+from botocore.exceptions import ClientError
+from cryptography.hazmat.primitives import serialization
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+from libcloud.compute.base import NodeSize
+from libcloud.compute.drivers.ec2 import EucNodeDriver
+
+from b2ct.node.machines import ACTIVE, DONE, MOST_PENDING, POWEROFF
+from b2ct.node.programs.ec2 import account, gateway, launch, signature
+from b2ct.node.programs.ec2.client import signed_query
+from tests.oned import Fate, Fault
+from tests.unit.opennebula.client import Client
+from tests.unit.opennebula.ec2 import ONE, PASSWORD, SECRETS, Site
+from tests.unit.site_texts import SSH_KEY
+
+
+@pytest.fixture
+def site(make_oned, monkeypatch):
+    for module in (account, launch):
+        monkeypatch.setattr(module, "SETTLE_S", 0)
+    with make_oned() as oned, (made := Site(oned)).serving():
+        yield made
+
+
+@contextlib.contextmanager
+def refused(code: str, status: int = 400):
+    with pytest.raises(ClientError) as caught:
+        yield
+    answer = caught.value.response
+    assert (answer["Error"]["Code"], answer["ResponseMetadata"]["HTTPStatusCode"]) == (code, status)
+
+
+def run(ec2, **more) -> str:
+    return ec2.run_instances(**ONE | more)["Instances"][0]["InstanceId"]
+
+
+def listed(ec2, **request) -> dict[str, str]:
+    groups = ec2.describe_instances(**request)["Reservations"]
+    return {one["InstanceId"]: one["State"]["Name"] for it in groups for one in it["Instances"]}
+
+
+def test_an_instance_gets_its_image_key_and_user_data_and_nothing_is_logged(site, capfd):
+    ec2, data = site.boto(), '#!/bin/sh\necho "$USER[TOKEN_PASSWORD]" ]]> sesame'
+    pem = ec2.create_key_pair(KeyName="my key")["KeyMaterial"]
+    name = run(ec2, KeyName="my key", UserData=data)
+    machine = site.until(0, ACTIVE, 3)
+    context = {one.tag: one.text for one in machine.find("TEMPLATE/CONTEXT")}
+    public = serialization.load_pem_private_key(pem.encode(), None).public_key()
+    assert serialization.load_ssh_public_key(context["SSH_PUBLIC_KEY"].encode()) == public
+    assert base64.b64decode(context["USERDATA"]).decode() == data
+    assert context["OWN"] == "kept" and "USER_DATA" not in context
+    disk = machine.find("TEMPLATE/DISK")
+    assert (disk.findtext("IMAGE"), disk.findtext("SIZE")) == ("debian", "200")
+    assert machine.findtext("UNAME") == "ada"
+    answer = ec2.describe_instance_attribute(InstanceId=name, Attribute="userData")
+    assert answer["UserData"]["Value"] == context["USERDATA"]
+    assert capfd.readouterr() == ("ada: CreateKeyPair\nada: RunInstances\n", "")
+    assert pem.splitlines()[1] not in str(site.oned.world.data)
+
+
+def test_it_stops_starts_and_ends(site):
+    ec2 = site.boto()
+    ids = {"InstanceIds": [name := run(ec2)]}
+    site.until(0, ACTIVE, 3)
+    ec2.reboot_instances(**ids)
+    for action, state, word in (
+        (ec2.stop_instances, (POWEROFF,), "stopped"),
+        (ec2.start_instances, (ACTIVE, 3), "running"),
+        (ec2.terminate_instances, (DONE,), "terminated"),
+    ):
+        action(**ids)
+        site.until(0, *state)
+        action(**ids)
+        assert listed(ec2) == {name: word}
+    with refused("IncorrectInstanceState"):
+        ec2.start_instances(**ids)
+
+
+def test_one_that_ends_when_it_is_off_cannot_be_stopped(site):
+    name = run(site.boto(), InstanceInitiatedShutdownBehavior="terminate")
+    assert site.until(0, ACTIVE, 3).findtext("USER_TEMPLATE/B2CT_EPHEMERAL") == "YES"
+    with refused("UnsupportedOperation"):
+        site.boto().stop_instances(InstanceIds=[name])
+
+
+def test_tags_and_filters(site):
+    ec2, tags = site.boto(), [{"Key": "Name", "Value": 'a "]]>" <é>'}]
+    first, second = (
+        run(ec2, TagSpecifications=[{"ResourceType": "instance", "Tags": tags}]),
+        run(ec2),
+    )
+    ec2.create_tags(Resources=[first, second], Tags=[{"Key": "k", "Value": "v"}])
+    ec2.delete_tags(Resources=[first], Tags=[{"Key": "k"}])
+    assert list(listed(ec2, Filters=[{"Name": "tag:k", "Values": ["v*"]}])) == [second]
+    (found,) = ec2.describe_tags(Filters=[{"Name": "resource-id", "Values": [first]}])["Tags"]
+    assert found["Value"] == tags[0]["Value"]
+    with refused("InvalidParameterValue"):
+        ec2.describe_instances(Filters=[{"Name": "colour", "Values": ["red"]}])
+
+
+def test_key_pairs_are_each_users_own(site):
+    ada, bob = site.boto(), site.boto("bob")
+    ada.import_key_pair(KeyName="k", PublicKeyMaterial=f"{SSH_KEY} $USER[X]".encode())
+    assert ada.describe_key_pairs()["KeyPairs"][0]["PublicKey"] == SSH_KEY.removesuffix(" ada")
+    with refused("InvalidKeyPair.Duplicate"):
+        ada.create_key_pair(KeyName="k")
+    with refused("InvalidKeyPair.NotFound"):
+        run(bob, KeyName="k")
+    for one, left in ((bob, 1), (ada, 0)):
+        one.delete_key_pair(KeyName="k")
+        assert len(ada.describe_key_pairs()["KeyPairs"]) == left
+
+
+def test_another_users_machine_does_not_exist_even_with_rights_on_it(site):
+    ada, name = site.boto(), run(site.boto("bob"))
+    site("one.vm.chmod", 0, *[1] * 9)
+    assert listed(ada) == {}
+    for action in (ada.describe_instances, ada.terminate_instances, ada.stop_instances):
+        with refused("InvalidInstanceID.NotFound"):
+            action(InstanceIds=[name])
+
+
+def test_another_users_template_of_the_same_name_is_not_taken(site):
+    bob = Client(site.oned, f"bob:{PASSWORD}")
+    for name in ("small", "bobs"):
+        site.share("template", bob("one.template.allocate", f"NAME={name}\nCPU=1\nMEMORY=1"))
+    (one,) = site.boto().describe_instance_types()["InstanceTypes"]
+    assert (one["InstanceType"], one["MemoryInfo"]["SizeInMiB"]) == ("small", 64)
+
+
+def test_wrong_and_old_signatures(site, monkeypatch):
+    for user in ("ada", "nobody"):
+        with refused("AuthFailure", 401):
+            site.boto(user, "wrong").describe_instances()
+    unknown = signed_query(site.url, "nobody", "", "DescribeInstances")
+    changed = signed_query(site.url, "ada", SECRETS["ada"], "DescribeImages") + "&Owner.1=self"
+    for body in (unknown, changed, "Action=DescribeInstances"):
+        assert requests.post(site.url, body, timeout=60).status_code == 401
+    monkeypatch.setattr(gateway, "time", SimpleNamespace(time=lambda: time.time() + 1000))
+    with refused("RequestExpired"):
+        site.boto().describe_instances()
+
+
+@pytest.mark.parametrize(
+    "call", [("one.user.enable", False), ("one.user.addgroup", 0), ("one.group.addadmin",)]
+)
+def test_a_banned_user_and_an_administrator_are_refused(site, call):
+    ada, (method, *value) = site.users["ada"], call
+    assert listed(site.boto()) == {}
+    site(method, *([ada, *value] if value else [1, ada]))
+    with refused("AuthFailure", 401):
+        run(site.boto())
+    assert len(list(site.server.gateway.problems())) == (method != "one.user.enable")
+
+
+@pytest.mark.parametrize(
+    ("more", "code"),
+    [
+        ({"SecurityGroups": ["default"]}, "UnsupportedOperation"),
+        ({"InstanceType": "m1.small"}, "InvalidParameterValue"),
+        ({"ImageId": "ami-1"}, "InvalidAMIID.NotFound"),
+        ({"UserData": "x" * 16385}, "InvalidParameterValue"),
+        ({"UserData": "x" * 100_000}, "InvalidRequest"),
+        ({"MinCount": 2}, "InvalidParameterValue"),
+    ],
+)
+def test_what_cannot_be_done_is_refused(site, more, code):
+    with refused(code):
+        run(site.boto(), **more)
+    assert site.machines == []
+
+
+def test_an_unknown_action_and_too_many_requests(site, monkeypatch):
+    monkeypatch.setattr(account, "RATE", 0.001)
+    monkeypatch.setattr(account, "BURST", 0.5)
+    with refused("InvalidAction"):
+        site.boto().describe_vpcs()
+    with refused("RequestLimitExceeded", 503):
+        site.boto().describe_images()
+    assert listed(site.boto("bob")) == {}
+
+
+def test_a_quota_leaves_min_count_or_nothing(site):
+    site("one.user.quota", site.users["ada"], "VM=[VMS=2]")
+    site.oned.fate = lambda _: Fate(placed=None)
+    with refused("InstanceLimitExceeded"):
+        run(site.boto(), MinCount=3, MaxCount=3)
+    assert {one["state"] for one in site.machines} == {DONE}
+    assert len(site.boto().run_instances(**ONE | {"MaxCount": 5})["Instances"]) == 2
+
+
+def test_only_so_many_machines_wait(site):
+    site.oned.fate = lambda _: Fate(placed=None)
+    assert len(site.boto().run_instances(**ONE | {"MaxCount": 999})["Instances"]) == MOST_PENDING
+    with refused("RequestLimitExceeded", 503):
+        run(site.boto())
+
+
+@pytest.mark.parametrize("kind", ["drop-before", "drop-after"])
+def test_a_lost_answer_makes_one_machine(site, kind):
+    site.oned.faults.append(Fault("one.template.instantiate", kind))
+    run(site.boto(attempts=3))
+    assert len(site.machines) == 1
+
+
+def test_a_token_holds_side_by_side_after_a_restart_and_after_its_machine(site, monkeypatch):
+    ec2 = site.boto()
+    with ThreadPoolExecutor(4) as pool:
+        (name,) = set(pool.map(lambda _: run(ec2, ClientToken="t"), range(4)))
+    site.oned.fate = lambda _: Fate(placed=None)
+    site.until(0, ACTIVE, 3)
+    ec2.terminate_instances(InstanceIds=[name, run(ec2), run(ec2), run(ec2)])
+    site.until(0, DONE)
+    monkeypatch.setattr(launch, "_PAGE", 2)
+    site.server.gateway = gateway.Gateway(site.settings)
+    assert run(ec2, ClientToken="t") == name
+    with refused("IdempotentParameterMismatch"):
+        run(ec2, ClientToken="t", UserData="other")
+    assert run(site.boto("bob"), ClientToken="t") != name and len(site.machines) == 5
+
+
+@pytest.mark.parametrize("version", ["2", "4"])
+def test_libcloud(site, version):
+    class Driver(EucNodeDriver):
+        signature_version, region_name = version, "one"
+
+    driver = Driver("ada", SECRETS["ada"], False, "127.0.0.1", "/ec2/", site.port, "2016-11-15")
+    image = next(one for one in driver.list_images() if one.name == "debian")
+    size = NodeSize("small", "small", 0, 0, 0, 0, driver)
+    made = driver.create_node("né +~*", size, image, ex_userdata="echo a+b")
+    site.until(0, ACTIVE, 3)
+    (node,) = driver.list_nodes()
+    assert (node.id, node.name, node.state) == (made.id, "né +~*", "running")
+    assert driver.destroy_node(node)
+    site.until(0, DONE)
+
+
+def test_what_a_user_writes_into_the_attribute_hides_no_machine(site):
+    names = [run(site.boto()) for _ in range(3)]
+    for number, text in enumerate(
+        (b"[" * 100_000, b'{"tags": [1], "type": {}}', b'{"key": "\\u0000"}')
+    ):
+        site("one.vm.update", number, f'B2CT_EC2="{base64.b64encode(text).decode()}"', 1)
+    assert list(listed(site.boto())) == names
+
+
+_NAMES = """ImageId InstanceType MinCount MaxCount KeyName UserData ClientToken InstanceId
+InstanceId.1 InstanceId.x Filter.1.Name Filter.1.Value.1 Filter.1 Tag.0.Key Tag.0.Value Tag.1
+ResourceId.1 Attribute
+PublicKeyMaterial TagSpecification.1.Tag.1.Key TagSpecification.1.ResourceType DryRun Owner.1 Force
+Placement.AvailabilityZone KeyName.1 KeyPairId Timestamp . .. Filter.1.Name.."""
+_VALUES = st.text(max_size=8) | st.sampled_from(
+    [*map(str, ONE.values()), "i-00000000", "i-fffffffffffffffff", "-1", "true", "tag:", "instance",
+     "userData", "QQ==", "9" * 30, "0000-99-99T00:00:00Z", "]]>", "*?["]
+)  # fmt: skip
+
+
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
+@given(
+    action=st.sampled_from(sorted(gateway.ACTIONS)),
+    values=st.dictionaries(st.sampled_from(_NAMES.split()), _VALUES, max_size=3),
+    whole=st.booleans(),
+    damage=st.just(b"") | st.just(b"") | st.binary(max_size=6),
+)
+def test_a_damaged_request_gets_an_answer_of_ec2(site, monkeypatch, action, values, whole, damage):
+    monkeypatch.setattr(account, "RATE", 1e6)
+    given = dict(parse_qsl(signed_query("http://h/", "ada", "", action)))
+    given |= {key: str(value) for key, value in ONE.items() if whole and action[0] == "R"} | values
+    given["Signature"] = signature.version_2(SECRETS["ada"], "POST", "h", "/", given)
+    headers = Message()
+    headers["Host"] = "h"
+    body = damage + signature.canonical(given.items()).encode()
+    status, answer = site.server.gateway.answer("POST", "/", headers, body)
+    code = ElementTree.fromstring(answer).findtext("Errors/Error/Code")
+    assert status != 500 and (status == 200) == (code is None), code

@@ -1,0 +1,221 @@
+"""The jail's rounds against the double of oned, and its rules in the real nftables."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from concurrent.futures import wait
+
+import pytest
+
+from b2ct.node import client
+from b2ct.node.hypervisors import HostError
+from b2ct.node.machines import ACTIVE, POWEROFF
+from b2ct.node.pools import JAIL_TYPE
+from b2ct.node.programs.jail import checks, warden
+from b2ct.node.programs.jail.warden import NOTE, Warden
+from tests.unit.opennebula.client import LOGIN, Client
+
+DAY = 86400
+NETWORK = 'NAME={0}\nVN_MAD=fw\nBRIDGE={0}\nAR=[TYPE=IP4,IP="10.{1}.0.2",SIZE=9]'
+
+
+class Site(Client):
+    def __init__(self, oned, monkeypatch) -> None:
+        super().__init__(oned)
+        self("one.user.allocate", "ada", "a-long-password", "core", [1])
+        self.ada, self.own = (
+            Client(oned, "ada:a-long-password"),
+            client.Client(oned.endpoint, login=LOGIN),
+        )
+        for number, name in enumerate(("jailed", "open")):
+            self("one.host.allocate", f"node{number}", "kvm", "kvm", -1)
+            self(
+                "one.vn.chmod", self("one.vn.allocate", NETWORK.format(name, number), -1), *[1] * 9
+            )
+        self.settings = {
+            "bridges": ["jailed"], "check": "false", "check_minutes": 1, "off_days": 30,
+            "mirrors": [["192.0.2.8", 80]], "name_servers": [], "routers": [], "mail": {},
+            "scanners": ["10.0.0.1"], "mail_password": "",
+        }  # fmt: skip
+        self.told, self.silent, self.now = {}, set(), 100 * DAY
+        monkeypatch.setattr(warden, "run_on", self.run_on)
+        monkeypatch.setattr(checks, "PAUSES_S", (0,))
+        monkeypatch.setattr(checks, "_AS_NOBODY", ())
+        self.restart()
+
+    def restart(self) -> None:
+        self.warden = Warden(self.settings)
+
+    def run_on(self, host: str, _command: str, feed: str) -> str:
+        if host in self.silent:
+            raise HostError(f"{host}: no answer")
+        self.told[host] = json.loads(feed)
+        return ""
+
+    def start(self, network: int = 0, more: str = "") -> int:
+        number = self.ada(
+            "one.vm.allocate", f"CPU=1\nMEMORY=64\nNIC=[NETWORK_ID={network}]\n{more}", False
+        )
+        self.until(number, ACTIVE, 3)
+        return number
+
+    def rounds(self, count: int = 2) -> list[str]:
+        for _ in range(count):
+            problems = list(self.warden.round(self.own, self.now))
+            wait([one for _, one in self.warden._checks._running.values()])
+        return problems
+
+    def note(self, number: int) -> str:
+        return self.vm(number).findtext(f"USER_TEMPLATE/{NOTE}")
+
+    @property
+    def free(self) -> list[str]:
+        assert self.told["node0"] == self.told["node1"]
+        return self.told["node0"]["free"]
+
+
+@pytest.fixture
+def site(make_oned, monkeypatch):
+    with make_oned() as oned:
+        yield Site(oned, monkeypatch)
+
+
+def test_a_new_machine_is_held_until_its_check_passes_and_an_old_one_is_free(site):
+    site.start()
+    site.rounds(1)
+    new, elsewhere = site.start(), site.start(1)
+    site.settings["check"] = 'echo "port 23 of $ADDRESS ]]>"; exit 1'
+    assert site.rounds() == []
+    assert (site.free, site.told["node0"]["held"]) == (["one-0-0"], [["one-1-0", "10.0.0.3"]])
+    assert site.note(new).startswith("shut: the check has failed: port 23 of 10.0.0.3")
+    site.settings["check"] = 'test "$OWNER $MACHINE_ID" = "ada 1"'
+    site.rounds()
+    site.settings["check"] = "false"
+    site.restart()
+    site.rounds()
+    assert site.free == ["one-0-0", "one-1-0"]
+    assert site.note(new).startswith("free") and site.note(elsewhere) is None
+
+
+def test_its_owner_cannot_free_it(site):
+    site.rounds(1)
+    number = site.start(more=f'{NOTE}="free: it has passed the check"')
+    record = site.own.info("one.documentpool.info", -2, -1, -1, JAIL_TYPE)[0]
+    assert "Not authorized" in site.ada("one.document.delete", int(record.findtext("ID")))
+    site.ada("one.vm.lock", number, 1)
+    assert site.rounds() == [] and site.free == []
+
+
+@pytest.mark.parametrize(
+    ("check", "words", "problems"),
+    [
+        ("no-such-scanner", "cannot run", 1),
+        ("sleep 60", "not ended in time", 0),
+        ("kill -9 $$", "", 0),
+    ],
+)
+def test_a_check_that_does_not_run_leaves_it_shut_and_tells_the_owner(
+    site, monkeypatch, check, words, problems
+):
+    mails = []
+    monkeypatch.setattr(warden.Mailer, "send", lambda _, *mail: mails.append(mail))
+    monkeypatch.setattr(warden, "_MAIL_AT", 2)
+    site.settings |= {"check": check, "mail": {"domain": "example.org"}}
+    site.settings["check_minutes"] = 0.002 if "sleep" in check else 1
+    site.rounds(1)
+    number = site.start()
+    assert len(site.rounds(4)) == problems and site.free == []
+    assert site.note(number).startswith("shut: the check") and words in site.note(number)
+    assert [one[0] for one in mails] == ["ada@example.org"]
+
+
+def test_no_check_runs_while_its_hypervisor_cannot_be_told(site):
+    site.rounds(1)
+    site.settings["check"], site.silent = "true", {"node0"}
+    site.start()
+    assert site.rounds(3) == ["node0: no answer"] and site.told["node1"]["free"] == []
+    site.silent = set()
+    site.rounds()
+    assert site.free == ["one-0-0"]
+
+
+def test_a_check_does_not_count_if_the_machine_was_off_meanwhile(site):
+    site.rounds(1)
+    site.settings["check"] = "true"
+    number = site.start()
+    site.rounds(1)
+    site.settings["check"] = "false"
+    for action, state in (("poweroff", (POWEROFF,)), ("resume", (ACTIVE, 3))):
+        site.ada("one.vm.action", action, number)
+        site.until(number, *state)
+    site.rounds()
+    assert site.free == []
+
+
+@pytest.mark.parametrize(("days", "free"), [(29, ["one-0-0"]), (31, [])])
+@pytest.mark.parametrize("watched", [True, False])
+def test_a_machine_that_was_off_for_long_returns(site, days, free, watched):
+    number = site.start()
+    for _ in range(3):  # a running one never does
+        site.rounds(1)
+        site.now += 20 * DAY
+    site.rounds(1)
+    assert site.free == ["one-0-0"]
+    site.now += days * DAY
+    if watched:
+        site.ada("one.vm.action", "poweroff", number)
+        site.until(number, POWEROFF)
+    site.rounds(1)
+    assert site.free == free
+
+
+#: In namespaces of its own: a bridge with the guests 1 and 2, and the scanner and a mirror on it.
+_NETWORK = r"""
+import base64, json, subprocess
+from b2ct.node.programs.jail import gate
+
+def sh(script):
+    return subprocess.run(["sh", "-ec", script]).returncode == 0
+
+def hook(number, bridge):
+    card = f"<NIC><NIC_ID>0</NIC_ID><BRIDGE>{bridge}</BRIDGE></NIC>"
+    text = f"<VM><ID>{number}</ID><TEMPLATE>{card}</TEMPLATE></VM>"
+    gate.shut(base64.b64encode(text.encode()), ["br"])
+
+def paths():
+    pairs = [(1, 2, 80), (2, 1, 80), (1, 3, 80), (3, 1, 80),
+             (1, 4, 80), (1, 4, 81), (4, 1, 80), (2, 4, 81)]
+    sh("for n in 1 2 3 4; do ip -n $n neigh flush all; done")
+    knock = "ip netns exec {} timeout 2 busybox nc 10.0.0.{} {} -e true 2>/dev/null"
+    begun = [(pair, subprocess.Popen(knock.format(*pair), shell=True)) for pair in pairs]
+    return ["{}>{}:{}".format(*pair) for pair, one in begun if one.wait() == 0]
+
+hook(1, "br"); hook(2, "br"); hook(2, "other")
+assert sh('''mount -t tmpfs none /run; ip link add br0 type bridge; ip link set br0 up
+for n in 1 2 3 4; do
+  ip netns add $n; ip link add one-$n-0 type veth peer eth0 netns $n
+  ip link set one-$n-0 master br0 up
+  ip -n $n address add 10.0.0.$n/24 dev eth0; ip -n $n link set eth0 up
+  for port in 80 81; do ip netns exec $n busybox httpd -p $port -h /run >/dev/null; done
+done''')
+seen = [paths()]
+wish = {"near": ["10.0.0.3", "10.0.0.4"], "scanners": ["10.0.0.3"],
+        "mirrors": [["10.0.0.4", 6, 80]]}
+for free, held in (([], "10.0.0.1"), ([], "10.0.0.9"), (["one-1-0"], "")):
+    gate.update(dict(wish, free=free, held=[["one-1-0", held]] * bool(held)), [])
+    seen.append(paths())
+print(json.dumps(seen))
+"""
+
+
+@pytest.mark.slow
+def test_the_rules_let_through_only_mirror_and_scanner():
+    own = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"]
+    unknown, held, spoofed, free = json.loads(
+        subprocess.check_output([*own, sys.executable, "-c", _NETWORK])
+    )
+    assert unknown == spoofed == ["2>4:81"]
+    assert held == ["3>1:80", "1>4:80", "2>4:81"]
+    assert len(free) == 8

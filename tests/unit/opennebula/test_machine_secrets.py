@@ -1,0 +1,141 @@
+"""Who gets a secret, against the double of oned; and how it arrives, with QEMU's real agent."""
+
+from __future__ import annotations
+
+import base64
+import io
+import json
+import socket
+import subprocess
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from b2ct.node import client
+from b2ct.node.hypervisors import HostError
+from b2ct.node.machines import ACTIVE
+from b2ct.node.ours import NOTES_KEY
+from b2ct.node.programs import machine_secrets
+from b2ct.node.programs.machine_secrets import Courier, archive, on_host
+from tests.debs import unpack_with_needs
+from tests.unit.opennebula.client import Client
+from tests.waiting import until
+
+BINARY = bytes(range(256))
+GRANT = {
+    "owner": "storage",
+    "files": {"key.pem": "sesame\n"},
+    "base64_files": {"keytab": base64.encodebytes(BINARY).decode()},
+}
+
+
+class Site(Client):
+    def __init__(self, oned, folder, monkeypatch) -> None:
+        super().__init__(oned)
+        for name in ("storage", "mallory"):
+            self("one.user.allocate", name, "a-long-password", "core", [1])
+        self("one.host.allocate", "node1", "kvm", "kvm", -1)
+        (folder / NOTES_KEY).write_text("key")
+        self.own, self.sent = client.Client(oned.endpoint, str(folder / "one_auth")), []
+        self.courier, self.error = Courier({"se01": GRANT}), None
+        monkeypatch.setattr(machine_secrets, "run_on", self.run_on)
+
+    def run_on(self, host: str, command: str, feed: str) -> str:
+        if self.error:
+            raise self.error
+        self.sent.append((host, command, json.loads(feed)))
+        return "sent"
+
+    def start(self, user: str, more: str = "") -> int:
+        own = Client(self.oned, f"{user}:a-long-password")
+        number = own("one.vm.allocate", f"NAME=se01\nCPU=1\nMEMORY=64\n{more}", False)
+        self.until(number, ACTIVE, 3)
+        return number
+
+    def round(self) -> list[str]:
+        return list(self.courier.round(self.own))
+
+
+@pytest.fixture
+def site(make_oned, tmp_path, monkeypatch):
+    with make_oned() as oned:
+        yield Site(oned, tmp_path, monkeypatch)
+
+
+def test_only_the_owners_machine_gets_it_and_oned_never_sees_it(site, capsys):
+    site.start("mallory", 'UNAME="storage"')
+    assert (site.round(), site.sent) == ([], [])
+    number = site.start("storage")
+    changes = site.oned.changes()
+    assert site.round() == []
+    ((host, command, request),) = site.sent
+    assert (host, request["domain"]) == ("node1", f"one-{number}")
+    tar = tarfile.open(fileobj=io.BytesIO(base64.b64decode(request["files"])))  # noqa: SIM115
+    assert {it.name: tar.extractfile(it).read() for it in tar} == {
+        "key.pem": b"sesame\n",
+        "keytab": BINARY,
+    }
+    assert "sesame" not in command + capsys.readouterr().out and site.oned.changes() == changes
+
+
+@pytest.mark.parametrize("why", ["two", "rights", "scheduled", "base64"])
+def test_an_unfit_machine_gets_nothing(site, why):
+    later = 'SCHED_ACTION=[ACTION="suspend",TIME="+9999"]' * (why == "scheduled")
+    number = site.start("storage", later)
+    if why == "two":
+        site.start("storage")
+    if why == "rights":
+        site("one.vm.chmod", number, -1, -1, -1, -1, 1, *[-1] * 4)
+    if why == "base64":
+        site.courier = Courier({"se01": GRANT | {"base64_files": {"keytab": "sesame!"}}})
+    (problem,) = site.round()
+    assert why in problem.replace("2 machines", "two") and "sesame" not in problem and not site.sent
+
+
+def test_a_silent_agent_is_a_problem_after_a_while(site, monkeypatch):
+    site.start("storage")
+    site.error = HostError("node1: no agent")
+    assert site.round() == []
+    monkeypatch.setattr(machine_secrets, "PATIENCE_S", 0)
+    assert site.round() == ["se01 lacks its secrets: node1: no agent"]
+
+
+@pytest.mark.slow
+def test_the_real_agent_takes_the_files_into_a_ramfs(tmp_path):
+    root = unpack_with_needs(tmp_path, "qemu-guest-agent")
+    path = "agent"
+    start = f"mount -t tmpfs none /run; exec usr/sbin/qemu-ga -m unix-listen -p {path} -t /run"
+    variables = {"LD_LIBRARY_PATH": f"{root}/usr/lib/x86_64-linux-gnu", "PATH": "/usr/bin:/bin"}
+    argv = ["unshare", "--map-root-user", "--mount", "sh", "-ec", start]
+    with (
+        subprocess.Popen(argv, cwd=tmp_path, env=variables) as guest,
+        socket.socket(socket.AF_UNIX) as line,
+    ):
+        try:
+            until(
+                "it listens",
+                lambda: guest.poll() or not line.connect_ex(f"/proc/{guest.pid}/cwd/{path}"),
+            )
+            stream = line.makefile("rw")
+
+            def agent(command, arguments):
+                print(
+                    json.dumps({"execute": command, "arguments": arguments}),
+                    file=stream,
+                    flush=True,
+                )
+                return json.loads(stream.readline())["return"]
+
+            def deliver(version, grant):
+                return on_host.deliver(agent, version, base64.b64encode(archive(grant)).decode())
+
+            folder = Path(f"/proc/{guest.pid}/root/run/secrets")
+            assert [deliver("1", GRANT), deliver("1", GRANT)] == [True, False]
+            assert (folder / "keytab").read_bytes() == BINARY
+            assert {one.stat().st_mode & 0o77 for one in (folder, *folder.iterdir())} == {0}
+            assert deliver("2", GRANT | {"base64_files": {}})
+            assert sorted(one.name for one in folder.iterdir()) == [".ready", "key.pem"]
+            assert Path(f"/proc/{guest.pid}/mounts").read_text().count(" /run/secrets ramfs ") == 1
+        finally:
+            guest.kill()
