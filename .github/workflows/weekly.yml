@@ -38,7 +38,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [real-test, real-year-test]
+        target: [real-test, real-year-test, real-services-test]
     container:
       image: debian:12
       options: --privileged --init

@@ -248,10 +248,7 @@ def _meant(word: str, known: list[str]) -> str:
     if word.startswith("nfs") and "xfs" in known:
         return "a volume is on the node's own disk: list NFS mounts in the section nfs"
     if "condor" in word.lower() and "slurm" in known:
-        return (
-            f"b2ct has no workers for HTCondor: write {' or '.join(known)}"
-            " (see docs/reference/not-supported.md, Other services)"
-        )
+        return "HTCondor starts workers through EC2: write ec2 (see docs/how-to/offer-ec2.md)"
     near = misspelt(word, known)
     # sdd is as near to ssd as to hdd.
     if near and not misspelt(word, set(known) - {near}):

@@ -109,7 +109,7 @@ def installed(role: str, major: int) -> set[str]:
             found.update(name)
         elif "{{" not in (name or "{{"):
             found.add(name)
-        elif name not in (None, "{{ base_packages }}"):  # those are the site's own
+        elif name not in (None, "{{ base_packages }}", "{{ jail_packages }}"):  # the site's own
             assert re.search(
                 r"\b__\w*(packages|tools|ping|packages_to_install)\b|__squid_chosen.packages", name
             ), f"{role} installs {name}, and nobody collects that"

@@ -23,9 +23,11 @@ VARIABLE = re.compile(
 
 def text_of(role: str) -> str:
     files = ROOT.glob(f"roles/{role}/**/*")
-    return "".join(
+    text = "".join(
         f"{path}\n{path.read_text()}" for path in files if path.suffix in {".yml", ".j2"}
     )
+    names = re.findall(r"^    companion_name: (\S+)$", text, re.MULTILINE)
+    return text + "".join(text_of("companion").replace("{{ companion_name }}", it) for it in names)
 
 
 def test_each_role_that_can_leave_a_node_has_a_row() -> None:

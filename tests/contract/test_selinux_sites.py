@@ -14,6 +14,10 @@ ROLES = Path(__file__).parents[2] / "roles"
 LEFT_OUT = {
     "batch": "b2ct check refuses a controller with Enterprise Linux",
     "pair_heartbeat": "b2ct check refuses Heartbeat on Enterprise Linux",
+    **dict.fromkeys(
+        ("companion", "ec2", "machine_secrets", "jail", "ban_list"),
+        "not tried with the policy, as docs/evidence/index.md says",
+    ),
     "heartbeat": "the old name of pair_heartbeat",
     "control_ha": "the old name of pair_pacemaker",
 }

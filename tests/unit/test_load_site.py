@@ -8,7 +8,6 @@ import pytest
 
 from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import load_site
-from b2ct.model import Site
 from tests.unit.site_texts import BASE, SSH_KEY, Apple, altered, told
 
 APPLES = [
@@ -29,8 +28,7 @@ APPLES = [
         "unknown_section",
         "install:",
         "walrus: {} #!\ninstall:",
-        "walrus: unknown key 'walrus';"
-        " choose from: " + ", ".join(sorted({*Site.model_fields} - {"plugin"})),
+        "walrus: unknown key 'walrus'; see docs/reference/site.md for the keys",
     ),
     Apple(
         "misspelt_required_key_is_told_once",

@@ -265,7 +265,7 @@ def test_one_message_names_the_cause(text: str, told: str) -> None:
         ("  label: UNIT", "hostname", "choose from"),
         ("  label: UNIT", "email", "choose from"),
         ("  label: UNIT", "timezoen", "did you mean 'timezone'?"),
-        ("install:", "vlans", "choose from"),
+        ("install:", "vlans", "see docs/reference/site.md for the keys"),
         ("install:", "notes", "did you mean 'nodes'?"),
         ("install:", "timezone", "write it as site.timezone"),
     ],

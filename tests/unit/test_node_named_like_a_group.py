@@ -22,7 +22,7 @@ PATTERNS = {
 }
 
 
-@pytest.mark.parametrize("name", sorted(OPTIONAL_GROUPS))
+@pytest.mark.parametrize("name", sorted(one for one in OPTIONAL_GROUPS if "_" not in one))
 def test_it_is_deployed_like_any_other(name: str, tmp_path: Path) -> None:
     found = []
     for node in ("node1", name):

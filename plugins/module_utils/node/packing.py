@@ -31,7 +31,8 @@ def _load(modules):
     for name, package, text in modules:
         module = sys.modules[name] = types.ModuleType(name)
         module.__package__, module.__path__ = package, []
-        exec(compile(text, name, "exec"), vars(module))
+    for name, _, text in modules:
+        exec(compile(text, name, "exec"), vars(sys.modules[name]))
 _load({!a})
 """
 

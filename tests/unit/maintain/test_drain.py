@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from b2ct.maintain.evacuation import drain
+from b2ct.opennebula.machines import placement
 from b2ct.opennebula.machines.placement import Consents
 from tests.oned import Fault
 from tests.oned import attributes as at
@@ -138,6 +139,15 @@ def test_requirements_groups_and_devices_choose_the_host(bench, planned):
     expected = dict.fromkeys((wishes, apart, never, friend), ("node3", "live"))
     assert moves(work) == expected | {card: ("node3", "restarted")}
     assert all(stage.places()[number] == ("node3", "RUNNING") for number in moves(work))
+
+
+def test_a_machine_that_may_have_secrets_is_not_saved_for_a_move(bench, planned, monkeypatch):
+    monkeypatch.setattr(placement, "_how", lambda _: placement.How.PAUSED)
+    at.put(bench.oned.world.get("user", 0)["template"], "VM_ADMIN_OPERATIONS", "suspend")
+    number = bench.stage.machine("node1")
+    with pytest.raises(AssertionError, match="may have secrets in its memory"):
+        finish(planned(interrupt=True))
+    assert bench.stage.places()[number] == ("node1", "RUNNING")
 
 
 def test_machines_are_packed_if_spreading_them_leaves_one_behind(bench, planned):

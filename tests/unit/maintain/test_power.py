@@ -175,6 +175,16 @@ def test_a_guest_that_ignores_its_button_needs_a_consent(bench, cloud):
     assert not reopen(cloud) and set(states(bench).values()) == {"RUNNING"}
 
 
+def test_a_machine_that_may_have_secrets_is_never_suspended(bench, cloud):
+    cloud.call("one.user.update", 0, 'VM_ADMIN_OPERATIONS="suspend,stop"', 1)
+    bench.stage.machine("node1", shutdown=None)
+    with pytest.raises(B2ctError, match="still running") as caught:
+        close(bench, cloud, Patience(0.01, ("suspend",)))
+    assert caught.value.hint.endswith("add --force-off") and states(bench) == {0: "RUNNING"}
+    assert not close(bench, cloud, Patience(0.01, ("suspend", "poweroff-hard")))
+    assert states(bench) == {0: "POWEROFF"}
+
+
 def test_what_cannot_start_stays_noted_and_its_host_disabled(bench, cloud):
     bench.stage.machine("node1")
     broken = bench.stage.machine("node1", fails="boot")

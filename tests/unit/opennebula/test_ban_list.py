@@ -78,6 +78,18 @@ def test_an_empty_old_or_broken_list_lifts_nothing(site, text, date):
     assert site.disabled == ["ada"]
 
 
+def test_a_stale_copy_lifts_no_ban_that_a_newer_list_has(site):
+    for text, age_s in (("ada", 300), ("ada", 100), ("other", 200)):
+        site.take(text, NOW - age_s)
+    assert site.disabled == ["ada"]
+
+
+def test_a_user_who_forges_the_mark_of_a_ban_is_banned(site):
+    marks = f'B2CT_BANNED=x\nTOKEN_PASSWORD="{"0" * 32}-banned-x"'
+    site("one.user.update", site.users["ada"], marks, 1)
+    assert site.take("ada\n") == [] and site.disabled == ["ada"]
+
+
 def test_no_list_bans_an_admin_and_the_other_lines_count(site):
     problems = site.take("oneadmin\nserveradmin\nboss\n? ?\nbob\n")
     assert site.disabled == ["bob"] and len(problems) == 4 and "line 4" in problems[0]

@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 from libcloud.compute.base import NodeSize
 from libcloud.compute.drivers.ec2 import EucNodeDriver
 
+from b2ct.node.client import LostError
 from b2ct.node.machines import ACTIVE, DONE, MOST_PENDING, POWEROFF
 from b2ct.node.programs.ec2 import account, gateway, launch, signature
 from b2ct.node.programs.ec2.client import signed_query
@@ -96,6 +97,10 @@ def test_one_that_ends_when_it_is_off_cannot_be_stopped(site):
     assert site.until(0, ACTIVE, 3).findtext("USER_TEMPLATE/B2CT_EPHEMERAL") == "YES"
     with refused("UnsupportedOperation"):
         site.boto().stop_instances(InstanceIds=[name])
+    site("one.vm.action", "poweroff", 0)
+    site.until(0, POWEROFF)
+    site.boto().terminate_instances(InstanceIds=[name])
+    site.until(0, DONE)
 
 
 def test_tags_and_filters(site):
@@ -216,6 +221,26 @@ def test_a_lost_answer_makes_one_machine(site, kind):
     site.oned.faults.append(Fault("one.template.instantiate", kind))
     run(site.boto(attempts=3))
     assert len(site.machines) == 1
+
+
+def test_a_token_waits_for_an_oned_that_is_too_slow(site, monkeypatch):
+    oned = site.server.gateway._accounts["ada"].oned
+    exchange = oned.exchange
+
+    def too_slow(method, *arguments):
+        if method != "one.template.instantiate":
+            return exchange(method, *arguments)
+        late.append(arguments)
+        raise LostError("no answer") from TimeoutError()
+
+    late = []
+    monkeypatch.setattr(oned, "exchange", too_slow)
+    for _ in range(2):
+        with refused("Unavailable", 503):
+            run(site.boto(), ClientToken="t")
+    (arguments,) = late
+    exchange("one.template.instantiate", *arguments)
+    assert run(site.boto(), ClientToken="t") == f"i-{0:017x}"
 
 
 def test_a_token_holds_side_by_side_after_a_restart_and_after_its_machine(site, monkeypatch):

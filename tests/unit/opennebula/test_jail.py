@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import subprocess
 import sys
@@ -13,7 +14,7 @@ from b2ct.node import client
 from b2ct.node.hypervisors import HostError
 from b2ct.node.machines import ACTIVE, POWEROFF
 from b2ct.node.pools import JAIL_TYPE
-from b2ct.node.programs.jail import checks, warden
+from b2ct.node.programs.jail import checks, gate, warden
 from b2ct.node.programs.jail.warden import NOTE, Warden
 from tests.unit.opennebula.client import LOGIN, Client
 
@@ -171,6 +172,34 @@ def test_a_machine_that_was_off_for_long_returns(site, days, free, watched):
     assert site.free == free
 
 
+def test_a_network_that_leaves_the_jail_keeps_its_machines_connected(site):
+    site.rounds(1)
+    site.start()
+    site.settings["bridges"] = ["open"]
+    site.rounds()
+    assert site.free == ["one-0-0"]
+
+
+def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site):
+    site.rounds(1)
+    site.settings["check"] = "true"
+    cards = site.oned.world.get("vm", site.start())["machine"]
+    site.rounds()
+    decoy = {"NETWORK_ID": "0", "IP": "192.0.2.8", "NETWORK_MODE": "dummy"}
+    cards += [["NIC", decoy | {"NIC_ID": number}] for number in ("1", "9" * 12)]
+    site.oned.world.get("vm", site.start(1))["machine"].append(["NIC", decoy | {"NIC_ID": "1"}])
+    site.rounds(3)
+    assert site.free == ["one-0-0"]
+    assert [name for name, _ in site.told["node0"]["held"]] == ["one-0-1", "one-1-1"]
+
+
+def test_a_jailed_card_of_another_name_does_not_start():
+    card = "<NIC_ID>0</NIC_ID><BRIDGE>br</BRIDGE><TARGET>one-1-0</TARGET><TARGET>x</TARGET>"
+    text = f"<VM><ID>1</ID><TEMPLATE><NIC>{card}</NIC></TEMPLATE></VM>"
+    with pytest.raises(ValueError, match="another TARGET"):
+        gate.shut(base64.b64encode(text.encode()), ["br"])
+
+
 #: In namespaces of its own: a bridge with the guests 1 and 2, and the scanner and a mirror on it.
 _NETWORK = r"""
 import base64, json, subprocess
@@ -180,7 +209,8 @@ def sh(script):
     return subprocess.run(["sh", "-ec", script]).returncode == 0
 
 def hook(number, bridge):
-    card = f"<NIC><NIC_ID>0</NIC_ID><BRIDGE>{bridge}</BRIDGE></NIC>"
+    card = f"<NIC><NIC_ID>0</NIC_ID><BRIDGE>{bridge}</BRIDGE>"
+    card += f"<TARGET>one-{number}-0</TARGET></NIC>"
     text = f"<VM><ID>{number}</ID><TEMPLATE>{card}</TEMPLATE></VM>"
     gate.shut(base64.b64encode(text.encode()), ["br"])
 

@@ -22,6 +22,7 @@ from ..user_text import number_of, text_of
 
 NAME = "ban-list"
 PAUSE_S, ANSWER_S, LARGEST = 300, 30, 8 << 20
+_MERGE = 1
 _LOGIN = re.compile(r"[\w.@+-]{1,128}")
 _SUBJECT = re.compile(r"(/[\w.]+=[^\x00-\x1f\ufffd]+)")
 _COMMA = re.compile(r"(?<!\\),\s*(?=[\w.]+\s*=)")
@@ -99,10 +100,11 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
         try:
             if is_listed and (is_admin(user) or name == serveradmin.NAME):
                 yield f"the list {url} names the admin {name}, whom no list can ban"
-            elif bans.is_by_hand(user):
+            elif bans.is_by_hand(user) and not (is_listed and is_enabled(user)):
                 continue
             elif is_listed:
                 yield from _ban(keeper, bans, user, settings, min(listed.date or now, now))
+                _note_date(oned, bans.documents(user), int(min(listed.date, now)))
             elif bans.documents(user):
                 ban = bans.documents(user)[-1]
                 doubt = _doubt(listed, ban, settings["max_age_days"], now)
@@ -120,7 +122,7 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
 def _ban(
     keeper: Keeper, bans: Bans, user: Element, settings: "dict[str, Any]", date: float
 ) -> "Iterator[str]":
-    name, note = text_of(user, "NAME"), bans.note(user)
+    name, note = text_of(user, "NAME"), bans.note(user) if bans.documents(user) else ""
     is_marked = GATE_PREFIX.match(text_of(user, "TEMPLATE/TOKEN_PASSWORD"))
     if note and is_marked and not is_enabled(user) and user.find("LOGIN_TOKEN") is None:
         return
@@ -130,6 +132,13 @@ def _ban(
     for wrong in keeper.close(user, note, **more):
         yield f"{name}: {wrong}"
     print(f"{name} is banned")
+
+
+def _note_date(oned: Client, documents: "list[Element]", date: int) -> None:
+    """Keep the date of the newest list that names a user: no older one may lift the ban."""
+    for one in documents:
+        if 0 <= number_of(one, f"TEMPLATE/{LISTED}") < date:
+            oned.call("one.document.update", number_of(one, "ID"), f"{LISTED}={date}", _MERGE)
 
 
 def _doubt(listed: BanList, ban: Element, max_age_days: int, now: float) -> str:

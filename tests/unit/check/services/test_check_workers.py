@@ -53,8 +53,8 @@ PROBLEMS = [
         "workers_for_htcondor",
         HERE,
         workers("started_by: htcondor #!"),
-        "workers.belle.started_by: 'htcondor' is not a valid value; b2ct has no workers for"
-        " HTCondor: write dirac or slurm (see docs/reference/not-supported.md, Other services)",
+        "workers.belle.started_by: 'htcondor' is not a valid value; HTCondor starts workers"
+        " through EC2: write ec2 (see docs/how-to/offer-ec2.md)",
     ),
     Apple(
         "group_of_the_administrators",

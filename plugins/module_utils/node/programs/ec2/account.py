@@ -17,8 +17,8 @@ from .errors import Ec2Error, denied
 ATTRIBUTE = "B2CT_EC2"
 #: Requests of one user: each second, at once after a pause, and at the same time.
 RATE, BURST, AT_ONCE = 20, 200, 8
-#: Seconds in which oned ends a call whose answer was lost.
-SETTLE_S = 5
+#: Seconds in which oned ends a call: one whose connection broke, and one that it was too slow for.
+SETTLE_S, OVERDUE_S = 5, 600
 
 
 def packed(facts: "dict[str, Any]") -> str:
@@ -52,6 +52,8 @@ class Account:
         self.lock = threading.Lock()
         #: Until then, a machine may still appear that an earlier request has asked for.
         self.unsettled = time.monotonic() + SETTLE_S
+        #: The same for the names of machines that oned was too slow to make.
+        self.overdue: dict[str, float] = {}  # novermin
         #: Machines that a client may know of, and when they were last there.
         self.seen: dict[int, float] = {}  # novermin
         self._turns = threading.Semaphore(AT_ONCE)

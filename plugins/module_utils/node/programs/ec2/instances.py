@@ -167,7 +167,8 @@ def _change(
     changes = []
     for machine in find(account, request["InstanceIds"]):
         before = state_of(machine)
-        if before not in goal:
+        # Only a hook of a site with workers removes one that has switched itself off.
+        if before not in goal or (before == "shutting-down" and machine.state == vm.POWEROFF):
             do(machine)
         changes.append({
             "InstanceId": instance_id(machine),

@@ -4,6 +4,7 @@ import base64
 import hashlib
 import json
 import re
+import socket
 import time
 import uuid
 from xml.etree.ElementTree import Element, SubElement
@@ -12,7 +13,7 @@ from ... import machines as vm
 from ...client import LostError, RefusedError
 from ...machines import Machine
 from ...user_text import number_of, text_of, write_template
-from .account import ATTRIBUTE, SETTLE_S, Account, packed, unpacked
+from .account import ATTRIBUTE, OVERDUE_S, SETTLE_S, Account, packed, unpacked
 from .catalogue import images, templates
 from .errors import Ec2Error, invalid
 from .filters import first_tags, named
@@ -116,8 +117,10 @@ def _recent(account: Account) -> "list[Machine]":
 def _start(account: Account, template: int, name: str, more: str) -> Machine:
     try:
         number = account.oned.call("one.template.instantiate", template, name, False, more, False)
-    except LostError:
+    except LostError as error:
         account.unsettled = time.monotonic() + SETTLE_S
+        if isinstance(error.__cause__, socket.timeout):
+            account.overdue[name] = time.monotonic() + OVERDUE_S
         raise
     except RefusedError as error:
         if "quota" in error.reason.lower():
@@ -150,6 +153,8 @@ def run_instances(account: Account, request: Values) -> Values:
         if before - {facts["request"], None}:
             raise Ec2Error("IdempotentParameterMismatch", "The token was used with other values")
         if len(made) < request["MinCount"]:
+            if time.monotonic() < account.overdue.get(name, 0):
+                raise Ec2Error("Unavailable", "OpenNebula may still start it; try again", 503)
             # The dispatcher keeps more workers on hold.
             room = vm.MOST_PENDING - sum(one.state == vm.PENDING for one in recent)
             if len(made) + room < request["MinCount"]:

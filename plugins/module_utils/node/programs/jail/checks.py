@@ -13,7 +13,8 @@ from ...user_text import printable
 _AS_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs")
 #: Only the end of the output is kept; the code is that of the check.
 _SHELL = 'set -o pipefail; timeout --kill-after=5 "$0" sh -ec "$1" 2>&1 | tail -c 400'
-AT_ONCE = 4
+#: Checks at a time: of all machines, and of those of one owner.
+AT_ONCE, OF_ONE_OWNER = 8, 4
 #: Seconds before the next attempt; a new guest is often still booting.
 PAUSES_S = (20, 40, 60, 120, 300, 900)
 _TIMED_OUT = (124, 137)
@@ -53,19 +54,26 @@ class Checks:
     def __init__(self, settings: "dict[str, Any]") -> None:
         self._settings, self._pool = settings, ThreadPoolExecutor(AT_ONCE)
         self._running: dict[int, tuple[object, Future[str]]] = {}  # novermin
+        self._owners: dict[Future[str], int] = {}  # novermin
         #: By machine: how often its check has failed, when it is repeated, and why it has failed.
         self.failed: dict[int, tuple[int, float, str]] = {}  # novermin
 
+    def is_due(self, machine: Machine) -> bool:
+        """Return whether a check of a machine may begin."""
+        self._owners = {check: owner for check, owner in self._owners.items() if not check.done()}
+        return (
+            machine.number not in self._running
+            and time.monotonic() >= self.failed.get(machine.number, (0, 0.0))[1]
+            and list(self._owners.values()).count(machine.owner) < OF_ONE_OWNER
+        )
+
     def begin(self, machine: Machine, addresses: "list[str]", run: object) -> None:
-        """Begin a check, if one is due.
+        """Begin a check.
 
         :param run: changes whenever the machine starts again, moves, or gets another card.
         """
-        number = machine.number
-        is_due = time.monotonic() >= self.failed.get(number, (0, 0.0))[1]
-        if is_due and number not in self._running:
-            begun = self._pool.submit(run_check, self._settings, machine, addresses)
-            self._running[number] = run, begun
+        begun = self._pool.submit(run_check, self._settings, machine, addresses)
+        self._running[machine.number], self._owners[begun] = (run, begun), machine.owner
 
     def passed(self, runs: "dict[int, object]") -> "list[int]":
         """Return the machines that have passed, and have run unchanged since their check began."""

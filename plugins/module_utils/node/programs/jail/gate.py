@@ -12,9 +12,10 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
-from ...user_text import number_of, read_xml, text_of
+from ...user_text import number_of, read_xml
 
 HOOK = "/var/tmp/one/vnm/{}/pre.d/b2ct-jail"  # noqa: S108 - SCRIPTS_REMOTE_DIR of oned.conf
+LONGEST_NAME = 15
 _TABLE = "bridge b2ct_jail"
 #: Without connection tracking, which the bridge family lacks in some kernels. A scanner's UDP
 #: ports are those that Linux hands out.
@@ -57,7 +58,7 @@ table bridge b2ct_jail {
 
 
 def card_name(machine: int, card: int) -> str:
-    """Return the name that OpenNebula gives a card's device; users cannot set NIC/TARGET."""
+    """Return the name that OpenNebula gives a card's device."""
     return f"one-{machine}-{card}"
 
 
@@ -83,8 +84,14 @@ def shut(description: bytes, bridges: "list[str]") -> None:
     machine = read_xml(base64.b64decode(description).decode("utf-8", "replace"))
     cards: dict[str, bool] = {}  # novermin
     for nic in machine.findall("TEMPLATE/NIC"):
-        name = _card(card_name(number_of(machine, "ID"), number_of(nic, "NIC_ID")))
-        cards[name] = cards.get(name) or text_of(nic, "BRIDGE") in bridges
+        name = card_name(number_of(machine, "ID"), number_of(nic, "NIC_ID"))
+        is_jailed = any(one.text in bridges for one in nic.findall("BRIDGE"))
+        if is_jailed and {one.text for one in nic.findall("TARGET")} != {name}:
+            raise ValueError(f"the card {name} has another TARGET, so it cannot be jailed")
+        if len(name) <= LONGEST_NAME:
+            cards[_card(name)] = cards.get(_card(name)) or is_jailed
+        elif is_jailed:
+            raise ValueError(f"the name {name} is too long for a device")
     # A name may have been that of another card. Only what is in a set can be deleted.
     others = [name for name, is_jailed in cards.items() if not is_jailed]
     _load(_elements("add", "shut", list(cards)) + _elements("delete", "shut", others))

@@ -1,4 +1,4 @@
-"""Which machines have passed the check. It is a document of oneadmin, which no user can write."""
+"""Which cards have passed the check. It is a document of oneadmin, which no user can write."""
 
 import base64
 import json
@@ -9,9 +9,10 @@ from ...user_text import number_of, text_of, write_template
 
 
 class Record:
-    """``passed`` has the time at which each machine was last seen running.
+    """``passed`` has, by ``CARD ADDRESS``, the time at which its machine was last seen running.
 
-    ``bridges`` are those whose machines from before the jail have been taken in.
+    ``bridges`` are those whose machines from before the jail have been taken in. The ``former``
+    ones are no longer jailed, but a hypervisor may still have their cards among the shut ones.
     """
 
     def __init__(self, oned: Client) -> None:
@@ -19,19 +20,20 @@ class Record:
         documents = sorted(read_documents(oned.info, JAIL_TYPE), key=lambda it: number_of(it, "ID"))
         self._number = number_of(documents[0], "ID") if documents else None
         self.bridges: list[str] = []  # novermin
-        self.passed: dict[int, int] = {}  # novermin
+        self.former: list[str] = []  # novermin
+        self.passed: dict[str, int] = {}  # novermin
         if documents:
             try:
                 stored = json.loads(base64.b64decode(text_of(documents[0], "TEMPLATE/RECORD")))
-                self.bridges = list(stored["bridges"])
-                self.passed = {int(key): int(seen) for key, seen in stored["passed"].items()}
+                self.bridges, self.former = list(stored["bridges"]), list(stored["former"])
+                self.passed = {key: int(seen) for key, seen in stored["passed"].items()}
             except (ValueError, LookupError, TypeError, AttributeError):
                 raise OneError(f"the jail's record, document {self._number}, is damaged") from None
         self._stored = self._text()
 
     def _text(self) -> str:
-        record = json.dumps({"bridges": self.bridges, "passed": self.passed}, sort_keys=True)
-        encoded = base64.b64encode(record.encode()).decode()
+        record = {"bridges": self.bridges, "former": self.former, "passed": self.passed}
+        encoded = base64.b64encode(json.dumps(record, sort_keys=True).encode()).decode()
         return write_template({"NAME": "b2ct-jail", "RECORD": encoded})
 
     def save(self) -> None:

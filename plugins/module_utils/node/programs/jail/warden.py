@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Address
-from typing import Any
+from typing import Any, NamedTuple
 
 from ...client import BadAnswerError, Client, OneError, RefusedError
 from ...hypervisors import AT_ONCE, HostError, run_on
@@ -16,7 +16,7 @@ from ...mail import Mailer
 from ...pools import read_pool
 from ...user_text import number_of, text_of, write_template
 from .checks import Checks
-from .gate import card_name
+from .gate import LONGEST_NAME, card_name
 from .record import Record
 
 #: The attribute that tells the owner. Nothing depends on what it says.
@@ -28,6 +28,28 @@ REFRESH_S, _LOOKUP_S, _SEEN_S = 120, 60, 3600
 _MAIL_AT = 4
 _OFFLINE, _MERGE = 8, 1
 _FREE = "free: it has passed the check"
+
+
+class Card(NamedTuple):
+    """A network card of a machine."""
+
+    machine: Machine
+    name: str
+    address: str
+    bridge: str
+
+    @property
+    def key(self) -> str:
+        """Its name in the record."""
+        return f"{self.name} {self.address}"
+
+
+class Run(NamedTuple):
+    """Where a machine runs since its last start or move, and the keys of its shut cards."""
+
+    host: str
+    sequence: int
+    shut: "list[str]"
 
 
 class Warden:
@@ -45,45 +67,51 @@ class Warden:
         """Do one round, and yield the problems."""
         networks = read_pool(oned.info, "one.vnpool.info", lambda *_: None)
         bridges = {number_of(one, "ID"): text_of(one, "BRIDGE") for one in networks}
-        every = read_machines(oned, lambda *_: None, extended=False)
-        machines = {one.number: one for one in every}
-        cards = {
-            number: found
-            for number, one in machines.items()
-            for found in [_cards(one, bridges, self._settings["bridges"])]
-            if found
-        }
-        record = Record(oned)
-        # Machines from before the jail are not new.
-        added = [one for one in self._settings["bridges"] if one not in record.bridges]
-        for number in cards if added else ():
-            if not _cards(machines[number], bridges, record.bridges):
-                record.passed[number] = now
-        record.bridges = self._settings["bridges"]
-        longest_s = self._settings["off_days"] * 86400 + _SEEN_S
-        record.passed = {
-            number: now - now % _SEEN_S if machines[number].lcm == RUNNING else seen
-            for number, seen in record.passed.items()
-            if number in machines and now - seen < longest_s
-        }
-        runs = {
-            number: (text_of(one.last, "HOSTNAME"), number_of(one.last, "SEQ"), cards[number])
-            for number, one in machines.items()
-            if number in cards and one.lcm == RUNNING
-        }
-        waiting = {number: run for number, run in runs.items() if number not in record.passed}
-        for number in self._checks.passed(dict(waiting)):
-            record.passed[number] = now
-            del waiting[number]
-            print(f"{machines[number]} has passed the check")
+        machines = list(read_machines(oned, lambda *_: None, extended=False))
+        cards = [card for one in machines for card in _cards(one, bridges)]
+        record, jailed = Record(oned), self._settings["bridges"]
+        self._bring_up_to_date(record, cards, now)
+        runs: dict[int, Run] = {}  # novermin
+        for card in cards:
+            if card.bridge in jailed and card.machine.lcm == RUNNING:
+                last = card.machine.last
+                first = Run(text_of(last, "HOSTNAME"), number_of(last, "SEQ"), [])
+                run = runs.setdefault(card.machine.number, first)
+                run.shut.extend([card.key] * (card.key not in record.passed))
+        for number in self._checks.passed({it: run for it, run in runs.items() if run.shut}):
+            record.passed.update(dict.fromkeys(runs[number].shut, now))
+            runs[number] = runs[number]._replace(shut=[])
+            print(f"machine {number} has passed the check")
         record.save()
         yield from self._look_up()
         yield from self._tell_hosts(oned, self._wish(cards, record), runs)
-        for number, run in waiting.items():
+        running = [one for one in machines if one.number in runs]
+        self._begin_checks(oned, running, runs, [it for it in bridges if bridges[it] in jailed])
+        yield from self._tell_owners(oned, running, runs)
+
+    def _bring_up_to_date(self, record: Record, cards: "list[Card]", now: int) -> None:
+        """Take in the machines from before the jail, and drop those that were off for long."""
+        jailed, passed = self._settings["bridges"], {}
+        for card in cards:
+            seen = record.passed.get(card.key, 0) if card.bridge in record.bridges else now
+            if card.bridge in jailed and now - seen < self._settings["off_days"] * 86400 + _SEEN_S:
+                passed[card.key] = now - now % _SEEN_S if card.machine.lcm == RUNNING else seen
+        record.former = sorted({*record.former, *record.bridges} - {*jailed})
+        record.bridges, record.passed = jailed, passed
+
+    def _begin_checks(
+        self, oned: Client, running: "list[Machine]", runs: "dict[int, Run]", networks: "list[int]"
+    ) -> None:
+        leases = None
+        for machine in sorted(running, key=lambda one: one.number):
+            run = runs[machine.number]
             # A scanner finds nothing wrong with a machine that it cannot reach.
-            if run[0] in self._told:
-                self._checks.begin(machines[number], sorted(cards[number].values()), run)
-        yield from self._tell_owners(oned, [machines[one] for one in runs], record)
+            if run.shut and run.host in self._told and self._checks.is_due(machine):
+                leases = _leases(oned, networks) if leases is None else leases
+                addresses = [key.split()[1] for key in run.shut]
+                # With NETWORK_MODE dummy, a card has any address that its owner has written.
+                if all((machine.number, one) in leases for one in addresses):
+                    self._checks.begin(machine, addresses, run)
 
     def _look_up(self) -> "Iterator[str]":
         """Find the addresses of the mirrors; the last known ones stay if that fails."""
@@ -96,29 +124,28 @@ class Warden:
             if not known:
                 yield f"the mirror {host} has no IPv4 address, so jailed machines cannot reach it"
 
-    def _wish(self, cards: "dict[int, dict[str, str]]", record: Record) -> str:
+    def _wish(self, cards: "list[Card]", record: Record) -> str:
         settings, tcp, udp = self._settings, socket.IPPROTO_TCP, socket.IPPROTO_UDP
         mirrors = {
             (address, tcp, port)
             for host, port in settings["mirrors"]
             for address in self._addresses[host][0]
         } | {(one, protocol, 53) for one in settings["name_servers"] for protocol in (tcp, udp)}
-        free = [name for number in cards if number in record.passed for name in cards[number]]
-        held = [
-            it for number in cards if number not in record.passed for it in cards[number].items()
-        ]
+        free = {
+            one.name for one in cards if one.key in record.passed or one.bridge in record.former
+        }
+        jailed = (one for one in cards if one.bridge in record.bridges)
+        held = {(one.name, one.address) for one in jailed if one.name not in free}
         near = {*settings["routers"], *settings["scanners"], *(one[0] for one in mirrors)}
         wish = {"free": free, "held": held, "near": near, "mirrors": mirrors}
-        return json.dumps(
-            {"scanners": settings["scanners"], **{key: sorted(it) for key, it in wish.items()}}
-        )
+        return json.dumps({"scanners": settings["scanners"], **wish}, default=sorted)
 
-    def _tell_hosts(self, oned: Client, wish: str, runs: "dict[int, Any]") -> "Iterator[str]":
+    def _tell_hosts(self, oned: Client, wish: str, runs: "dict[int, Run]") -> "Iterator[str]":
         """Tell all hosts, so that a machine is as free on the one to which it moves."""
 
         def tell(host: str) -> str:
             # A host that has got a machine may have restarted, and forgotten everything.
-            news = wish, {number: run for number, run in runs.items() if run[0] == host}
+            news = wish, {number: run for number, run in runs.items() if run.host == host}
             told, due = self._told.pop(host, (None, 0.0))
             if told != news or time.monotonic() >= due:
                 try:
@@ -140,14 +167,14 @@ class Warden:
             yield from filter(None, pool.map(tell, states))
 
     def _tell_owners(
-        self, oned: Client, running: "list[Machine]", record: Record
+        self, oned: Client, running: "list[Machine]", runs: "dict[int, Run]"
     ) -> "Iterator[str]":
         before, self._notes = self._notes, {}
         self._mailed &= set(self._checks.failed)
         for machine in running:
             number = machine.number
             count, _, why = self._checks.failed.get(number, (0, 0, "it waits for the check"))
-            note = _FREE if number in record.passed else f"shut: {why}".replace("]]>", "]] >")
+            note = f"shut: {why}".replace("]]>", "]] >") if runs[number].shut else _FREE
             if why.startswith("the check cannot run"):
                 yield why
             try:
@@ -178,14 +205,23 @@ class Warden:
         )
 
 
-def _cards(machine: Machine, bridges: "dict[int, str]", jailed: "list[str]") -> "dict[str, str]":
-    """Return the address of each card on a jailed bridge. One without an address stays shut."""
-    cards = {}
+def _cards(machine: Machine, bridges: "dict[int, str]") -> "Iterator[Card]":
+    """Yield the cards of a machine. One without an address is left out, and so stays shut."""
     for nic in machine.element.findall("TEMPLATE/NIC"):
         try:
-            address, card = str(IPv4Address(text_of(nic, "IP"))), number_of(nic, "NIC_ID")
+            address, number = str(IPv4Address(text_of(nic, "IP"))), number_of(nic, "NIC_ID")
         except ValueError:
             continue
-        if bridges.get(number_of(nic, "NETWORK_ID")) in jailed and card >= 0:
-            cards[card_name(machine.number, card)] = address
-    return cards
+        name = card_name(machine.number, number)
+        if number >= 0 and len(name) <= LONGEST_NAME:
+            yield Card(machine, name, address, bridges.get(number_of(nic, "NETWORK_ID"), ""))
+
+
+def _leases(oned: Client, networks: "list[int]") -> "set[tuple[int, str]]":
+    """Return the machines of some networks with their addresses."""
+    found = set()
+    for number in networks:
+        with contextlib.suppress(BadAnswerError, RefusedError):  # a user's own reservation
+            for lease in oned.info("one.vn.info", number).findall("AR_POOL/AR/LEASES/LEASE"):
+                found.add((number_of(lease, "VM"), text_of(lease, "IP")))
+    return found

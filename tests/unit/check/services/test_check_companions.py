@@ -1,0 +1,90 @@
+"""The sections ec2, machine_secrets, jail and ban_list: their faults, and what follows from them."""
+
+from __future__ import annotations
+
+import json
+import time
+
+import pytest
+
+from b2ct.inventory import inventory
+from b2ct.lab.outside import cut_off
+from b2ct.load import load_site
+from b2ct.model.service import Secret
+from b2ct.node import rounds
+from b2ct.node.programs.metrics import system
+from tests.unit.site_texts import BASE, told
+
+CLOUD = """\
+opennebula:
+  groups: {lab: {admins: [head]}}
+  users:
+    ada: {}
+    boss: {groups: [users, oneadmin]}
+    head: {groups: [lab]}
+    guest: {auth_driver: ldap}
+    limited: {attributes: {VM_MANAGE_OPERATIONS: suspend}}
+"""
+TWIN = "  virtual_networks: {private: {}, twin: {network: private, ranges: [{type: ETHER, size: 9}]}}\n"
+
+
+@pytest.mark.parametrize(
+    ("section", "words"),
+    [
+        ("ec2: {users: [oneadmin]}", "is an administrator"),
+        ("ec2: {users: [boss]}", "is an administrator"),
+        ("ec2: {users: [head]}", "administers the group lab"),
+        ("ec2: {users: [guest]}", "has no password"),
+        ("ec2: {users: [adda]}", "did you mean 'ada'"),
+        ("machine_secrets: {se: {owner: boss, files: {a: vault_a}}}", "is an administrator"),
+        ("machine_secrets: {se: {owner: limited, files: {a: vault_a}}}", "b2ct sets the oper"),
+        ("machine_secrets: {se: {owner: ada}}", "it has no files"),
+        ("machine_secrets: {se: {owner: ada, files: {../a: vault_a}}}", "without a folder"),
+        ("machine_secrets: {se: {owner: ada, files: {a: sesame}}}", "vault_"),
+        ("jail: {networks: [privat], check: x}", "did you mean 'private'"),
+        ("jail: {networks: [private], check: ' '}", "a shell script"),
+        (TWIN + "jail: {networks: [private], check: x}", "shares the bridge br-private with twin"),
+        (TWIN + "jail: {networks: [twin], check: x}", "without a known IPv4 address"),
+        ("ban_list: {url: 'http://example.org/list'}", "https"),
+    ],
+)
+def test_a_problem_is_told(tmp_path, section, words):
+    (problem,) = told(tmp_path, f"{BASE}{CLOUD}{section}\n")
+    assert words in problem
+
+
+def test_only_control_nodes_get_secrets_and_a_lab_fetches_no_list(tmp_path):
+    (tmp_path / "site.yml").write_text(
+        f"{BASE}{CLOUD}ec2: {{users: [ada]}}\nban_list: {{url: 'https://example.org/list'}}\n"
+        "machine_secrets: {se: {owner: ada, files: {a: vault_a}}}\n"
+        "jail: {networks: [private], check: x, mirrors: ['https://m.example.org/d']}\n"
+    )
+    site = load_site(tmp_path)
+    found = inventory(site)
+    front, node = found.host_variables["control1"], found.host_variables["node1"]
+    assert front["machine_secrets_grants"]["se"]["files"] == {"a": Secret("vault_a", lines=True)}
+    assert front["jail_mirrors"] == [["m.example.org", 443]]
+    assert {name for name in node if name.startswith(("ec2", "machine_", "jail", "ban"))} == {
+        *("machine_secrets_hypervisor", "jail_hypervisor", "jail_bridges")
+    }
+    (ada,) = (it for it in found.site_variables["opennebula_objects_users"] if it["name"] == "ada")
+    assert "suspend" in ada["attributes"]["VM_ADMIN_OPERATIONS"]
+    data = site.model_dump(mode="json", exclude_none=True)
+    assert "ban_list" in cut_off(site, data, ()) and "ban_list" not in data
+
+
+def test_the_alert_counts_problems_and_a_program_that_is_stopped_or_stuck(tmp_path, monkeypatch):
+    monkeypatch.setattr(rounds, "SETTINGS", f"{tmp_path}/{{}}.json")
+    monkeypatch.setattr(rounds, "STATE", f"{tmp_path}/{{}}.state")
+    monkeypatch.setattr(system, "stands_by", lambda: False)
+    assert list(system.companions({})) == []
+    states = {"ec2": ([], 99), "jail": (["a", "b"], 99), "ban-list": ([], -1)}
+    for name in rounds.NAMES:
+        (tmp_path / f"{name}.json").touch()
+    for name, (problems, left_s) in states.items():
+        state = {"problems": problems, "due": time.time() + left_s}
+        (tmp_path / f"{name}.state").write_text(json.dumps(state))
+    counts = {labels["name"]: count for _, labels, count in system.companions({})}
+    assert counts == {"ec2": 0, "jail": 2, "ban-list": 1, "machine-secrets": 1}
+    monkeypatch.setattr(system, "stands_by", lambda: True)
+    assert list(system.companions({})) == []
