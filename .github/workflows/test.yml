@@ -67,12 +67,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # All but first_cloud and first_year, which need OpenNebula's real packages: see weekly.yml.
+        # All but first_*, which need OpenNebula's real packages: see weekly.yml.
         scenario:
           - base
           - batch
           - ceph_client
           - cluster
+          - companions
           - cvmfs_client
           - galera
           - kills

@@ -127,7 +127,8 @@ def _unfit(
     for secret in secrets:
         name, keys = secret["name"], tuple(secret.get("keys") or ())
         for variable in secret.get("variables") or [name]:
-            for fault in check_needed(name, _value(variables, variable), str(vault), keys):
+            value, lines = _value(variables, variable), bool(secret.get("lines"))
+            for fault in check_needed(name, value, str(vault), keys, lines=lines):
                 yield problem(fault.message, fault.hint)
 
 

@@ -39,6 +39,7 @@ OWN_REPOSITORIES = {
     "ceph_client": {"Ceph"},
     "cvmfs_client": {"CernVM"},
     "drbd": {"ELRepo"},
+    "ec2": {"EPEL"},  # OpenNebula needs it
     "monitoring": {"EPEL"},
     "opennebula_frontend": {"OpenNebula"},
     "opennebula_node": {"OpenNebula"},

@@ -124,6 +124,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
                 "variables": list(need.variables),
                 "keys": shared_list("precheck_secrets", list(need.keys)),
             }
+            | ({"lines": True} if need.lines else {})
             for need in needed_by_hosts([variables, opennebula_objects.secrets(site, node)])
         ],
     }

@@ -82,6 +82,10 @@ argument_specs:
             type: str
             required: true
             description: Name of the variable, such as vault_oneadmin_password.
+          lines:
+            type: bool
+            default: false
+            description: Whether it may be a text of several lines.
           variables:
             type: list
             elements: str

@@ -145,8 +145,9 @@ def test_a_machine_that_may_have_secrets_is_not_saved_for_a_move(bench, planned,
     monkeypatch.setattr(placement, "_how", lambda _: placement.How.PAUSED)
     at.put(bench.oned.world.get("user", 0)["template"], "VM_ADMIN_OPERATIONS", "suspend")
     number = bench.stage.machine("node1")
-    with pytest.raises(AssertionError, match="may have secrets in its memory"):
-        finish(planned(interrupt=True))
+    work = planned(interrupt=True)
+    work.perform()
+    assert "may have secrets in its memory" in " ".join(work.problems)
     assert bench.stage.places()[number] == ("node1", "RUNNING")
 
 

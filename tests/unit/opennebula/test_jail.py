@@ -12,10 +12,11 @@ import pytest
 
 from b2ct.node import client
 from b2ct.node.hypervisors import HostError
-from b2ct.node.machines import ACTIVE, POWEROFF
+from b2ct.node.machines import ACTIVE, POWEROFF, read_machines
 from b2ct.node.pools import JAIL_TYPE
 from b2ct.node.programs.jail import checks, gate, warden
 from b2ct.node.programs.jail.warden import NOTE, Warden
+from b2ct.node.user_text import read_xml
 from tests.unit.opennebula.client import LOGIN, Client
 
 DAY = 86400
@@ -180,14 +181,20 @@ def test_a_network_that_leaves_the_jail_keeps_its_machines_connected(site):
     assert site.free == ["one-0-0"]
 
 
-def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site):
+def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site, monkeypatch):
     site.rounds(1)
     site.settings["check"] = "true"
-    cards = site.oned.world.get("vm", site.start())["machine"]
+    site.start()
+    site.start(1)
     site.rounds()
-    decoy = {"NETWORK_ID": "0", "IP": "192.0.2.8", "NETWORK_MODE": "dummy"}
-    cards += [["NIC", decoy | {"NIC_ID": number}] for number in ("1", "9" * 12)]
-    site.oned.world.get("vm", site.start(1))["machine"].append(["NIC", decoy | {"NIC_ID": "1"}])
+    decoy = "<NIC><NIC_ID>{}</NIC_ID><NETWORK_ID>0</NETWORK_ID><IP>192.0.2.8</IP></NIC>"
+
+    def with_decoys(*arguments, **options):
+        for one in read_machines(*arguments, **options):
+            one.element.find("TEMPLATE").extend([read_xml(decoy.format(n)) for n in (1, 10**12)])
+            yield one
+
+    monkeypatch.setattr(warden, "read_machines", with_decoys)
     site.rounds(3)
     assert site.free == ["one-0-0"]
     assert [name for name, _ in site.told["node0"]["held"]] == ["one-0-1", "one-1-1"]

@@ -190,13 +190,16 @@ def test_a_secret_that_a_role_will_want_is_asked_for_first(tmp_path: Path) -> No
             },
             {"name": "vault_opennebula_db_password"},
             {"name": "vault_fence_passwords", "keys": ["node1", "node2"]},
+            {"name": "vault_host_key", "lines": True},
         ],
+        "vault_host_key": "one\ntwo\n",
         "opennebula_frontend_password": "{{ vault_oneadmin_password }}",
         "vault_opennebula_db_password": "{{ 'hunter' ~ 2 }}",
         "vault_fence_passwords": {"node1": "hunter22"},
     }
     done = play(tmp_path, {"h_one": common, "h_two": common})
     text = done.stdout + done.stderr
+    assert "vault_host_key" not in text
     assert done.returncode == 2, text
     assert "3 problems in vault.yml; nothing was changed." in text
     vault = f"with: b2ct vault edit {tmp_path}/vault.yml"

@@ -1,4 +1,4 @@
-"""The sections ec2, machine_secrets, jail and ban_list: their faults, and what follows from them."""
+"""The sections ec2, machine_secrets, jail and ban_list: their faults, and their effects."""
 
 from __future__ import annotations
 
@@ -25,7 +25,8 @@ opennebula:
     guest: {auth_driver: ldap}
     limited: {attributes: {VM_MANAGE_OPERATIONS: suspend}}
 """
-TWIN = "  virtual_networks: {private: {}, twin: {network: private, ranges: [{type: ETHER, size: 9}]}}\n"
+TWIN = "  virtual_networks:\n    private: {}\n"
+TWIN += "    twin: {network: private, ranges: [{type: ETHER, size: 9}]}\n"
 
 
 @pytest.mark.parametrize(
