@@ -9,7 +9,6 @@ import base64
 import json
 import os
 import re
-import secrets
 import shlex
 import subprocess
 import time
@@ -25,11 +24,9 @@ from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, 
 from tests.waiting import until
 
 MIRROR, URL = "10.89.0.5", f"https://{FRONT}/ec2/"
-KEYTAB = secrets.token_bytes(64)
-KEY, EC2_SECRET = secrets.token_hex(24), secrets.token_hex(20)
+KEYTAB = bytes(range(128, 192))
+KEY, EC2_SECRET = "not-a-real-host-key-" * 3, "not-a-real-key-for-ec2"
 USERS = ("ada", "storage", "mallory")
-#: Guests that later tests use.
-FACTS: dict[str, Guest] = {}
 TOFU = """
 terraform {{
   required_providers {{
@@ -79,6 +76,10 @@ class Guest:
 
     @classmethod
     def of(cls, user: str, name: str) -> Guest:
+        """Return a user's machine, which is started if it is not there."""
+        pool = ElementTree.fromstring(oneadmin("onevm list --xml"))
+        if number := pool.findtext(f"VM[UNAME='{user}'][NAME='{name}']/ID"):
+            return cls(number)
         done = as_user(user, f"onetemplate instantiate debian-13 --name {name}")
         assert done.returncode == 0, done.stdout + done.stderr
         return cls(done.stdout.split()[-1])
@@ -118,6 +119,16 @@ def edit_site(change) -> None:
     (SITE / "site.yml").write_text(yaml.safe_dump(site, sort_keys=False))
 
 
+def fill_vault(users, of_ec2) -> None:
+    vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml")) | {
+        "vault_opennebula_user_passwords": {name: f"password-of-{name}" for name in users},
+        "vault_ec2_secrets": dict.fromkeys(of_ec2, EC2_SECRET),
+        "vault_se01_hostkey": KEY,
+        "vault_se01_keytab": base64.encodebytes(KEYTAB).decode(),
+    }
+    run("ansible-vault", "encrypt", "--output", SITE / "vault.yml", "-", feed=yaml.safe_dump(vault))
+
+
 def describe_site(site: dict) -> None:
     cloud = site["opennebula"]
     for page in ("offer-ec2", "give-a-secret-to-a-machine", "jail-new-machines", "ban-a-user"):
@@ -135,19 +146,17 @@ def describe_site(site: dict) -> None:
     site["ban_list"]["url"] = "https://packages.scenario.example.org/repo/bans.txt"
 
 
-def test_it_is_deployed_and_accepted(monkeypatch) -> None:
+def test_the_site_is_written(monkeypatch) -> None:
     first_site.new("10.89.0.200-10.89.0.249", hypervisors=2)
     small_guest.build(FOLDER / "guest.qcow2")
     monkeypatch.setenv("B2CT_TEST_OPENNEBULA_IMAGE", str(FOLDER / "guest.qcow2"))
     first_site.add_image()
     edit_site(describe_site)
-    vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml")) | {
-        "vault_opennebula_user_passwords": {name: f"password-of-{name}" for name in USERS},
-        "vault_ec2_secrets": {"ada": EC2_SECRET},
-        "vault_se01_hostkey": KEY,
-        "vault_se01_keytab": base64.encodebytes(KEYTAB).decode(),
-    }
-    run("ansible-vault", "encrypt", "--output", SITE / "vault.yml", "-", feed=yaml.safe_dump(vault))
+    assert "jail:" in (SITE / "site.yml").read_text()
+
+
+def test_it_is_deployed_and_accepted() -> None:
+    fill_vault(USERS, ["ada"])
     on("packages", "echo nobody >/srv/packages/repo/bans.txt")
     run("b2ct", "check", "torino")
     run("b2ct", "deploy", "torino")
@@ -156,7 +165,7 @@ def test_it_is_deployed_and_accepted(monkeypatch) -> None:
 
 
 def test_a_secret_reaches_its_machine_and_no_other() -> None:
-    own, other = FACTS["own"], FACTS["other"] = [Guest.of(it, "se01") for it in USERS[1:]]
+    own, other = [Guest.of(it, "se01") for it in USERS[1:]]
     own.answers()
     print(f"secrets after {until('it has them', own.has_secrets, pause_s=1):.0f} s")
     listing = own.ssh("stat -c '%a' /run/secrets /run/secrets/*; grep secrets /proc/mounts").stdout
@@ -169,7 +178,7 @@ def test_a_secret_reaches_its_machine_and_no_other() -> None:
 
 
 def test_a_jailed_guest_reaches_its_neighbour_only_after_the_check() -> None:
-    neighbour = FACTS["other"]
+    neighbour = Guest.of("mallory", "se01")
     until("the neighbour is free", neighbour.is_free, pause_s=2)
     image = ec2().describe_images()["Images"][0]["ImageId"]
     made = ec2().run_instances(
@@ -192,7 +201,7 @@ def test_a_jailed_guest_reaches_its_neighbour_only_after_the_check() -> None:
 
 
 def test_the_secret_is_back_after_a_restart_and_a_migration_and_nowhere_else() -> None:
-    own = FACTS["own"]
+    own = Guest.of("storage", "se01")
     own.ssh("touch /run/before")
     assert as_user("storage", f"onevm reboot --hard {own.id}").returncode == 0
     until("it has restarted", lambda: own.ssh("test ! -e /run/before").returncode == 0, pause_s=1)
@@ -201,7 +210,7 @@ def test_the_secret_is_back_after_a_restart_and_a_migration_and_nowhere_else() -
     oneadmin(f"onevm migrate --live {own.id} {'node1' if host == 'node2' else 'node2'}")
     until("it has moved", lambda: own.shown("LCM_STATE") == "3", pause_s=2)
     assert own.shown("HISTORY_RECORDS/HISTORY[last()]/HOSTNAME") != host
-    assert own.has_secrets() and own.reaches(FACTS["other"].address, 22)
+    assert own.has_secrets() and own.reaches(Guest.of("mallory", "se01").address, 22)
     own.ssh("rm -f /run/secrets/.ready /run/secrets/*")
     until("it gets them on the new host", own.has_secrets, pause_s=2)
     # As it is, and in each of the three positions that it can have within base64.
@@ -223,13 +232,10 @@ def test_htcondor_runs_a_job_that_is_a_guest() -> None:
         }}  # fmt: skip
 
     edit_site(add_workers)
-    vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml"))
-    vault["vault_opennebula_user_passwords"]["glide"] = "password-of-glide"
-    vault["vault_ec2_secrets"]["glide"] = secret = secrets.token_hex(20)
-    run("ansible-vault", "encrypt", "--output", SITE / "vault.yml", "-", feed=yaml.safe_dump(vault))
+    fill_vault([*USERS, "glide"], ["ada", "glide"])
     run("b2ct", "deploy", "torino")
     text = run("b2ct", "workers", "handover", "torino", "--with-password")
-    assert secret in text
+    assert EC2_SECRET in text
     assert json.loads(attempt("b2ct", "workers", "probe", "torino", "--json").stdout)["good"]
     on("packages", "apt-get -qq -y --no-install-recommends install condor minicondor >/dev/null")
     on("packages", f"useradd -m ada2; echo {FRONT} control1.scenario.example.org >>/etc/hosts")
@@ -237,7 +243,7 @@ def test_htcondor_runs_a_job_that_is_a_guest() -> None:
         "job": re.search(r"universe = .*?\nqueue\n", text, re.DOTALL)[0],
         "ca.pem": re.search(r"-----BEGIN.*?-----END CERTIFICATE-----\n", text, re.DOTALL)[0],
         "access-key": "glide",
-        "secret-key": secret,
+        "secret-key": EC2_SECRET,
         "user-data": "echo from-htcondor >/run/user-data",
     }
 
@@ -311,7 +317,7 @@ def test_a_full_run_changes_nothing_and_removed_sections_leave_nothing() -> None
     assert not re.search("ec2|secrets|jail|ban-list", on("control1", "ls /etc/b2ct /run"))
     guest = Guest.of("ada", "afterwards")
     guest.answers()
-    assert guest.reaches(FACTS["other"].address, 22)
+    assert guest.reaches(Guest.of("mallory", "se01").address, 22)
     attempt("b2ct", "prune", "torino", "--consent")
     for node in ("control1", "node1"):
         left = on(node, "ls /usr/local/sbin /etc/systemd/system /etc/sudoers.d")
