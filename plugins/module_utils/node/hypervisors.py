@@ -6,7 +6,8 @@ from .user_text import printable
 
 #: A shared connection would end with this program, and cut off the drivers that use it.
 _SSH = (
-    *("runuser", "-u", "oneadmin", "--", "ssh", "-oControlMaster=no", "-oControlPath=none"),
+    *("setpriv", "--reuid=oneadmin", "--regid=oneadmin", "--init-groups", "ssh"),
+    *("-oControlMaster=no", "-oControlPath=none"),
     *("-oForwardAgent=no", "-oBatchMode=yes", "-oConnectTimeout=10", "--"),
 )
 #: So many hypervisors are asked at a time.
