@@ -7,4 +7,4 @@ all:
         packages:
           ansible_host: 10.89.0.5
           test_image: debian12
-          test_commands: [mkdir -p /srv/packages && echo mallory >/srv/packages/bans.txt]
+          test_commands: [mkdir -p /srv/packages/repo && echo mallory >/srv/packages/repo/bans.txt]

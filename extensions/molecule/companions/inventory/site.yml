@@ -35,7 +35,7 @@ ec2: {users: [ada]}
 machine_secrets:
   se01: {owner: ada, files: {key.pem: vault_se01_key}}
 jail: {networks: [lan], check: "false"}
-ban_list: {url: "https://packages.scenario.example.org/bans.txt"}
+ban_list: {url: "https://packages.scenario.example.org/repo/bans.txt"}
 
 hardware:
   machine:

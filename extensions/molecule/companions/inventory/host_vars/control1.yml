@@ -12,3 +12,6 @@ opennebula_node_emulation: true
 vault_opennebula_user_passwords: {ada: not-a-real-password}
 vault_ec2_secrets: {ada: not-a-real-key-for-ec2}
 vault_se01_key: not-a-real-host-key
+# The real oned copies its drivers to a new host.
+test_commands:
+  - for one in fw bridge 802.1Q vxlan; do mkdir -p /var/tmp/one/vnm/$one/pre.d; done
