@@ -90,7 +90,7 @@ class Guest:
     def ssh(self, command: str) -> subprocess.CompletedProcess[str]:
         """From the control node, which is the scanner."""
         options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes",
-                   "ConnectTimeout=20", "IdentitiesOnly=yes")  # fmt: skip
+                   "ConnectTimeout=20", "IdentitiesOnly=yes", "ServerAliveInterval=5")  # fmt: skip
         pid = run("podman", "inspect", "--format={{.State.Pid}}", "control1").strip()
         login = ["ssh", "-i", self.key, *(f"-o{one}" for one in options), f"root@{self.address}"]
         return attempt("nsenter", "--net", f"--target={pid}", *login, command)
