@@ -140,7 +140,7 @@ def describe_site(site: dict) -> None:
     for kind in ("images", "templates"):
         cloud[kind]["debian-13"]["mode"] = "644"
     template = cloud["templates"]["debian-13"]["attributes"]
-    template |= {"MEMORY": 256, "CPU": 0.1}
+    template |= {"MEMORY": 256, "CPU": 0.1, "DISK": [{"IMAGE": "debian-13"}]}
     cloud.pop("test_template")  # the small guest cannot be measured
     site["jail"] |= {"mirrors": ["https://packages.scenario.example.org"]}
     site["ban_list"]["url"] = "https://packages.scenario.example.org/repo/bans.txt"
