@@ -36,6 +36,7 @@
       register: __oneadmin
       changed_when: false
       failed_when: false
+      check_mode: false
 
     - name: Install on a hypervisor
       ansible.builtin.include_role:
