@@ -236,7 +236,9 @@ def test_htcondor_runs_a_job_that_is_a_guest() -> None:
     run("b2ct", "deploy", "torino")
     text = run("b2ct", "workers", "handover", "torino", "--with-password")
     assert EC2_SECRET in text
-    assert json.loads(attempt("b2ct", "workers", "probe", "torino", "--json").stdout)["good"]
+    with (FOLDER.parent / "hosts").open("a") as hosts:  # the session's /etc/hosts
+        print(FRONT, "control1.scenario.example.org", file=hosts)
+    assert "room for 2 more" in run("b2ct", "workers", "probe", "torino")
     on("packages", "apt-get -qq -y --no-install-recommends install condor minicondor >/dev/null")
     on("packages", f"useradd -m ada2; echo {FRONT} control1.scenario.example.org >>/etc/hosts")
     files = {
@@ -311,6 +313,7 @@ def test_the_list_bans_and_only_a_good_one_lifts() -> None:
 def test_a_full_run_changes_nothing_and_removed_sections_leave_nothing() -> None:
     rows = map(json.loads, run("b2ct", "deploy", "torino", "--full", "--json").splitlines())
     assert [row for row in rows if row["event"] == "result" and row["status"] == "changed"] == []
+    run("b2ct", "plan", "torino", "--full", "--exit-code")
     sections = ("ec2", "machine_secrets", "jail", "ban_list", "workers")
     edit_site(lambda site: [site.pop(name, None) for name in sections])
     run("b2ct", "deploy", "torino")
