@@ -30,7 +30,7 @@ USERS = ("ada", "storage", "mallory")
 TOFU = """
 terraform {{
   required_providers {{
-    aws = {{ source = "hashicorp/aws" }}
+    aws = {{ source = "registry.terraform.io/hashicorp/aws" }}
   }}
 }}
 {provider}

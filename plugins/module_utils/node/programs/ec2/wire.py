@@ -5,6 +5,7 @@ import re
 import uuid
 from typing import Any
 from xml.etree.ElementTree import Element, SubElement, tostring
+from xml.sax.saxutils import escape
 
 from ...user_text import printable
 from .errors import Ec2Error, invalid
@@ -77,28 +78,26 @@ def _read_members(shape: Any, tree: "dict[str, Any]", path: str) -> Values:  # n
 
 def write_answer(operation: Any, values: Values) -> bytes:  # noqa: ANN401
     """Return the answer that boto3 reads as these values."""
-    root = Element(f"{operation.name}Response", xmlns=_NAMESPACE)
-    SubElement(root, "requestId").text = str(uuid.uuid4())
-    if operation.output_shape is None:
-        SubElement(root, "return").text = "true"
-    else:
-        _write(root, operation.output_shape, values)
-    return _DECLARATION + tostring(root, "unicode", short_empty_elements=False).encode()
+    root, shape = f"{operation.name}Response", operation.output_shape
+    body = "<return>true</return>" if shape is None else _written(shape, values)
+    text = f'<{root} xmlns="{_NAMESPACE}"><requestId>{uuid.uuid4()}</requestId>{body}</{root}>'
+    return _DECLARATION + _NOT_XML.sub("\ufffd", text).encode()
 
 
-def _write(element: Element, shape: Any, value: Values) -> None:  # noqa: ANN401
-    if isinstance(value, dict):
-        for name, part in value.items():
-            member = shape.members.get(name)  # an old botocore lacks some
-            if member is not None and part is not None:
-                _write(SubElement(element, member.serialization.get("name", name)), member, part)
-    elif isinstance(value, list):
-        for part in value:
-            _write(SubElement(element, "item"), shape.member, part)
-    elif isinstance(value, bool):
-        element.text = str(value).lower()
-    else:
-        element.text = _NOT_XML.sub("\ufffd", str(value))
+def _written(shape: Any, value: Values) -> str:  # noqa: ANN401
+    if isinstance(value, str):
+        return escape(value)
+    if isinstance(value, list):
+        return "".join(f"<item>{_written(shape.member, part)}</item>" for part in value)
+    if not isinstance(value, dict):
+        return str(value).lower()
+    parts = []
+    for name, part in value.items():
+        member = shape.members.get(name)  # an old botocore lacks some
+        if member is not None and part is not None:
+            tag = member.serialization.get("name", name)
+            parts.append(f"<{tag}>{_written(member, part)}</{tag}>")
+    return "".join(parts)
 
 
 def write_error(error: Ec2Error) -> bytes:
