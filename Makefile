@@ -26,8 +26,8 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 QUICK_SCENARIOS := base
 
 # `make test` leaves out these slow tests. Most start Ansible many times; the rehearsal and the pair run it for real.
-NOT_IN_TEST := tests/unit/deploy tests/unit/vendor/test_netboot.py \
-	$(patsubst %,tests/unit/test_%.py,config_file database_restore nfs_role rocci) \
+NOT_IN_TEST := tests/unit/deploy tests/unit/vendor/test_netboot.py tests/containers/test_image_capture.py \
+	$(patsubst %,tests/unit/test_%.py,config_file database_restore fair_share nfs_role rocci) \
 	$(patsubst %,tests/unit/opennebula/test_%.py,front front_role front_ssh hosts image_files node role)
 
 # The tests of the failover pair that are in `make lab-quick-test`.
