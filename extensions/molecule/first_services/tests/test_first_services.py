@@ -1,4 +1,4 @@
-"""The how-to pages on EC2, secrets, the jail and bans, on a site from `b2ct new`.
+"""The how-to pages on EC2, secrets, the jail, bans and free room, on a site from `b2ct new`.
 
 The tests run in their order, with the real OpenNebula, HTCondor, nmap and guest agent.
 """
@@ -6,6 +6,7 @@ The tests run in their order, with the real OpenNebula, HTCondor, nmap and guest
 from __future__ import annotations
 
 import base64
+import gzip
 import json
 import os
 import re
@@ -26,6 +27,9 @@ from tests.waiting import until
 MIRROR, URL = "10.89.0.5", f"https://{FRONT}/ec2/"
 KEYTAB = bytes(range(128, 192))
 KEY, EC2_SECRET = "not-a-real-host-key-" * 3, "not-a-real-key-for-ec2"
+#: As it is, and in each of the three positions that it can have within base64.
+FORMS = [KEY, *(base64.b64encode(KEY[at : at + 42].encode()).decode() for at in range(3))]
+BACKUP_PASSWORD = "not-a-real-password-of-backups"
 USERS = ("ada", "storage", "mallory")
 TOFU = """
 terraform {{
@@ -62,10 +66,10 @@ def as_user(name: str, command: str) -> subprocess.CompletedProcess[str]:
     return attempt("podman", "exec", "control1", "sh", "-c", script)
 
 
-def ec2():
+def ec2(user: str = "ada"):
     return boto3.client(
         "ec2", endpoint_url=URL, region_name="one", verify=str(FOLDER / "ca.pem"),
-        aws_access_key_id="ada", aws_secret_access_key=EC2_SECRET,
+        aws_access_key_id=user, aws_secret_access_key=EC2_SECRET,
     )  # fmt: skip
 
 
@@ -123,6 +127,7 @@ def fill_vault(users, of_ec2) -> None:
     vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml")) | {
         "vault_opennebula_user_passwords": {name: f"password-of-{name}" for name in users},
         "vault_ec2_secrets": dict.fromkeys(of_ec2, EC2_SECRET),
+        "vault_backup_password": BACKUP_PASSWORD,
         "vault_se01_hostkey": KEY,
         "vault_se01_keytab": base64.encodebytes(KEYTAB).decode(),
     }
@@ -142,6 +147,7 @@ def describe_site(site: dict) -> None:
     template = cloud["templates"]["debian-13"]["attributes"]
     template |= {"MEMORY": 256, "CPU": 0.1, "DISK": [{"IMAGE": "debian-13"}]}
     cloud.pop("test_template")  # the small guest cannot be measured
+    site["backup"] = {"repository": str(FOLDER / "backups")}
     site["jail"] |= {"mirrors": ["https://packages.scenario.example.org"]}
     site["ban_list"]["url"] = "https://packages.scenario.example.org/repo/bans.txt"
 
@@ -161,6 +167,7 @@ def test_it_is_deployed_and_accepted() -> None:
     run("b2ct", "check", "torino")
     run("b2ct", "deploy", "torino")
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
+    run("b2ct", "backup", "torino", "--init")
     run("b2ct", "verify", "torino")
 
 
@@ -213,13 +220,24 @@ def test_the_secret_is_back_after_a_restart_and_a_migration_and_nowhere_else() -
     assert own.has_secrets() and own.reaches(Guest.of("mallory", "se01").address, 22)
     own.ssh("rm -f /run/secrets/.ready /run/secrets/*")
     until("it gets them on the new host", own.has_secrets, pause_s=2)
-    # As it is, and in each of the three positions that it can have within base64.
-    forms = [KEY, *(base64.b64encode(KEY[at : at + 42].encode()).decode() for at in range(3))]
     search = "grep -rlsFf - /etc /var /run /tmp /root /home /srv /usr/local || true"
-    found = {node: on(node, search, "\n".join(forms)) for node in ("control1", "node1", "node2")}
+    found = {node: on(node, search, "\n".join(FORMS)) for node in ("control1", "node1", "node2")}
     assert found == {"control1": "/etc/b2ct/machine-secrets.json\n", "node1": "", "node2": ""}
     assert attempt("grep", "-rlF", KEY, FOLDER).stdout == ""
     assert on("control1", "stat -c '%U %a' /etc/b2ct/machine-secrets.json") == "root 600\n"
+
+
+def test_a_backup_has_the_machine_and_not_its_secret(monkeypatch) -> None:
+    run("b2ct", "backup", "torino")
+    monkeypatch.setenv("RESTIC_PASSWORD", BACKUP_PASSWORD)
+    restic = ("restic", "--no-cache", "--repo", FOLDER / "backups")
+    content = b""
+    for one in json.loads(run(*restic, "snapshots", "--json")):
+        for path in one["paths"]:
+            part = subprocess.check_output([*restic, "dump", one["id"], path])
+            content += gzip.decompress(part) if part[:2] == b"\x1f\x8b" else part
+    assert b"se01" in content
+    assert [form for form in FORMS if form.encode() in content] == []
 
 
 def test_htcondor_runs_a_job_that_is_a_guest() -> None:
@@ -273,6 +291,38 @@ def test_htcondor_runs_a_job_that_is_a_guest() -> None:
     until("the machine is gone", lambda: guest.shown("STATE") == "6", pause_s=3)
     until("the job is gone", lambda: not submitter("condor_q -af JobStatus").strip(), pause_s=3)
     assert "AccessKey" not in on("control1", "cat /var/log/nginx/*; journalctl -u b2ct-ec2")
+
+
+def test_a_full_cloud_of_workers_gives_way_and_fills_up_again() -> None:
+    def workers(state: str) -> set[str]:
+        pool = ElementTree.fromstring(oneadmin("onevm list --xml"))
+        return {one.text for one in pool.findall(f"VM[UNAME='glide'][{state}]/ID")}
+
+    def is_full() -> bool:
+        hosts = ElementTree.fromstring(oneadmin("onehost list --xml")).findall("HOST/HOST_SHARE")
+        free = [int(one.findtext("MAX_CPU")) - int(one.findtext("CPU_USAGE")) for one in hosts]
+        return max(free) < 100 and len(workers(runs) | workers(held)) == number
+
+    runs, held, number = "LCM_STATE='3'", "STATE='2'", 2 * os.cpu_count() + 1
+    edit_site(lambda site: site["workers"]["glide"].update(number=number, opportunistic=True))
+    run("b2ct", "deploy", "torino")
+    run("b2ct", "image", "stage", "torino", "debian-13")
+    image = ec2("glide").describe_images()["Images"][0]["ImageId"]
+    made = ec2("glide").run_instances(
+        ImageId=image, InstanceType="glide", MinCount=number, MaxCount=number
+    )
+    until("the workers fill the cloud", is_full, pause_s=3)
+    before = workers(runs)
+    own = Guest(as_user("ada", "onetemplate instantiate debian-13 --cpu 1").stdout.split()[-1])
+    print(f"runs after {until('it runs', lambda: own.shown('LCM_STATE') == '3', pause_s=3):.0f} s")
+    (gone,) = before - workers(runs)
+    assert f" {gone} " in on("control1", "journalctl -u b2ct-dispatcher")
+    number -= 1
+    assert as_user("ada", f"onevm terminate --hard {own.id}").returncode == 0
+    until("they fill it again", lambda: len(workers(runs)) == len(before), pause_s=3)
+    assert is_full()
+    ec2("glide").terminate_instances(InstanceIds=[one["InstanceId"] for one in made["Instances"]])
+    until("they are gone", lambda: not workers("STATE"), pause_s=3)
 
 
 def test_the_second_plan_of_opentofu_is_empty(monkeypatch) -> None:
