@@ -38,6 +38,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         servers = [it for one in networks for it in (one.section.text("DNS") or "").split()]
         variables |= jail.model_dump(mode="json", include={"check", "check_minutes", "off_days"})
         variables |= _mail(site) | {
+            "networks": list(jail.networks),
             "packages": list(jail.packages),
             "mirrors": _mirrors(site, jail),
             "scanners": _texts([*_front_ends(site), *jail.scanners]),

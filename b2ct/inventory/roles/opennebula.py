@@ -156,7 +156,7 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         own += [str(a) for one in site.networks.values() for a in one.service_addresses.values()]
         variables["opennebula_frontend_proxy"] = site.site.proxy.url
         variables["opennebula_frontend_proxy_direct"] = [*direct(site), *own]
-    if site.workers:
+    if site.workers or site.ec2:
         variables["opennebula_frontend_workers"] = True
     if paced := starts.paced_workers(site):
         variables["opennebula_frontend_paced_workers"] = paced

@@ -10,6 +10,10 @@ argument_specs:
         type: list
         elements: str
         description: Bridges whose machines are jailed.
+      jail_networks:
+        type: list
+        elements: str
+        description: Virtual networks whose machines stay shut also while they have another bridge.
       jail_hypervisor:
         type: bool
         description: Whether this machine is a hypervisor.

@@ -35,6 +35,7 @@
     companion_secure_logging: "{{ jail_secure_logging }}"
     companion_settings:
       bridges: "{{ jail_bridges }}"
+      networks: "{{ jail_networks }}"
       check: "{{ jail_check }}"
       check_minutes: "{{ jail_check_minutes | int }}"
       off_days: "{{ jail_off_days | int }}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import tempfile
 import threading
 from collections.abc import Iterator
 
@@ -38,10 +39,11 @@ class Site(Client):
             self("one.image.chtype", number, "OS")
             self.share("image", number)
         self.share("template", self("one.template.allocate", _TEMPLATE))
+        self.asked = tempfile.TemporaryDirectory()
         passwords = dict.fromkeys(USERS, PASSWORD)
         self.settings = {
             "endpoint": oned.endpoint, "secrets": SECRETS, "passwords": passwords,
-            "owners": ["oneadmin"],
+            "owners": ["oneadmin"], "asked": self.asked.name,
         }  # fmt: skip
 
     def share(self, kind: str, number: int) -> None:
@@ -57,6 +59,7 @@ class Site(Client):
                 yield
             finally:
                 self.server.shutdown()
+                self.asked.cleanup()
 
     def boto(self, user: str = "ada", secret: str = "", attempts: int = 1, **options):
         return boto3.client(

@@ -138,3 +138,19 @@ def test_only_a_whole_answer_of_a_trusted_server_counts(tmp_path, monkeypatch):
         server.shutdown()
     assert good == BanList(frozenset({"ada"}), NOW, "") and "302" in bad[-1].fault
     assert all(one.fault and not one.entries for one in (untrusted, *bad))
+
+
+@pytest.mark.parametrize("date", [0, NOW + 200])
+def test_an_older_list_lifts_no_ban_of_one_without_a_date_or_ahead_of_the_clock(site, date):
+    site.take("ada\n", NOW - 300)
+    site.take("ada\n", date)
+    site.take("other\n", date - 100 if date else NOW - 200)
+    assert site.disabled == ["ada"]
+
+
+def test_a_list_does_not_end_a_ban_by_hand_that_has_only_its_mark(site):
+    ada = site.own.info("one.user.info", site.users["ada"])
+    Keeper(site.own, client.OneError, print).mark(ada, "by hand")
+    site.take("ada\n", NOW - 9)
+    site.take("other\n")
+    assert site.disabled == ["ada"]

@@ -233,14 +233,15 @@ def test_a_token_waits_for_an_oned_that_is_too_slow(site, monkeypatch):
         late.append(arguments)
         raise LostError("no answer") from TimeoutError()
 
-    late = []
+    late, two = [], ONE | {"ClientToken": "t", "MinCount": 2, "MaxCount": 2}
     monkeypatch.setattr(oned, "exchange", too_slow)
     for _ in range(2):
         with refused("Unavailable", 503):
-            run(site.boto(), ClientToken="t")
+            site.boto().run_instances(**two)
+        site.server.gateway = gateway.Gateway(site.settings)
     (arguments,) = late
     exchange("one.template.instantiate", *arguments)
-    assert run(site.boto(), ClientToken="t") == f"i-{0:017x}"
+    assert len(site.boto().run_instances(**two)["Instances"]) == len(site.machines) == 2
 
 
 def test_a_token_holds_side_by_side_after_a_restart_and_after_its_machine(site, monkeypatch):

@@ -37,7 +37,8 @@ class Site(Client):
                 "one.vn.chmod", self("one.vn.allocate", NETWORK.format(name, number), -1), *[1] * 9
             )
         self.settings = {
-            "bridges": ["jailed"], "check": "false", "check_minutes": 1, "off_days": 30,
+            "bridges": ["jailed"], "networks": ["jailed"], "check": "false",
+            "check_minutes": 1, "off_days": 30,
             "mirrors": [["192.0.2.8", 80]], "name_servers": [], "routers": [], "mail": {},
             "scanners": ["10.0.0.1"], "mail_password": "",
         }  # fmt: skip
@@ -176,9 +177,28 @@ def test_a_machine_that_was_off_for_long_returns(site, days, free, watched):
 def test_a_network_that_leaves_the_jail_keeps_its_machines_connected(site):
     site.rounds(1)
     site.start()
-    site.settings["bridges"] = ["open"]
+    site.settings |= {"bridges": ["open"], "networks": ["open"]}
     site.rounds()
     assert site.free == ["one-0-0"]
+    # That may have been a standby with older settings.
+    site.settings |= {"bridges": ["jailed"], "networks": ["jailed"]}
+    site.rounds()
+    assert site.free == []
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_new_bridge_of_a_network_changes_nothing_for_its_machines(site, order):
+    site.start()
+    site.rounds(1)
+    site.start()
+    steps = [
+        lambda: site.settings.update(bridges=["new"]),
+        lambda: site("one.vn.update", 0, "BRIDGE=new", 1),
+    ]
+    for step in steps[::order]:
+        step()
+        site.rounds()
+        assert site.free == ["one-0-0"]
 
 
 def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site, monkeypatch):
@@ -215,8 +235,8 @@ from b2ct.node.programs.jail import gate
 def sh(script):
     return subprocess.run(["sh", "-ec", script]).returncode == 0
 
-def hook(number, bridge):
-    card = f"<NIC><NIC_ID>0</NIC_ID><BRIDGE>{bridge}</BRIDGE>"
+def hook(number, bridge, more=""):
+    card = f"<NIC>{more}<NIC_ID>0</NIC_ID><BRIDGE>{bridge}</BRIDGE>"
     card += f"<TARGET>one-{number}-0</TARGET></NIC>"
     text = f"<VM><ID>{number}</ID><TEMPLATE>{card}</TEMPLATE></VM>"
     gate.shut(base64.b64encode(text.encode()), ["br"])
@@ -243,16 +263,17 @@ wish = {"near": ["10.0.0.3", "10.0.0.4"], "scanners": ["10.0.0.3"],
 for free, held in (([], "10.0.0.1"), ([], "10.0.0.9"), (["one-1-0"], "")):
     gate.update(dict(wish, free=free, held=[["one-1-0", held]] * bool(held)), [])
     seen.append(paths())
-print(json.dumps(seen))
+hook(1, "br", "<ATTACH>YES</ATTACH>")  # a new card with the name of a free one
+print(json.dumps([*seen, paths()]))
 """
 
 
 @pytest.mark.slow
 def test_the_rules_let_through_only_mirror_and_scanner():
     own = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"]
-    unknown, held, spoofed, free = json.loads(
+    unknown, held, spoofed, free, attached = json.loads(
         subprocess.check_output([*own, sys.executable, "-c", _NETWORK])
     )
-    assert unknown == spoofed == ["2>4:81"]
+    assert unknown == spoofed == attached == ["2>4:81"]
     assert held == ["3>1:80", "1>4:80", "2>4:81"]
     assert len(free) == 8

@@ -23,6 +23,8 @@ from ..user_text import number_of, text_of
 NAME = "ban-list"
 PAUSE_S, ANSWER_S, LARGEST = 300, 30, 8 << 20
 _MERGE = 1
+#: A date further ahead of this clock is wrong, and must not keep a ban for ever.
+_SKEW_S = 3600
 _LOGIN = re.compile(r"[\w.@+-]{1,128}")
 _SUBJECT = re.compile(r"(/[\w.]+=[^\x00-\x1f\ufffd]+)")
 _COMMA = re.compile(r"(?<!\\),\s*(?=[\w.]+\s*=)")
@@ -103,8 +105,9 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
             elif bans.is_by_hand(user) and not (is_listed and is_enabled(user)):
                 continue
             elif is_listed:
-                yield from _ban(keeper, bans, user, settings, min(listed.date or now, now))
-                _note_date(oned, bans.documents(user), int(min(listed.date, now)))
+                date = int(min(listed.date or now, now + _SKEW_S))
+                yield from _ban(keeper, bans, user, settings, date)
+                _note_date(oned, bans.documents(user), date)
             elif bans.documents(user):
                 ban = bans.documents(user)[-1]
                 doubt = _doubt(listed, ban, settings["max_age_days"], now)
@@ -127,7 +130,8 @@ def _ban(
     if note and is_marked and not is_enabled(user) and user.find("LOGIN_TOKEN") is None:
         return
     note = note or f"{time.strftime('%Y-%m-%d %H:%M', time.gmtime())} UTC on {settings['url']}"
-    facts = {LISTED: date, _WAS_ENABLED: is_enabled(user), _WAS_NAMED: name in settings["users"]}
+    was_enabled = is_enabled(user) and not bans.is_by_hand(user)
+    facts = {LISTED: date, _WAS_ENABLED: was_enabled, _WAS_NAMED: name in settings["users"]}
     more: dict[str, Any] = {key: str(int(value)) for key, value in facts.items()}  # novermin
     for wrong in keeper.close(user, note, **more):
         yield f"{name}: {wrong}"

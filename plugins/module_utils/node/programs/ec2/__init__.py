@@ -24,7 +24,7 @@ from .server import Server
 NAME, PAUSE_S = "ec2", 60
 #: Only root can listen on this port, so nobody can take the gateway's place while it is down.
 PORT = 264
-_USER = "daemon"
+_USER, _ASKED = "daemon", "/run/b2ct-tokens"
 
 
 def main() -> int:
@@ -39,9 +39,11 @@ def main() -> int:
             except Ec2Error as error:
                 print(f"{user}: {error}")
         return 0
-    gateway = Gateway(settings)
+    gateway = Gateway({**settings, "asked": _ASKED})
     server, account = Server(PORT, gateway), pwd.getpwnam(_USER)
-    os.chown(str(Path(rounds.STATE.format(NAME)).parent), account.pw_uid, account.pw_gid)
+    Path(_ASKED).mkdir(0o700, exist_ok=True)
+    for folder in (_ASKED, Path(rounds.STATE.format(NAME)).parent):
+        os.chown(str(folder), account.pw_uid, account.pw_gid)
     os.setgroups([])
     os.setgid(account.pw_gid)
     os.setuid(account.pw_uid)

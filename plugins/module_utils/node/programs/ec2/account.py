@@ -5,6 +5,7 @@ import contextlib
 import json
 import threading
 import time
+from pathlib import Path
 from typing import Any
 from xml.etree.ElementTree import Element
 
@@ -44,16 +45,16 @@ class Account:
     """A user.
 
     :param owners: those whose images and templates are the site's.
+    :param asked: a folder that outlasts the gateway, with a file for each unanswered start.
     """
 
-    def __init__(self, oned: Client, owners: "list[str]") -> None:
+    def __init__(self, oned: Client, owners: "list[str]", asked: str) -> None:
+        self.asked = Path(asked)
         self.oned, self.owners, self.number = oned, [*owners, oned.user], -1
         #: Held while something is looked up, and then made or changed.
         self.lock = threading.Lock()
         #: Until then, a machine may still appear that an earlier request has asked for.
         self.unsettled = time.monotonic() + SETTLE_S
-        #: The same for the names of machines that oned was too slow to make.
-        self.overdue: dict[str, float] = {}  # novermin
         #: Machines that a client may know of, and when they were last there.
         self.seen: dict[int, float] = {}  # novermin
         self._turns = threading.Semaphore(AT_ONCE)

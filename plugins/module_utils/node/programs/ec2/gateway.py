@@ -46,6 +46,7 @@ class Gateway:
             name: Account(
                 Client(settings["endpoint"], login=f"{name}:{settings['passwords'][name]}"),
                 settings["owners"],
+                settings["asked"],
             )
             for name in self._secrets
         }

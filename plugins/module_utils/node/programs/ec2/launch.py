@@ -7,6 +7,7 @@ import re
 import socket
 import time
 import uuid
+from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
 from ... import machines as vm
@@ -114,13 +115,22 @@ def _recent(account: Account) -> "list[Machine]":
             return list({one.number: one for one in found}.values())
 
 
-def _start(account: Account, template: int, name: str, more: str) -> Machine:
+def _asked(account: Account, name: str, count: int) -> Path:
+    """Return the file that exists while oned may still add to a number of machines of a name."""
+    for file in account.asked.glob(f"{account.number}.*"):
+        if time.time() > file.stat().st_mtime + OVERDUE_S:
+            file.unlink()
+    return account.asked / f"{account.number}.{name}.{count}"
+
+
+def _start(account: Account, template: int, name: str, more: str, asked: Path) -> Machine:
+    asked.touch()
+    is_overdue = False
     try:
         number = account.oned.call("one.template.instantiate", template, name, False, more, False)
     except LostError as error:
         account.unsettled = time.monotonic() + SETTLE_S
-        if isinstance(error.__cause__, socket.timeout):
-            account.overdue[name] = time.monotonic() + OVERDUE_S
+        is_overdue = isinstance(error.__cause__, socket.timeout)
         raise
     except RefusedError as error:
         if "quota" in error.reason.lower():
@@ -128,6 +138,9 @@ def _start(account: Account, template: int, name: str, more: str) -> Machine:
         if "lease" in error.reason.lower():
             raise Ec2Error("InsufficientFreeAddressesInSubnet", error.reason) from None
         raise
+    finally:
+        if not is_overdue:
+            asked.unlink()
     account.seen[number] = time.monotonic()
     return vm.read_machine(account.oned, number)
 
@@ -153,7 +166,7 @@ def run_instances(account: Account, request: Values) -> Values:
         if before - {facts["request"], None}:
             raise Ec2Error("IdempotentParameterMismatch", "The token was used with other values")
         if len(made) < request["MinCount"]:
-            if time.monotonic() < account.overdue.get(name, 0):
+            if _asked(account, name, len(made)).exists():
                 raise Ec2Error("Unavailable", "OpenNebula may still start it; try again", 503)
             # The dispatcher keeps more workers on hold.
             room = vm.MOST_PENDING - sum(one.state == vm.PENDING for one in recent)
@@ -176,7 +189,7 @@ def _fill(  # noqa: PLR0917
     """Start machines up to a count. As in EC2, none is left if MinCount is not reached."""
     try:
         while len(made) < count:
-            made.append(_start(account, template, name, more))
+            made.append(_start(account, template, name, more, _asked(account, name, len(made))))
     except (Ec2Error, RefusedError):
         if len(made) >= request["MinCount"]:
             return

@@ -86,7 +86,7 @@ def write_answer(operation: Any, values: Values) -> bytes:  # noqa: ANN401
 
 def _written(shape: Any, value: Values) -> str:  # noqa: ANN401
     if isinstance(value, str):
-        return escape(value)
+        return escape(value, {"\r": "&#13;"})
     if isinstance(value, list):
         return "".join(f"<item>{_written(shape.member, part)}</item>" for part in value)
     if not isinstance(value, dict):

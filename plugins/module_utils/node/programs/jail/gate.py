@@ -83,6 +83,7 @@ def shut(description: bytes, bridges: "list[str]") -> None:
     """
     machine = read_xml(base64.b64decode(description).decode("utf-8", "replace"))
     cards: dict[str, bool] = {}  # novermin
+    attached = []
     for nic in machine.findall("TEMPLATE/NIC"):
         name = card_name(number_of(machine, "ID"), number_of(nic, "NIC_ID"))
         is_jailed = any(one.text in bridges for one in nic.findall("BRIDGE"))
@@ -90,11 +91,13 @@ def shut(description: bytes, bridges: "list[str]") -> None:
             raise ValueError(f"the card {name} has another TARGET, so it cannot be jailed")
         if len(name) <= LONGEST_NAME:
             cards[_card(name)] = cards.get(_card(name)) or is_jailed
+            attached += [_card(name)] * (nic.find("ATTACH") is not None)
         elif is_jailed:
             raise ValueError(f"the name {name} is too long for a device")
     # A name may have been that of another card. Only what is in a set can be deleted.
     others = [name for name, is_jailed in cards.items() if not is_jailed]
-    _load(_elements("add", "shut", list(cards)) + _elements("delete", "shut", others))
+    changes = _elements("add", "shut", list(cards)) + _elements("delete", "shut", others)
+    _load(changes + _elements("add", "free", attached) + _elements("delete", "free", attached))
 
 
 def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:

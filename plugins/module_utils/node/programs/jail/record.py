@@ -13,6 +13,7 @@ class Record:
 
     ``bridges`` are those whose machines from before the jail have been taken in. The ``former``
     ones are no longer jailed, but a hypervisor may still have their cards among the shut ones.
+    ``networks`` are the IDs of all that have ever been jailed.
     """
 
     def __init__(self, oned: Client) -> None:
@@ -21,18 +22,20 @@ class Record:
         self._number = number_of(documents[0], "ID") if documents else None
         self.bridges: list[str] = []  # novermin
         self.former: list[str] = []  # novermin
+        self.networks: list[int] = []  # novermin
         self.passed: dict[str, int] = {}  # novermin
         if documents:
             try:
                 stored = json.loads(base64.b64decode(text_of(documents[0], "TEMPLATE/RECORD")))
                 self.bridges, self.former = list(stored["bridges"]), list(stored["former"])
+                self.networks = list(stored.get("networks", ()))
                 self.passed = {key: int(seen) for key, seen in stored["passed"].items()}
             except (ValueError, LookupError, TypeError, AttributeError):
                 raise OneError(f"the jail's record, document {self._number}, is damaged") from None
         self._stored = self._text()
 
     def _text(self) -> str:
-        record = {"bridges": self.bridges, "former": self.former, "passed": self.passed}
+        record = {key: getattr(self, key) for key in ("bridges", "former", "networks", "passed")}
         encoded = base64.b64encode(json.dumps(record, sort_keys=True).encode()).decode()
         return write_template({"NAME": "b2ct-jail", "RECORD": encoded})
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Address
 from typing import Any, NamedTuple
+from xml.etree.ElementTree import Element
 
 from ...client import BadAnswerError, Client, OneError, RefusedError
 from ...hypervisors import AT_ONCE, HostError, run_on
@@ -36,6 +37,7 @@ class Card(NamedTuple):
     machine: Machine
     name: str
     address: str
+    network: int
     bridge: str
 
     @property
@@ -65,12 +67,13 @@ class Warden:
 
     def round(self, oned: Client, now: int) -> "Iterator[str]":
         """Do one round, and yield the problems."""
-        networks = read_pool(oned.info, "one.vnpool.info", lambda *_: None)
+        networks = list(read_pool(oned.info, "one.vnpool.info", lambda *_: None))
         bridges = {number_of(one, "ID"): text_of(one, "BRIDGE") for one in networks}
         machines = list(read_machines(oned, lambda *_: None, extended=False))
         cards = [card for one in machines for card in _cards(one, bridges)]
-        record, jailed = Record(oned), self._settings["bridges"]
-        self._bring_up_to_date(record, cards, now)
+        record, jailed = Record(oned), self._jailed(networks)
+        self._bring_up_to_date(record, jailed, cards, now)
+        record.networks = sorted({*record.networks, *(n for n in bridges if bridges[n] in jailed)})
         runs: dict[int, Run] = {}  # novermin
         for card in cards:
             if card.bridge in jailed and card.machine.lcm == RUNNING:
@@ -89,11 +92,24 @@ class Warden:
         self._begin_checks(oned, running, runs, [it for it in bridges if bridges[it] in jailed])
         yield from self._tell_owners(oned, running, runs)
 
-    def _bring_up_to_date(self, record: Record, cards: "list[Card]", now: int) -> None:
+    def _jailed(self, networks: "list[Element]") -> "list[str]":
+        """Return the jail's bridges. A network may not have the one of the settings yet."""
+        names = self._settings.get("networks", ())
+        whole = (one for one in networks if not text_of(one, "PARENT_NETWORK_ID"))
+        named = {text_of(one, "ID") for one in whole if text_of(one, "NAME") in names}
+        own = (
+            it for it in networks if named & {text_of(it, "ID"), text_of(it, "PARENT_NETWORK_ID")}
+        )
+        return sorted({*self._settings["bridges"], *(text_of(one, "BRIDGE") for one in own)} - {""})
+
+    def _bring_up_to_date(
+        self, record: Record, jailed: "list[str]", cards: "list[Card]", now: int
+    ) -> None:
         """Take in the machines from before the jail, and drop those that were off for long."""
-        jailed, passed = self._settings["bridges"], {}
+        passed = {}
         for card in cards:
-            seen = record.passed.get(card.key, 0) if card.bridge in record.bridges else now
+            is_known = card.bridge in record.bridges or card.network in record.networks
+            seen = record.passed.get(card.key, 0) if is_known else now
             if card.bridge in jailed and now - seen < self._settings["off_days"] * 86400 + _SEEN_S:
                 passed[card.key] = now - now % _SEEN_S if card.machine.lcm == RUNNING else seen
         record.former = sorted({*record.former, *record.bridges} - {*jailed})
@@ -120,7 +136,7 @@ class Warden:
             if time.monotonic() >= due:
                 with contextlib.suppress(OSError, UnicodeError):
                     known = sorted(socket.gethostbyname_ex(host)[2])
-                self._addresses[host] = known, time.monotonic() + _LOOKUP_S
+                self._addresses[host] = known, time.monotonic() + _LOOKUP_S * bool(known)
             if not known:
                 yield f"the mirror {host} has no IPv4 address, so jailed machines cannot reach it"
 
@@ -214,7 +230,8 @@ def _cards(machine: Machine, bridges: "dict[int, str]") -> "Iterator[Card]":
             continue
         name = card_name(machine.number, number)
         if number >= 0 and len(name) <= LONGEST_NAME:
-            yield Card(machine, name, address, bridges.get(number_of(nic, "NETWORK_ID"), ""))
+            network = number_of(nic, "NETWORK_ID")
+            yield Card(machine, name, address, network, bridges.get(network, ""))
 
 
 def _leases(oned: Client, networks: "list[int]") -> "set[tuple[int, str]]":
