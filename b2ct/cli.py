@@ -27,7 +27,7 @@ GROUPS: dict[str, tuple[str, ...]] = {
     "operate": (
         *("status", "usage", "idle", "backup", "restore", "update", "upgrade", "node", "evacuate"),
         *("shutdown", "startup", "rotate", "give-up", "user", "ha", "disk", "san", "fence"),
-        *("database", "workers"),
+        *("database", "workers", "vpn"),
     ),
     "rehearse": ("rehearse", "lab"),
 }

@@ -1,4 +1,15 @@
 ---
+- name: Set up the tunnel of the workers in other clouds
+  hosts: all:&overflow
+  become: true
+  force_handlers: true
+  gather_facts: false
+  module_defaults: {ansible.builtin.apt: {install_recommends: false}}
+  tags: [batch]
+  roles:
+    - role: b2ct.cloud.workers_vpn
+      tags: [workers_vpn]
+
 - name: Set up the batch queue
   hosts: all:&batch
   become: true

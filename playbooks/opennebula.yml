@@ -18,6 +18,17 @@
     - role: b2ct.cloud.vm_network
       tags: [vm_network]
 
+- name: Set up the tunnel to other sites
+  hosts: all:&vpn
+  become: true
+  force_handlers: true
+  gather_facts: false
+  module_defaults: {ansible.builtin.apt: {install_recommends: false}}
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.vpn
+      tags: [vpn]
+
 # It also gathers the facts of all at once, from which the roles take the ssh host keys.
 - name: Install OpenNebula on new front-ends and hypervisors at the same time
   hosts: control:hypervisor

@@ -33,6 +33,7 @@ from b2ct.check.networks import (
     networks,
     routes,
     virtual_networks,
+    vpn,
 )
 from b2ct.check.opennebula import (
     attributes,
@@ -51,6 +52,7 @@ from b2ct.check.services import (
     batch,
     cache,
     cloud_users,
+    clouds,
     idle,
     jail,
     logins,
@@ -240,6 +242,10 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     batch.shares,
     batch.images,
     batch.reach,
+    clouds.accounts,
+    vpn.subnets,
+    vpn.sites,
+    vpn.ends,
     neighbours.organisations,
     neighbours.own_network,
     neighbours.queue,

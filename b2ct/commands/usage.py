@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -57,16 +58,19 @@ def command(
     """Show what the virtual machines have used.
 
     It shows wall time, CPU time, memory and efficiency by month (in UTC), organisation and user.
-    An organisation is a group of OpenNebula. The site needs the section usage.
+    An organisation is a group of OpenNebula. The site needs the section usage. The table and JSON
+    also have the hours of workers in other clouds.
 
     \b
     Example:
       b2ct usage torino --by organisation --from 2027-01 --to 2027-03
       b2ct usage torino --from 2027 --csv usage.csv --html usage.html
     """
+    from b2ct.derived.abroad import workers_node
     from b2ct.opennebula.frontend import open_cloud
     from b2ct.opennebula.usage.page import html
     from b2ct.opennebula.usage.report import KEYS, STALE_S, fetch
+    from b2ct.opennebula.workers.abroad import hours_by_month
     from iso_builder.atomic import write_atomically
 
     if first > last:
@@ -81,6 +85,8 @@ def command(
         )
     with open_cloud(loaded, vault, login) as (hosts, frontend):
         report = fetch(hosts, frontend.name)
+        if workers_node(loaded.site):
+            report = replace(report, abroad=hours_by_month(hosts))
     if time.time() - report.counted.timestamp() > STALE_S:
         say(f"warning: the counting has stopped; on {frontend.name}, see journalctl -u b2ct-usage")
     report = report.select(tuple(dict.fromkeys(by)) or KEYS, first, last, organisation)

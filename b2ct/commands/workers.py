@@ -97,6 +97,53 @@ def probe(
     show(found, as_json=as_json, good=found.good)
 
 
+@command.command("send-image")
+@click.option("--url", metavar="URL", help="Where the cloud finds the image; nothing is served.")
+@click.option(
+    "--listen",
+    metavar="ADDRESS:PORT",
+    help="Where this machine serves it; by default port 8080 of its address towards the cloud.",
+)
+@click.option("--datastore", metavar="NAME", help="The datastore there, if it has several.")
+@timeout_option(
+    3600, "Give up if the cloud has not copied it in this time.", "seconds", (10, 86400)
+)
+@site_options
+@click.argument("cloud")
+def send_image(
+    site: Path,
+    *,
+    cloud: str,
+    url: str | None,
+    listen: str | None,
+    datastore: str | None,
+    limit_s: float,
+    as_json: bool,
+    login: Login,
+    vault: VaultOptions,
+) -> None:
+    """Make the workers' image available in another OpenNebula.
+
+    CLOUD is one of the section clouds. Its front-end downloads the image from this machine, and
+    checks its hash. New workers there start from it; earlier images that no machine uses are
+    removed. It needs the password of the vault.
+
+    \b
+    Example:
+      b2ct workers send-image torino padova
+      b2ct workers send-image torino padova --url https://www.example.org/worker.qcow2
+    """
+    from b2ct.opennebula.workers.send_image import Source, open_other, send
+
+    if url and listen:
+        raise click.UsageError("with --url nothing is served; leave out --listen")
+    loaded = read_site(site)
+    other = open_other(loaded, cloud, vault, login)
+    with ProgressPrinter(as_json=as_json) as progress:
+        sent = send(loaded.site, other, Source(url, listen, datastore), limit_s, progress)
+    show(sent, as_json=as_json)
+
+
 @command.command()
 @timeout_option(600, "Give up if a worker is not reachable after this time.", "seconds", (10, 7200))
 @site_options

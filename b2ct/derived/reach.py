@@ -25,6 +25,7 @@ _NOT_PUBLIC: Final = (
     *("0.0.0.0/8", "127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"),
     *("100.64.0.0/10", "169.254.0.0/16", "198.18.0.0/15", "224.0.0.0/3"),
 )
+_LAST: Final = (1 << 32) - 1
 
 
 def closed_subnets(site: Site) -> list[IPv4Network]:
@@ -34,9 +35,15 @@ def closed_subnets(site: Site) -> list[IPv4Network]:
     hosts = [*map(str, site.site.dns.servers), *site.site.time_servers]
     hosts += [one.host for one in equipment(site)]
     found += [IPv4Network(host) for host in hosts if ipv4(host)]
+    # While a tunnel is down, nothing for the other site may take the way to the internet.
+    found += [it for one in (site.vpn.sites.values() if site.vpn else ()) for it in one.subnets]
+    return list(collapse_addresses([*found, *leased_subnets(site)]))
+
+
+def leased_subnets(site: Site) -> Iterator[IPv4Network]:
+    """Iterate over the IPv4 addresses of all virtual networks."""
     for first, last in _leased(site):
-        found += summarize_address_range(IPv4Address(first), IPv4Address(last))
-    return list(collapse_addresses(found))
+        yield from summarize_address_range(IPv4Address(first), IPv4Address(min(last, _LAST)))
 
 
 def _leased(site: Site) -> Iterator[tuple[int, int]]:

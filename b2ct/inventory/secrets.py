@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from b2ct.documents.leaves import leaves
 from b2ct.inventory.shared import Shared
+from b2ct.model.networks.vpn import KEY
 from b2ct.model.service import Secret
 from b2ct.text.console import human_count
 
@@ -22,6 +23,8 @@ BOOTLOADER: Final = "vault_bootloader_password"
 BOARDS: Final = "vault_board_passwords"
 BACKUP: Final = "vault_backup_password"
 FENCES: Final = "vault_fence_passwords"
+VPN: Final = "vault_vpn_key"
+CLOUDS: Final = "vault_cloud_passwords"
 
 
 @dataclass(frozen=True)
@@ -67,6 +70,15 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
         r"[^!-~]",
         "holds a blank or a letter beyond ASCII",
         "take what this prints: openssl rand -hex 20",
+    ),
+    # The other cloud decides about their length.
+    CLOUDS: SecretRule("the site's account in another cloud"),
+    VPN: SecretRule(
+        "the tunnel to other sites",
+        1,
+        rf"\A(?!{KEY}\Z)",
+        "is not a private key of WireGuard",
+        "take what this prints: openssl rand -base64 32",
     ),
     # The management boards and disk arrays have their own rules for the length.
     FENCES: SecretRule("the boards that switch the machines off"),

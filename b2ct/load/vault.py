@@ -26,6 +26,7 @@ from b2ct.inventory.secrets import (
     FENCES,
     ROOT,
     SECRET_RULES,
+    VPN,
     check_needed,
     check_secret,
 )
@@ -62,6 +63,7 @@ class Secrets:
     fence_passwords: Mapping[str, SecretStr] = field(default_factory=dict)
     backup_password: SecretStr | None = None
     oneadmin_password: SecretStr | None = None
+    vpn_key: SecretStr | None = None
 
     def hashed(self, account: str) -> str | None:
         """Return the sha512-crypt hash of an account's password; None if it has none.
@@ -370,7 +372,11 @@ def _secrets(document: Document, site: Site, notes: list[Note] | None = None) ->
     boards, fences = _by_node(data, BOARDS), _by_node(data, FENCES)
     oneadmin = data.get("vault_oneadmin_password")
     oneadmin = SecretStr(str(oneadmin)) if isinstance(oneadmin, str) else None
-    return Secrets(site.site.name, root, admins, bootloader, boards, fences, backup, oneadmin)
+    vpn = data.get(VPN)
+    return Secrets(
+        site.site.name, root, admins, bootloader, boards, fences, backup, oneadmin,
+        SecretStr(vpn) if isinstance(vpn, str) else None,
+    )  # fmt: skip
 
 
 def _by_node(data: Mapping[str, Any], name: str) -> dict[str, SecretStr]:

@@ -15,6 +15,7 @@ from b2ct.clusters import pair, san
 from b2ct.clusters.cluster import ClusterMembers
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.deploy.unfinished import in_order
+from b2ct.derived.abroad import sites_nodes, workers_node
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.switching.power import HELD
@@ -23,8 +24,10 @@ from b2ct.model import Role, Site
 from b2ct.model.opennebula.lines import line_name
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.model.services.backup import BACKUP_NOTE, overdue
+from b2ct.node import rounds
 from b2ct.opennebula.machines.guests import unmanaged
 from b2ct.opennebula.machines.state import Host, State, count_machines, read_hosts
+from b2ct.opennebula.workers.abroad import Abroad, read_abroad
 from b2ct.opennebula.workers.software import read_logs
 from b2ct.remote.hosts import CommandResult, in_sections, sections
 from b2ct.remote.life import no_answer
@@ -115,6 +118,8 @@ class Status:
     problems: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     unknown: list[str] = field(default_factory=list)
+    abroad: dict[str, Abroad] = field(default_factory=dict)
+    tunnels: dict[str, bool] = field(default_factory=dict)
 
     def as_json(self) -> dict[str, Any]:
         """Return it for programs."""
@@ -127,6 +132,10 @@ class Status:
             "machines": ", ".join(f"{count} {state}" for state, count in self.machines.items()),
             "storage": ", ".join(f"{name} {used} %" for name, used in self.storage.items()),
             **{f"cache {name}": str(one) for name, one in self.caches.items()},
+            **{f"cloud {name}": str(one) for name, one in self.abroad.items()},
+            "tunnels": ", ".join(
+                f"{n} is {'up' if up else 'down'}" for n, up in self.tunnels.items()
+            ),
             "failover pair": self.active and f"active on {self.active}",
             "certificates": self.certificate_days is not None
             and f"the first ends in {human_count(self.certificate_days, 'day')}",
@@ -160,7 +169,7 @@ def status(running: RunningSite) -> Status:
     }
     report = Status(site.site.name, {})
     with ThreadPoolExecutor() as pool:
-        asked = (_unfinished, _cloud, _pair, _san, _caches)
+        asked = (_unfinished, _cloud, _pair, _san, _caches, _abroad, _tunnels)
         parts = [pool.submit(ask, running, report) for ask in asked]
         answers = running.hosts.run_each(dict.fromkeys(site.nodes, in_sections(questions)))
     report.nodes = {name: _node(answer) for name, answer in answers.items()}
@@ -348,3 +357,35 @@ def _caches(running: RunningSite, report: Status) -> list[str]:
                 " squid.destinations"
             )
     return []
+
+
+def _problems_of(running: RunningSite, nodes: Iterable[str], program: str) -> list[str]:
+    """Return those of a program's last round, on the one of some nodes that runs it."""
+    question = f"date +%s; cat {rounds.STATE.format(program)}"
+    answers = running.hosts.run_each(dict.fromkeys(nodes, question)).values()
+    now, _, state = next((one.text for one in answers if one.code == 0), "0").partition("\n")
+    return [f"b2ct-{program}: {one}" for one in rounds.problems_of(state, float(now))]
+
+
+def _abroad(running: RunningSite, report: Status) -> list[str]:
+    if (node := workers_node(running.site)) is None:
+        return []
+    try:
+        report.abroad = read_abroad(running.hosts)
+    except B2ctError as error:
+        report.unknown += [f"cloud {name}" for name in running.site.clouds]
+        return [error.message]
+    return _problems_of(running, [node], "overflow")
+
+
+def _tunnels(running: RunningSite, report: Status) -> list[str]:
+    site = running.site
+    if site.vpn is None or not sites_nodes(site):
+        return []
+    problems = _problems_of(running, sites_nodes(site), "vpn")
+    down = {name: any(f" to {name} is down" in it for it in problems) for name in site.vpn.sites}
+    if sum(down.values()) < len(problems):
+        report.unknown.append("tunnels")
+    else:
+        report.tunnels = {name: not is_down for name, is_down in down.items()}
+    return problems

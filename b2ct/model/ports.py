@@ -61,3 +61,12 @@ NFS_PORT: Final = 2049
 NODE_EXPORTER_PORT: Final = 9100
 STATUS_PAGE_PORT: Final = 8443
 NRPE_PORT: Final = 5666
+
+#: WireGuard (UDP): between the gateways of sites, and from workers in other clouds.
+SITES_TUNNEL_PORT: Final = 51820
+WORKERS_TUNNEL_PORT: Final = 51821
+#: Inside the tunnels: where workers ask whether they may stay, where `b2ct verify` gets an echo,
+#: and where the controller leads to the first cache; each further one has the next port.
+SIGN_OF_LIFE_PORT: Final = 4482
+TUNNEL_ECHO_PORT: Final = 4483
+FIRST_CACHE_RELAY_PORT: Final = 4490

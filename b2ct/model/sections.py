@@ -19,12 +19,14 @@ from b2ct.model.machines.node import Hardware, Node, NodeDefaults
 from b2ct.model.machines.releases import RELEASES, Release
 from b2ct.model.networks.lvs import Lvs
 from b2ct.model.networks.network import Network, Purpose
+from b2ct.model.networks.vpn import Vpn
 from b2ct.model.opennebula.cloud import CloudName
 from b2ct.model.opennebula.software import OpenNebula
 from b2ct.model.services.backup import Backup
 from b2ct.model.services.ban_list import BanList
 from b2ct.model.services.batch import Batch
 from b2ct.model.services.cache import Belle2, Cvmfs, Squid
+from b2ct.model.services.clouds import OtherCloud
 from b2ct.model.services.ec2 import Ec2
 from b2ct.model.services.identity import Identity
 from b2ct.model.services.idle import Idle
@@ -59,6 +61,12 @@ class Sections(Model):
         description="Virtual machines that an organisation starts for its jobs, by name",
     )
     batch: Batch = section(Batch, "The queue of the workers that Slurm starts")
+    clouds: dict[SectionName, OtherCloud] = Field(
+        default_factory=dict, description="Other clouds that take the queue's overflow, by name"
+    )
+    vpn: Vpn | None = Field(
+        None, description="Tunnels to other sites, and to workers in clouds; none if absent"
+    )
     mariadb: MariaDb = section(MariaDb, "OpenNebula's database")
     squid: Squid = section(Squid, "The cache nodes' squid")
     cvmfs: Cvmfs = section(Cvmfs, "CernVM-FS repositories")

@@ -32,6 +32,11 @@ def follows_oned(host: Host, variables: Mapping[str, Any], name: str) -> None:
 def has_no_problems(host: Host, variables: Mapping[str, Any], name: str) -> None:
     """Assert that the last round of a program has gone well."""
     on_active_front_end(host, variables)
+    last_round_is_good(host, name)
+
+
+def last_round_is_good(host: Host, name: str) -> None:
+    """Assert the same on a node that should run the program."""
     now, _, state = host.run(f"date +%s; cat {rounds.STATE.format(name)}").stdout.partition("\n")
     problems = rounds.problems_of(state, float(now))
     assert not problems, "\n".join(f"b2ct-{name}: {one}" for one in problems)

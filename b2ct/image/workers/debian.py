@@ -15,6 +15,7 @@ from b2ct.image.build import build, existing
 from b2ct.image.store import Image, Kind, build_command
 from b2ct.image.workers import cvmfs
 from b2ct.model import DEBIAN_RELEASES, Release, Site
+from b2ct.model.services.clouds import CloudKind
 from b2ct.render.debian.facts import SSHD
 from b2ct.render.debian.sources import debian_source
 from b2ct.render.logins import refuse_logins
@@ -46,6 +47,8 @@ _PACKAGES: Final = (
 )
 #: What a worker of the batch queue needs besides.
 _BATCH: Final = ("munge", "nfs-common", "slurmd")
+#: And one in another cloud.
+_ABROAD: Final = ("nftables", "wireguard-tools")
 #: Installed during the build only.
 _BOOT_LOADERS: Final = ("grub-efi-amd64-signed", "grub-pc-bin", "shim-signed")
 
@@ -125,7 +128,12 @@ def worker_recipe(
     ]
     if client:
         files += cvmfs.files(site)
-    batch = _BATCH if batch_node(site) else ()
+    batch: tuple[str, ...] = _BATCH if batch_node(site) else ()
+    if site.clouds:
+        batch += _ABROAD
+    if any(one.kind is CloudKind.EC2 for one in site.clouds.values()):
+        lines = ("datasource_list: [OpenNebula, Ec2, None]",)
+        files.append(TargetFile("/etc/cloud/cloud.cfg.d/91_b2ct_ec2.cfg", "0644", lines))
     packages = {*_PACKAGES, *batch, *(cvmfs.PACKAGES if client else ())}
     return WorkerRecipe(release, tuple(sorted(packages)), tuple(files))
 

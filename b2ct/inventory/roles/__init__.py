@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from b2ct.compat.old_names import Kind, old_names
+from b2ct.derived.abroad import sites_nodes
 from b2ct.inventory.roles import (
     ban_list,
     base,
@@ -44,6 +45,8 @@ from b2ct.inventory.roles import (
     tls,
     usage,
     vm_network,
+    vpn,
+    workers_vpn,
 )
 from b2ct.inventory.secrets import needed_by_hosts
 from b2ct.inventory.shared import shared_list
@@ -96,6 +99,13 @@ PARTS: Final = (
     ),
     Part(jail.host_variables, group="jail", group_members=jail.group_members),
     Part(ban_list.host_variables, group="ban_list", group_members=ban_list.group_members),
+    Part(vpn.host_variables, vpn.ports, group="vpn", group_members=sites_nodes),
+    Part(
+        workers_vpn.host_variables,
+        workers_vpn.ports,
+        group="overflow",
+        group_members=workers_vpn.group_members,
+    ),
     Part(san.host_variables, group="san", group_members=san.group_members),
 )
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived.abroad import WORKERS_DEVICE, host_and_port, mark
 from b2ct.derived.batch_resolved import batch_node, batch_workers
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.pair import front_end_pair
@@ -11,8 +12,17 @@ from b2ct.derived.starts import paced_workers
 from b2ct.derived.workers_resolved import leased
 from b2ct.inventory.roles.opennebula import control_nodes
 from b2ct.inventory.roles.opennebula_objects import PASSWORDS
+from b2ct.inventory.roles.workers_vpn import relays
+from b2ct.inventory.secrets import CLOUDS
 from b2ct.model import ResolvedNode, Site
-from b2ct.model.ports import NFS_PORT, ONED_PORT, SLURMCTLD_PORT, SRUN_PORTS
+from b2ct.model.ports import (
+    NFS_PORT,
+    ONED_PORT,
+    SIGN_OF_LIFE_PORT,
+    SLURMCTLD_PORT,
+    SRUN_PORTS,
+    TUNNEL_ECHO_PORT,
+)
 from b2ct.model.service import Ports, Secret
 from b2ct.model.services.workers import Workers
 
@@ -52,6 +62,47 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "batch_user_groups": {one.name: one.group for one in site.batch.users if one.group},
         "batch_idle_minutes": site.batch.idle_minutes,
         "batch_settings": dict(site.batch.settings),
+    } | _overflow(site)
+
+
+def _overflow(site: Site) -> dict[str, Any]:
+    if site.vpn is None or not site.clouds:
+        return {}
+    tunnel = site.vpn.workers
+    return {
+        "batch_clouds": [cloud_settings(site, name) for name in site.clouds],
+        "batch_cloud_passwords": Secret(CLOUDS, keys=tuple(site.clouds)),
+        "batch_networks": [*worker_addresses(site), str(tunnel.subnet)],
+        "batch_tunnel": {
+            "device": WORKERS_DEVICE,
+            "endpoint": host_and_port(tunnel.endpoint or site.vpn.endpoint, tunnel.port),
+            "mtu": site.vpn.mtu,
+            "subnet": str(tunnel.subnet),
+            "address": str(tunnel.subnet.network_address + 1),
+            "port": SIGN_OF_LIFE_PORT,
+            "echo_port": TUNNEL_ECHO_PORT,
+            "caches": relays(site),
+        },
+    }
+
+
+def cloud_settings(site: Site, name: str) -> dict[str, Any]:
+    """Return a cloud as the controller's program reads it, without the password."""
+    one = site.clouds[name]
+    # The rules that refuse other names may not have run yet.
+    home = site.workers.get(one.overflow_of) or next(iter(batch_workers(site).values()))
+    same = {"kind", "region", "user", "type", "parameters", "overflow_of", "hours_per_month"}
+    return one.model_dump(mode="json", include=same) | {
+        "name": name,
+        "nodes": name.replace("_", "-"),
+        "number": one.number,
+        "cpus": one.cpu or home.size.cpu,
+        "memory": (one.memory or home.size.memory) >> 20,
+        "lifetime_hours": home.lifetime_hours,
+        "mark": mark(site, name),
+        "endpoint": one.endpoint + "/" * (one.kind == "ec2"),
+        "authority": one.authority or "",
+        "image": one.image or "",
     }
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Interface, IPv4Network
 from typing import Any
 
+from b2ct.derived.abroad import SITES_DEVICE, gateways, sites_nodes
 from b2ct.derived.cloud_resolved import NAT_BRIDGE, nat_network
 from b2ct.derived.equipment import Endpoint, endpoint, ipv4
 from b2ct.derived.lvs_resolved import balanced_services
@@ -95,16 +96,14 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "vm_network_peers": _peers(site, node),
     }
     network = site.networks[name].ipv4
-    found = front_end_pair(site)
-    gateways = (
-        [one.name for one in found.nodes] if found else list(site.with_role(Role.CONTROL)[:1])
-    )
-    if network is None or node.name not in gateways:
+    if network is None or node.name not in gateways(site):
         return variables
+    if node.name in sites_nodes(site):
+        variables["vm_network_tunnel"] = SITES_DEVICE
     return variables | {
         "vm_network_subnet": str(network.subnet),
         "vm_network_gateway": f"{network.gateway}/{network.subnet.prefixlen}",
-        "vm_network_start_gateway": found is None,
+        "vm_network_start_gateway": front_end_pair(site) is None,
         "vm_network_uplinks": [link.interface for link in node.links if link.ipv4 is not None],
         "vm_network_closed_subnets": [str(one) for one in closed_subnets(site)],
     }

@@ -7,7 +7,7 @@ import io
 import json
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
@@ -71,6 +71,8 @@ class UsageReport:
     counted: datetime
     amounts: dict[tuple[str, ...], Amount]
     by: Sequence[str] = KEYS
+    #: Hours of machines in other clouds, by month and cloud.
+    abroad: dict[tuple[str, str], float] = field(default_factory=dict)
 
     @classmethod
     def of(cls, site: str, answer: str) -> UsageReport:
@@ -97,7 +99,9 @@ class UsageReport:
             for key, amount in self.amounts.items()
             if first <= key[0] <= last and key[1] in (organisations or known)
         }
-        return UsageReport(self.site, self.counted, amounts, by)
+        # Slurm knows whose jobs ran there; the machines belong to no organisation.
+        abroad = {key: hours for key, hours in self.abroad.items() if first <= key[0] <= last}
+        return UsageReport(self.site, self.counted, amounts, by, {} if organisations else abroad)
 
     @property
     def total(self) -> Amount:
@@ -118,10 +122,20 @@ class UsageReport:
             for key, amount in self.grouped(*self.by).items()
         ]
         counted, total = self.counted.isoformat(), self.total.figures()
-        return {"format": 1, "site": self.site, "counted": counted, "rows": rows, "total": total}
+        own = {"format": 1, "site": self.site, "counted": counted, "rows": rows, "total": total}
+        abroad = [
+            {"month": month, "cloud": cloud, "wall_hours": round(hours, 4)}
+            for (month, cloud), hours in sorted(self.abroad.items())
+        ]
+        return own | ({"abroad": abroad} if abroad else {})
 
     def as_text(self) -> str:
-        """Return the table."""
+        """Return the table, and that of other clouds."""
+        rows = [[*key, f"{hours:,.1f}"] for key, hours in sorted(self.abroad.items())]
+        abroad = f"\nIn other clouds\n\n{table(['month', 'cloud', HEADS[0]], rows)}\n"
+        return self._own_text() + (abroad if rows else "")
+
+    def _own_text(self) -> str:
         title = f"Usage of {self.site}, counted until {self.counted:%Y-%m-%d %H:%M} UTC"
         if not self.amounts:
             return f"{title}\nNo machine ran in this period.\n"

@@ -26,11 +26,12 @@ def test_controller_answers(host: Host) -> None:
 def test_partitions_have_their_nodes(host: Host, variables: Mapping[str, Any]) -> None:
     """Each partition has as many nodes as workers are allowed"""
     lines = host.check_output("sinfo --noheader --Node --format=%R").split()
-    expected = {pool["name"]: pool["number"] for pool in variables["batch_pools"]}
+    pools = (*variables["batch_pools"], *variables["batch_clouds"])
+    expected = {pool["name"]: pool["number"] for pool in pools}
     assert {name: lines.count(name) for name in {*lines, *expected}} == expected
 
 
-def test_partitions_take_jobs(host: Host) -> None:
+def test_partitions_take_jobs(host: Host, variables: Mapping[str, Any]) -> None:
     """Each partition is up, and has a node that is neither down nor drained"""
     lines = host.check_output("sinfo --noheader --Node --format='%R %a %T'").splitlines()
     rows = [line.split() for line in lines]
@@ -39,6 +40,8 @@ def test_partitions_take_jobs(host: Host) -> None:
         for name, available, state in rows
         if available == "up" and not state.startswith(("down", "drain", "fail", "inval"))
     }
+    # While a cloud is full, its nodes are drained, and the jobs go to the next one.
+    usable |= {one[key] for one in variables["batch_clouds"] for key in ("name", "overflow_of")}
     stuck = sorted({row[0] for row in rows} - usable)
     assert not stuck, f"no job can start in {', '.join(stuck)}; see: sinfo --list-reasons"
 

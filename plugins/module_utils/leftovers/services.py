@@ -79,6 +79,25 @@ SERVICES = {
     "batch-export": Service(
         "batch", "/etc/exports.d/b2ct-batch.exports",
         doors=("/etc/exports.d/b2ct-batch.exports",), reload=("exportfs", "-r")),
+    "overflow": Service(
+        "overflow", f"{_UNITS}/b2ct-overflow.service", units=("b2ct-overflow.service",),
+        doors=("/etc/b2ct/overflow.json",), data="/var/lib/b2ct-overflow",
+        files=("/usr/local/sbin/b2ct-overflow", "/var/lib/b2ct-batch"),
+        busy=(("/var/lib/b2ct-overflow/*", '"begun"',
+               "it is still removing machines in other clouds; see: b2ct-overflow report"),)),
+    "tunnel-workers": Service(
+        "overflow", f"{_UNITS}/b2ct-tunnel-workers.service", units=("b2ct-tunnel-workers.service",),
+        doors=("/etc/wireguard/b2ct-workers.key", "/etc/b2ct/tunnel-workers.nft"),
+        reload=("nft", "add table inet b2ct_workers; delete table inet b2ct_workers"),
+        files=("/etc/wireguard/b2ct-workers.conf", f"{_UNITS}/b2ct-tunnel-cache-*")),
+    "tunnel-sites": Service(
+        "vpn", f"{_UNITS}/b2ct-tunnel-sites.service",
+        units=("b2ct-tunnel-sites.service", "b2ct-vpn.service", "b2ct-tunnel-echo.socket"),
+        doors=("/etc/wireguard/b2ct-sites.key", "/etc/b2ct/vpn.json"),
+        reload=("nft", "add table inet b2ct_sites; delete table inet b2ct_sites"),
+        files=("/etc/wireguard/b2ct-sites.conf", "/etc/b2ct/tunnel-sites.nft",
+               "/usr/local/sbin/b2ct-vpn", "/usr/libexec/b2ct/tunnel-echo",
+               f"{_UNITS}/b2ct-tunnel-echo@.service")),
     "squid": Service(
         "cache", f"{_UNITS}/squid.service.d/b2ct.conf", units=("squid.service",),
         data="/var/spool/squid"),

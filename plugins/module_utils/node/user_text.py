@@ -147,3 +147,12 @@ def write_template(values: "dict[str, str]", *vectors: Element) -> str:
         SubElement(template, name).text = value
     template.extend(vectors)
     return write_xml(template)
+
+
+def merged_vector(tag: str, old: "Element | None", new: "dict[str, str]", *without: str) -> Element:
+    """Return an attribute such as CONTEXT with new values: oned replaces a template's as a whole."""
+    vector, before = Element(tag), () if old is None else old
+    for key, value in {**{one.tag: one.text for one in before}, **new}.items():
+        if key in new or key not in without:
+            SubElement(vector, key).text = value
+    return vector

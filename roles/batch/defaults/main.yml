@@ -4,6 +4,10 @@ batch_pools: []
 batch_endpoint: http://127.0.0.1:2633/RPC2
 batch_passwords: {}
 batch_networks: []
+batch_clouds: []
+batch_cloud_passwords: {}
+batch_tunnel: {}
+batch_lost_minutes: 15
 batch_users: []
 batch_shares: {}
 batch_user_groups: {}

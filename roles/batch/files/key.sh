@@ -1,5 +1,5 @@
 #!/bin/sh
-# Replaces munge's key. munge knows only one key, and a worker gets it when it is created: so none may run.
+# Replaces munge's key, and that of the workers' tunnel. munge knows only one key, and a worker gets it when it is created: so none may run.
 # Usage: key.sh check | write, and the file with the new key
 set -eu
 key=/etc/munge/munge.key
@@ -32,5 +32,10 @@ with_key() {
 }
 
 for settings in /etc/b2ct/batch/*.cloud-config; do put "$settings" with_key "$2" "$settings"; done
+tunnel=/etc/wireguard/b2ct-workers.key
+if [ -e $tunnel ] && ! cmp -s "$2" $key; then
+    put $tunnel wg genkey
+    systemctl try-restart b2ct-tunnel-workers.service
+fi
 put $key cat "$2"
 systemctl restart munge

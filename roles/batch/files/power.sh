@@ -5,6 +5,11 @@ case $1 in
 stop)
     systemctl stop b2ct-batch.timer
     stop slurmctld b2ct-batch
+    if systemctl --quiet is-enabled b2ct-overflow 2>/dev/null; then
+        stop b2ct-overflow
+        # Those that cannot be removed now switch themselves off.
+        /usr/local/sbin/b2ct-overflow clear || :
+    fi
     ;;
 start)
     if is_held b2ct-batch; then
@@ -16,6 +21,7 @@ start)
         release b2ct-batch
     fi
     start slurmctld b2ct-batch.timer
+    if is_held b2ct-overflow; then start b2ct-overflow; fi
     ;;
 *) exit 64 ;;
 esac

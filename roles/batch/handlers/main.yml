@@ -17,6 +17,13 @@
   changed_when: true
   when: not ansible_check_mode
 
+- name: Restart the overflow
+  ansible.builtin.systemd_service:
+    name: b2ct-overflow.service
+    daemon_reload: true
+    state: restarted
+  when: not ansible_check_mode
+
 - name: Export the homes
   ansible.builtin.command:
     argv: [exportfs, -r]

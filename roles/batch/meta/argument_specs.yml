@@ -52,6 +52,24 @@ argument_specs:
         type: list
         elements: str
         description: Subnets with the addresses that only the machines can have. They may mount the homes, and act there as any user.
+      batch_clouds:
+        type: list
+        elements: dict
+        description: >-
+          Other clouds, which take jobs when a pool is busy; the first one first. Each is a partition, and has C(name), C(nodes), C(number),
+          C(cpus), C(memory) and C(lifetime_hours) as a pool has, the C(mark) of its machines, and the keys C(kind), C(endpoint), C(authority),
+          C(region), C(user), C(type), C(image), C(parameters), C(overflow_of) and C(hours_per_month) of C(clouds) in site.yml.
+      batch_cloud_passwords:
+        type: dict
+        description: The password or secret key in each cloud, by its name.
+      batch_tunnel:
+        type: dict
+        description: >-
+          The tunnel of the role C(vpn) for the workers in clouds. It has C(device), C(endpoint), C(mtu), C(subnet), this machine's C(address),
+          the C(port) at which workers ask whether they may stay, their C(echo_port), and the C(caches).
+      batch_lost_minutes:
+        type: int
+        description: Minutes without the controller after which a worker in another cloud switches itself off.
       batch_users:
         type: list
         elements: dict

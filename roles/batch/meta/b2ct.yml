@@ -2,6 +2,7 @@ hosts: alone
 packages:
   __batch_packages: true
   __batch_accounting_packages: batch_shares | length > 0
+  python3-boto3: batch_clouds | selectattr('kind', 'eq', 'ec2') | length > 0
 # Not Slurm's state: an old queue would run finished jobs again.
 backup:
   batch:
@@ -13,3 +14,10 @@ backup:
     found: find /srv/batch/ ! -type d | grep -q .
     keep: test ! -e /srv/batch || find /srv/batch/ ! -type d -print0
     room: /srv/batch
+  overflow:
+    what: the hours in other clouds
+    group: overflow
+    files: hours.sh dump
+    restore: last
+    load: hours.sh load
+    room: /var/lib/b2ct-overflow

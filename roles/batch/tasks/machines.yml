@@ -35,7 +35,7 @@
     owner: root
     group: slurm
     mode: "0640"
-  loop: "{{ batch_pools }}"
+  loop: "{{ batch_pools + batch_clouds }}"
   loop_control:
     label: "{{ item.name }}"
   no_log: "{{ batch_secure_logging }}"

@@ -16,6 +16,12 @@
   # In check mode the accounts and the key of the packages may not exist yet.
   when: not (ansible_check_mode and __batch_installed is changed)
 
+- name: Set up the overflow into other clouds
+  ansible.builtin.include_tasks: overflow.yml
+  when:
+    - batch_clouds | length > 0
+    - not (ansible_check_mode and __batch_installed is changed)
+
 - name: Set up the accounting that fair share needs
   ansible.builtin.include_tasks: accounting.yml
   when:

@@ -33,6 +33,10 @@ __batch_share_settings:
   PriorityType: priority/multifactor
   PriorityWeightFairshare: 100000
   PriorityWeightAge: 1000
+__batch_cloud_settings:
+  JobSubmitPlugins: lua
+  # Workers in other clouds cannot pass a message on to each other.
+  TreeWidth: 65533
 __batch_cgroup_settings:
   ConstrainCores: "yes"
   ConstrainRAMSpace: "yes"

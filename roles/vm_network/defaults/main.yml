@@ -8,3 +8,4 @@ vm_network_start_gateway: true
 vm_network_uplinks: []
 vm_network_closed_subnets: []
 vm_network_open_ports: []
+vm_network_tunnel: ""

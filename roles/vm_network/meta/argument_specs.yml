@@ -56,3 +56,6 @@ argument_specs:
             elements: str
             required: true
             description: Ports and ranges such as V(49152-49215).
+      vm_network_tunnel:
+        type: str
+        description: Device of the tunnel to other sites, whose own rules decide what crosses it; none if empty.

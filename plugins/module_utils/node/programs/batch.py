@@ -8,10 +8,10 @@ OpenNebula was down, a quota was reached or the run was killed, the next one doe
 With --check it changes nothing, and says whether machines could be started.
 """
 
+import contextlib
 import fcntl
 import json
 import re
-import subprocess
 import sys
 import syslog
 import time
@@ -21,24 +21,19 @@ from pathlib import Path
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from .. import slurm
 from ..client import Client, OneError, RefusedError
-from ..machines import ALL, ENDING, MINE, Machine, in_parts, read_machines
+from ..machines import ALL, ENDING, HOLD, MINE, PENDING, Machine, in_parts, read_machines
 from ..ours import find_own
+from ..slurm import log, update
 from ..user_text import number_of, printable, text_of
 
 FOLDER = "/etc/b2ct/batch"
 ANSWER_S = 30
 #: Name and ID of the owner of the workers' templates.
 ADMIN, ADMIN_ID = "oneadmin", 0
-#: A machine takes no new jobs when half of its lifetime is over, the longest time of a job.
-MARGIN_S = 600
-#: In these states, a node of Slurm need not have a machine.
-_OFF = {"POWERING_UP", "POWERING_DOWN", "POWERED_DOWN"}
-
-
-def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
-    """Write a message to the journal."""
-    syslog.syslog(priority, printable(message))
+#: Has a file for each kind of workers with an overflow, written when the cloud was last full.
+FULL = "/var/lib/b2ct-batch"
 
 
 def leave_out(_number: int, sentence: str) -> None:
@@ -55,7 +50,8 @@ class Pool:
         self.oned = Client(endpoint, timeout=ANSWER_S, login=f"{self.name}:{settings['password']}")
         #: Whether the front-end's dispatcher releases the machines, a few at a time.
         self.is_paced = settings.get("paced", False)
-        self.working_life_s = settings["lifetime_hours"] * 1800 - MARGIN_S
+        self.overflows = settings.get("overflows", False)
+        self.working_life_s = settings["lifetime_hours"] * 1800 - slurm.MARGIN_S
 
     def find(self, kind: str, name: str, owner: str, owner_id: int = ALL) -> Element:
         """Return an owner's object of a name. Anybody can share another one of that name.
@@ -125,22 +121,21 @@ class Pool:
         template, image = self.template()
         machines = self.machines()
         # Read after the machines: one that starts now belongs to a node that Slurm has just woken.
-        nodes = {
-            name: state
-            for name, state in slurm_nodes().items()
-            if name.rpartition("-")[0] == self.nodes
-        }
+        nodes = slurm.of_partition(slurm.slurm_nodes(), self.nodes)
         for name, own in machines.items():
             state = nodes.get(name, {"POWERED_DOWN"})
-            if state & {"POWERED_DOWN", "POWERING_DOWN"}:
+            if state & slurm.UNUSED:
                 kept, reason = 0, "Slurm does not need it"
             else:
                 # OpenNebula may have started one after a run had given up waiting for it.
                 kept, reason = 1, "the node has another one"
             for machine in own[kept:]:
                 self.remove(machine, reason)
-            if kept and not state & {"POWERING_UP", "POWER_DOWN", "DRAIN", "DOWN"}:
+            if kept and not state & slurm.LEAVING:
                 self.retire(name, own[0], image)
+            waits = kept and own[0].state in (PENDING, HOLD)
+            if waits and time.time() - number_of(own[0].element, "STIME") > slurm.WAIT_S:
+                self.overflow(name)
         complete = True
         for name, state in nodes.items():
             if "POWERING_UP" in state and name not in machines:
@@ -148,14 +143,25 @@ class Pool:
                     self.start(name, template)
                 except RefusedError as error:
                     log(f"{name}: its machine cannot start: {error.reason}", syslog.LOG_WARNING)
+                    self.overflow(name)
                     complete = False
-            elif name not in machines and not state & _OFF:
+            elif name not in machines and not state & slurm.OFF:
                 # It has given way, for example. Slurm would notice that only after SlurmdTimeout.
                 update(name, "power_down_force", "its machine is gone")
-            elif "POWERED_DOWN" in state and state & {"DOWN", "DRAIN", "FAIL"}:
-                # It was drained, or its machine did not answer in time. It gets a new machine.
-                update(name, "resume", "usable again")
+        slurm.offer(nodes, unless="the cloud is full" if self.is_full() else "")
         return complete
+
+    def overflow(self, name: str) -> None:
+        """Let the jobs of a node that gets no machine go to another cloud, if there is one."""
+        if self.overflows:
+            Path(FULL, self.name).touch()
+            update(name, "power_down_force", "the cloud is full")
+
+    def is_full(self) -> bool:
+        """Return whether jobs had to go to another cloud a short time ago."""
+        file = Path(FULL, self.name)
+        is_noted = self.overflows and file.exists()
+        return bool(is_noted and time.time() - file.stat().st_mtime < slurm.PAUSE_S)
 
     def retire(self, name: str, machine: Machine, image: str) -> None:
         """Let a node finish its jobs and leave, if its machine is old or has an old image."""
@@ -163,35 +169,6 @@ class Pool:
             update(name, "power_down_asap", "its image was replaced")
         elif time.time() - number_of(machine.element, "STIME") > self.working_life_s:
             update(name, "power_down_asap", "half of its lifetime is over")
-
-
-def slurm_nodes() -> "dict[str, set[str]]":
-    """Return the states of Slurm's nodes, such as {"IDLE", "CLOUD", "POWERED_DOWN"}."""
-    shown = subprocess.run(
-        ["scontrol", "--oneliner", "show", "node"],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        encoding="utf-8",
-        errors="replace",
-        check=False,
-    ).stdout
-    found = {
-        name: set(re.findall(r"[A-Z_]+", state))
-        for name, state in re.findall(r"^NodeName=(\S+) .*? State=(\S+)", shown, re.M)
-    }
-    if not found:
-        # Without an answer no machine may be removed.
-        raise OneError(f"Slurm lists no nodes: {shown.strip()[-300:]}")
-    return found
-
-
-def update(node: str, state: str, reason: str) -> None:
-    """Change the state of a node in Slurm."""
-    log(f"{node}: {state}: {reason}")
-    subprocess.run(
-        ["scontrol", "update", f"nodename={node}", f"state={state}", f"reason={reason}"],
-        check=False,
-    )
 
 
 def adjust_all(only_check: bool = False) -> int:
@@ -216,6 +193,10 @@ def adjust_all(only_check: bool = False) -> int:
                 print(printable(message), file=sys.stderr)
                 log(message, syslog.LOG_ERR)
                 complete = False
+                if one.get("overflows") and not only_check:
+                    with contextlib.suppress(OneError):
+                        nodes = slurm.of_partition(slurm.slurm_nodes(), one["nodes"])
+                        slurm.offer(nodes, unless="the cloud starts no machines")
     return 0 if complete else 1
 
 

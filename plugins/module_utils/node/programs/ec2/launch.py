@@ -8,12 +8,11 @@ import socket
 import time
 import uuid
 from pathlib import Path
-from xml.etree.ElementTree import Element, SubElement
 
 from ... import machines as vm
 from ...client import LostError, RefusedError
 from ...machines import Machine
-from ...user_text import number_of, text_of, write_template
+from ...user_text import merged_vector, number_of, text_of, write_template
 from .account import ATTRIBUTE, OVERDUE_S, SETTLE_S, Account, packed, unpacked
 from .catalogue import images, templates
 from .errors import Ec2Error, invalid
@@ -61,14 +60,6 @@ def _user_data(request: Values) -> str:
     return base64.b64encode(data).decode()
 
 
-def _vector(tag: str, old: "Element | None", new: "dict[str, str]", *without: str) -> Element:
-    vector, before = Element(tag), () if old is None else old
-    for key, value in {**{one.tag: one.text for one in before}, **new}.items():
-        if key in new or key not in without:
-            SubElement(vector, key).text = value
-    return vector
-
-
 def _additions(account: Account, request: Values, facts: Values) -> "tuple[int, str]":
     """Return a template's ID, and the attributes that replace its own."""
     template = templates(account).get(request.get("InstanceType", ""))
@@ -88,8 +79,10 @@ def _additions(account: Account, request: Values, facts: Values) -> "tuple[int, 
     replaced = ["USER_DATA"] if "USERDATA" in context else []
     disks = template.findall("TEMPLATE/DISK")
     vectors = [
-        _vector("CONTEXT", template.find("TEMPLATE/CONTEXT"), context, *replaced),
-        _vector("DISK", next(iter(disks), None), {"IMAGE_ID": text_of(image, "ID")}, *_IMAGE_KEYS),
+        merged_vector("CONTEXT", template.find("TEMPLATE/CONTEXT"), context, *replaced),
+        merged_vector(
+            "DISK", next(iter(disks), None), {"IMAGE_ID": text_of(image, "ID")}, *_IMAGE_KEYS
+        ),
         *disks[1:],
     ]
     values = {ATTRIBUTE: packed(facts)}

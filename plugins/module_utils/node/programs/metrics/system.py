@@ -25,9 +25,9 @@ def units(_: "dict[str, Any]") -> "Iterable[Sample]":
 
 def companions(_: "dict[str, Any]") -> "Iterable[Sample]":
     """Yield how many problems each program has that should run beside oned."""
-    wanted = [name for name in rounds.NAMES if Path(rounds.SETTINGS.format(name)).exists()]
-    if wanted and not stands_by():
-        for name in wanted:
+    for name in (*rounds.NAMES, *rounds.STATIONARY):
+        is_wanted = Path(rounds.SETTINGS.format(name)).exists()
+        if is_wanted and (name in rounds.STATIONARY or not stands_by()):
             state = ""
             with contextlib.suppress(OSError):
                 state = Path(rounds.STATE.format(name)).read_text(encoding="utf-8")

@@ -1,0 +1,123 @@
+"""Rules about the tunnels: each address has one meaning, and only virtual machines are reached."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import IPv4Network, ip_network
+from typing import Final
+
+from b2ct.check import el
+from b2ct.check.report import Report
+from b2ct.derived.abroad import gateways, joined_network, sites_nodes, workers_node
+from b2ct.derived.equipment import equipment, ipv4
+from b2ct.derived.reach import leased_subnets
+from b2ct.documents.yaml_path import YamlPath
+from b2ct.model import Site
+
+_VPN: Final = "vpn"
+_NETWORKS: Final[list[YamlPath]] = [("networks",)]
+_NO_HOSTS: Final = ("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3")
+
+
+def _in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
+    """Iterate over the addresses that a node must not send into a tunnel."""
+    for name, one in site.networks.items():
+        if one.ipv4:
+            yield one.ipv4.subnet, f"the network {name!r}"
+            routes = (ip_network(route.to) for route in one.ipv4.routes)
+            for to in routes:
+                if isinstance(to, IPv4Network) and to.prefixlen > 8:
+                    yield to, f"a route of the network {name!r}"
+    yield from ((one, "a virtual network") for one in leased_subnets(site))
+    hosts = [*map(str, site.site.dns.servers), *site.site.time_servers]
+    hosts += [one.host for one in equipment(site)]
+    yield from ((IPv4Network(host), "a server of the site") for host in hosts if ipv4(host))
+    if vpn := site.vpn:
+        ends = [vpn.endpoint, vpn.workers.endpoint, *(one.endpoint for one in vpn.sites.values())]
+        yield from ((IPv4Network(one), "an endpoint") for one in ends if one and ipv4(one))
+    yield from ((IPv4Network(one), "reserved addresses") for one in _NO_HOSTS)
+
+
+def subnets(report: Report) -> None:
+    """No subnet behind a tunnel overlaps another one, or anything of the site."""
+    site, vpn = report.site, report.site.vpn
+    if vpn is None:
+        return
+    taken = list(_in_use(site))
+    wanted: list[tuple[YamlPath, IPv4Network, str, str]] = [
+        (
+            (_VPN, "sites", name, "subnets", number),
+            subnet,
+            f"the site {name!r}",
+            "one of the two sites must give its network other addresses",
+        )
+        for name, one in vpn.sites.items()
+        for number, subnet in enumerate(one.subnets)
+    ]
+    if site.clouds:
+        hint = "choose other addresses: workers: {subnet: …}"
+        wanted.append(((_VPN, "workers", "subnet"), vpn.workers.subnet, "the workers", hint))
+    for path, subnet, whose, hint in wanted:
+        for other, what in taken:
+            if subnet.overlaps(other):
+                message = f"{subnet} overlaps {what}, {str(other).removesuffix('/32')}"
+                report.problem(path, message, hint, depends_on=_NETWORKS)
+                break
+        taken.append((subnet, whose))
+
+
+def sites(report: Report) -> None:
+    """The site has a network that can be joined, and each other site is told apart by its key."""
+    site, network = report.site, joined_network(report.site)
+    others = site.vpn.sites if site.vpn else {}
+    if others and network is None:
+        report.problem(
+            (_VPN, "sites"),
+            "a tunnel joins the network with nat, and the site has none",
+            "add one; see docs/how-to/join-two-sites.md",
+            depends_on=_NETWORKS,
+        )
+        return
+    keys: dict[str, str] = {}
+    for name, one in others.items():
+        path: YamlPath = (_VPN, "sites", name)
+        if (first := keys.setdefault(one.public_key, name)) != name:
+            report.problem((*path, "public_key"), f"{first!r} has the same", "list a site once")
+        if one.gateway and not any(one.gateway in subnet for subnet in one.subnets):
+            report.problem(
+                (*path, "gateway"), "it is in none of the subnets", "correct one of them"
+            )
+        for number, it in enumerate(one.allow):
+            if network and not (it.to[0] in network.subnet and it.to[-1] in network.subnet):
+                report.problem(
+                    (*path, "allow", number, "to"),
+                    f"another site can reach only virtual machines in {network.subnet}",
+                    "name one of them: service, storage and board networks never cross",
+                    depends_on=_NETWORKS,
+                )
+
+
+def ends(report: Report) -> None:
+    """Each tunnel has a node with WireGuard, a port, and an address that leads to it."""
+    site, vpn = report.site, report.site.vpn
+    if vpn is None:
+        return
+    for name in sites_nodes(site):
+        if el.lacks(release := site.release_of(site.nodes[name]), "wireguard-tools"):
+            message = f"the gateway {name} has {release.title}, which lacks WireGuard"
+            report.problem((_VPN, "sites"), message, "install a newer release there")
+    node = workers_node(site)
+    if node is None:
+        return
+    if vpn.workers.endpoint is None and gateways(site) != (node,):
+        report.problem(
+            (_VPN, "endpoint"),
+            f"it leads to the gateway, but the workers' tunnel always ends on {node}",
+            f"add the name or address of {node}: workers: {{endpoint: …}}",
+        )
+    if vpn.port == vpn.workers.port and node in sites_nodes(site):
+        report.problem((_VPN, "workers", "port"), "the sites' tunnel has it", "choose another port")
+    number = sum(one.number for one in site.clouds.values())
+    if number > (room := max(vpn.workers.subnet.num_addresses - 3, 0)):
+        message = f"{vpn.workers.subnet} has {room} addresses for {number} workers"
+        report.problem((_VPN, "workers", "subnet"), message, "write a larger subnet")

@@ -1,0 +1,39 @@
+"""The trial of a tunnel. With a wrong MTU a ping works and TCP hangs, so it sends much."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from testinfra.host import Host
+
+from b2ct.model.ports import TUNNEL_ECHO_PORT
+
+#: Prints a fault, or nothing. The far end says whether it finds our ssh port closed, then echoes.
+TRIAL: Final = r"""
+import os, socket, sys, threading
+address, port, limit_s = sys.argv[1], int(sys.argv[2]), float(sys.argv[3])
+data = os.urandom(4 << 20)
+try:
+    link = socket.create_connection((address, port), limit_s)
+    stream = link.makefile("rb")
+    word = stream.readline(99)
+except OSError as error:
+    sys.exit(print("it does not answer through the tunnel (%s)" % error))
+if word != b"closed\n":
+    print("it reaches this node's ssh port through the tunnel" if word == b"open\n" else
+          "it gives an unknown answer")
+threading.Thread(target=link.sendall, args=(data,), daemon=True).start()
+try:
+    is_whole = stream.read(len(data)) == data
+except OSError:
+    is_whole = False
+if not is_whole:
+    print("small packets cross the tunnel, but a large transfer does not; lower vpn.mtu")
+"""
+_LIMIT_S: Final = 20
+
+
+def faults(host: Host, address: str) -> list[str]:
+    """Try the tunnel to an address, and return what is wrong."""
+    done = host.run("python3 -c %s %s %s %s", TRIAL, address, str(TUNNEL_ECHO_PORT), str(_LIMIT_S))
+    return (done.stdout if done.stdout or not done.rc else done.stderr).splitlines()

@@ -1,0 +1,86 @@
+"""Give machines in other clouds to the nodes of Slurm that the site's own cloud has no room for.
+
+serve: compare Slurm's nodes with the machines in each cloud, again and again.
+report: print machines and hours as JSON.
+clear: remove all machines once. For this and the next, the service must be stopped.
+load: take over the hours of a report on the standard input.
+"""
+
+import argparse
+import json
+import sys
+import syslog
+import time
+from collections.abc import Iterator
+from typing import Any
+
+from ... import rounds
+from ...client import OneError
+from ...slurm import Nodes, slurm_nodes
+from .keeper import Keeper
+from .ledger import Ledger
+from .tunnel import SignOfLife, Tunnel
+
+NAME = "overflow"
+_ROUND_S = 15
+
+
+class Overflow:
+    """All clouds of the settings, and the former ones that still have machines."""
+
+    def __init__(self, settings: "dict[str, Any]") -> None:
+        self.ledger = Ledger()
+        self.tunnel = Tunnel(settings["device"], settings["subnet"])
+        current = [self.ledger.book(cloud) for cloud in settings["clouds"]]
+        self.keepers = [
+            Keeper(book, self.ledger, self.tunnel, settings, is_former=book not in current)
+            for book in self.ledger.books.values()
+        ]
+        #: When Slurm last answered, by the monotonic clock.
+        self.heard = float("-inf")
+
+    def round(self, instead: "Nodes | None" = None) -> "Iterator[str]":
+        """Adjust all clouds, and yield the problems."""
+        yield from self._admit()
+        for keeper in self.keepers:
+            nodes = instead
+            if nodes is None:
+                try:
+                    nodes, self.heard = slurm_nodes(), time.monotonic()
+                except OneError as error:
+                    yield error.reason
+            try:
+                yield from keeper.adjust(nodes)
+            except OSError as error:
+                yield f"{keeper.name}: {error}"
+        yield from self._admit()
+
+    def _admit(self) -> "Iterator[str]":
+        try:
+            self.tunnel.admit(self.ledger.peers())
+        except OneError as error:
+            yield error.reason
+
+
+def main() -> int:
+    """Run the program, and return the exit code."""
+    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
+    parser.add_argument(
+        "command", nargs="?", default="serve", choices=["serve", "report", "clear", "load"]
+    )
+    command = parser.parse_args().command
+    syslog.openlog("b2ct-overflow", syslog.LOG_PID, syslog.LOG_DAEMON)
+    if command == "report":
+        print(json.dumps(Ledger().report()))
+        return 0
+    if command == "load":
+        Ledger().take_over(json.load(sys.stdin))
+        return 0
+    settings = rounds.settings_of(NAME)
+    overflow = Overflow(settings)
+    if command == "clear":
+        problems = list(overflow.round({}))
+        print(*problems, sep="\n")
+        return 1 if problems else 0
+    SignOfLife(settings["address"], settings["port"], lambda: overflow.heard).start()
+    rounds.repeat(NAME, lambda: dict.fromkeys(overflow.round()), _ROUND_S)

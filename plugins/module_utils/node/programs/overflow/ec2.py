@@ -1,0 +1,92 @@
+"""Workers through EC2, with boto3. A tag has the mark, and the client token is the token."""
+
+import tempfile
+from typing import Any
+
+from ...client import OneError
+from .cloud import ANSWER_S, IS_OFF, RUNS, Cloud, Found, FullError, NotStartedError
+
+_TAG = "b2ct-mark"
+_STATES = {"pending": RUNS, "running": RUNS, "stopping": IS_OFF, "stopped": IS_OFF}
+#: Amazon EC2 API Reference, "Error codes".
+_FULL = (
+    "InstanceLimitExceeded", "VcpuLimitExceeded", "InsufficientInstanceCapacity",
+    "InsufficientFreeAddressesInSubnet", "RequestLimitExceeded",
+)  # fmt: skip
+
+
+class Ec2(Cloud):
+    """An access key of EC2."""
+
+    _ec2: Any = None
+
+    def _client(self) -> Any:  # noqa: ANN401 - boto3 is untyped
+        import boto3
+        from botocore.config import Config
+
+        given = self.settings
+        self._authority = tempfile.NamedTemporaryFile("w", buffering=1)  # noqa: SIM115
+        print(given["authority"], file=self._authority)
+        return boto3.client(
+            "ec2",
+            endpoint_url=given["endpoint"],
+            region_name=given["region"],
+            aws_access_key_id=given["user"],
+            aws_secret_access_key=given["password"],
+            verify=self._authority.name if given["authority"] else None,
+            # The next round is the next attempt.
+            config=Config(
+                connect_timeout=ANSWER_S, read_timeout=ANSWER_S, retries={"max_attempts": 0}
+            ),
+        )
+
+    def _call(self, action: str, **values: object) -> Any:  # noqa: ANN401 - boto3 is untyped
+        from botocore import exceptions, parsers
+
+        self._ec2 = self._ec2 or self._client()
+        try:
+            return getattr(self._ec2, action)(**values)
+        except exceptions.ClientError as error:
+            if error.response.get("Error", {}).get("Code") in _FULL:
+                raise FullError(str(error)) from None
+            is_refused = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 500) < 500
+            raise (NotStartedError if is_refused else OneError)(str(error)) from None
+        except (exceptions.BotoCoreError, parsers.ResponseParserError) as error:
+            raise OneError(str(error)[:300]) from None
+
+    def machines(self) -> "list[Found]":
+        """Return the instances with the mark. Not every cloud obeys a filter."""
+        found: list[Found] = []  # novermin
+        page: dict[str, Any] = {
+            "Filters": [{"Name": f"tag:{_TAG}", "Values": [self.mark]}]
+        }  # novermin
+        while page.get("NextToken", True):
+            answer = self._call("describe_instances", **page)
+            if "Reservations" not in answer:
+                raise OneError("the answer is not a list of instances")
+            for one in (it for group in answer["Reservations"] for it in group["Instances"]):
+                state = _STATES.get(one["State"]["Name"])
+                if state and {"Key": _TAG, "Value": self.mark} in one.get("Tags", []):
+                    found.append(Found(one["InstanceId"], one.get("ClientToken", ""), state))
+            page["NextToken"] = answer.get("NextToken")
+        return found
+
+    def start(self, token: str, user_data: bytes) -> None:
+        """Run an instance."""
+        own = {
+            "ImageId": self.settings["image"],
+            "InstanceType": self.settings["type"],
+            "MinCount": 1,
+            "MaxCount": 1,
+            "ClientToken": token,
+            "UserData": user_data,
+            "InstanceInitiatedShutdownBehavior": "terminate",
+            "TagSpecifications": [
+                {"ResourceType": "instance", "Tags": [{"Key": _TAG, "Value": self.mark}]}
+            ],
+        }
+        self._call("run_instances", **{**self.settings["parameters"], **own})
+
+    def remove(self, ident: str) -> None:
+        """Terminate an instance."""
+        self._call("terminate_instances", InstanceIds=[ident])

@@ -1,0 +1,212 @@
+"""Keeps the machines in one cloud in step with their nodes in Slurm.
+
+A start is in the ledger before the cloud hears of it, and a machine with the mark that the ledger
+lacks is removed. So a kill at any step leaves no machine that is neither known nor removed.
+"""
+
+import time
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from ... import slurm
+from ...client import OneError
+from ...machines import MOST_PENDING
+from ...slurm import Nodes, log
+from .cloud import IS_OFF, WAITS, Found, FullError, NotStartedError
+from .ec2 import Ec2
+from .ledger import Book, Ledger, Start
+from .opennebula import OpenNebula
+from .tunnel import TRUSTED_S, Tunnel
+
+FOLDER = "/etc/b2ct/batch"
+KINDS = {"opennebula": OpenNebula, "ec2": Ec2}
+#: For so long, a listing may lack a machine that was asked for.
+SETTLE_S = 120
+#: A cloud without machines is listed so often; one round starts machines for so long.
+_IDLE_S, _STARTING_S = 300, 60
+#: OpenNebula cannot remove a machine while it copies or boots it.
+_REMOVING_S = 900
+
+
+class Keeper:
+    """Starts and removes the machines of one book."""
+
+    def __init__(
+        self,
+        book: Book,
+        ledger: Ledger,
+        tunnel: Tunnel,
+        settings: "dict[str, Any]",
+        *,
+        is_former: bool,
+    ) -> None:
+        self.book, self.ledger, self.tunnel, self.is_former = book, ledger, tunnel, is_former
+        self.name: str = book.cloud["name"]  # novermin
+        self.cloud = KINDS[book.cloud["kind"]](book.cloud)
+        self.lifetime_s: int = book.cloud["lifetime_hours"] * 3600  # novermin
+        #: So long after the site last let it stay, a worker has switched itself off.
+        self.grace_s = settings["lost_minutes"] * 60 + TRUSTED_S
+        self.next_listing, self.unlisted = 0.0, ""
+        #: Since when machines should be gone, by their ID.
+        self.doomed: dict[str, float] = {}  # novermin
+
+    def adjust(self, all_nodes: "Nodes | None") -> "Iterator[str]":
+        """Do one round, and yield the problems.
+
+        :param all_nodes: None if Slurm does not answer; then nobody knows what it needs.
+        """
+        nodes = all_nodes and slurm.of_partition(all_nodes, self.book.cloud["nodes"])
+        nodes = {} if self.is_former else nodes
+        now = time.time()
+        listed = self._list(
+            now, is_needed=any("POWERING_UP" in it for it in (nodes or {}).values())
+        )
+        self._count(listed, now)
+        for token, start in self.book.starts.items():
+            reason = start.node and self._end(start, (listed or {}).get(token), nodes, now)
+            if reason:
+                log(f"{start.node}: its machine must go: {reason}")
+                start.node = start.key = start.address = ""
+        yield from self._remove(listed or {}, now)
+        if self.is_former and not self.book.starts:
+            self.ledger.forget(self.book)
+            self.ledger.save()
+            return
+        self.ledger.save()
+        if nodes:
+            self._supply(nodes, listed or {}, now)
+            self.ledger.save()
+        until, reason, is_problem = self.book.pause
+        if self.unlisted or (is_problem and now < until):
+            yield f"{self.name}: {self.unlisted or reason}"
+        if self._hours_left(now) < 1:
+            yield f"{self.name}: the hours of this month are used up"
+
+    def _pause(self, reason: str, *, is_problem: bool) -> None:
+        if reason != self.book.pause[1] or self.book.pause[0] < time.time():
+            log(f"{self.name} is left alone for {slurm.PAUSE_S // 60} minutes: {reason}")
+        self.book.pause = (time.time() + slurm.PAUSE_S, reason, is_problem)
+
+    def _hours_left(self, now: float) -> float:
+        return float(self.book.cloud["hours_per_month"] - self.ledger.hours(self.name, now))
+
+    def _list(self, now: float, *, is_needed: bool) -> "dict[str, Found] | None":
+        """Return the machines by their tokens in the book; None if they are unknown."""
+        if not self.book.starts and (self.is_former or (now < self.next_listing and not is_needed)):
+            return None
+        self.next_listing = now + _IDLE_S
+        try:
+            machines = self.cloud.machines()
+        except OneError as error:
+            self.unlisted = f"its machines cannot be listed: {error.reason}"
+            self._pause(self.unlisted, is_problem=False)
+            return None
+        self.unlisted, listed = "", {}
+        for one in machines:
+            token, start = one.token, self.book.starts.get(one.token)
+            if start is None or start.ident not in ("", one.ident):
+                if self.is_former and start is None and one.ident not in self.book.starts:
+                    continue  # today's settings may lead to the same cloud
+                token = one.ident
+                start = self.book.starts.setdefault(token, Start(now))
+            start.ident, listed[token] = one.ident, one
+        return listed
+
+    def _count(self, listed: "dict[str, Found] | None", now: float) -> None:
+        """Count the hours, and forget machines that are gone. What is unknown counts as running."""
+        for token, start in list(self.book.starts.items()):
+            if token in (listed or {}) or (listed is None and start.key):
+                start.alive = now
+            self.ledger.count(self.name, start, min(now, start.alive + self.grace_s))
+            if listed is None:
+                is_gone = self.is_former and now > start.begun + self.lifetime_s + self.grace_s
+            else:
+                is_awaited = now < start.begun + SETTLE_S and (start.key or not start.ident)
+                is_gone = token not in listed and not is_awaited
+            if is_gone:
+                if start.key and not start.has_joined:
+                    self._pause("a machine has ended before it joined the queue", is_problem=True)
+                del self.book.starts[token]
+
+    def _end(self, start: Start, found: "Found | None", nodes: "Nodes | None", now: float) -> str:
+        """Return why a machine must go; empty if it stays."""
+        reason, state = "", found.state if found else ""
+        if self._hours_left(now) <= 0:
+            return "the hours of this month are used up"
+        if state == WAITS and now > start.begun + slurm.WAIT_S:
+            self._pause("it is full", is_problem=False)
+            return "the cloud is full"
+        if state == IS_OFF or now > start.begun + self.lifetime_s:
+            reason = "it is off, or its lifetime is over"
+        elif nodes is not None:
+            node = nodes.get(start.node, slurm.UNUSED)
+            if node & slurm.UNUSED or (start.has_joined and "POWERING_UP" in node):
+                reason = "Slurm does not need it"
+            elif "POWERING_UP" not in node:
+                start.has_joined = True
+        if reason and not start.has_joined and start.node in (nodes or {}):
+            words = "a worker has not joined the queue; does its tunnel reach the controller?"
+            self._pause(words, is_problem=True)
+        return reason
+
+    def _remove(self, listed: "dict[str, Found]", now: float) -> "Iterator[str]":
+        going = (one.ident for token, one in listed.items() if not self.book.starts[token].key)
+        self.doomed = {ident: self.doomed.get(ident, now) for ident in going}
+        for ident, since in self.doomed.items():
+            why = "it is still listed"
+            try:
+                self.cloud.remove(ident)
+            except OneError as error:
+                why = error.reason
+            if now > since + _REMOVING_S:
+                yield f"{self.name}: machine {ident} cannot be removed: {why}"
+
+    def _obstacle(self, now: float) -> str:
+        """Return why no machine is started now. Each one should get an hour at least."""
+        if self._hours_left(now) < sum(bool(one.key) for one in self.book.starts.values()) + 1:
+            return "too few hours are left this month"
+        return self.book.pause[1] if now < self.book.pause[0] else ""
+
+    def _supply(self, nodes: Nodes, listed: "dict[str, Found]", now: float) -> None:
+        """Start the machines that nodes wait for, or send their jobs elsewhere."""
+        own = {one.node: one for one in self.book.starts.values()}
+        room = self.book.cloud["number"] - len(self.book.starts)
+        room = min(room, MOST_PENDING - sum(one.state == WAITS for one in listed.values()))
+        for name, state in nodes.items():
+            if name in own:
+                is_old = now - own[name].begun > self.lifetime_s / 2 - slurm.MARGIN_S
+                if is_old and not state & slurm.LEAVING:
+                    slurm.update(name, "power_down_asap", "half of its lifetime is over")
+            elif "POWERING_UP" in state:
+                if not self._obstacle(now) and room > 0 and time.time() < now + _STARTING_S:
+                    room -= 1
+                    if self._start(name):
+                        continue
+                if self._obstacle(now):
+                    slurm.update(name, "power_down_force", self._obstacle(now))
+            elif not state & slurm.OFF:
+                slurm.update(name, "power_down_force", "its machine is gone")
+        slurm.offer(nodes, unless=self._obstacle(now))
+
+    def _start(self, node: str) -> bool:
+        """Ask for a machine, and return whether there may be one. Only it gets its private key."""
+        token = uuid.uuid4().hex
+        try:
+            private, public, address = self.tunnel.new_peer(self.ledger.peers().values())
+            text = Path(FOLDER, f"{self.name}.cloud-config").read_text(encoding="utf-8")
+            values = {"NODE": node, "ADDRESS": address, "KEY": private}
+            for name, value in {**values, "CONTROLLER_KEY": self.tunnel.public_key()}.items():
+                text = text.replace(f"@{name}@", value)
+            self.book.starts[token] = Start(time.time(), node=node, key=public, address=address)
+            self.ledger.save()
+            self.cloud.start(token, text.encode())
+        except OneError as error:
+            is_full = isinstance(error, FullError)
+            self._pause(f"no machine starts: {error.reason}", is_problem=not is_full)
+            if isinstance(error, NotStartedError):
+                self.book.starts.pop(token, None)
+        else:
+            log(f"{node}: its machine starts in {self.name}")
+        return token in self.book.starts

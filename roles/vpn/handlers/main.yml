@@ -1,0 +1,7 @@
+---
+# In a failover pair it must not start on the standby.
+- name: Restart the tunnel to sites
+  ansible.builtin.shell:
+    cmd: systemctl daemon-reload && systemctl try-restart b2ct-tunnel-sites.service # noqa: command-instead-of-module
+  changed_when: true # its files are new
+  when: not ansible_check_mode

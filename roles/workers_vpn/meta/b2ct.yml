@@ -1,0 +1,2 @@
+hosts: alone
+packages: {wireguard-tools: true}
