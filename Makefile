@@ -151,6 +151,9 @@ real-year-test: setup-test ## Follow "Your first year", and restore across its u
 real-services-test: setup-test ## Try EC2 with HTCondor, secrets, the jail and the list of bans, with the same packages
 	$(MOLECULE) first_services
 
+real-sites-test: setup-test ## Join two sites, and let the queue of one overflow into the other, with the same packages
+	$(MOLECULE) two_sites
+
 real-starts-test: setup-test ## Let workers give way, and fill a cache of images, with the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_starts
 

@@ -29,8 +29,8 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
     WHAT is oneadmin (the ssh key with which OpenNebula logs in), host-keys (those of sshd, also in
     known_hosts on the nodes and here), cluster (Corosync's key on the hypervisors), pair (the key
     of Heartbeat or Corosync, and DRBD's secret), batch (munge's key, and that of the workers'
-    tunnel) or serveradmin (the password of the web services). All nodes that know a key must answer. With host-keys, NODE names the
-    nodes whose keys are replaced; by default it is all.
+    tunnel) or serveradmin (the password of the web services). All nodes that know a key must
+    answer. With host-keys, NODE names the nodes whose keys are replaced; by default it is all.
 
     Other passwords, the keys for EC2 and other sites, and the secrets of machines are in the vault.
     docs/how-to/rotate-secrets.md says how each one is applied:

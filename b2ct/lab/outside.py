@@ -52,11 +52,8 @@ def cut_off(site: Site, data: dict[str, Any], guests: Collection[str]) -> tuple[
     if site.idle and site.idle.mail:
         data["idle"] |= {"mail": None, "action": "report"}
         places.append("idle.mail")
-    if site.ban_list:
-        del data["ban_list"]
-        places.append("ban_list")
     # With the site's key and mark, a lab would take over its tunnels and remove its machines.
-    for section in ("clouds", "vpn"):
+    for section in ("ban_list", "clouds", "vpn"):
         if data.pop(section, None):
             places.append(section)
     # They may register the guests, which have the names of real nodes, with real servers.

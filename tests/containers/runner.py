@@ -33,6 +33,7 @@ REAL = {
     "first_cloud": "real-test",
     "first_year": "real-year-test",
     "first_services": "real-services-test",
+    "two_sites": "real-sites-test",
 }
 
 
@@ -175,7 +176,7 @@ def _row(outcome: Outcome) -> str:
 # --- the command line -------------------------------------------------------------------------
 
 _USAGE = """\
-tools/molecule test [SCENARIO …]        run scenarios from nothing to nothing (all but first_*)
+tools/molecule test [SCENARIO …]        run scenarios from nothing to nothing (not the real ones)
 tools/molecule up SCENARIO              make a session that stays, with the scenario's containers
 tools/molecule converge SCENARIO [ARG…] run any molecule command in it: converge, idempotence,
                                         side-effect (the check mode run), verify, …
@@ -206,7 +207,7 @@ def main(arguments: Sequence[str]) -> int:
     if options.command == "test":
         every = [name for name in scenarios() if name not in REAL]
         names = [options.scenario, *options.rest] if options.scenario else every
-        if (REAL.keys() - {"first_services"}) & {*names}:
+        if (REAL.keys() - {"first_services", "two_sites"}) & {*names}:
             which.guest_image()  # says at once what is missing
         workers = int(os.environ.get("WORKERS") or os.cpu_count() or 1)
         return run(_known(names), workers)

@@ -61,6 +61,7 @@ hardware: {server: {nics: [eno1, eno2]}}
 ha: {links: [replica, service]}
 """
 PAIR = "--controls 2"
+NAT = "--vm-range none"
 EL = "--release almalinux-9"
 ONE_LINK = "watch each other over one network"
 READINGS = {
@@ -77,6 +78,19 @@ READINGS = {
     ),
     "how-to/install-further-packages.md": Reading(
         notes={"no node is of this family": "notes an entry for a family that no node has"}
+    ),
+    "how-to/join-two-sites.md": Reading(NAT),
+    "how-to/overflow-into-other-clouds.md": Reading(
+        NAT,
+        """
+        networks:
+          service: {ipv4: {vm_ranges: [10.20.0.150-10.20.0.169]}}
+        opennebula: {images: {worker: {cloud_image: worker}}}
+        hardware: {server: {volumes: {homes: {purpose: data, size: 9GiB, mount: /srv/batch}}}}
+        workers:
+          jobs: {organisation: belle, image: worker, size: {cpu: 4, memory: 16GiB, disk: 80GiB},
+                 number: 20, network: service, own_network: true, started_by: slurm}
+        """,
     ),
     "how-to/repair-shared-storage.md": Reading(
         given="""

@@ -13,9 +13,10 @@ from tests.selinux.sites import FOLDER, SITES
 ROLES = Path(__file__).parents[2] / "roles"
 LEFT_OUT = {
     "batch": "b2ct check refuses a controller with Enterprise Linux",
+    "workers_vpn": "it runs on the controller of batch",
     "pair_heartbeat": "b2ct check refuses Heartbeat on Enterprise Linux",
     **dict.fromkeys(
-        ("companion", "ec2", "machine_secrets", "jail", "ban_list"),
+        ("companion", "ec2", "machine_secrets", "jail", "ban_list", "vpn"),
         "not tried with the policy, as docs/evidence/index.md says",
     ),
     "heartbeat": "the old name of pair_heartbeat",

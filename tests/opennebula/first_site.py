@@ -1,13 +1,17 @@
-"""The workstation and the site of the scenarios first_cloud and first_year."""
+"""The workstation and the site of the scenarios with the real OpenNebula."""
 
 from __future__ import annotations
 
 import hashlib
 import os
+import re
 import secrets
 import subprocess
 from pathlib import Path
 
+import yaml
+
+from tests.containers.places import ROOT
 from tests.containers.session import ADMIN, admin_public_key
 from tests.opennebula import which
 
@@ -40,25 +44,48 @@ def run(*argv: str | Path, feed: str | None = None) -> str:
     return done.stdout
 
 
-def oneadmin(command: str) -> str:
-    return run("podman", "exec", "control1", "runuser", "-l", "oneadmin", "-c", command)
+def oneadmin(command: str, node: str = "control1") -> str:
+    return run("podman", "exec", node, "runuser", "-l", "oneadmin", "-c", command)
 
 
-def new(vm_range: str, hypervisors: int = 1) -> None:
+def on(node: str, script: str, feed: str | None = None) -> str:
+    return run("podman", "exec", "-i", node, "sh", "-ec", script, feed=feed)
+
+
+def block(page: str, language: str, number: int = 0) -> str:
+    text = (ROOT / "docs/how-to" / page).read_text()
+    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)[number]
+
+
+def edit_site(change, name: str = "torino") -> None:
+    file = SITE.with_name(name) / "site.yml"
+    site = yaml.safe_load(file.read_text())
+    change(site)
+    file.write_text(yaml.safe_dump(site, sort_keys=False))
+
+
+def add_to_vault(values: dict, name: str = "torino") -> None:
+    file = SITE.with_name(name) / "vault.yml"
+    text = yaml.safe_dump(yaml.safe_load(run("ansible-vault", "view", file)) | values)
+    run("ansible-vault", "encrypt", "--output", file, "-", feed=text)
+
+
+def new(vm_range: str, hypervisors: int = 1, name: str = "torino") -> None:
     """Let `b2ct new` write the site, and give it the repository of the tests."""
-    FOLDER.mkdir()
-    (FOLDER / "vault-password").write_text(secrets.token_hex(16))
+    if not FOLDER.exists():
+        FOLDER.mkdir()
+        (FOLDER / "vault-password").write_text(secrets.token_hex(16))
     options = (
         "--release debian-13 --controls 1 --disk only --card eth0 --yes"
         " --domain scenario.example.org --subnet 10.89.0.0/24 --dns 10.89.0.1 --ntp 10.89.0.5"
         f" --admin {ADMIN} --hypervisors {hypervisors} --vm-range {vm_range}"
     )
-    run("b2ct", "new", "torino", *options.split(), "--ssh-key", admin_public_key())
+    run("b2ct", "new", name, *options.split(), "--ssh-key", admin_public_key())
     repository = (
         f"\nopennebula:\n  repository: {which.answer('address')}\n"
         f"  gpg_key: {which.answer('key')}\n  gpg_fingerprint: '{which.fingerprint()}'\n"
     )
-    file = SITE / "site.yml"
+    file = SITE.with_name(name) / "site.yml"
     file.write_text(file.read_text().replace("\nopennebula:\n", repository))
 
 

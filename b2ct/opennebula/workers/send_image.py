@@ -93,7 +93,7 @@ def send(site: Site, cloud: OpenNebula, source: Source, limit_s: float, progress
                 cloud.oned.call("one.image.delete", number_of(one, "ID"))
         changed = all(text_of(one, "STATE") in (ERROR, LOCKED) for one in same)
         if changed:
-            _download(cloud, name, image.system, source, limit_s, progress)
+            _download(cloud, name, image.system, source, limit_s, progress=progress)
         removed = []
         for one in cloud.sent_images():
             if text_of(one, "NAME") != name and text_of(one, "STATE") in (READY, ERROR):
@@ -119,7 +119,7 @@ def _datastore(cloud: OpenNebula, wanted: str | None) -> int:
 
 
 def _download(
-    cloud: OpenNebula, name: str, file: Path, source: Source, limit_s: float, progress: Progress
+    cloud: OpenNebula, name: str, file: Path, source: Source, limit_s: float, *, progress: Progress
 ) -> None:
     store, end = _datastore(cloud, source.datastore), time.monotonic() + limit_s
     with file.open("rb") as stream:

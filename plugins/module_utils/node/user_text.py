@@ -150,7 +150,7 @@ def write_template(values: "dict[str, str]", *vectors: Element) -> str:
 
 
 def merged_vector(tag: str, old: "Element | None", new: "dict[str, str]", *without: str) -> Element:
-    """Return an attribute such as CONTEXT with new values: oned replaces a template's as a whole."""
+    """Return an attribute such as CONTEXT with new values: oned replaces a template's whole."""
     vector, before = Element(tag), () if old is None else old
     for key, value in {**{one.tag: one.text for one in before}, **new}.items():
         if key in new or key not in without:

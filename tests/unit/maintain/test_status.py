@@ -6,7 +6,11 @@ import json
 import os
 import subprocess
 import time
+from unittest import mock
 
+import yaml
+
+from tests import abroad
 from tests.unit.test_cache_use import DESY, log_line
 
 
@@ -113,3 +117,23 @@ def test_another_line_is_no_call_to_change_site_yml_in_the_middle_of_a_restore(b
         "node1 has OpenNebula 7.6.0, and site.yml has 7.4; finish the restore first"
         in said["notes"]
     )
+
+
+def test_other_clouds_and_tunnels_are_shown(bench):
+    given = yaml.safe_load(abroad.SITE)
+    bench.data["networks"]["machines"] = given["networks"]["machines"]
+    bench.data["opennebula"] = given["opennebula"]
+    bench.data |= {name: given[name] for name in ("workers", "vpn", "clouds")}
+    bench.save()
+    cloud = {"machines": 2, "hours": {"2027-01": 12.34, "2026-12": 99}, "paused": "it is \x1bfull"}
+    report = {"month": "2027-01", "clouds": {"padova": cloud}}
+    answer = bench.put("control1", "report", json.dumps(report))
+    down = "the tunnel to padova is down: no answer from 10.21.0.11:51820"
+    for name, problems in (("overflow", []), ("vpn", [down])):
+        state = {"problems": problems, "due": time.time() + 3600}
+        bench.put("control1", f"run/b2ct-{name}/state.json", json.dumps(state))
+    with mock.patch("b2ct.opennebula.workers.abroad.REPORT", f"cat {answer}"):
+        text = " ".join(bench.b2ct("status", code=1).stdout.split())
+    assert "padova: 2 machines, 12.3 of 100 hours this month; left alone: it is" in text
+    assert f"b2ct-vpn: {down}" in text and "b2ct-overflow" not in text and "\x1b" not in text
+    assert "cannot tell the hours in other clouds" in bench.b2ct("status", code=1).stdout

@@ -14,6 +14,7 @@ from b2ct.cli import main
 from b2ct.lab.site import lab_site
 from b2ct.load import read_site
 from b2ct.remote.hosts import CommandResult
+from tests import abroad
 from tests.oned.year import HOUR, MONTHS, Machine, Past, Run
 from tests.unit.site_texts import BASE, told
 
@@ -118,3 +119,13 @@ def test_a_lab_reports_to_no_real_server(tmp_path):
     text = (ROOT / "extensions/molecule/batch/inventory/site.yml").read_text()
     (tmp_path / "site.yml").write_text(text + APEL)
     assert "ams.example" not in lab_site(read_site(tmp_path), ("control1",), rehearsal=False).text
+
+
+def test_hours_in_other_clouds_belong_to_the_period_and_to_no_organisation(usage, monkeypatch):
+    hours = {("2025-02", "padova"): 1234.56, ("2024-12", "padova"): 1.0}
+    monkeypatch.setattr("b2ct.opennebula.workers.abroad.hours_by_month", lambda _: hours)
+    Path("site.yml").write_text(abroad.SITE + "usage: {}\n")
+    assert usage("--from", "2025").stdout.split()[-3:] == ["2025-02", "padova", "1,234.6"]
+    found = json.loads(usage("--json", "--to", "2024").stdout)["abroad"]
+    assert found == [{"month": "2024-12", "cloud": "padova", "wall_hours": 1}]
+    assert "padova" not in usage("--organisation", "belle").stdout

@@ -2,10 +2,10 @@
 
 import pytest
 
-from b2ct.node.rounds import NAMES
 from tests.waiting import until
 
 testinfra_hosts = ["ssh://control1"]
+NAMES = ("ec2", "machine-secrets", "jail", "ban-list")
 UNITS = " ".join(f"b2ct-{name}" for name in NAMES)
 #: Prints status and body for an address and a body of the given sizes.
 ASK = r"""

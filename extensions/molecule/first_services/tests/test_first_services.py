@@ -19,9 +19,18 @@ import boto3
 import pytest
 import yaml
 
-from tests.containers.places import ROOT
 from tests.opennebula import first_site, small_guest
-from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
+from tests.opennebula.first_site import (
+    FOLDER,
+    FRONT,
+    SITE,
+    attempt,
+    block,
+    edit_site,
+    on,
+    oneadmin,
+    run,
+)
 from tests.waiting import until
 
 MIRROR, URL = "10.89.0.5", f"https://{FRONT}/ec2/"
@@ -50,15 +59,6 @@ resource "aws_instance" "one" {{
   tags          = {{ Name = "by tofu" }}
 }}
 """
-
-
-def block(page: str, language: str) -> str:
-    text = (ROOT / "docs/how-to" / page).read_text()
-    return re.search(rf"```{language}\n(.*?)```", text, re.DOTALL)[1]
-
-
-def on(node: str, script: str, feed: str | None = None) -> str:
-    return run("podman", "exec", "-i", node, "sh", "-ec", script, feed=feed)
 
 
 def as_user(name: str, command: str) -> subprocess.CompletedProcess[str]:
@@ -117,21 +117,15 @@ class Guest:
         return said.stdout == KEY + base64.b64encode(KEYTAB).decode()
 
 
-def edit_site(change) -> None:
-    site = yaml.safe_load((SITE / "site.yml").read_text())
-    change(site)
-    (SITE / "site.yml").write_text(yaml.safe_dump(site, sort_keys=False))
-
-
 def fill_vault(users, of_ec2) -> None:
-    vault = yaml.safe_load(run("ansible-vault", "view", SITE / "vault.yml")) | {
+    vault = {
         "vault_opennebula_user_passwords": {name: f"password-of-{name}" for name in users},
         "vault_ec2_secrets": dict.fromkeys(of_ec2, EC2_SECRET),
         "vault_backup_password": BACKUP_PASSWORD,
         "vault_se01_hostkey": KEY,
         "vault_se01_keytab": base64.encodebytes(KEYTAB).decode(),
     }
-    run("ansible-vault", "encrypt", "--output", SITE / "vault.yml", "-", feed=yaml.safe_dump(vault))
+    first_site.add_to_vault(vault)
 
 
 def describe_site(site: dict) -> None:

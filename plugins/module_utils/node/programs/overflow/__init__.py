@@ -83,4 +83,4 @@ def main() -> int:
         print(*problems, sep="\n")
         return 1 if problems else 0
     SignOfLife(settings["address"], settings["port"], lambda: overflow.heard).start()
-    rounds.repeat(NAME, lambda: dict.fromkeys(overflow.round()), _ROUND_S)
+    return rounds.repeat(NAME, lambda: dict.fromkeys(overflow.round()), _ROUND_S)

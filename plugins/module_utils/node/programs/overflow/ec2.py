@@ -57,9 +57,8 @@ class Ec2(Cloud):
     def machines(self) -> "list[Found]":
         """Return the instances with the mark. Not every cloud obeys a filter."""
         found: list[Found] = []  # novermin
-        page: dict[str, Any] = {
-            "Filters": [{"Name": f"tag:{_TAG}", "Values": [self.mark]}]
-        }  # novermin
+        marked = {"Name": f"tag:{_TAG}", "Values": [self.mark]}
+        page: dict[str, Any] = {"Filters": [marked]}  # novermin
         while page.get("NextToken", True):
             answer = self._call("describe_instances", **page)
             if "Reservations" not in answer:

@@ -1,0 +1,124 @@
+"""A site with both tunnels and two other clouds, and the files that its roles write."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import yaml
+
+from b2ct.inventory import inventory
+from b2ct.load import load_site
+from tests.templates import evaluate, load
+from tests.unit.site_texts import HEAD
+
+ROLES = Path(__file__).parents[1] / "roles"
+#: Alice's and Bob's private and public keys in RFC 7748, section 6.1.
+KEYS = {
+    "torino": ("dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=",
+               "hSDwCYkwp1R0i33ctD73Wg2/Og0mOBr066SpjqqbTmo="),
+    "padova": ("XasIfmJKikt54X+Lg4AO5m87sSkmGLb9HC+LJ/+I4Os=",
+               "3p7bfXt9wbTTW2HC7OQ1Nz+DQ8hbeGdNrfx+FG+IK08="),
+}  # fmt: skip
+SITE = f"""\
+{HEAD}networks:
+  service:
+    purpose: service
+    ipv4: {{subnet: 10.20.0.0/24, gateway: 10.20.0.1}}
+  machines:
+    purpose: private
+    nat: true
+    ipv4:
+      subnet: 10.213.0.0/22
+      gateway: 10.213.0.1
+      vm_ranges: [{{first: 10.213.0.10, last: 10.213.3.254}}]
+install: {{release: debian-12}}
+opennebula:
+  version: "7.4"
+  images:
+    worker: {{cloud_image: worker}}
+hardware:
+  box:
+    nics: [eno1]
+    attach:
+      service: {{device: eno1}}
+    disk: {{rule: {{type: any}}}}
+    volumes:
+      root: {{size: 40GiB, mount: /}}
+      homes: {{purpose: data, size: 20GiB, mount: /srv/batch}}
+      images: {{purpose: datastore, size: rest, mount: /var/lib/one}}
+nodes:
+  control1: {{roles: [control], hardware: box, serial: A, addresses: {{service: 10.20.0.11}}}}
+  node1: {{roles: [hypervisor], hardware: box, serial: B, addresses: {{service: 10.20.0.21}}}}
+  cache1: {{roles: [cache], hardware: box, serial: C, addresses: {{service: 10.20.0.31}}}}
+workers:
+  jobs:
+    organisation: belle
+    image: worker
+    size: {{cpu: 1, memory: 1GiB, disk: 8GiB}}
+    number: 2
+    network: machines
+    own_network: true
+    started_by: slurm
+vpn:
+  endpoint: 10.20.0.11
+  sites:
+    padova:
+      endpoint: 10.21.0.11
+      public_key: {KEYS["padova"][1]}
+      subnets: [10.214.0.0/22]
+      gateway: 10.214.0.1
+      allow: [{{to: 10.213.0.20, ports: [2049]}}]
+clouds:
+  padova:
+    kind: opennebula
+    endpoint: https://cloud.example.org/RPC2
+    user: ada
+    type: small
+    overflow_of: jobs
+    number: 3
+    hours_per_month: 100
+    operator_can_read_all_jobs_and_homes: true
+  rented:
+    kind: ec2
+    endpoint: https://cloud.example.org/ec2/
+    user: bob
+    type: large
+    image: ami-0123456789abcdef0
+    overflow_of: jobs
+    number: 1
+    hours_per_month: 50
+    operator_can_read_all_jobs_and_homes: yes
+"""
+
+
+def variables(folder: Path, text: str = SITE) -> dict:
+    """Return the variables of the control node, without the secrets."""
+    (folder / "site.yml").write_text(text)
+    found = inventory(load_site(folder / "site.yml"))
+    given = found.site_variables | found.host_variables["control1"]
+    roles = ("vpn", "workers_vpn", "vm_network", "batch")
+    return {name: value for name, value in given.items() if name.startswith(roles)} | {
+        "ansible_managed": "managed",
+        "ansible_facts": {"hostname": "localhost"},
+        "__batch_key": {"content": "a2V5"},
+        "batch_cloud_passwords": {"padova": "", "rented": ""},
+    }
+
+
+def rendered(role: str, name: str, values: dict) -> str:
+    """Return a file as a role writes it."""
+    folder, own = ROLES / role / "templates", {}
+    for file in (ROLES / role).glob("[dv]*s/main.yml"):
+        own |= load(file)
+    text = (folder / f"{name.lstrip('/')}.j2").read_text()
+    if (included := "{% include 'abroad.cloud-config.j2' %}\n") in text:
+        text = text.replace(included, (folder / "abroad.cloud-config.j2").read_text())
+    return evaluate(text, own | values)
+
+
+def worker_files(values: dict, **words: str) -> dict[str, str]:
+    """Return the files of a worker in the first cloud."""
+    text = rendered("batch", "worker.cloud-config", values | {"item": values["batch_clouds"][0]})
+    for name, value in words.items():
+        text = text.replace(f"@{name}@", value)
+    return {one["path"]: one["content"] for one in yaml.safe_load(text)["write_files"]}

@@ -1,0 +1,87 @@
+"""The sections vpn and clouds: their faults, their effects, and the handover."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+import yaml
+from ansible.parsing.vault import VaultLib, VaultSecret
+from click.testing import CliRunner
+
+from b2ct.cli import main
+from b2ct.inventory import inventory
+from b2ct.lab.outside import cut_off
+from b2ct.load import load_site
+from tests.abroad import KEYS, SITE
+from tests.unit.site_texts import altered, told
+from tests.unit.test_tunnels import PADOVA
+
+THEIRS = "subnets: [10.214.0.0/22]\n      gateway: 10.214.0.1"
+OURS = "  endpoint: 10.20.0.11\n"
+CONSENT = "    operator_can_read_all_jobs_and_homes: true\n"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "words"),
+    [
+        (THEIRS, "subnets: [10.213.2.0/24] #!", "overlaps the network 'machines', 10.213.0.0/22"),
+        (THEIRS, "subnets: [10.20.0.0/16] #!", "overlaps the network 'service'"),
+        (THEIRS, "subnets: [10.21.0.0/24] #!", "overlaps an endpoint, 10.21.0.11"),
+        (THEIRS, "subnets: [192.0.2.0/24] #!", "overlaps a server of the site, 192.0.2.53"),
+        (OURS, f"{OURS}  workers: {{subnet: 10.214.0.0/24}} #!\n", "overlaps the site 'padova'"),
+        (OURS, f"{OURS}  workers: {{subnet: 10.99.0.0/30}} #!\n", "for 4 workers"),
+        (OURS, f"{OURS}  workers: {{port: 51820}} #!\n", "the sites' tunnel has it"),
+        ("gateway: 10.214.0.1", "gateway: 10.215.0.1 #!", "in none of the subnets"),
+        ("10.213.0.20, ports: [2049]}]", "10.20.0.21}] #!", "board networks never cross"),
+        ("10.213.0.20, ports: [2049]}]", "10.0.0.0/8}] #!", "board networks never cross"),
+        (KEYS["padova"][1], "abc #!", "a public key of WireGuard"),
+        (CONSENT, CONSENT.replace("true", "no #!"), "run jobs as each user of the queue"),
+        (CONSENT, "", "if you accept that, write operator_can_read_all_jobs_and_homes: true"),
+        ("https://cloud.example.org/RPC2", "http://cloud.example.org/RPC2 #!", "in the clear"),
+        ("jobs\n    number: 3", "job #!\n    number: 3", "did you mean 'jobs'"),
+        ("    hours_per_month: 100\n", "", "hours_per_month"),
+        ("type: small", "type: small\n    region: west #!", "only EC2 has this"),
+        ("ami-0123456789abcdef0", "worker #!", "the ID of the workers' image"),
+        ("type: large", "type: large\n    parameters: {MaxCount: 9} #!", "b2ct decides that"),
+        ("  rented:", "  jobs: #!", "each is a partition"),
+        (SITE[SITE.index("vpn:") : SITE.index("clouds:")], "", "through a tunnel"),
+    ],
+    ids=lambda text: text[:20],
+)
+def test_a_problem_is_told(tmp_path, old, new, words):
+    text, line = altered(old, new, SITE)
+    (problem,) = told(tmp_path, text)
+    assert words in problem and problem.startswith(f"{line}:" if line else "")
+
+
+def test_only_the_control_node_gets_keys_and_a_lab_none(tmp_path):
+    (tmp_path / "site.yml").write_text(SITE)
+    site = load_site(tmp_path)
+    found = inventory(site)
+    assert found.members()["vpn"] == found.members()["overflow"] == ("control1",)
+    assert "vault_vpn_key" not in str([found.site_variables, found.host_variables["node1"]])
+    rules = found.host_variables["control1"]["base_firewall_rules"]
+    open_to_all = {port for one in rules if not one.get("sources") for port in one["ports"]}
+    assert {"51820", "51821"} <= open_to_all and not {"2049", "4482", "4483"} & open_to_all
+    data = site.model_dump(mode="json")
+    assert {"vpn", "clouds"} <= {*cut_off(site, data, ())} - data.keys()
+
+
+def test_the_handover_is_what_the_other_site_needs(tmp_path, monkeypatch):
+    def handover(key, *options):
+        secret = [("default", VaultSecret(b"password"))]
+        (tmp_path / "vault.yml").write_bytes(VaultLib(secret).encrypt(f"vault_vpn_key: {key}"))
+        return CliRunner().invoke(main, ["vpn", "handover", str(tmp_path), *options])
+
+    (tmp_path / "site.yml").write_text(SITE)
+    (tmp_path / "password").write_text("password")
+    monkeypatch.setenv("B2CT_VAULT_PASSWORD_FILE", str(tmp_path / "password"))
+    done = handover(KEYS["torino"][0])
+    assert done.exit_code == 0 and KEYS["torino"][0] not in done.output
+    given, other = yaml.safe_load(done.stdout), yaml.safe_load(PADOVA)
+    assert given == json.loads(handover(KEYS["torino"][0], "--json").stdout)
+    assert given["vpn"]["sites"] == {"unit": other["vpn"]["sites"]["padova"] | {"port": 51820}}
+    wrong = handover("open-sesame")
+    assert wrong.exit_code == 2 and "openssl rand -base64 32" in wrong.stderr
+    assert "sesame" not in wrong.output

@@ -1,0 +1,350 @@
+"""The program for workers in other clouds, against the double of oned and the gateway for EC2.
+
+Slurm's nodes are a table here; test_home_first.py has the real Slurm, test_tunnels.py the tunnel.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+import json
+import time
+from base64 import b64decode
+from pathlib import Path
+from types import SimpleNamespace
+from urllib.request import ProxyHandler, build_opener
+
+import pytest
+
+from b2ct.node import slurm
+from b2ct.node.client import OneError
+from b2ct.node.programs import overflow
+from b2ct.node.programs.ec2 import account
+from b2ct.node.programs.ec2.catalogue import image_id
+from b2ct.node.programs.overflow import keeper, ledger
+from b2ct.node.programs.overflow.opennebula import OpenNebula
+from b2ct.node.programs.overflow.tunnel import Tunnel
+from b2ct.opennebula.workers import send_image
+from tests.oned import Fault
+from tests.unit.opennebula.client import Client
+from tests.unit.opennebula.ec2 import PASSWORD, SECRETS, Site
+from tests.waiting import until
+
+OFF, WANTED, BUSY = "IDLE POWERED_DOWN", "ALLOCATED POWERING_UP", "ALLOCATED"
+MARK = "b2ct-torino-0123456789"
+
+
+class Killed(BaseException):
+    pass
+
+
+class Abroad:
+    """The controller, its clock and Slurm's nodes, and the other cloud."""
+
+    def __init__(self, other, kind):
+        self.other, self.is_ec2 = other, kind == "ec2"
+        self.cloud = {
+            "name": "padova", "nodes": "padova", "kind": kind, "mark": MARK, "user": "ada",
+            "endpoint": other.url if self.is_ec2 else other.oned.endpoint, "authority": "",
+            "password": SECRETS["ada"] if self.is_ec2 else PASSWORD, "region": "one",
+            "type": "small", "image": image_id("debian") if self.is_ec2 else "debian",
+            "parameters": {}, "number": 3, "hours_per_month": 100, "lifetime_hours": 96,
+        }  # fmt: skip
+        self.nodes = {f"padova-{number}": OFF for number in range(1, 5)}
+        self.now, self.peers, self.updates = 1_800_000_000.0, {}, []  # 15 January 2027
+
+    def restart(self, *clouds):
+        settings = {"device": "", "subnet": "10.99.0.0/22", "lost_minutes": 15}
+        self.program = overflow.Overflow(settings | {"clouds": clouds or [self.cloud]})
+
+    def slurm_nodes(self):
+        if not self.nodes:
+            raise OneError("Slurm lists no nodes")
+        return {name: set(state.split()) for name, state in self.nodes.items()}
+
+    def update(self, names, state, reason):
+        self.updates.append((names, state, reason))
+        after = {"drain": f"{OFF} DRAIN", "power_down_asap": f"{BUSY} DRAIN"}.get(state, OFF)
+        self.nodes |= dict.fromkeys(names.split(","), after)
+
+    def round(self, later_s=0, **nodes):
+        self.now += later_s
+        self.nodes |= {name.replace("_", "-"): state for name, state in nodes.items()}
+        return list(self.program.round())
+
+    def settled(self):
+        lasting = {(3, 3), (8, 0), (1, 0)} if self.is_full else {(3, 3), (8, 0)}
+        until("they are quiet", lambda: {(m["state"], m["lcm"]) for m in self.machines} <= lasting)
+        return [one["id"] for one in self.machines]
+
+    is_full = False
+
+    def working(self, *numbers):
+        names = [f"padova_{number}" for number in numbers]
+        assert self.round(**dict.fromkeys(names, WANTED)) == []
+        self.settled()
+        assert self.round(**dict.fromkeys(names, BUSY)) == []
+        return self.settled()
+
+    @property
+    def machines(self):
+        return list(self.other.oned.world.machines())
+
+    @property
+    def report(self):
+        return ledger.Ledger().report()["clouds"]["padova"]
+
+    @property
+    def is_offered(self):
+        return not any("DRAIN" in state for state in self.nodes.values())
+
+
+@pytest.fixture(params=["opennebula", "ec2"])
+def abroad(request, make_oned, tmp_path, monkeypatch):
+    (tmp_path / "padova.cloud-config").write_text("@NODE@ @ADDRESS@ @KEY@ @CONTROLLER_KEY@")
+    logged = []
+    with make_oned() as oned, (other := Site(oned)).serving():
+        one = Abroad(other, request.param)
+        clock = SimpleNamespace(time=lambda: one.now, strftime=time.strftime, gmtime=time.gmtime)
+        for owner, name, value in (
+            (keeper, "FOLDER", str(tmp_path)),
+            (account, "RATE", 10_000),
+            (keeper, "time", clock),
+            (ledger, "time", clock),
+            (ledger, "FILE", str(tmp_path / "ledger.json")),
+            (overflow, "slurm_nodes", one.slurm_nodes),
+            (slurm, "update", one.update),
+            (slurm.syslog, "syslog", lambda _, text: logged.append(text)),
+            (Tunnel, "public_key", lambda _: "controller"),
+            (Tunnel, "admit", lambda _, peers: setattr(one, "peers", peers)),
+        ):
+            monkeypatch.setattr(owner, name, value)
+        one.restart()
+        yield one
+    assert one.cloud["password"] not in str([logged, one.updates])
+
+
+def user_data(machine):
+    return b64decode(dict(machine["machine"])["CONTEXT"]["USERDATA"]).decode().split()
+
+
+def test_a_machine_and_its_key_last_as_long_as_slurm_needs_the_node(abroad):
+    abroad.working(1, 2)
+    first, second = map(user_data, abroad.machines)
+    assert (first[:2], second[:2]) == (["padova-1", "10.99.0.2"], ["padova-2", "10.99.0.3"])
+    assert first[2] != second[2] and first[2] not in Path(ledger.FILE).read_text()
+    assert Path(ledger.FILE).stat().st_mode & 0o077 == 0
+    keys = dict(abroad.peers)
+    abroad.round(1800, padova_1="IDLE POWERING_DOWN")
+    assert len(abroad.settled()) == 1 and [*abroad.peers.values()] == ["10.99.0.3"]
+    abroad.working(1)
+    assert len(abroad.peers) == 2 and len(abroad.peers.keys() & keys) == 1
+    assert abroad.report["hours"] == {"2027-01": 1.0} and abroad.updates == []
+
+
+def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monkeypatch):
+    left = [0]
+
+    def mortal(function):
+        def step():
+            left[0] -= 1
+            if left[0] == 0:
+                raise Killed
+
+        def call(*arguments):
+            step()
+            result = function(*arguments)
+            step()
+            return result
+
+        return call
+
+    kind = keeper.KINDS[abroad.cloud["kind"]]
+    for owner, name in ((ledger, "replace_file"), (kind, "start"), (kind, "remove")):
+        monkeypatch.setattr(owner, name, mortal(getattr(owner, name)))
+    for steps in itertools.count(1):
+        left[0] = steps
+        for state in (WANTED, BUSY, OFF):
+            try:
+                abroad.round(1, padova_1=state)
+            except Killed:
+                assert len(abroad.settled()) <= abroad.report["machines"] <= 1
+                abroad.restart()
+                abroad.round(1)
+            assert len(abroad.settled()) <= 1
+        assert abroad.machines == [] and abroad.peers == {}
+        is_last, left[0] = left[0] > 0, 0
+        abroad.round(keeper.SETTLE_S + 1)
+        abroad.round(slurm.PAUSE_S + 1)
+        assert abroad.report["machines"] == 0 and abroad.is_offered
+        if is_last:
+            break
+    assert steps > 10
+
+
+def test_without_the_ledger_only_machines_with_the_mark_are_removed(abroad):
+    ada, bob = (Client(abroad.other.oned, f"{name}:{PASSWORD}") for name in ("ada", "bob"))
+    own = [
+        ada("one.template.instantiate", 0, f"{MARK}-mine"),
+        bob("one.template.instantiate", 0, f"{MARK}-{'0' * 32}"),
+    ]
+    for user, mark in (("ada", "b2ct-other-0123456789"), ("bob", MARK)):
+        password = SECRETS[user] if abroad.is_ec2 else PASSWORD
+        settings = abroad.cloud | {"user": user, "password": password, "mark": mark}
+        keeper.KINDS[abroad.cloud["kind"]](settings).start("1" * 32, b"")
+        own.append(abroad.machines[-1]["id"])
+    assert len(abroad.working(1)) == 5
+    Path(ledger.FILE).unlink()
+    abroad.restart()
+    abroad.round()
+    assert abroad.settled() == own
+    assert ("padova-1", "power_down_force", "its machine is gone") in abroad.updates
+
+
+@pytest.mark.parametrize("fault", ["502", "garbage", "refuse"])
+def test_a_failed_listing_removes_nothing_and_the_cloud_is_left_alone(abroad, fault):
+    before = abroad.working(1)
+    abroad.other.oned.faults += [
+        Fault(f"one.vmpool.{it}", fault, times=99) for it in ("info", "infoextended")
+    ]
+    (problem,) = abroad.round(3600, padova_2=WANTED)
+    assert problem.startswith("padova: its machines cannot be listed")
+    assert abroad.settled() == before and len(abroad.peers) == 1
+    assert abroad.nodes["padova-1"] == BUSY and "DRAIN" in abroad.nodes["padova-3"]
+    assert abroad.updates[0][:2] == ("padova-2", "power_down_force")
+    assert abroad.report["hours"] == {"2027-01": 1.0}
+    abroad.other.oned.faults.clear()
+    assert abroad.round(60) == [] and not abroad.is_offered
+    assert abroad.round(slurm.PAUSE_S) == [] and abroad.is_offered
+
+
+def test_without_an_answer_of_slurm_nothing_is_removed(abroad):
+    before = abroad.working(1)
+    abroad.nodes = {}
+    assert abroad.round(600) == ["Slurm lists no nodes"]
+    assert abroad.settled() == before
+
+
+def test_a_lost_answer_makes_no_second_machine(abroad):
+    abroad.other.oned.faults.append(Fault("one.template.instantiate", "drop-after"))
+    abroad.round(padova_1=WANTED)
+    abroad.settled()
+    abroad.round(15)
+    assert len(abroad.settled()) == len(abroad.peers) == 1
+
+
+def test_a_quota_sends_the_jobs_elsewhere_and_is_no_problem(abroad):
+    abroad.other("one.user.quota", abroad.other.users["ada"], "VM=[VMS=1]")
+    assert abroad.round(padova_1=WANTED, padova_2=WANTED, padova_3=WANTED) == []
+    assert len(abroad.settled()) == len(abroad.peers) == 1
+    assert [one[:2] for one in abroad.updates[:2]] == [
+        (f"padova-{number}", "power_down_force") for number in (2, 3)
+    ]
+    assert "quota" in abroad.report["paused"].lower()
+
+
+def test_a_cloud_without_a_free_host_is_left_alone(abroad):
+    abroad.other("one.host.status", 0, 1)
+    abroad.is_full = True
+    abroad.round(padova_1=WANTED)
+    assert len(abroad.settled()) == 1
+    abroad.round(slurm.WAIT_S + 1)
+    if abroad.is_ec2:  # it does not say why an instance is pending; Slurm gives up
+        abroad.round(600, padova_1="DOWN POWERED_DOWN")
+    until("it is gone", lambda: not abroad.machines)
+    assert not abroad.is_offered and abroad.report["paused"]
+
+
+def test_no_more_machines_than_the_limit(abroad):
+    abroad.round(**{f"padova_{number}": WANTED for number in range(1, 5)})
+    abroad.round(15)
+    assert len(abroad.settled()) == 3
+
+
+def test_the_hours_of_a_month_end_all_machines_until_the_next_one(abroad):
+    abroad.cloud["hours_per_month"] = 3
+    abroad.working(1, 2)
+    abroad.round(1800, padova_3=WANTED)
+    assert abroad.updates[0] == (
+        "padova-3",
+        "power_down_force",
+        "too few hours are left this month",
+    )
+    abroad.restart()
+    assert abroad.round(3600) == ["padova: the hours of this month are used up"]
+    assert abroad.settled() == [] and abroad.peers == {}
+    abroad.round(15)
+    abroad.round(17 * 86400)
+    assert abroad.is_offered and len(abroad.working(1)) == 1
+
+
+def test_a_worker_that_has_switched_itself_off_is_removed(abroad):
+    (number,) = abroad.working(1)
+    abroad.other("one.vm.action", "poweroff-hard", number)
+    until("it is off", lambda: abroad.machines[0]["state"] == 8)
+    abroad.round(15)
+    until("it is gone", lambda: not abroad.machines)
+    assert abroad.updates == [("padova-1", "power_down_force", "its machine is gone")]
+
+
+def test_a_cloud_that_has_left_the_site_is_emptied_and_its_login_forgotten(abroad):
+    abroad.working(1)
+    abroad.restart(
+        abroad.cloud | {"name": "next", "nodes": "next", "mark": "b2ct-next", "password": ""}
+    )
+    abroad.round(3600)
+    assert abroad.settled() == []
+    abroad.round(15)
+    assert abroad.cloud["password"] not in Path(ledger.FILE).read_text()
+    assert abroad.report["hours"] == {"2027-01": 1.0}
+
+
+def test_a_restored_backup_never_lowers_the_hours(abroad):
+    abroad.working(1)
+    abroad.round(3600)
+    saved = json.loads(json.dumps(ledger.Ledger().report()))
+    abroad.round(3600)
+    ledger.Ledger().take_over(saved)
+    assert abroad.report["hours"] == {"2027-01": 2.0}
+    Path(ledger.FILE).unlink()
+    ledger.Ledger().take_over(saved)
+    assert abroad.report["hours"] == {"2027-01": 1.0}
+
+
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_another_users_template_of_the_name_gets_no_key(abroad):
+    number = abroad.other("one.template.allocate", "NAME=large\nCPU=1\nMEMORY=64")
+    abroad.other("one.template.chown", number, abroad.other.users["bob"], -1)
+    abroad.other.share("template", number)
+    abroad.cloud["type"] = "large"
+    (problem,) = abroad.round(padova_1=WANTED)
+    assert "ada may use no template 'large' there" in problem and abroad.machines == []
+
+
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_a_sent_image_serves_new_workers_and_replaces_unused_ones(abroad, tmp_path, monkeypatch):
+    def send(content):
+        (file := tmp_path / "image").write_bytes(content)
+        image = SimpleNamespace(system=file, sha256=hashlib.sha256(content).hexdigest())
+        monkeypatch.setattr(send_image, "worker_image", lambda _: image)
+        source = send_image.Source(None, "127.0.0.1:0", None)
+        return send_image.send(None, OpenNebula(abroad.cloud), source, 600, lambda *_: None)
+
+    abroad.cloud["image"] = ""
+    assert "run: b2ct workers send-image" in abroad.round(padova_1=WANTED)[0]
+    first = send(b"first")
+    assert first.changed and not send(b"first").changed
+    abroad.round(slurm.PAUSE_S + 1)
+    abroad.working(1)
+    assert dict(abroad.machines[0]["machine"])["DISK"]["IMAGE"] == first.image
+    second = send(b"second")
+    assert second.removed == [] and send(b"third").removed == [second.image]
+
+
+def test_the_image_is_served_under_one_name_only(tmp_path):
+    (tmp_path / "image").write_bytes(b"disk")
+    direct = build_opener(ProxyHandler({}))
+    with send_image._served(tmp_path / "image", ("127.0.0.1", 0)) as url:
+        assert direct.open(url).read() == b"disk"
+        with pytest.raises(OSError, match="404"):
+            direct.open(url.rpartition("/")[0] + "/image")

@@ -1,0 +1,191 @@
+"""The tunnels and their rules, with the real WireGuard in namespaces."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.abroad import KEYS, SITE, rendered, variables
+from tests.tunnels import ECHO, Machines
+from tests.unit.test_vm_network import unit_commands
+from tests.waiting import until
+
+#: What a server that is not reached is waited for, in seconds.
+SHORT = 1
+_SWAP = {"10.20.": "10.21.", "10.213.": "10.214.", KEYS["padova"][1]: KEYS["torino"][1]}
+_SWAP |= {new: old for old, new in _SWAP.items()}
+PADOVA = re.sub("|".join(map(re.escape, _SWAP)), lambda found: _SWAP[found[0]], SITE).replace(
+    "[{to: 10.214.0.20, ports: [2049]}]", "[]"
+)
+
+
+@pytest.fixture
+def sites(tmp_path):
+    """Two gateways, each with a virtual machine. Padova may reach one port in Torino."""
+    with Machines() as spaces:
+        for name, text, number in (("torino", SITE, 0), ("padova", PADOVA, 1)):
+            spaces.join(name, f"10.2{number}.0.11")
+            spaces.gateway(name, variables(tmp_path, text), KEYS[name][0])
+            spaces.join(f"vm-{name}", f"10.21{3 + number}.0.20", name, "br-vms")
+            spaces.serve(f"vm-{name}", 22, 2049)
+            spaces.serve(name, 22)
+            spaces.serve(name, 4483, script=ECHO)
+        until("the sites answer each other", lambda: not spaces.watch("torino"))
+        yield spaces
+
+
+def test_only_what_is_listed_crosses_between_sites(sites):
+    assert sites.ask("vm-padova", "10.213.0.20", 2049) == "10.214.0.20"
+    assert sites.ask("vm-padova", "10.213.0.20", 22) == ""
+    assert sites.ask("vm-torino", "10.214.0.20", 2049) == ""
+    assert sites.ask("vm-padova", "10.213.0.1", 22) == ""
+    assert sites.ask("vm-padova", "10.213.0.1", 4483) == ""
+    # Neither a gateway's own programs, nor a node that routes through it.
+    assert sites.ask("padova", "10.213.0.20", 2049) == ""
+    sites.join("node1", "10.21.0.21")
+    sites.sh("node1", "ip address add 10.214.0.21 dev lo")
+    sites.sh("node1", "ip route add 10.213.0.20 via 10.21.0.11 src 10.214.0.21")
+    sites.sh("padova", "ip route add 10.214.0.21 via 10.21.0.21")
+    assert sites.ask("node1", "10.213.0.20", 2049, SHORT) == ""
+
+    # The other site has no rules at all, and sends the service network into the tunnel.
+    sites.join("node2", "10.20.0.21")
+    sites.serve("node2", 2049)
+    sites.sh("node2", "ip route add 10.214.0.0/22 via 10.20.0.11")
+    peer = f"peer {KEYS['torino'][1]} allowed-ips 0.0.0.0/0"
+    sites.sh("padova", f"nft flush ruleset; wg set b2ct-sites {peer}")
+    sites.sh("padova", "ip route add 10.20.0.21 dev b2ct-sites")
+    assert sites.ask("padova", "10.213.0.20", 2049) == "10.214.0.1"
+    assert sites.ask("padova", "10.20.0.21", 2049, SHORT) == ""
+    assert sites.ask("padova", "10.213.0.1", 22) == ""
+    assert sites.ask("node2", "10.214.0.20", 2049, SHORT) == ""
+
+
+def test_verify_finds_an_open_port_and_a_wrong_mtu(sites):
+    assert sites.trial("torino", "10.214.0.1") == sites.trial("padova", "10.213.0.1") == ""
+    narrow = "add table ip t; add chain ip t c { type filter hook forward priority 0; };"
+    sites.sh("router", f"nft '{narrow} add rule ip t c meta length > 1450 drop'")
+    assert sites.trial("torino", "10.214.0.1") == ""
+    for name in KEYS:
+        sites.sh(name, "nft flush ruleset")
+    assert "reaches this node's ssh port" in sites.trial("torino", "10.214.0.1")
+    for name in KEYS:
+        sites.sh(name, "ip link set b2ct-sites mtu 1420")
+    sites.sh("torino", "ping -c1 10.214.0.1")
+    assert "a large transfer does not; lower vpn.mtu" in sites.trial("torino", "10.214.0.1", 4)
+
+
+def test_the_tunnel_moves_with_the_gateway(sites, tmp_path):
+    values = variables(tmp_path)
+    unit = rendered("vpn", "etc/systemd/system/b2ct-tunnel-sites.service", values)
+    sites.sh("torino", unit_commands(unit, "ExecStopPost"))
+    # Nothing for the other site takes the way to the internet meanwhile.
+    sites.sh("router", "ip address add 10.214.0.20 dev lo")
+    sites.serve("router", 2049)
+    assert sites.ask("vm-torino", "10.214.0.20", 2049) == ""
+
+    sites.join("standby", "10.20.0.12")
+    sites.gateway("standby", values | {"vm_network_address": "10.20.0.12"}, KEYS["torino"][0])
+    sites.join("moved", "10.213.0.20", "standby", "br-vms")
+    sites.serve("moved", 2049)
+    until("the new gateway has called", lambda: not sites.watch("standby"))
+    assert sites.ask("vm-padova", "10.213.0.20", 2049) == "10.214.0.20"
+
+
+def test_a_silent_site_is_named(tmp_path):
+    with Machines() as spaces:
+        spaces.join("torino", "10.20.0.11")
+        spaces.gateway("torino", variables(tmp_path), KEYS["torino"][0])
+        said = spaces.watch("torino")
+    assert said == "the tunnel to padova is down: no answer from 10.21.0.11:51820"
+
+
+@pytest.fixture
+def workers(tmp_path):
+    """The controller, and two workers behind NAT."""
+    with Machines() as spaces:
+        spaces.values, spaces.peers = variables(tmp_path), {}
+        spaces.join("control1", "10.20.0.11")
+        spaces.controller("control1", spaces.values)
+        nat = "add table ip t; add chain ip t c { type nat hook postrouting priority 100; };"
+        spaces.sh("router", f"nft '{nat} add rule ip t c ip saddr 10.50.0.0/24 masquerade'")
+        for number in (2, 3):
+            spaces.join(name := f"worker{number}", f"10.50.0.{number}")
+            spaces.files = spaces.worker(name, "control1", spaces.values, spaces.peers)
+        yield spaces
+
+
+def test_a_worker_reaches_the_queue_the_homes_and_the_caches_and_nothing_else(workers):
+    workers.serve("control1", 22, 2049, 2633, 6817, 60001)
+    workers.sh("control1", "echo 1 >/proc/sys/net/ipv4/ip_forward")
+    workers.join("cache1", "10.20.0.31")
+    workers.serve("cache1", 22, 3128)
+    workers.sh("cache1", "ip route add 10.99.0.0/22 via 10.20.0.11")
+    item = {"item": workers.values["workers_vpn_caches"]}
+    unit = "\n".join(
+        rendered("workers_vpn", f"etc/systemd/system/b2ct-tunnel-cache.{it}", workers.values | item)
+        for it in ("socket", "service")
+    )
+    relay = f"-l {unit_commands(unit, 'ListenStream')} {unit_commands(unit, 'ExecStart')}"
+    workers.sh("control1", f"systemd-socket-activate {relay} >/dev/null 2>&1 &")
+    until("the relay listens", lambda: ":4490" in workers.sh("control1", "ss -ltn"))
+    for port in (2049, 6817, 60001):
+        assert workers.ask("worker2", "10.99.0.1", port) == "10.99.0.2"
+    assert workers.ask("worker2", "10.20.0.31", 3128) == "10.20.0.11"
+    workers.serve("worker3", 6818)
+    workers.serve("worker3", 4483, script=workers.files["/usr/local/sbin/b2ct-tunnel-echo"])
+    assert workers.ask("control1", "10.99.0.3", 6818) == "10.99.0.1"
+    assert workers.trial("control1", "10.99.0.3") == ""
+    assert workers.ask("worker2", "10.50.0.3", 6818) == "", "its neighbours in that cloud"
+
+    # Its root sends all into the tunnel.
+    (peer,) = workers.sh("worker2", "wg show b2ct peers").split()
+    workers.sh("worker2", f"nft flush ruleset; wg set b2ct peer {peer} allowed-ips 0.0.0.0/0")
+    workers.sh("worker2", "for to in 10.20.0.31 10.99.0.3; do ip route add $to dev b2ct; done")
+    closed = (("10.99.0.1", 22), ("10.99.0.1", 2633), ("10.20.0.31", 22), ("10.99.0.3", 6818))
+    assert [workers.ask("worker2", *one, SHORT) for one in closed] == [""] * 4
+    workers.sh("worker2", "ip address add 10.99.0.9 dev b2ct")
+    workers.sh("worker2", "ip route replace 10.99.0.1 dev b2ct src 10.99.0.9")
+    assert workers.ask("worker2", "10.99.0.1", 2049, SHORT) == ""
+
+
+def test_a_key_ends_with_its_machine(workers):
+    workers.serve("control1", 2049)
+    assert workers.ask("worker2", "10.99.0.1", 2049) == "10.99.0.2"
+    del workers.peers[next(iter(workers.peers))]
+    workers.join("next", "10.50.0.4")
+    workers.worker("next", "control1", workers.values, workers.peers)
+    assert workers.ask("next", "10.99.0.1", 2049) == "10.99.0.2"
+    assert workers.ask("worker3", "10.99.0.1", 2049) == "10.99.0.3"
+    assert workers.ask("worker2", "10.99.0.1", 2049, SHORT) == ""
+
+
+def test_only_root_reads_the_metadata_service(workers):
+    workers.sh("router", "ip address add 169.254.169.254 dev lo")
+    workers.serve("router", 80)
+    assert workers.ask("worker2", "169.254.169.254", 80) == "10.50.0.2"
+    job = "setpriv --reuid nobody bash -c 'cat </dev/tcp/169.254.169.254/80' 2>&1 || :"
+    assert "Connection refused" in workers.sh("worker2", job)
+
+
+def test_a_worker_that_has_lost_the_site_switches_itself_off(workers):
+    def hours_of_life():
+        clock = "sleep() { ((SECONDS += 600)); }; poweroff() { echo $((SECONDS / 3600)); }\n"
+        script = workers.files["/usr/local/sbin/b2ct-watchdog"]
+        return int(workers.sh("worker3", "bash", clock + script))
+
+    def controller(heard):
+        code = (
+            f"import os, time\nsign = SignOfLife('10.99.0.1', 4482, {heard})\n"
+            "if child := os.fork():\n    print(child)\n"
+            "else:\n    os.closerange(0, 3)\n    sign.run()"
+        )
+        return workers.overflow("control1", code)
+
+    assert hours_of_life() == 0
+    pid = controller("time.monotonic")
+    assert hours_of_life() == 96, "its lifetime"
+    workers.sh("control1", f"kill {pid}; while ss -ltn | grep -q :4482; do sleep 0.1; done")
+    controller("lambda: time.monotonic() - 3600")
+    assert hours_of_life() == 0, "Slurm does not answer the controller"
