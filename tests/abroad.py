@@ -23,7 +23,7 @@ SITE = f"""\
 {HEAD}networks:
   service:
     purpose: service
-    ipv4: {{subnet: 10.20.0.0/24, gateway: 10.20.0.1}}
+    ipv4: {{subnet: 10.20.0.0/24, gateway: 10.20.0.1, vm_ranges: [10.20.0.150-10.20.0.169]}}
   machines:
     purpose: private
     nat: true
@@ -40,23 +40,23 @@ hardware:
   box:
     nics: [eno1]
     attach:
-      service: {{device: eno1}}
+      service: {{device: eno1, bridge: br0}}
     disk: {{rule: {{type: any}}}}
     volumes:
       root: {{size: 40GiB, mount: /}}
       homes: {{purpose: data, size: 20GiB, mount: /srv/batch}}
       images: {{purpose: datastore, size: rest, mount: /var/lib/one}}
 nodes:
-  control1: {{roles: [control], hardware: box, serial: A, addresses: {{service: 10.20.0.11}}}}
-  node1: {{roles: [hypervisor], hardware: box, serial: B, addresses: {{service: 10.20.0.21}}}}
-  cache1: {{roles: [cache], hardware: box, serial: C, addresses: {{service: 10.20.0.31}}}}
+  control1: {{roles: [control], hardware: box, serial: S1, addresses: {{service: 10.20.0.11}}}}
+  node1: {{roles: [hypervisor], hardware: box, serial: S2, addresses: {{service: 10.20.0.21}}}}
+  cache1: {{roles: [cache], hardware: box, serial: S3, addresses: {{service: 10.20.0.31}}}}
 workers:
   jobs:
     organisation: belle
     image: worker
     size: {{cpu: 1, memory: 1GiB, disk: 8GiB}}
     number: 2
-    network: machines
+    network: service
     own_network: true
     started_by: slurm
 vpn:

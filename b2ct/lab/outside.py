@@ -53,9 +53,7 @@ def cut_off(site: Site, data: dict[str, Any], guests: Collection[str]) -> tuple[
         data["idle"] |= {"mail": None, "action": "report"}
         places.append("idle.mail")
     # With the site's key and mark, a lab would take over its tunnels and remove its machines.
-    for section in ("ban_list", "clouds", "vpn"):
-        if data.pop(section, None):
-            places.append(section)
+    places += [name for name in ("ban_list", "clouds", "vpn") if data.pop(name, None)]
     # They may register the guests, which have the names of real nodes, with real servers.
     for section, key in (("install", "script"), ("site", "playbooks")):
         if data[section].pop(key, None):

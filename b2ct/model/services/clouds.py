@@ -5,13 +5,15 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Annotated
 
-from pydantic import Field, JsonValue
+from pydantic import Field
 
 from b2ct.model.marks import HOURS
 from b2ct.model.opennebula.cloud import CloudName
 from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, Size, Url, matching
 
 _Count = Annotated[int, Field(ge=1), NOT_A_BOOLEAN]
+_Value = str | int | bool
+_Structure = dict[str, _Value | list[_Value] | dict[str, _Value]]
 
 
 class CloudKind(StrEnum):
@@ -46,7 +48,7 @@ class OtherCloud(Model):
         description="Name of their image there, by default the last of b2ct workers send-image;"
         " for EC2, its ID",
     )
-    parameters: dict[str, JsonValue] = Field(
+    parameters: dict[str, _Value | _Structure | list[_Value | _Structure]] = Field(
         default_factory=dict,
         description="For EC2: further parameters of RunInstances as boto3 names them, such as"
         " SubnetId",

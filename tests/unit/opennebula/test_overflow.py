@@ -103,6 +103,7 @@ class Abroad:
 def abroad(request, make_oned, tmp_path, monkeypatch):
     (tmp_path / "padova.cloud-config").write_text("@NODE@ @ADDRESS@ @KEY@ @CONTROLLER_KEY@")
     logged = []
+    monkeypatch.setattr(account, "SETTLE_S", 0)
     with make_oned() as oned, (other := Site(oned)).serving():
         one = Abroad(other, request.param)
         clock = SimpleNamespace(time=lambda: one.now, strftime=time.strftime, gmtime=time.gmtime)
@@ -144,6 +145,7 @@ def test_a_machine_and_its_key_last_as_long_as_slurm_needs_the_node(abroad):
 
 def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monkeypatch):
     left = [0]
+    abroad.round()
 
     def mortal(function):
         def step():
@@ -282,8 +284,10 @@ def test_a_worker_that_has_switched_itself_off_is_removed(abroad):
     (number,) = abroad.working(1)
     abroad.other("one.vm.action", "poweroff-hard", number)
     until("it is off", lambda: abroad.machines[0]["state"] == 8)
-    abroad.round(15)
-    until("it is gone", lambda: not abroad.machines)
+    abroad.round(keeper.SETTLE_S)
+    # For EC2 it is already on its way out: the other site's hook removes it.
+    until("it is gone", lambda: abroad.is_ec2 or not abroad.machines)
+    assert abroad.peers == {}
     assert abroad.updates == [("padova-1", "power_down_force", "its machine is gone")]
 
 
@@ -294,7 +298,7 @@ def test_a_cloud_that_has_left_the_site_is_emptied_and_its_login_forgotten(abroa
     )
     abroad.round(3600)
     assert abroad.settled() == []
-    abroad.round(15)
+    abroad.round()
     assert abroad.cloud["password"] not in Path(ledger.FILE).read_text()
     assert abroad.report["hours"] == {"2027-01": 1.0}
 

@@ -44,7 +44,7 @@ GANESHA = """
 NFS_CORE_PARAM { Protocols = 4; Enable_NLM = false; Enable_RQUOTA = false; }
 NFSv4 { Graceless = true; Only_Numeric_Owners = true; }
 EXPORT { Export_Id = 1; Path = /srv/batch; Pseudo = /srv/batch; FSAL { Name = VFS; }
-    CLIENT { Clients = 10.213.0.0/22, 10.99.0.0/22; Access_Type = RW; } }
+    CLIENT { Clients = 10.89.0.0/24, 10.99.0.0/22; Access_Type = RW; } }
 """
 JOB = f"""#!/bin/sh
 curl -sS --proxy {FRONT}:3128 http://{ORIGIN}/software
@@ -90,10 +90,11 @@ def describe_padova(site: dict) -> None:
 
 def describe_torino(site: dict) -> None:
     one_server(site, "control1", FRONT, "cache")
+    site["networks"]["service"]["ipv4"]["vm_ranges"] = ["10.89.0.200-10.89.0.209"]
     queue = yaml.safe_load(block("run-a-batch-queue.md", "yaml"))
     site["opennebula"] |= {"images": queue["opennebula"]["images"], "templates": {}}
     site["workers"] = {
-        "jobs": queue["workers"]["jobs"] | SMALL | {"number": 1, "network": "machines"}
+        "jobs": queue["workers"]["jobs"] | SMALL | {"number": 1, "network": "service"}
     }
     site["batch"] = {
         "users": [{"name": "phys", "ssh_keys": [first_site.admin_public_key()]}],
