@@ -36,4 +36,4 @@ _LIMIT_S: Final = 20
 def faults(host: Host, address: str) -> list[str]:
     """Try the tunnel to an address, and return what is wrong."""
     done = host.run("python3 -c %s %s %s %s", TRIAL, address, str(TUNNEL_ECHO_PORT), str(_LIMIT_S))
-    return (done.stdout if done.stdout or not done.rc else done.stderr).splitlines()
+    return str(done.stdout if done.stdout or not done.rc else done.stderr).splitlines()

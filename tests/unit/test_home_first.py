@@ -9,6 +9,7 @@ import pytest
 from b2ct.node import slurm as commands
 from tests.abroad import rendered, variables
 from tests.unit.test_fair_share import PHYS, slurm  # noqa: F401 - a fixture
+from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -18,8 +19,8 @@ def queue(slurm, tmp_path, monkeypatch):  # noqa: F811
     values = variables(tmp_path)
     values["batch_settings"] = dict.fromkeys(("ResumeProgram", "SuspendProgram"), "/bin/true") | {
         "SuspendTimeout": 1,
-        "SchedulerParameters": "sched_interval=1,requeue_delay=1",
-        "AuthInfo": "cred_expire=5",
+        "SchedulerParameters": "sched_interval=1",
+        "AuthInfo": "cred_expire=10",
     }
     for name in ("slurm.conf", "job_submit.lua"):
         slurm.run(f"cat >/etc/slurm/{name}", rendered("batch", f"etc/slurm/{name}", values))
@@ -48,16 +49,22 @@ def test_home_is_filled_first_and_then_each_cloud_in_its_order(queue):
 
 
 def test_the_job_of_a_full_cloud_goes_to_the_next_one(queue):
-    job = queue.submit(PHYS)
-    for full in ("jobs", "padova"):
-        queue.wait(f"squeue --noheader --jobs {job} --format %N", full)
+    def nodes(partition):
+        return commands.of_partition(commands.slurm_nodes(), partition)
+
+    def give_up(partition):
+        queue.wait(f"squeue --noheader --jobs {job} --format %N", partition)
         node = node_of(queue, job)
-        nodes = commands.of_partition(commands.slurm_nodes(), full)
+        until("it is woken", lambda: "POWERING_UP" in nodes(partition)[node], pause_s=0.3)
+        commands.offer(nodes(partition), unless="full")
         commands.update(node, "power_down_force", "full")
-        commands.offer(nodes, unless="full")
-        queue.wait(f"scontrol show node {node}", "POWER(ING|ED)_DOWN")
-        commands.offer(commands.of_partition(commands.slurm_nodes(), full), unless="full")
+        until("it is off", lambda: nodes(partition)[node] & commands.UNUSED, pause_s=0.3)
+        commands.offer(nodes(partition), unless="full")
+
+    job = queue.submit(PHYS)
+    give_up("jobs")
+    give_up("padova")
     queue.wait(f"squeue --noheader --jobs {job} --format %N", "rented-1")
     queue.wait("sinfo --noheader --partition jobs --format %T", "^drained~$")
-    commands.offer(commands.of_partition(commands.slurm_nodes(), "jobs"))
+    commands.offer(nodes("jobs"))
     assert node_of(queue, queue.submit(PHYS)).startswith("jobs-")

@@ -38,9 +38,9 @@ class Tunnel:
         """Let just these public keys in, each with its address. The others' sessions go on."""
         lines = wg("show", self.device, "allowed-ips").splitlines()
         present = dict(line.split("\t", 1) for line in lines)
-        changes = [("peer", key, "remove") for key in present if key not in peers]
+        changes = [["peer", key, "remove"] for key in present if key not in peers]
         changes += [
-            ("peer", key, "allowed-ips", f"{address}/32")
+            ["peer", key, "allowed-ips", f"{address}/32"]
             for key, address in peers.items()
             if present.get(key) != f"{address}/32"
         ]
