@@ -8,10 +8,20 @@ import pytest
 
 from b2ct.node import slurm as commands
 from tests.abroad import rendered, variables
-from tests.unit.test_fair_share import PHYS, slurm  # noqa: F401 - a fixture
+from tests.templates import load
+from tests.unit.test_fair_share import PHYS, ROLE, slurm  # noqa: F401 - a fixture
 from tests.waiting import until
 
 pytestmark = pytest.mark.slow
+
+
+def start(queue, values):
+    (task,) = (it for it in load(ROLE / "tasks/controller.yml") if "clouds" in it["name"])
+    known = queue.run(f"{shlex.join(task['ansible.builtin.command']['argv'])} 2>&- || :").split()
+    values = values | {task["register"]: {"stdout_lines": known}}
+    queue.run("cat >/etc/slurm/slurm.conf", rendered("batch", "etc/slurm/slurm.conf", values))
+    queue.run("slurmctld -L /var/lib/slurm/slurmctld/log")
+    queue.wait("/usr/bin/scontrol ping", "UP")
 
 
 @pytest.fixture
@@ -22,10 +32,11 @@ def queue(slurm, tmp_path, monkeypatch):  # noqa: F811
         "SchedulerParameters": "sched_interval=1",
         "AuthInfo": "cred_expire=10",
     }
-    for name in ("slurm.conf", "job_submit.lua"):
-        slurm.run(f"cat >/etc/slurm/{name}", rendered("batch", f"etc/slurm/{name}", values))
-    slurm.run("slurmctld -L /var/lib/slurm/slurmctld/log")
-    slurm.wait("scontrol ping", "UP")
+    slurm.values = values
+    slurm.run(
+        "cat >/etc/slurm/job_submit.lua", rendered("batch", "etc/slurm/job_submit.lua", values)
+    )
+    start(slurm, values)
     program = tmp_path / "scontrol"
     program.write_text(f'#!/bin/sh\nexec {shlex.join(slurm.enter)} /usr/bin/scontrol "$@"\n')
     program.chmod(0o755)
@@ -68,3 +79,14 @@ def test_the_job_of_a_full_cloud_goes_to_the_next_one(queue):
     queue.wait("sinfo --noheader --partition jobs --format %T", "^drained~$")
     commands.offer(nodes("jobs"))
     assert node_of(queue, queue.submit(PHYS)).startswith("jobs-")
+
+
+def test_jobs_outlive_a_cloud_that_is_removed(queue):
+    job = queue.submit(PHYS, "--hold")
+    for clouds in (queue.values["batch_clouds"][:1], []):
+        queue.run("/usr/bin/scontrol shutdown slurmctld")
+        queue.wait("pgrep -x slurmctld -r R,S,D", "^$")
+        start(queue, queue.values | {"batch_clouds": clouds})
+    queue.run(f"/usr/bin/scontrol release {job}")
+    assert node_of(queue, job) == "jobs-1"
+    assert queue.run("sinfo --noheader --Node --format=%R").split() == ["jobs"] * 2

@@ -48,11 +48,14 @@ def _of_queue(site: Site, name: str, one: OtherCloud) -> Iterator[tuple[str, str
         yield (
             _CONSENT,
             "its operator can read the key of the queue from a worker, run jobs as each user of"
-            " the queue, and read and change their homes",
+            " the queue and as root of your workers, change the homes, and run programs on the"
+            " controller as Slurm's user",
             f"if you accept that, write {_CONSENT}: true",
         )
     if name in site.workers:
         yield "", "workers have this name, and each is a partition", "choose another name"
+    if name == "default":
+        yield "", "Slurm takes no partition of this name", "choose another name"
     if one.overflow_of not in (queue := batch_workers(site)):
         hint = did_you_mean(one.overflow_of, queue) or "add workers with started_by: slurm"
         yield "overflow_of", f"Slurm starts no workers {one.overflow_of!r}", hint

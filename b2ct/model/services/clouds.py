@@ -63,5 +63,5 @@ class OtherCloud(Model):
     operator_can_read_all_jobs_and_homes: bool = Field(
         False,
         description="Your consent: its operator can read the key of the queue, and so act as each"
-        " of its users",
+        " of its users, and as Slurm on the controller",
     )

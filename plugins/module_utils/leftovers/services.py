@@ -82,9 +82,8 @@ SERVICES = {
     "overflow": Service(
         "overflow", f"{_UNITS}/b2ct-overflow.service", units=("b2ct-overflow.service",),
         doors=("/etc/b2ct/overflow.json",), data="/var/lib/b2ct-overflow",
-        files=("/usr/local/sbin/b2ct-overflow", "/var/lib/b2ct-batch"),
-        busy=(("/var/lib/b2ct-overflow/*", '"begun"',
-               "it is still removing machines in other clouds; see: b2ct-overflow report"),)),
+        reload=("sh", "-c", "/usr/local/sbin/b2ct-overflow clear || :"),
+        files=("/usr/local/sbin/b2ct-overflow", "/var/lib/b2ct-batch")),
     "tunnel-workers": Service(
         "overflow", f"{_UNITS}/b2ct-tunnel-workers.service", units=("b2ct-tunnel-workers.service",),
         doors=("/etc/wireguard/b2ct-workers.key", "/etc/b2ct/tunnel-workers.nft"),

@@ -352,3 +352,44 @@ def test_the_image_is_served_under_one_name_only(tmp_path):
         assert direct.open(url).read() == b"disk"
         with pytest.raises(OSError, match="404"):
             direct.open(url.rpartition("/")[0] + "/image")
+
+
+def test_a_controller_that_leaves_removes_its_machines_and_not_those_of_the_next(abroad):
+    abroad.working(1)
+    keeper.KINDS[abroad.cloud["kind"]](abroad.cloud).start("1" * 32, b"")
+    _, of_next = abroad.settled()
+    overflow.clear()
+    assert abroad.settled() == [of_next]
+    assert overflow.clear() == 0
+    assert abroad.cloud["password"] not in Path(ledger.FILE).read_text()
+
+
+def test_a_machine_that_cannot_be_removed_traps_no_job(abroad):
+    abroad.cloud["number"] = 1
+    abroad.working(1)
+    abroad.other.oned.faults.append(Fault("one.vm.action", "refuse", times=99))
+    abroad.round(padova_1=OFF, padova_2=WANTED)
+    assert abroad.updates == []
+    abroad.round(slurm.WAIT_S + 1)
+    assert abroad.updates[0][:2] == ("padova-2", "power_down_force") and not abroad.is_offered
+    assert "cannot be removed" in abroad.round(900)[0] and len(abroad.machines) == 1
+
+
+@pytest.mark.parametrize("abroad", ["ec2"], indirect=True)
+def test_neither_a_new_key_nor_a_broken_cloud_ends_a_worker(abroad):
+    before = abroad.working(1)
+    broken = {"name": "broken", "nodes": "broken", "endpoint": "https://no_host.invalid/"}
+    abroad.restart(abroad.cloud | broken, abroad.cloud | {"user": "the-next-key"})
+    assert [one.partition(":")[0] for one in abroad.round(600)] == ["padova", "broken"]
+    assert abroad.settled() == before and len(abroad.peers) == 1
+
+
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_the_operators_disks_and_actions_stay_beside_the_end_of_the_lifetime(abroad):
+    own = """DISK=[IMAGE="other",IMAGE_UNAME="oneadmin"]
+        DISK=[TYPE=swap,SIZE=10]
+        SCHED_ACTION=[ACTION=reboot,TIME="+9999"]"""
+    abroad.other("one.template.update", 0, own, 1)
+    abroad.working(1)
+    (text,) = [call[3] for name, call, _ in abroad.other.oned.calls if "instantiate" in name]
+    assert all(words in text for words in ("swap", "reboot", "terminate-hard", "+345600"))

@@ -44,6 +44,7 @@ CONSENT = "    operator_can_read_all_jobs_and_homes: true\n"
         ("type: small", "type: small\n    region: west #!", "only EC2 has this"),
         ("ami-0123456789abcdef0", "worker #!", "the ID of the workers' image"),
         ("type: large", "type: large\n    parameters: {MaxCount: 9} #!", "b2ct decides that"),
+        ("  rented:", "  default: #!", "no partition of this name"),
         ("  rented:", "  jobs: #!", "each is a partition"),
         (SITE[SITE.index("vpn:") : SITE.index("clouds:")], "", "through a tunnel"),
     ],

@@ -2,7 +2,7 @@
 
 serve: compare Slurm's nodes with the machines in each cloud, again and again.
 report: print machines and hours as JSON.
-clear: remove all machines once. For this and the next, the service must be stopped.
+clear: remove the machines that it has started. For this and the next, the service must be stopped.
 load: take over the hours of a report on the standard input.
 """
 
@@ -16,13 +16,14 @@ from typing import Any
 
 from ... import rounds
 from ...client import OneError
-from ...slurm import Nodes, slurm_nodes
+from ...slurm import slurm_nodes
 from .keeper import Keeper
 from .ledger import Ledger
 from .tunnel import SignOfLife, Tunnel
 
 NAME = "overflow"
 _ROUND_S = 15
+_CLEARING_S = (1, 4, 10, 0)
 
 
 class Overflow:
@@ -39,20 +40,19 @@ class Overflow:
         #: When Slurm last answered, by the monotonic clock.
         self.heard = float("-inf")
 
-    def round(self, instead: "Nodes | None" = None) -> "Iterator[str]":
+    def round(self) -> "Iterator[str]":
         """Adjust all clouds, and yield the problems."""
         yield from self._admit()
         for keeper in self.keepers:
-            nodes = instead
-            if nodes is None:
-                try:
-                    nodes, self.heard = slurm_nodes(), time.monotonic()
-                except OneError as error:
-                    yield error.reason
+            nodes = None
+            try:
+                nodes, self.heard = slurm_nodes(), time.monotonic()
+            except OneError as error:
+                yield error.reason
             try:
                 yield from keeper.adjust(nodes)
-            except OSError as error:
-                yield f"{keeper.name}: {error}"
+            except Exception as error:  # the other clouds still cost money
+                yield f"{keeper.name}: {type(error).__name__}: {str(error)[:300]}"
         yield from self._admit()
 
     def _admit(self) -> "Iterator[str]":
@@ -60,6 +60,20 @@ class Overflow:
             self.tunnel.admit(self.ledger.peers())
         except OneError as error:
             yield error.reason
+
+
+def clear() -> int:
+    """Empty each cloud as a former one, which needs no settings; return the exit code."""
+    overflow = Overflow({"device": "", "subnet": "0.0.0.0/32", "clouds": [], "lost_minutes": 15})
+    for pause_s in _CLEARING_S:
+        problems = [problem for one in overflow.keepers for problem in one.adjust({})]
+        if problems or not overflow.ledger.books:
+            break
+        time.sleep(pause_s)
+    for book in overflow.ledger.books.values():
+        problems.append(f"{book.cloud['name']}: machines may be left; they switch themselves off")
+    print(*problems, sep="\n")
+    return 1 if problems else 0
 
 
 def main() -> int:
@@ -76,11 +90,9 @@ def main() -> int:
     if command == "load":
         Ledger().take_over(json.load(sys.stdin))
         return 0
+    if command == "clear":
+        return clear()
     settings = rounds.settings_of(NAME)
     overflow = Overflow(settings)
-    if command == "clear":
-        problems = list(overflow.round({}))
-        print(*problems, sep="\n")
-        return 1 if problems else 0
     SignOfLife(settings["address"], settings["port"], lambda: overflow.heard).start()
     return rounds.repeat(NAME, lambda: dict.fromkeys(overflow.round()), _ROUND_S)

@@ -43,15 +43,15 @@ class Ec2(Cloud):
     def _call(self, action: str, **values: object) -> Any:  # noqa: ANN401 - boto3 is untyped
         from botocore import exceptions, parsers
 
-        self._ec2 = self._ec2 or self._client()
         try:
+            self._ec2 = self._ec2 or self._client()
             return getattr(self._ec2, action)(**values)
         except exceptions.ClientError as error:
             if error.response.get("Error", {}).get("Code") in _FULL:
                 raise FullError(str(error)) from None
             is_refused = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 500) < 500
             raise (NotStartedError if is_refused else OneError)(str(error)) from None
-        except (exceptions.BotoCoreError, parsers.ResponseParserError) as error:
+        except (exceptions.BotoCoreError, parsers.ResponseParserError, ValueError) as error:
             raise OneError(str(error)[:300]) from None
 
     def machines(self) -> "list[Found]":

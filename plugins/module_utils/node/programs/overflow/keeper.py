@@ -24,8 +24,8 @@ FOLDER = "/etc/b2ct/batch"
 KINDS = {"opennebula": OpenNebula, "ec2": Ec2}
 #: For so long, a listing may lack a machine that was asked for.
 SETTLE_S = 120
-#: A cloud without machines is listed so often; one round starts machines for so long.
-_IDLE_S, _STARTING_S = 300, 60
+#: A cloud without machines is listed so often; a round removes, and starts, for so long.
+_IDLE_S, _WORKING_S = 300, 60
 #: OpenNebula cannot remove a machine while it copies or boots it.
 _REMOVING_S = 900
 
@@ -154,10 +154,12 @@ class Keeper:
     def _remove(self, listed: "dict[str, Found]", now: float) -> "Iterator[str]":
         going = (one.ident for token, one in listed.items() if not self.book.starts[token].key)
         self.doomed = {ident: self.doomed.get(ident, now) for ident in going}
+        end = time.time() + _WORKING_S
         for ident, since in self.doomed.items():
             why = "it is still listed"
             try:
-                self.cloud.remove(ident)
+                if time.time() < end:
+                    self.cloud.remove(ident)
             except OneError as error:
                 why = error.reason
             if now > since + _REMOVING_S:
@@ -167,6 +169,9 @@ class Keeper:
         """Return why no machine is started now. Each one should get an hour at least."""
         if self._hours_left(now) < sum(bool(one.key) for one in self.book.starts.values()) + 1:
             return "too few hours are left this month"
+        is_stuck = any(now > since + slurm.WAIT_S for since in self.doomed.values())
+        if is_stuck and len(self.book.starts) >= self.book.cloud["number"]:
+            return "machines that must go take up its room"
         return self.book.pause[1] if now < self.book.pause[0] else ""
 
     def _supply(self, nodes: Nodes, listed: "dict[str, Found]", now: float) -> None:
@@ -180,7 +185,7 @@ class Keeper:
                 if is_old and not state & slurm.LEAVING:
                     slurm.update(name, "power_down_asap", "half of its lifetime is over")
             elif "POWERING_UP" in state:
-                if not self._obstacle(now) and room > 0 and time.time() < now + _STARTING_S:
+                if not self._obstacle(now) and room > 0 and time.time() < now + _WORKING_S:
                     room -= 1
                     if self._start(name):
                         continue

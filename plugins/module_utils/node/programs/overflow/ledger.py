@@ -9,7 +9,7 @@ from ...atomic import replace_file
 
 FILE = "/var/lib/b2ct-overflow/ledger.json"
 #: With another value of one of these, the machines are in another place.
-_PLACE = ("mark", "kind", "endpoint", "region", "user")
+_PLACE = ("mark", "kind", "endpoint", "region")
 
 
 def month_of(moment: float) -> str:
@@ -54,7 +54,9 @@ class Ledger:
 
     def book(self, cloud: "dict[str, Any]") -> Book:
         """Return the book of a cloud of today's settings. Changed settings end a pause."""
-        book = self.books.setdefault(" ".join(map(cloud.__getitem__, _PLACE)), Book({"cloud": {}}))
+        # In EC2, each new key of an account has a new ID.
+        place = [*map(cloud.__getitem__, _PLACE), "" if cloud["kind"] == "ec2" else cloud["user"]]
+        book = self.books.setdefault(" ".join(place), Book({"cloud": {}}))
         if book.cloud != cloud:
             book.cloud, book.pause = cloud, (0, "", False)
         return book

@@ -89,14 +89,15 @@ class OpenNebula(Cloud):
             "USERDATA": b64encode(user_data).decode(),
         }
         disk = {"IMAGE_ID": text_of(image, "ID")}
+        # Only a site of b2ct removes a machine that is off.
+        end = {"ACTION": "terminate-hard", "TIME": f"+{self.settings['lifetime_hours'] * 3600}"}
         vectors = [
             merged_vector("DISK", template.find("TEMPLATE/DISK"), disk, *_IMAGE_KEYS),
+            *template.findall("TEMPLATE/DISK")[1:],
             merged_vector("CONTEXT", template.find("TEMPLATE/CONTEXT"), context, "USER_DATA"),
+            *template.findall("TEMPLATE/SCHED_ACTION"),
+            merged_vector("SCHED_ACTION", None, end),
         ]
-        # Only a site of b2ct removes a machine that is off. The operator's own actions would go.
-        if template.find("TEMPLATE/SCHED_ACTION") is None:
-            end = {"ACTION": "terminate-hard", "TIME": f"+{self.settings['lifetime_hours'] * 3600}"}
-            vectors.append(merged_vector("SCHED_ACTION", None, end))
         text, name = write_template({vm.EPHEMERAL: "YES"}, *vectors), f"{self.mark}-{token}"
         number = number_of(template, "ID")
         try:
