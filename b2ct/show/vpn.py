@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import base64
+import json
 from dataclasses import dataclass
 from typing import Any
 
-import yaml
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
@@ -32,7 +32,8 @@ class Handover:
         head = (
             f"# For your site.yml. Under allow, list what the machines of {self.name} may reach.\n"
         )
-        return head + yaml.safe_dump(self.as_json(), sort_keys=False, default_flow_style=None)
+        lines = (f"      {key}: {json.dumps(value)}\n" for key, value in self.entry.items())
+        return f"{head}vpn:\n  sites:\n    {json.dumps(self.name)}:\n{''.join(lines)}"
 
 
 def handover(loaded: LoadedSite, vault: VaultOptions) -> Handover:

@@ -230,6 +230,7 @@ MEDIA = "usb image, iso build"
 SHOWN_BY = {
     "b2ct/board/": "install",
     "b2ct/opennebula/workers/access.py": "workers handover, workers probe",
+    "b2ct/opennebula/workers/send_image.py": "workers send-image",
     "b2ct/opennebula/desktop/exporting.py": "vm export",
     "b2ct/opennebula/desktop/importing.py": "vm import",
     "b2ct/opennebula/desktop/transfer.py": "vm import, vm export",

@@ -14,6 +14,7 @@ import yaml
 from b2ct.check.clusters import san
 from b2ct.check.el import MAJORS, facts, repository
 from b2ct.check.machines import sources
+from b2ct.check.networks import vpn
 from b2ct.check.rules import RULES
 from b2ct.check.services import monitoring
 from b2ct.model import AGENTS_WITHOUT_POWER_OFF, FENCE_AGENTS, Kind
@@ -22,7 +23,7 @@ from tests.unit.render.cases import rendered
 
 ROOT = Path(__file__).parents[2]
 #: Roles that nodes of EL never have: `b2ct check` refuses Heartbeat and Slurm's controller there.
-DEBIAN_ROLES = {"batch", "heartbeat", "pair_heartbeat"}
+DEBIAN_ROLES = {"batch", "heartbeat", "pair_heartbeat", "workers_vpn"}
 #: Units that only Debian has, or that only Debian's roles use.
 DEBIAN_UNITS = {
     "chrony", "garb", "heartbeat", "munge", "nfs-server", "open-iscsi", "slurmctld", "slurmdbd",
@@ -51,6 +52,7 @@ IDS = {"highavailability": "HighAvailability", "resilientstorage": "ResilientSto
 TOLD = {
     "dlm": san.driver,
     "gfs2-utils": san.driver,
+    "wireguard-tools": vpn.ends,
     "opennebula-sunstone": sources.published,
     "/usr/bin/alertmanager": monitoring.packages,
     "/usr/bin/amtool": monitoring.packages,

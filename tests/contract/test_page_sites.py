@@ -86,7 +86,10 @@ READINGS = {
         networks:
           service: {ipv4: {vm_ranges: [10.20.0.150-10.20.0.169]}}
         opennebula: {images: {worker: {cloud_image: worker}}}
-        hardware: {server: {volumes: {homes: {purpose: data, size: 9GiB, mount: /srv/batch}}}}
+        hardware:
+          server:
+            attach: {service: {bridge: br0}}
+            volumes: {homes: {purpose: data, size: 9GiB, mount: /srv/batch}}
         workers:
           jobs: {organisation: belle, image: worker, size: {cpu: 4, memory: 16GiB, disk: 80GiB},
                  number: 20, network: service, own_network: true, started_by: slurm}

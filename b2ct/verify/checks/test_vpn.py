@@ -28,7 +28,7 @@ def test_tunnel_follows_the_gateway(host: Host, variables: Mapping[str, Any]) ->
     if host.service("b2ct-vm-gateway").is_running:
         peers = host.run("wg show b2ct-sites peers").stdout.split()
         assert sorted(peers) == sorted(one["public_key"] for one in variables["vpn_sites"])
-        assert host.run("nft list table inet b2ct_sites").rc == 0, "its rules are missing"
+        assert host.run("nft list table inet b2ct_tunnel").rc == 0, "its rules are missing"
         assert host.service("b2ct-vpn").is_running, "b2ct-vpn does not run"
 
 

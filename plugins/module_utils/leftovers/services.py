@@ -93,7 +93,7 @@ SERVICES = {
         "vpn", f"{_UNITS}/b2ct-tunnel-sites.service",
         units=("b2ct-tunnel-sites.service", "b2ct-vpn.service", "b2ct-tunnel-echo.socket"),
         doors=("/etc/wireguard/b2ct-sites.key", "/etc/b2ct/vpn.json"),
-        reload=("nft", "add table inet b2ct_sites; delete table inet b2ct_sites"),
+        reload=("nft", "add table inet b2ct_tunnel; delete table inet b2ct_tunnel"),
         files=("/etc/wireguard/b2ct-sites.conf", "/etc/b2ct/tunnel-sites.nft",
                "/usr/local/sbin/b2ct-vpn", "/usr/libexec/b2ct/tunnel-echo",
                f"{_UNITS}/b2ct-tunnel-echo@.service")),

@@ -58,6 +58,19 @@ batch:
     ProctrackType: proctrack/linuxproc
     TaskPlugin: task/none
 
+# A cloud that is down: all jobs run at home.
+vpn: {endpoint: 10.89.0.11}
+clouds:
+  padova:
+    kind: opennebula
+    endpoint: https://127.0.0.1:9/RPC2
+    user: scenario
+    type: worker
+    overflow_of: belle
+    number: 2
+    hours_per_month: 10
+    operator_can_read_all_jobs_and_homes: true
+
 hardware:
   machine:
     nics: [eth0]

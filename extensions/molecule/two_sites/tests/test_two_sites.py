@@ -91,6 +91,7 @@ def describe_padova(site: dict) -> None:
 def describe_torino(site: dict) -> None:
     one_server(site, "control1", FRONT, "cache")
     site["networks"]["service"]["ipv4"]["vm_ranges"] = ["10.89.0.200-10.89.0.209"]
+    site["hardware"]["server"]["attach"]["service"]["bridge"] = "br-service"
     queue = yaml.safe_load(block("run-a-batch-queue.md", "yaml"))
     site["opennebula"] |= {"images": queue["opennebula"]["images"], "templates": {}}
     site["workers"] = {
@@ -211,4 +212,4 @@ def test_keys_are_replaced_and_removed_sections_leave_nothing() -> None:
     assert on("control1", "wg show interfaces; ls /etc/wireguard | grep key || :").strip() == ""
     attempt("b2ct", "prune", "torino", "--consent")
     left = on("control1", "ls /usr/local/sbin /etc/systemd/system /etc/b2ct; nft list tables")
-    assert not re.search("tunnel|overflow|vpn|b2ct_sites|b2ct_workers", left)
+    assert not re.search("tunnel|overflow|vpn|b2ct_tunnel|b2ct_workers", left)

@@ -1,0 +1,17 @@
+---
+- name: Check whether this machine is the gateway now
+  ansible.builtin.command:
+    argv: [systemctl, is-active, b2ct-vm-gateway.service]
+  register: __vpn_gateway
+  changed_when: false
+  failed_when: false
+  check_mode: false
+
+- name: Start the tunnel to sites together with the gateway
+  ansible.builtin.systemd_service:
+    name: "{{ item }}"
+    daemon_reload: "{{ __vpn_sites_files is changed }}"
+    enabled: "{{ true if item == 'b2ct-tunnel-sites.service' else omit }}"
+    state: "{{ 'started' if __vpn_gateway.rc == 0 else omit }}"
+  loop: "{{ ['b2ct-tunnel-sites.service'] + (['b2ct-vpn.service', 'b2ct-tunnel-echo.socket'] if __vpn_gateway.rc == 0 else []) }}"
+  when: not (ansible_check_mode and __vpn_sites_files is changed)
