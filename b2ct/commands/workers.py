@@ -105,7 +105,7 @@ def probe(
     help="Where this machine serves it; by default port 8080 of its address towards the cloud.",
 )
 @click.option("--datastore", metavar="NAME", help="The datastore there, if it has several.")
-@timeout_option(3600, "Give up if the cloud has not copied it in this time.")
+@timeout_option(60, "Give up if the cloud has not copied it in this time.")
 @site_options
 @click.argument("cloud")
 def send_image(

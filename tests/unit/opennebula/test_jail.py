@@ -277,3 +277,20 @@ def test_the_rules_let_through_only_mirror_and_scanner():
     assert unknown == spoofed == attached == ["2>4:81"]
     assert held == ["3>1:80", "1>4:80", "2>4:81"]
     assert len(free) == 8
+
+
+def test_a_card_that_no_hook_has_seen_is_shut_too():
+    """With oned 7.4.0, a user can forge VN_MAD and TARGET."""
+    wish = {name: [] for name in ("free", "held", "near", "scanners", "mirrors")}
+    update = (
+        f"from b2ct.node.programs.jail import gate\ngate.update({wish | {'bridges': ['br']}}, [])"
+    )
+    script = """for name in br other; do ip link add name $name type bridge; done
+        ip link add uplink master br type veth
+        tap() { ip tuntap add "$1" mode tap; ip link set "$1" master $2 up; }
+        tap forged br; tap 'odd"' br; tap elsewhere other
+        "$0" -c "$1"; nft list set bridge b2ct_jail shut; ip link show up"""
+    said = subprocess.check_output(
+        ["unshare", "--net", "sh", "-ec", script, sys.executable, update]
+    )
+    assert b'elements = { "forged" }' in said and b"elsewhere" in said and b"odd" not in said

@@ -6,6 +6,7 @@ these are ``free``, and which address the others have. A card that it has not na
 """
 
 import base64
+import json
 import re
 import subprocess
 from ipaddress import IPv4Address
@@ -100,6 +101,12 @@ def shut(description: bytes, bridges: "list[str]") -> None:
     _load(changes + _elements("add", "free", attached) + _elements("delete", "free", attached))
 
 
+def _taps(bridges: "list[str]") -> "list[str]":
+    """Return the guests' devices on some bridges. With a forged driver, no hook has seen them."""
+    shown = subprocess.check_output(["ip", "-json", "link", "show", "type", "tun"])
+    return [one["ifname"] for one in json.loads(shown) if one.get("master") in bridges]
+
+
 def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
     """Replace in one step what the front-end has said before."""
     sets = {
@@ -113,9 +120,14 @@ def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
         ],
     }
     # The hook may have added a card since the front-end has looked, so none is ever taken out.
-    changes = _elements("add", "shut", [_card(name) for name, _ in wish["held"]])
+    taps = _taps(wish.get("bridges", []))
+    plain = [name for name in taps if re.fullmatch(r"[\w.-]+", name, re.ASCII)]
+    closed = {*(_card(name) for name, _ in wish["held"]), *(f'"{name}"' for name in plain)}
+    changes = _elements("add", "shut", sorted(closed))
     for name, elements in sets.items():
         changes += f"flush set {_TABLE} {name}\n{_elements('add', name, elements)}"
     _load(changes)
+    for name in {*taps} - {*plain}:
+        subprocess.run(["ip", "link", "set", "dev", name, "down"], check=False)
     if not all(Path(HOOK.format(driver)).exists() for driver in drivers):
         raise ValueError("new machines start outside the jail; run: onehost sync --force")

@@ -154,7 +154,8 @@ class Warden:
         held = {(one.name, one.address) for one in jailed if one.name not in free}
         near = {*settings["routers"], *settings["scanners"], *(one[0] for one in mirrors)}
         wish = {"free": free, "held": held, "near": near, "mirrors": mirrors}
-        return json.dumps({"scanners": settings["scanners"], **wish}, default=sorted)
+        lists = {"scanners": settings["scanners"], "bridges": record.bridges}
+        return json.dumps({**lists, **wish}, default=sorted)
 
     def _tell_hosts(self, oned: Client, wish: str, runs: "dict[int, Run]") -> "Iterator[str]":
         """Tell all hosts, so that a machine is as free on the one to which it moves."""
