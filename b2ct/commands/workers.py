@@ -8,6 +8,7 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._duration import timeout_option
+from b2ct.commands._options import consent_option
 from b2ct.commands._site import show, site_options
 from b2ct.load import VaultOptions, read_site
 from b2ct.model import Role
@@ -105,6 +106,9 @@ def probe(
     help="Where this machine serves it; by default port 8080 of its address towards the cloud.",
 )
 @click.option("--datastore", metavar="NAME", help="The datastore there, if it has several.")
+@consent_option(
+    "Send it also if the cloud takes no hash, and so cannot notice a change on the way."
+)
 @timeout_option(60, "Give up if the cloud has not copied it in this time.")
 @site_options
 @click.argument("cloud")
@@ -115,6 +119,7 @@ def send_image(
     url: str | None,
     listen: str | None,
     datastore: str | None,
+    consent: bool,
     limit_s: float,
     as_json: bool,
     login: Login,
@@ -138,7 +143,7 @@ def send_image(
     loaded = read_site(site)
     other = open_other(loaded, cloud, vault, login)
     with ProgressPrinter(as_json=as_json) as progress:
-        sent = send(loaded.site, other, Source(url, listen, datastore), limit_s, progress)
+        sent = send(loaded.site, other, Source(url, listen, datastore, consent), limit_s, progress)
     show(sent, as_json=as_json)
 
 

@@ -42,6 +42,7 @@ class Source:
     url: str | None
     listen: str | None
     datastore: str | None
+    may_go_unchecked: bool = False
 
 
 @dataclass(frozen=True)
@@ -131,7 +132,7 @@ def _download(
         while any(text_of(one, "NAME") == name for one in cloud.sent_images()):
             _wait(end, "the cloud removes an unfinished copy", progress)
         try:
-            number = cloud.oned.call("one.image.allocate", write_template(values), store)
+            number = _allocate(cloud, values, store, source)
         except RefusedError as error:
             hint = f"its front-end must reach {url}; see --listen and --url, and {_PAGE}"
             raise B2ctError(f"the cloud does not take the image: {error.reason}", hint) from None
@@ -142,6 +143,22 @@ def _download(
             f"the cloud could not download the image: {printable(text_of(made, 'TEMPLATE/ERROR'))}",
             f"{url} must be the file {file}; run this again",
         )
+
+
+def _allocate(cloud: OpenNebula, values: dict[str, str], store: int, source: Source) -> int:
+    try:
+        return int(cloud.oned.call("one.image.allocate", write_template(values), store))
+    except RefusedError as error:
+        if "restricted attribute SHA1" not in error.reason:
+            raise
+    if not source.may_go_unchecked:
+        raise B2ctError(
+            "the cloud lets only its admins name a hash, so somebody on the way could change the"
+            " image, and later read the key of the queue",
+            f"if you trust the network between you, add --consent; else see {_PAGE}",
+        )
+    del values["SHA1"]
+    return int(cloud.oned.call("one.image.allocate", write_template(values), store))
 
 
 def _wait(end: float, what: str, progress: Progress) -> None:

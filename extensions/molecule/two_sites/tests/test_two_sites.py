@@ -75,8 +75,8 @@ def status() -> dict:
 def one_server(site: dict, name: str, address: str, *roles: str) -> None:
     node = {"roles": ["control", "hypervisor", *roles], "addresses": {"service": address}}
     site["nodes"] = {name: node}
-    site["vpn"] = {"endpoint": address}
-    site["opennebula"].pop("test_template")  # the small guest cannot be measured
+    site.setdefault("vpn", {"endpoint": address})
+    site["opennebula"].pop("test_template", None)  # the small guest cannot be measured
 
 
 def describe_padova(site: dict) -> None:
@@ -145,10 +145,10 @@ def test_the_image_is_built_and_sent() -> None:
     }
     add_to_vault(secrets)
     run("b2ct", "image", "build", "torino", "--worker")
-    sent = json.loads(
-        run("b2ct", "workers", "send-image", "torino", "padova", "--json").splitlines()[-1]
-    )
-    assert "already has" in run("b2ct", "workers", "send-image", "torino", "padova")
+    send = ("b2ct", "workers", "send-image", "torino", "padova")
+    assert "add --consent" in attempt(*send).stderr
+    sent = json.loads(run(*send, "--consent", "--json"))
+    assert "already has" in run(*send)
     ec2 = boto3.client(
         "ec2", endpoint_url=f"https://{PARTNER}/ec2/", region_name="one",
         verify=str(FOLDER / "ca.pem"), aws_access_key_id="torino", aws_secret_access_key=SECRET,
