@@ -7,6 +7,7 @@ import os
 import re
 import secrets
 import subprocess
+import uuid
 from pathlib import Path
 
 import yaml
@@ -42,6 +43,13 @@ def run(*argv: str | Path, feed: str | None = None) -> str:
     done = attempt(*argv, feed=feed)
     assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-6000:]
     return done.stdout
+
+
+def backup(*options: str) -> str:
+    """Containers have the host's boot ID, by which b2ct would take the workstation for a node."""
+    (FOLDER / "boot_id").write_text(f"{uuid.uuid4()}\n")
+    script = 'mount --bind boot_id /proc/sys/kernel/random/boot_id; exec b2ct backup torino "$@"'
+    return run("unshare", "--mount", "sh", "-ec", script, "sh", *options)
 
 
 def oneadmin(command: str, node: str = "control1") -> str:

@@ -161,7 +161,7 @@ def test_it_is_deployed_and_accepted() -> None:
     run("b2ct", "check", "torino")
     run("b2ct", "deploy", "torino")
     run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
-    run("b2ct", "backup", "torino", "--init")
+    first_site.backup("--init")
     run("b2ct", "verify", "torino")
 
 
@@ -222,7 +222,7 @@ def test_the_secret_is_back_after_a_restart_and_a_migration_and_nowhere_else() -
 
 
 def test_a_backup_has_the_machine_and_not_its_secret(monkeypatch) -> None:
-    run("b2ct", "backup", "torino")
+    first_site.backup()
     monkeypatch.setenv("RESTIC_PASSWORD", BACKUP_PASSWORD)
     restic = ("restic", "--no-cache", "--repo", FOLDER / "backups")
     content = b""

@@ -164,7 +164,7 @@ def test_the_site_is_deployed_and_both_are_accepted() -> None:
     on("control1", "cat >/etc/ganesha/ganesha.conf; systemctl restart nfs-ganesha", GANESHA)
     serve = "systemd-run python3 -m http.server --directory /srv/packages 80"
     on("packages", f"echo from-the-cache >/srv/packages/software; {serve}")
-    run("b2ct", "backup", "torino", "--init")
+    first_site.backup("--init")
     until("the tunnel is up", lambda: status()["tunnels"] == {"padova": True}, pause_s=10)
     for name in ("torino", "padova"):
         run("b2ct", "verify", name)
@@ -188,7 +188,7 @@ def test_afterwards_no_machine_is_left() -> None:
     assert on("control1", "wg show b2ct-workers peers") == ""
     hours = json.loads(run("b2ct", "usage", "torino", "--json"))["abroad"]
     assert {one["cloud"] for one in hours if one["wall_hours"] > 0} == {"padova", "rented"}
-    assert "hours in other clouds" in run("b2ct", "backup", "torino")
+    assert "hours in other clouds" in first_site.backup()
 
 
 def test_nor_when_the_tunnel_is_cut_and_the_controller_is_dead() -> None:
