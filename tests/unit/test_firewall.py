@@ -10,6 +10,7 @@ import pytest
 
 from b2ct.render.debian import view
 from b2ct.verify.checks.test_base import _no_other_table_drops
+from b2ct.verify.openings import beyond
 from tests.unit.test_lvs import alone, write_firewall
 
 
@@ -44,3 +45,15 @@ def test_the_check_names_a_table_that_closes_ports(tmp_path: Path, installed: Pa
     other.write_text(installed.read_text().replace("inet b2ct", "inet filter"))
     with pytest.raises(AssertionError, match="nft delete table inet filter"):
         _no_other_table_drops(Loaded((other, write_firewall(tmp_path, "node1"))))
+
+
+def test_rules_that_nftables_has_joined_are_the_same():
+    sources = ("10.0.0.200/29", "10.0.0.208/31")
+    needed = {("tcp", port, source) for port in ("4482", "4483") for source in sources}
+    joined = {("tcp", "4482-4483", "10.0.0.200-10.0.0.209")}
+    assert beyond(needed, joined) == beyond(joined, needed) == []
+    for one in needed:
+        assert beyond(joined, needed - {one}) == [*joined]
+    wider = [("tcp", "4482-4484", sources[0]), ("tcp", "4482", "10.0.0.210"), ("tcp", "4482", "")]
+    wider += [("udp", "4482", sources[0]), ("tcp", "4482", "::a00:c8"), ("vrrp", "", sources[0])]
+    assert beyond(wider, needed) == sorted(wider)

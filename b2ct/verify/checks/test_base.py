@@ -12,6 +12,7 @@ from testinfra.host import Host
 
 from b2ct.render.package_access import library
 from b2ct.verify.denials import ASK_DENIALS, read_denials
+from b2ct.verify.openings import Rule, beyond
 
 GROUPS = ("all",)
 UNITS = ("chronyd", "chrony", "sshd", "ssh", "firewalld", "nftables")
@@ -20,8 +21,6 @@ LATER = ("test_clock_is_synchronised",)
 ZONE = "/etc/firewalld/zones/b2ct.xml"
 
 Variables = Mapping[str, Any]
-#: A rule as (protocol, port or range, source); an empty source is any.
-Rule = tuple[str, str, str]
 
 
 def _is_el(host: Host) -> bool:
@@ -210,8 +209,7 @@ def test_firewall_is_closed(host: Host, variables: Variables) -> None:
         pytest.skip("the site runs no firewall here")
     rules = _of_firewalld(host) if _is_el(host) else _of_nftables(host)
     needed = _rules(variables) | _ssh(variables)
-    closed = sorted(needed - rules)
-    open_ = sorted(rules - needed)
+    closed, open_ = beyond(needed, rules), beyond(rules, needed)
     assert not closed, f"not open: {_described(closed)}; run the stage base again"
     assert not open_, f"open, but not needed by the site: {_described(open_)}"
     guests = [*variables.get("base_firewall_guest_bridges", ())]
