@@ -27,7 +27,7 @@ QUICK_SCENARIOS := base
 
 # `make test` leaves out these slow tests. Most start Ansible many times; the rehearsal and the pair run it for real.
 NOT_IN_TEST := tests/unit/deploy tests/unit/vendor/test_netboot.py tests/containers/test_image_capture.py \
-	$(patsubst %,tests/unit/test_%.py,config_file database_restore fair_share nfs_role rocci) \
+	$(patsubst %,tests/unit/test_%.py,config_file database_restore fair_share home_first nfs_role rocci) \
 	$(patsubst %,tests/unit/opennebula/test_%.py,front front_role front_ssh hosts image_files node role)
 
 # The tests of the failover pair that are in `make lab-quick-test`.
@@ -35,7 +35,7 @@ QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load 
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test test-all real-test real-year-test real-services-test real-starts-test real-cvmfs-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test test-all real-test real-year-test real-services-test real-sites-test real-starts-test real-cvmfs-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16

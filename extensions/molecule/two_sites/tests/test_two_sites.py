@@ -41,7 +41,8 @@ SMALL = {
 #: What emulated workers may take to start, in seconds.
 SLOW_S = 1800
 GANESHA = """
-NFS_CORE_PARAM { Protocols = 4; Enable_NLM = false; Enable_RQUOTA = false; }
+NFS_CORE_PARAM { Protocols = 4; Enable_NLM = false; Enable_RQUOTA = false;
+    Allow_Set_Io_Flusher_Fail = true; }
 NFSv4 { Graceless = true; Only_Numeric_Owners = true; }
 EXPORT { Export_Id = 1; Path = /srv/batch; Pseudo = /srv/batch; FSAL { Name = VFS; }
     CLIENT { Clients = 10.89.0.0/24, 10.99.0.0/22; Access_Type = RW; } }
@@ -162,6 +163,7 @@ def test_the_site_is_deployed_and_both_are_accepted() -> None:
     (SITE / "group_vars/batch.yml").write_text("batch_serve_homes: false\nbatch_lost_minutes: 4\n")
     run("b2ct", "deploy", "torino")
     on("control1", "cat >/etc/ganesha/ganesha.conf; systemctl restart nfs-ganesha", GANESHA)
+    on("control1", "systemctl reset-failed '*nfsd*' '*rpc*'")  # they need the kernel's NFS
     serve = "systemd-run python3 -m http.server --directory /srv/packages 80"
     on("packages", f"echo from-the-cache >/srv/packages/software; {serve}")
     first_site.backup("--init")

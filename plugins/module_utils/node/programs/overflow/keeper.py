@@ -147,7 +147,8 @@ class Keeper:
             elif "POWERING_UP" not in node:
                 start.has_joined = True
         if reason and not start.has_joined and start.node in (nodes or {}):
-            words = "a worker has not joined the queue; does its tunnel reach the controller?"
+            why = "has it failed to boot, or" if state == IS_OFF else "is it slow, or"
+            words = f"a worker has not joined the queue; {why} is the controller out of its reach?"
             self._pause(words, is_problem=True)
         return reason
 
