@@ -134,6 +134,8 @@ def worker_recipe(
     if any(one.kind is CloudKind.EC2 for one in site.clouds.values()):
         lines = ("datasource_list: [OpenNebula, Ec2, None]",)
         files.append(TargetFile("/etc/cloud/cloud.cfg.d/91_b2ct_ec2.cfg", "0644", lines))
+        # With two sources, its generator would look for the context before the drive is there.
+        files.append(TargetFile("/etc/cloud/ds-identify.cfg", "0644", ("policy: enabled",)))
     packages = {*_PACKAGES, *batch, *(cvmfs.PACKAGES if client else ())}
     return WorkerRecipe(release, tuple(sorted(packages)), tuple(files))
 

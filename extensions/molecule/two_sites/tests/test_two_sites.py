@@ -36,7 +36,7 @@ ORIGIN = "packages.scenario.example.org"
 SMALL = {
     "size": {"cpu": 1, "memory": "768MiB", "disk": "4GiB"},
     "repositories": [],
-    "attributes": {"CPU_MODEL": {"MODEL": "qemu64"}, "CPU": 0.5},
+    "attributes": {"CPU_MODEL": {"MODEL": "qemu64"}, "CPU": 0.5, "OS": {"MACHINE": "pc"}},
 }
 #: What emulated workers may take to start, in seconds.
 SLOW_S = 1800

@@ -10,6 +10,7 @@ from ansible.parsing.vault import VaultLib, VaultSecret
 from click.testing import CliRunner
 
 from b2ct.cli import main
+from b2ct.image.workers.debian import worker_recipe
 from b2ct.inventory import inventory
 from b2ct.lab.outside import cut_off
 from b2ct.load import load_site
@@ -86,3 +87,10 @@ def test_the_handover_is_what_the_other_site_needs(tmp_path, monkeypatch):
     wrong = handover("open-sesame")
     assert wrong.exit_code == 2 and "openssl rand -base64 32" in wrong.stderr
     assert "sesame" not in wrong.output
+
+
+def test_the_image_for_ec2_starts_cloud_init_without_a_search(tmp_path):
+    (tmp_path / "site.yml").write_text(SITE)
+    settings = worker_recipe(load_site(tmp_path), client=False).settings()
+    assert {"nftables", "wireguard-tools"} <= {*settings["packages"]}
+    assert settings["/etc/cloud/ds-identify.cfg"] == ("policy: enabled",)
