@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import base64
 import gzip
+import io
 import json
 import os
 import re
 import shlex
 import subprocess
+import tarfile
 import time
 from xml.etree import ElementTree
 
@@ -229,7 +231,11 @@ def test_a_backup_has_the_machine_and_not_its_secret(monkeypatch) -> None:
     for one in json.loads(run(*restic, "snapshots", "--json")):
         for path in one["paths"]:
             part = subprocess.check_output([*restic, "dump", one["id"], path])
-            content += gzip.decompress(part) if part[:2] == b"\x1f\x8b" else part
+            content += part
+            if path == "/database.tar":
+                with tarfile.open(fileobj=io.BytesIO(part)) as archive:
+                    (dump,) = (name for name in archive.getnames() if name.endswith(".gz"))
+                    content += gzip.decompress(archive.extractfile(dump).read())
     assert b"se01" in content
     assert [form for form in FORMS if form.encode() in content] == []
 
