@@ -111,9 +111,7 @@ def rendered(role: str, name: str, values: dict) -> str:
     for file in (ROLES / role).glob("[dv]*s/main.yml"):
         own |= load(file)
     text = (folder / f"{name.lstrip('/')}.j2").read_text()
-    if (included := "{% include 'abroad.cloud-config.j2' %}\n") in text:
-        text = text.replace(included, (folder / "abroad.cloud-config.j2").read_text())
-    return evaluate(text, own | values)
+    return evaluate(text, own | values, folder)
 
 
 def worker_files(values: dict, **words: str) -> dict[str, str]:

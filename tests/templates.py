@@ -27,6 +27,9 @@ def load(file: Path | str) -> Any:
     return trusted(DataLoader().load_from_file(str(file)))
 
 
-def evaluate(value: Any, variables: Mapping[str, Any]) -> Any:
-    """Return a template's value."""
-    return template.Templar(DataLoader(), trusted(variables)).template(trusted(value))
+def evaluate(value: Any, variables: Mapping[str, Any], folder: Path | None = None) -> Any:
+    """Return a template's value. ``folder`` has the files that it includes."""
+    loader = DataLoader()
+    if folder:
+        loader.set_basedir(str(folder))
+    return template.Templar(loader, trusted(variables)).template(trusted(value))

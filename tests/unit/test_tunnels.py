@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 
 import pytest
+import yaml
 
-from tests.abroad import KEYS, SITE, rendered, variables
+from tests.abroad import KEYS, SITE, rendered, variables, worker_files
 from tests.tunnels import ECHO, Machines
 from tests.unit.test_vm_network import unit_commands
 from tests.waiting import until
@@ -148,6 +149,12 @@ def test_a_worker_reaches_the_queue_the_homes_and_the_caches_and_nothing_else(wo
     workers.sh("worker2", "ip address add 10.99.0.9 dev b2ct")
     workers.sh("worker2", "ip route replace 10.99.0.1 dev b2ct src 10.99.0.9")
     assert workers.ask("worker2", "10.99.0.1", 2049, SHORT) == ""
+
+
+def test_a_worker_abroad_has_all_files_of_one_at_home(tmp_path):
+    values = variables(tmp_path)
+    home = rendered("batch", "worker.cloud-config", values | {"item": values["batch_pools"][0]})
+    assert {one["path"] for one in yaml.safe_load(home)["write_files"]} < {*worker_files(values)}
 
 
 def test_a_key_ends_with_its_machine(workers):

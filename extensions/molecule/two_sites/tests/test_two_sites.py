@@ -49,10 +49,10 @@ EXPORT { Export_Id = 1; Path = /srv/batch; Pseudo = /srv/batch; FSAL { Name = VF
 """
 JOB = f"""#!/bin/sh
 curl -sS --proxy {FRONT}:3128 http://{ORIGIN}/software
-grep -rlsa 'PrivateKey =\\|USERDATA=' /etc /run /var/lib /var/log /dev/sr0
+grep -rlsa '[P]rivateKey =\\|[U]SERDATA=' /etc /run /var/lib /var/log /dev/sr0
 test -d /sys/module/wireguard && echo kernel
 echo "$SLURM_JOB_PARTITION" >"at-$SLURM_JOB_ID"
-until test -e go; do sleep 5; ls >/dev/null; done
+until test -e "go-$SLURM_JOB_PARTITION"; do sleep 5; ls >/dev/null; done
 """
 
 
@@ -173,7 +173,7 @@ def test_the_site_is_deployed_and_both_are_accepted() -> None:
 
 
 def test_jobs_fill_home_and_overflow_by_both_interfaces() -> None:
-    user("rm -f go at-*; cat >job", JOB)
+    user("rm -f go-* at-*; cat >job", JOB)
     jobs = [user("sbatch --parsable job") for _ in range(3)]
     until("all run", lambda: user("ls").count("at-") == 3, SLOW_S, pause_s=10)
     assert [user(f"cat at-{job}") for job in jobs] == ["jobs", "padova", "rented"]
@@ -184,22 +184,21 @@ def test_jobs_fill_home_and_overflow_by_both_interfaces() -> None:
     assert "no worker runs" not in run("b2ct", "verify", "torino", "--verbose")
 
 
-def test_afterwards_no_machine_is_left() -> None:
-    user("touch go")
-    until("they are gone", lambda: not machines("control1") + machines("partner1"), pause_s=10)
-    assert on("control1", "wg show b2ct-workers peers") == ""
+def test_afterwards_their_machines_are_gone() -> None:
+    user("touch go-jobs go-padova")
+    until("they go", lambda: len(machines("control1") + machines("partner1")) == 1, pause_s=10)
+    assert len(on("control1", "wg show b2ct-workers peers").split()) == 1
     hours = json.loads(run("b2ct", "usage", "torino", "--json"))["abroad"]
     assert {one["cloud"] for one in hours if one["wall_hours"] > 0} == {"padova", "rented"}
     assert "hours in other clouds" in first_site.backup()
 
 
-def test_nor_when_the_tunnel_is_cut_and_the_controller_is_dead() -> None:
-    user("rm go at-*; sbatch --partition padova job")
-    until("it runs", lambda: "at-" in user("ls"), SLOW_S, pause_s=10)
+def test_also_when_the_tunnel_is_cut_and_the_controller_is_dead() -> None:
+    assert len(machines("partner1")) == 1
     on("control1", "systemctl stop b2ct-overflow b2ct-tunnel-workers")
     print(f"gone after {until('it is gone', lambda: not machines('partner1'), pause_s=10):.0f} s")
     on("control1", "scancel --user phys; systemctl start b2ct-tunnel-workers b2ct-overflow")
-    until("it knows", lambda: status()["abroad"]["padova"]["machines"] == 0, pause_s=10)
+    until("it knows", lambda: status()["abroad"]["rented"]["machines"] == 0, pause_s=10)
 
 
 def test_keys_are_replaced_and_removed_sections_leave_nothing() -> None:
