@@ -89,4 +89,5 @@ def test_jobs_outlive_a_cloud_that_is_removed(queue):
         start(queue, queue.values | {"batch_clouds": clouds})
     queue.run(f"/usr/bin/scontrol release {job}")
     assert node_of(queue, job) == "jobs-1"
+    assert node_of(queue, queue.submit(PHYS, "--constraint=home")) == "jobs-2"
     assert queue.run("sinfo --noheader --Node --format=%R").split() == ["jobs"] * 2

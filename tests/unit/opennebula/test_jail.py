@@ -279,18 +279,22 @@ def test_the_rules_let_through_only_mirror_and_scanner():
     assert len(free) == 8
 
 
-def test_a_card_that_no_hook_has_seen_is_shut_too():
-    """With oned 7.4.0, a user can forge VN_MAD and TARGET."""
-    wish = {name: [] for name in ("free", "held", "near", "scanners", "mirrors")}
+def test_a_card_that_no_hook_has_seen_is_shut_too(tmp_path):
+    """With oned 7.4.0, a user can forge VN_MAD and TARGET. Other guests are not the jail's."""
+    cards = {"one-1": ("br", "one-1-0"), "one-2": ("br", "one-5-0"), "one-3": ("other", "one-3-0"),
+             "own": ("br", "vnet0")}  # fmt: skip
+    for name, (bridge, device) in cards.items():
+        card = f"<interface><source bridge='{bridge}'/><target dev='{device}'/></interface>"
+        text = f"<domstatus><domain><devices>{card}</devices></domain></domstatus>"
+        (tmp_path / f"{name}.xml").write_text(f"<!-- generated -->\n{text}")
+    wish = {"free": ["one-5-0"], "bridges": ["br"], "held": [], "near": [], "scanners": []}
     update = (
-        f"from b2ct.node.programs.jail import gate\ngate.update({wish | {'bridges': ['br']}}, [])"
+        f"from b2ct.node.programs.jail import gate\ngate.RUNNING = {str(tmp_path)!r}\n"
+        f"gate.update({wish | {'mirrors': []}}, [])"
     )
-    script = """for name in br other; do ip link add name $name type bridge; done
-        ip link add uplink master br type veth
-        tap() { ip tuntap add "$1" mode tap; ip link set "$1" master $2 up; }
-        tap forged br; tap 'odd"' br; tap elsewhere other
+    script = """for name in one-1-0 one-5-0 one-3-0 vnet0; do ip link add $name up type bridge; done
         "$0" -c "$1"; nft list set bridge b2ct_jail shut; ip link show up"""
-    said = subprocess.check_output(
-        ["unshare", "--net", "sh", "-ec", script, sys.executable, update]
-    )
-    assert b'elements = { "forged" }' in said and b"elsewhere" in said and b"odd" not in said
+    argv = ["unshare", "--net", "sh", "-ec", script, sys.executable, update]
+    said = subprocess.check_output(argv, text=True)
+    assert 'elements = { "one-1-0" }' in said
+    assert "one-5-0" not in said and "one-3-0" in said and "vnet0" in said

@@ -110,6 +110,7 @@ def abroad(request, make_oned, tmp_path, monkeypatch):
         for owner, name, value in (
             (keeper, "FOLDER", str(tmp_path)),
             (account, "RATE", 10_000),
+            (overflow, "_CLEARING_S", (0, 0)),
             (keeper, "time", clock),
             (ledger, "time", clock),
             (ledger, "FILE", str(tmp_path / "ledger.json")),

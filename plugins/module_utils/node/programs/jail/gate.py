@@ -6,9 +6,10 @@ these are ``free``, and which address the others have. A card that it has not na
 """
 
 import base64
-import json
+import contextlib
 import re
 import subprocess
+from collections.abc import Iterator
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,8 @@ from ...user_text import number_of, read_xml
 
 HOOK = "/var/tmp/one/vnm/{}/pre.d/b2ct-jail"  # noqa: S108 - SCRIPTS_REMOTE_DIR of oned.conf
 LONGEST_NAME = 15
+#: libvirt keeps the state of each running machine here.
+RUNNING = "/run/libvirt/qemu"
 _TABLE = "bridge b2ct_jail"
 #: Without connection tracking, which the bridge family lacks in some kernels. A scanner's UDP
 #: ports are those that Linux hands out.
@@ -101,10 +104,14 @@ def shut(description: bytes, bridges: "list[str]") -> None:
     _load(changes + _elements("add", "free", attached) + _elements("delete", "free", attached))
 
 
-def _taps(bridges: "list[str]") -> "list[str]":
-    """Return the guests' devices on some bridges. With a forged driver, no hook has seen them."""
-    shown = subprocess.check_output(["ip", "-json", "link", "show", "type", "tun"])
-    return [one["ifname"] for one in json.loads(shown) if one.get("master") in bridges]
+def _devices(bridges: "list[str]") -> "Iterator[tuple[str, str]]":
+    """Yield OpenNebula's running machines with their devices on some bridges."""
+    for file in Path(RUNNING).glob("one-*.xml"):
+        with contextlib.suppress(FileNotFoundError):
+            text = file.read_text(encoding="utf-8", errors="replace")
+            for card in read_xml(text).findall("domain/devices/interface"):
+                if any(one.get("bridge") in bridges for one in card.findall("source")):
+                    yield from ((file.stem, one.get("dev", "")) for one in card.findall("target"))
 
 
 def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
@@ -120,14 +127,16 @@ def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
         ],
     }
     # The hook may have added a card since the front-end has looked, so none is ever taken out.
-    taps = _taps(wish.get("bridges", []))
-    plain = [name for name in taps if re.fullmatch(r"[\w.-]+", name, re.ASCII)]
-    closed = {*(_card(name) for name, _ in wish["held"]), *(f'"{name}"' for name in plain)}
+    closed = {_card(name) for name, _ in wish["held"]}
+    # With a forged driver, no hook has seen a card; with a forged name, it may pass for a free one.
+    for machine, name in _devices(wish.get("bridges", [])):
+        if re.fullmatch(r"one-[0-9]+-[0-9]+", name) and name.startswith(f"{machine}-"):
+            closed.add(_card(name))
+        else:
+            subprocess.run(["ip", "link", "set", "dev", name, "down"], check=False)
     changes = _elements("add", "shut", sorted(closed))
     for name, elements in sets.items():
         changes += f"flush set {_TABLE} {name}\n{_elements('add', name, elements)}"
     _load(changes)
-    for name in {*taps} - {*plain}:
-        subprocess.run(["ip", "link", "set", "dev", name, "down"], check=False)
     if not all(Path(HOOK.format(driver)).exists() for driver in drivers):
         raise ValueError("new machines start outside the jail; run: onehost sync --force")

@@ -16,7 +16,7 @@ from typing import Any
 
 from ... import rounds
 from ...client import OneError
-from ...slurm import slurm_nodes
+from ...slurm import Nodes, slurm_nodes
 from .keeper import Keeper
 from .ledger import Ledger
 from .tunnel import SignOfLife, Tunnel
@@ -24,6 +24,13 @@ from .tunnel import SignOfLife, Tunnel
 NAME = "overflow"
 _ROUND_S = 15
 _CLEARING_S = (1, 4, 10, 0)
+
+
+def _adjust(keeper: Keeper, nodes: "Nodes | None") -> "Iterator[str]":
+    try:
+        yield from keeper.adjust(nodes)
+    except Exception as error:  # the other clouds still cost money
+        yield f"{keeper.name}: {type(error).__name__}: {str(error)[:300]}"
 
 
 class Overflow:
@@ -49,10 +56,7 @@ class Overflow:
                 nodes, self.heard = slurm_nodes(), time.monotonic()
             except OneError as error:
                 yield error.reason
-            try:
-                yield from keeper.adjust(nodes)
-            except Exception as error:  # the other clouds still cost money
-                yield f"{keeper.name}: {type(error).__name__}: {str(error)[:300]}"
+            yield from _adjust(keeper, nodes)
         yield from self._admit()
 
     def _admit(self) -> "Iterator[str]":
@@ -66,8 +70,8 @@ def clear() -> int:
     """Empty each cloud as a former one, which needs no settings; return the exit code."""
     overflow = Overflow({"device": "", "subnet": "0.0.0.0/32", "clouds": [], "lost_minutes": 15})
     for pause_s in _CLEARING_S:
-        problems = [problem for one in overflow.keepers for problem in one.adjust({})]
-        if problems or not overflow.ledger.books:
+        problems = [problem for one in overflow.keepers for problem in _adjust(one, {})]
+        if not any(one.book.starts and not one.unlisted for one in overflow.keepers):
             break
         time.sleep(pause_s)
     for book in overflow.ledger.books.values():

@@ -156,7 +156,8 @@ class Keeper:
         going = (one.ident for token, one in listed.items() if not self.book.starts[token].key)
         self.doomed = {ident: self.doomed.get(ident, now) for ident in going}
         end = time.time() + _WORKING_S
-        for ident, since in self.doomed.items():
+        # In another order each time, so that a few that hang do not keep the others.
+        for ident, since in sorted(self.doomed.items(), key=lambda one: hash((one, now))):
             why = "it is still listed"
             try:
                 if time.time() < end:
