@@ -181,7 +181,7 @@ def test_jobs_fill_home_and_overflow_by_both_interfaces() -> None:
     assert output == [["from-the-cache"], *[["from-the-cache", "kernel"]] * 2]
     assert (len(machines("control1")), len(machines("partner1"))) == (1, 2)
     assert [one["machines"] for one in status()["abroad"].values()] == [1, 1]
-    assert "no worker runs" not in run("b2ct", "verify", "torino", "--verbose")
+    assert "no worker runs" not in run("b2ct", "verify", "torino")
 
 
 def test_afterwards_their_machines_are_gone() -> None:
