@@ -184,13 +184,17 @@ def test_jobs_fill_home_and_overflow_by_both_interfaces() -> None:
     assert "no worker runs" not in run("b2ct", "verify", "torino")
 
 
-def test_afterwards_their_machines_are_gone() -> None:
+def test_afterwards_their_machines_are_gone(monkeypatch) -> None:
     user("touch go-jobs go-padova")
     until("they go", lambda: len(machines("control1") + machines("partner1")) == 1, pause_s=10)
     assert len(on("control1", "wg show b2ct-workers peers").split()) == 1
     hours = json.loads(run("b2ct", "usage", "torino", "--json"))["abroad"]
     assert {one["cloud"] for one in hours if one["wall_hours"] > 0} == {"padova", "rented"}
-    assert "hours in other clouds" in first_site.backup()
+    first_site.backup()
+    monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
+    dump = ("dump", "latest", "--path", "/overflow.tar", "/overflow.tar")
+    saved = run("restic", "--no-cache", "--repo", FOLDER / "backups", *dump)
+    assert '"padova"' in saved and PASSWORD not in saved
 
 
 def test_also_when_the_tunnel_is_cut_and_the_controller_is_dead() -> None:
