@@ -90,6 +90,7 @@ jobs:
           - squid
           - tls
           - vm_network
+          - vpn
     container:
       image: debian:12
       options: --privileged --init

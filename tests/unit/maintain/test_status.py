@@ -124,6 +124,8 @@ def test_other_clouds_and_tunnels_are_shown(bench):
     bench.data["networks"]["machines"] = given["networks"]["machines"]
     bench.data["opennebula"] = given["opennebula"]
     bench.data |= {name: given[name] for name in ("workers", "vpn", "clouds")}
+    bench.data["workers"]["jobs"]["network"] = "private"
+    bench.data["networks"]["private"]["ipv4"]["gateway"] = "10.30.0.1"
     bench.save()
     cloud = {"machines": 2, "hours": {"2027-01": 12.34, "2026-12": 99}, "paused": "it is \x1bfull"}
     report = {"month": "2027-01", "clouds": {"padova": cloud}}

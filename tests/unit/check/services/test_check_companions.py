@@ -80,12 +80,14 @@ def test_the_alert_counts_problems_and_a_program_that_is_stopped_or_stuck(tmp_pa
     monkeypatch.setattr(system, "stands_by", lambda: False)
     assert list(system.companions({})) == []
     states = {"ec2": ([], 99), "jail": (["a", "b"], 99), "ban-list": ([], -1)}
-    for name in rounds.NAMES:
+    for name in (*rounds.NAMES, "overflow"):
         (tmp_path / f"{name}.json").touch()
     for name, (problems, left_s) in states.items():
         state = {"problems": problems, "due": time.time() + left_s}
         (tmp_path / f"{name}.state").write_text(json.dumps(state))
     counts = {labels["name"]: count for _, labels, count in system.companions({})}
-    assert counts == {"ec2": 0, "jail": 2, "ban-list": 1, "machine-secrets": 1}
+    assert counts == {"ec2": 0, "jail": 2, "ban-list": 1, "machine-secrets": 1, "vpn": 1} | {
+        "overflow": 1
+    }
     monkeypatch.setattr(system, "stands_by", lambda: True)
-    assert list(system.companions({})) == []
+    assert [labels["name"] for _, labels, _ in system.companions({})] == ["overflow"]
