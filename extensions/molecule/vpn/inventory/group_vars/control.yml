@@ -2,5 +2,5 @@
 test_options: [--security-opt=unmask=/proc/sys, --device=/dev/net/tun]
 test_capabilities: [SYS_ADMIN]
 test_commands:
-  - apt-get -qq -y --no-install-recommends install wireguard-go >/dev/null
+  - apt-get -qq -y --no-install-recommends install nftables wireguard-go >/dev/null
 vpn_key: dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=
