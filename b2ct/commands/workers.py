@@ -8,7 +8,7 @@ import click
 
 from b2ct.commands import _complete
 from b2ct.commands._duration import timeout_option
-from b2ct.commands._options import consent_option
+from b2ct.commands._options import consent_option, json_option, site_argument, vault_options
 from b2ct.commands._site import show, site_options
 from b2ct.load import VaultOptions, read_site
 from b2ct.model import Role
@@ -110,8 +110,10 @@ def probe(
     "Send it also if the cloud takes no hash, and so cannot notice a change on the way."
 )
 @timeout_option(60, "Give up if the cloud has not copied it in this time.")
-@site_options
+@site_argument
 @click.argument("cloud")
+@json_option()
+@vault_options
 def send_image(
     site: Path,
     *,
@@ -122,7 +124,6 @@ def send_image(
     consent: bool,
     limit_s: float,
     as_json: bool,
-    login: Login,
     vault: VaultOptions,
 ) -> None:
     """Make the workers' image available in another OpenNebula.
@@ -141,7 +142,7 @@ def send_image(
     if url and listen:
         raise click.UsageError("with --url nothing is served; leave out --listen")
     loaded = read_site(site)
-    other = open_other(loaded, cloud, vault, login)
+    other = open_other(loaded, cloud, vault)
     with ProgressPrinter(as_json=as_json) as progress:
         sent = send(loaded.site, other, Source(url, listen, datastore, consent), limit_s, progress)
     show(sent, as_json=as_json)

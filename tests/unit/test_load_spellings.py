@@ -40,6 +40,7 @@ KEYS = [key for root in (Site, Settings) for key in keys_of(root, set())]
 SAMPLES = (
     *("example.org", "node1", "192.0.2.1", "10de:20b5", "ada@example.org", "a.service", "443"),
     *("ldaps://example.org", "iqn.2020-01.org.example", "http://example.org/cvmfs/@fqrn@", SSH_KEY),
+    "192.0.2.0/24",
 )
 OF_FILES = {"trust", "keys"}  # their entries are certificates and keys in PEM form
 SHORT = {"seconds": "s", "minutes": "m", "hours": "h", "days": "d", "weeks": "w", "percent": "%"}

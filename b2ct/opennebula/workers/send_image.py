@@ -65,7 +65,7 @@ class Sent:
         return "\n".join([*lines, f"{self.cloud} {has} the image {self.image}\n"])
 
 
-def open_other(loaded: LoadedSite, name: str, vault: VaultOptions, login: Login) -> OpenNebula:
+def open_other(loaded: LoadedSite, name: str, vault: VaultOptions) -> OpenNebula:
     """Return the site's account in a cloud of site.yml."""
     site, node = loaded.site, workers_node(loaded.site)
     if name not in site.clouds or node is None:
@@ -73,7 +73,7 @@ def open_other(loaded: LoadedSite, name: str, vault: VaultOptions, login: Login)
         raise B2ctError(f"unknown cloud {name!r}", hint)
     if site.clouds[name].kind is not CloudKind.OPENNEBULA:
         raise B2ctError(f"{name} is reached through EC2", f"follow the steps in {_PAGE}")
-    (controller,) = fleet(loaded.path, [node], vault, login).targets
+    (controller,) = fleet(loaded.path, [node], vault, Login()).targets
     passwords = controller.variables.get("batch_cloud_passwords")
     if not isinstance(passwords, dict) or name not in passwords:
         raise B2ctError(

@@ -26,7 +26,7 @@ def test_controller_answers(host: Host) -> None:
 def test_partitions_have_their_nodes(host: Host, variables: Mapping[str, Any]) -> None:
     """Each partition has as many nodes as workers are allowed"""
     lines = host.check_output("sinfo --noheader --Node --format=%R").split()
-    pools = (*variables["batch_pools"], *variables["batch_clouds"])
+    pools = (*variables["batch_pools"], *variables.get("batch_clouds", ()))
     expected = {pool["name"]: pool["number"] for pool in pools}
     assert {name: lines.count(name) for name in {*lines, *expected}} == expected
 
@@ -41,7 +41,8 @@ def test_partitions_take_jobs(host: Host, variables: Mapping[str, Any]) -> None:
         if available == "up" and not state.startswith(("down", "drain", "fail", "inval"))
     }
     # While a cloud is full, its nodes are drained, and the jobs go to the next one.
-    usable |= {one[key] for one in variables["batch_clouds"] for key in ("name", "overflow_of")}
+    clouds = variables.get("batch_clouds", ())
+    usable |= {one[key] for one in clouds for key in ("name", "overflow_of")}
     stuck = sorted({row[0] for row in rows} - usable)
     assert not stuck, f"no job can start in {', '.join(stuck)}; see: sinfo --list-reasons"
 

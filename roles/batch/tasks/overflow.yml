@@ -30,7 +30,7 @@
   notify: Restart the overflow
 
 - name: Write the clouds and their logins
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/b2ct/overflow.json.j2
     dest: /etc/b2ct/overflow.json
     owner: root

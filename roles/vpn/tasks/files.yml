@@ -51,7 +51,7 @@
     mode: "0755"
 
 - name: Write the settings and units of the tunnel to sites
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: "{{ item[1:] }}.j2"
     dest: "{{ item }}"
     owner: root

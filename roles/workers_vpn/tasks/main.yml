@@ -34,7 +34,7 @@
   notify: Restart the tunnel of workers
 
 - name: Write the units that lead to the caches
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-tunnel-cache.{{ item.1 }}.j2
     dest: /etc/systemd/system/b2ct-tunnel-cache-{{ item.0.relay }}.{{ item.1 }}
     owner: root
@@ -46,7 +46,7 @@
   notify: Restart the tunnel of workers
 
 - name: Write the settings and the unit of the tunnel of workers
-  ansible.builtin.template:
+  b2ct.cloud.config_file:
     src: "{{ item[1:] }}.j2"
     dest: "{{ item }}"
     owner: root

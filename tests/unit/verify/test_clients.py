@@ -211,10 +211,10 @@ def test_a_user_cannot_fail_verify_by_raising_an_alert(
 
 def test_a_queue_whose_nodes_are_down(program: Program) -> None:
     program("sinfo", "echo a up down~; echo a up idle~")
-    test_batch.test_partitions_take_jobs(HOST)
+    test_batch.test_partitions_take_jobs(HOST, {})
     program("sinfo", "echo a up drained~; echo b down idle~; echo c up allocated")
     with pytest.raises(AssertionError, match="no job can start in a, b;"):
-        test_batch.test_partitions_take_jobs(HOST)
+        test_batch.test_partitions_take_jobs(HOST, {})
 
 
 def test_a_database_that_refuses_oned(
