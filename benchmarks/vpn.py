@@ -66,6 +66,8 @@ def compare(build, rounds):
         own, bare = map(statistics.median, rates.values())
         what = build.__name__.replace("_", " ")
         print(f"{what}: {own:.0f} Mbit/s against {bare:.0f}: {own / bare:.2f} (target: 0.9)")
+        for has_rules, found in rates.items():
+            print(f"  {'with' if has_rules else 'without'} rules:", *map(round, found))
         if build is of_a_worker:
             print(spaces.overflow(server, ADD))
 
