@@ -66,7 +66,7 @@ NOT_LOCKING = {
         base verify, image build, image import, image list, image publish, image revoke,
         iso build, iso inspect, iso verify, usb image, usb inspect, usb list, usb write, oemdrv,
         backups, discover, vault create, vault edit, vault encrypt, vault rekey, vault view,
-        backup list
+        backup list, vpn handover, workers send-image
     """,
 }
 
