@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from xml.etree.ElementTree import Element
 
 from .client import BadAnswerError, Client, TooLargeError
-from .user_text import amount_of, number_of, printable, text_of
+from .user_text import amount_of, merged_vector, number_of, printable, text_of
 
 #: Whose objects a pool has; a user's ID is possible, too.
 ALL, MINE = -2, -3
@@ -103,6 +103,13 @@ class Machine:
     def flag(self, name: str) -> bool:
         """Return whether an attribute is YES."""
         return self.attribute(name).upper() == "YES"
+
+
+def disks_with(template: Element, image: Element) -> "list[Element]":
+    """Return the disks of a template, with another image in the first."""
+    disks, new = template.findall("TEMPLATE/DISK"), {"IMAGE_ID": text_of(image, "ID")}
+    first = merged_vector("DISK", next(iter(disks), None), new, "IMAGE", "IMAGE_UNAME", "IMAGE_UID")
+    return [first, *disks[1:]]
 
 
 def left_out(kind: str, number: int, error: BadAnswerError) -> str:

@@ -30,7 +30,6 @@ _KNOWN = frozenset((
     "ImageId", "InstanceType", "MinCount", "MaxCount", "KeyName", "UserData", "ClientToken",
     "TagSpecifications", _SHUTDOWN, "Placement", "Monitoring",
 ))  # fmt: skip
-_IMAGE_KEYS = ("IMAGE", "IMAGE_ID", "IMAGE_UNAME", "IMAGE_UID")
 
 
 def _is_on(value: Values) -> bool:
@@ -77,13 +76,9 @@ def _additions(account: Account, request: Values, facts: Values) -> "tuple[int, 
         context["SSH_PUBLIC_KEY"] = pair["PublicKey"]
     # cloud-init prefers the other spelling, and so would take the template's user data.
     replaced = ["USER_DATA"] if "USERDATA" in context else []
-    disks = template.findall("TEMPLATE/DISK")
     vectors = [
         merged_vector("CONTEXT", template.find("TEMPLATE/CONTEXT"), context, *replaced),
-        merged_vector(
-            "DISK", next(iter(disks), None), {"IMAGE_ID": text_of(image, "ID")}, *_IMAGE_KEYS
-        ),
-        *disks[1:],
+        *vm.disks_with(template, image),
     ]
     values = {ATTRIBUTE: packed(facts)}
     if request.get(_SHUTDOWN) == "terminate":

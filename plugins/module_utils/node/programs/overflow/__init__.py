@@ -51,7 +51,7 @@ class Overflow:
         """Adjust all clouds, and yield the problems."""
         yield from self._admit()
         for keeper in self.keepers:
-            nodes = None
+            nodes = None  # asked anew, because the cloud before may have taken minutes
             try:
                 nodes, self.heard = slurm_nodes(), time.monotonic()
             except OneError as error:

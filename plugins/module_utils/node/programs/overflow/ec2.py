@@ -25,6 +25,7 @@ class Ec2(Cloud):
         from botocore.config import Config
 
         given = self.settings
+        # boto3 reads the file for each connection, so it must outlive this call.
         self._authority = tempfile.NamedTemporaryFile("w", buffering=1)  # noqa: SIM115
         print(given["authority"], file=self._authority)
         return boto3.client(

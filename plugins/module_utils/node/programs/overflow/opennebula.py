@@ -12,7 +12,6 @@ from ...user_text import merged_vector, number_of, text_of, write_template
 from .cloud import ANSWER_S, IS_OFF, RUNS, WAITS, Cloud, Found, FullError, NotStartedError
 
 _ADMIN = "oneadmin"
-_IMAGE_KEYS = ("IMAGE", "IMAGE_ID", "IMAGE_UNAME", "IMAGE_UID")
 #: READY and USED (include/Image.h).
 _USABLE = (1, 2)
 
@@ -88,12 +87,10 @@ class OpenNebula(Cloud):
             "USERDATA_ENCODING": "base64",
             "USERDATA": b64encode(user_data).decode(),
         }
-        disk = {"IMAGE_ID": text_of(image, "ID")}
         # Only a site of b2ct removes a machine that is off.
         end = {"ACTION": "terminate-hard", "TIME": f"+{self.settings['lifetime_hours'] * 3600}"}
         vectors = [
-            merged_vector("DISK", template.find("TEMPLATE/DISK"), disk, *_IMAGE_KEYS),
-            *template.findall("TEMPLATE/DISK")[1:],
+            *vm.disks_with(template, image),
             merged_vector("CONTEXT", template.find("TEMPLATE/CONTEXT"), context, "USER_DATA"),
             *template.findall("TEMPLATE/SCHED_ACTION"),
             merged_vector("SCHED_ACTION", None, end),
