@@ -220,6 +220,32 @@ def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site,
     assert [name for name, _ in site.told["node0"]["held"]] == ["one-0-1", "one-1-1"]
 
 
+def test_a_card_without_an_address_is_free_only_before_and_after_the_jail(site):
+    plain = site(
+        "one.vn.allocate", "NAME=mac\nVN_MAD=fw\nBRIDGE=jailed\nAR=[TYPE=ETHER,SIZE=9]", -1
+    )
+    site("one.vn.chmod", plain, *[1] * 9)
+    site.settings["check"] = "true"
+    site.start(plain)
+    site.rounds(1)
+    new = site.start(plain)
+    assert site.rounds(3) == []
+    assert (site.free, site.told["node0"]["held"]) == (["one-0-0"], [])
+    assert site.note(new) == "shut: a card without an IPv4 address cannot be checked"
+    site.settings |= {"bridges": ["open"], "networks": ["open"]}
+    site.rounds()
+    assert site.free == ["one-0-0", "one-1-0"]
+
+
+def test_a_card_that_is_down_is_a_problem_and_delays_no_check(site, monkeypatch):
+    site.rounds(1)
+    site.settings["check"] = "true"
+    monkeypatch.setattr(warden, "run_on", lambda *call: site.run_on(*call) + "x is down\n")
+    site.start()
+    assert sorted(site.rounds(3)) == ["node0: x is down", "node1: x is down"]
+    assert site.free == ["one-0-0"]
+
+
 def test_a_jailed_card_of_another_name_does_not_start():
     card = "<NIC_ID>0</NIC_ID><BRIDGE>br</BRIDGE><TARGET>one-1-0</TARGET><TARGET>x</TARGET>"
     text = f"<VM><ID>1</ID><TEMPLATE><NIC>{card}</NIC></TEMPLATE></VM>"
@@ -295,6 +321,7 @@ def test_a_card_that_no_hook_has_seen_is_shut_too(tmp_path):
     script = """for name in one-1-0 one-5-0 one-3-0 vnet0; do ip link add $name up type bridge; done
         "$0" -c "$1"; nft list set bridge b2ct_jail shut; ip link show up"""
     argv = ["unshare", "--net", "sh", "-ec", script, sys.executable, update]
-    said = subprocess.check_output(argv, text=True)
+    problem, _, said = subprocess.check_output(argv, text=True).partition("\n")
+    assert problem.startswith("the card 'one-5-0' of one-2 ")
     assert 'elements = { "one-1-0" }' in said
     assert "one-5-0" not in said and "one-3-0" in said and "vnet0" in said

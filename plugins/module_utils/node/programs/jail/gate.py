@@ -115,7 +115,7 @@ def _devices(bridges: "list[str]") -> "Iterator[tuple[str, str]]":
 
 
 def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
-    """Replace in one step what the front-end has said before."""
+    """Replace in one step what the front-end has said before, and print the problems."""
     sets = {
         "free": [_card(name) for name in wish["free"]],
         "held": [f"{_card(name)} . {IPv4Address(address)}" for name, address in wish["held"]],
@@ -134,6 +134,7 @@ def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
             closed.add(_card(name))
         else:
             subprocess.run(["ip", "link", "set", "dev", name, "down"], check=False)
+            print(f"the card {name!r} of {machine} cannot be jailed under this name, so it is down")
     changes = _elements("add", "shut", sorted(closed))
     for name, elements in sets.items():
         changes += f"flush set {_TABLE} {name}\n{_elements('add', name, elements)}"

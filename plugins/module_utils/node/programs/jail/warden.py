@@ -29,6 +29,7 @@ REFRESH_S, _LOOKUP_S, _SEEN_S = 120, 60, 3600
 _MAIL_AT = 4
 _OFFLINE, _MERGE = 8, 1
 _FREE = "free: it has passed the check"
+_UNFIT = "shut: a card without an IPv4 address cannot be checked"
 
 
 class Card(NamedTuple):
@@ -59,8 +60,8 @@ class Warden:
 
     def __init__(self, settings: "dict[str, Any]") -> None:
         self._settings, self._checks = settings, Checks(settings)
-        #: By host: what it has last accepted, and when.
-        self._told: dict[str, tuple[object, float]] = {}  # novermin
+        #: By host: what it has last accepted, when it is told again, and its problems.
+        self._told: dict[str, tuple[object, float, str]] = {}  # novermin
         self._notes: dict[int, str] = {}  # novermin
         self._mailed: set[int] = set()  # novermin
         self._addresses: dict[str, tuple[list[str], float]] = {}  # novermin
@@ -75,12 +76,16 @@ class Warden:
         self._bring_up_to_date(record, jailed, cards, now)
         record.networks = sorted({*record.networks, *(n for n in bridges if bridges[n] in jailed)})
         runs: dict[int, Run] = {}  # novermin
+        unfit = set()
         for card in cards:
             if card.bridge in jailed and card.machine.lcm == RUNNING:
                 last = card.machine.last
                 first = Run(text_of(last, "HOSTNAME"), number_of(last, "SEQ"), [])
                 run = runs.setdefault(card.machine.number, first)
-                run.shut.extend([card.key] * (card.key not in record.passed))
+                if card.key not in record.passed and card.address:
+                    run.shut.append(card.key)
+                elif card.key not in record.passed:
+                    unfit.add(card.machine.number)
         for number in self._checks.passed({it: run for it, run in runs.items() if run.shut}):
             record.passed.update(dict.fromkeys(runs[number].shut, now))
             runs[number] = runs[number]._replace(shut=[])
@@ -90,7 +95,7 @@ class Warden:
         yield from self._tell_hosts(oned, self._wish(cards, record), runs)
         running = [one for one in machines if one.number in runs]
         self._begin_checks(oned, running, runs, [it for it in bridges if bridges[it] in jailed])
-        yield from self._tell_owners(oned, running, runs)
+        yield from self._tell_owners(oned, running, runs, unfit)
 
     def _jailed(self, networks: "list[Element]") -> "list[str]":
         """Return the jail's bridges. A network may not have the one of the settings yet."""
@@ -150,7 +155,7 @@ class Warden:
         free = {
             one.name for one in cards if one.key in record.passed or one.bridge in record.former
         }
-        jailed = (one for one in cards if one.bridge in record.bridges)
+        jailed = (one for one in cards if one.bridge in record.bridges and one.address)
         held = {(one.name, one.address) for one in jailed if one.name not in free}
         near = {*settings["routers"], *settings["scanners"], *(one[0] for one in mirrors)}
         wish = {"free": free, "held": held, "near": near, "mirrors": mirrors}
@@ -163,15 +168,15 @@ class Warden:
         def tell(host: str) -> str:
             # A host that has got a machine may have restarted, and forgotten everything.
             news = wish, {number: run for number, run in runs.items() if run.host == host}
-            told, due = self._told.pop(host, (None, 0.0))
+            told, due, said = self._told.pop(host, (None, 0.0, ""))
             if told != news or time.monotonic() >= due:
                 try:
-                    run_on(host, _GATE, wish)
+                    said = "; ".join(run_on(host, _GATE, wish).splitlines()[:3])
                 except HostError as error:
                     return str(error)
                 due = time.monotonic() + REFRESH_S
-            self._told[host] = news, due
-            return ""
+            self._told[host] = news, due, said
+            return said and f"{host}: {said}"
 
         hosts = oned.info("one.hostpool.info").findall("HOST")
         states = {
@@ -184,14 +189,15 @@ class Warden:
             yield from filter(None, pool.map(tell, states))
 
     def _tell_owners(
-        self, oned: Client, running: "list[Machine]", runs: "dict[int, Run]"
+        self, oned: Client, running: "list[Machine]", runs: "dict[int, Run]", unfit: "set[int]"
     ) -> "Iterator[str]":
         before, self._notes = self._notes, {}
         self._mailed &= set(self._checks.failed)
         for machine in running:
             number = machine.number
             count, _, why = self._checks.failed.get(number, (0, 0, "it waits for the check"))
-            note = f"shut: {why}".replace("]]>", "]] >") if runs[number].shut else _FREE
+            note = _UNFIT if number in unfit else _FREE
+            note = f"shut: {why}".replace("]]>", "]] >") if runs[number].shut else note
             if why.startswith("the check cannot run"):
                 yield why
             try:
@@ -223,12 +229,11 @@ class Warden:
 
 
 def _cards(machine: Machine, bridges: "dict[int, str]") -> "Iterator[Card]":
-    """Yield the cards of a machine. One without an address is left out, and so stays shut."""
+    """Yield the cards of a machine. The address is empty where one has none."""
     for nic in machine.element.findall("TEMPLATE/NIC"):
-        try:
-            address, number = str(IPv4Address(text_of(nic, "IP"))), number_of(nic, "NIC_ID")
-        except ValueError:
-            continue
+        address, number = "", number_of(nic, "NIC_ID")
+        with contextlib.suppress(ValueError):
+            address = str(IPv4Address(text_of(nic, "IP")))
         name = card_name(machine.number, number)
         if number >= 0 and len(name) <= LONGEST_NAME:
             network = number_of(nic, "NETWORK_ID")
