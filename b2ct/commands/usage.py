@@ -59,7 +59,7 @@ def command(
 
     It shows wall time, CPU time, memory and efficiency by month (in UTC), organisation and user.
     An organisation is a group of OpenNebula. The site needs the section usage. The table and JSON
-    also have the hours of workers in other clouds.
+    also have the machines and hours in other clouds.
 
     \b
     Example:
@@ -70,7 +70,7 @@ def command(
     from b2ct.opennebula.frontend import open_cloud
     from b2ct.opennebula.usage.page import html
     from b2ct.opennebula.usage.report import KEYS, STALE_S, fetch
-    from b2ct.opennebula.workers.abroad import hours_by_month
+    from b2ct.opennebula.workers.abroad import use_by_month
     from iso_builder.atomic import write_atomically
 
     if first > last:
@@ -86,7 +86,10 @@ def command(
     with open_cloud(loaded, vault, login) as (hosts, frontend):
         report = fetch(hosts, frontend.name)
         if workers_node(loaded.site):
-            report = replace(report, abroad=hours_by_month(hosts))
+            try:
+                report = replace(report, abroad=use_by_month(hosts))
+            except B2ctError as error:  # the queue's node does not move with a failover
+                say(f"warning: other clouds are left out: {error}")
     if time.time() - report.counted.timestamp() > STALE_S:
         say(f"warning: the counting has stopped; on {frontend.name}, see journalctl -u b2ct-usage")
     report = report.select(tuple(dict.fromkeys(by)) or KEYS, first, last, organisation)

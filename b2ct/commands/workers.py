@@ -129,8 +129,8 @@ def send_image(
     """Make the workers' image available in another OpenNebula.
 
     CLOUD is one of the section clouds. Its front-end downloads the image from this machine, and
-    checks its hash. New workers there start from it; earlier images that no machine uses are
-    removed. It needs the password of the vault.
+    checks its hash. New workers there start from it; earlier images are removed unless a machine
+    uses them or site.yml names them. It needs the password of the vault.
 
     \b
     Example:

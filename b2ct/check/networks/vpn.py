@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from ipaddress import IPv4Network, ip_network
 from typing import Final
+from urllib.parse import urlsplit
 
 from b2ct.check import el
 from b2ct.check.report import Report
@@ -34,6 +35,7 @@ def _in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
     yield from ((IPv4Network(host), "a server of the site") for host in hosts if ipv4(host))
     if vpn := site.vpn:
         ends = [vpn.endpoint, vpn.workers.endpoint, *(one.endpoint for one in vpn.sites.values())]
+        ends += [urlsplit(one.endpoint).hostname for one in site.clouds.values()]
         yield from ((IPv4Network(one), "an endpoint") for one in ends if one and ipv4(one))
     yield from ((IPv4Network(one), "reserved addresses") for one in _NO_HOSTS)
 

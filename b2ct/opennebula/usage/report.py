@@ -71,8 +71,8 @@ class UsageReport:
     counted: datetime
     amounts: dict[tuple[str, ...], Amount]
     by: Sequence[str] = KEYS
-    #: Hours of machines in other clouds, by month and cloud.
-    abroad: dict[tuple[str, str], float] = field(default_factory=dict)
+    #: Started machines and hours in other clouds, by month and cloud.
+    abroad: dict[tuple[str, str], tuple[int, float]] = field(default_factory=dict)
 
     @classmethod
     def of(cls, site: str, answer: str) -> UsageReport:
@@ -100,7 +100,7 @@ class UsageReport:
             if first <= key[0] <= last and key[1] in (organisations or known)
         }
         # Slurm knows whose jobs ran there; the machines belong to no organisation.
-        abroad = {key: hours for key, hours in self.abroad.items() if first <= key[0] <= last}
+        abroad = {key: use for key, use in self.abroad.items() if first <= key[0] <= last}
         return UsageReport(self.site, self.counted, amounts, by, {} if organisations else abroad)
 
     @property
@@ -124,15 +124,19 @@ class UsageReport:
         counted, total = self.counted.isoformat(), self.total.figures()
         own = {"format": 1, "site": self.site, "counted": counted, "rows": rows, "total": total}
         abroad = [
-            {"month": month, "cloud": cloud, "wall_hours": round(hours, 4)}
-            for (month, cloud), hours in sorted(self.abroad.items())
+            {"month": month, "cloud": cloud, "started": started, "wall_hours": round(hours, 4)}
+            for (month, cloud), (started, hours) in sorted(self.abroad.items())
         ]
         return own | ({"abroad": abroad} if abroad else {})
 
     def as_text(self) -> str:
         """Return the table, and that of other clouds."""
-        rows = [[*key, f"{hours:,.1f}"] for key, hours in sorted(self.abroad.items())]
-        abroad = f"\nIn other clouds\n\n{table(['month', 'cloud', HEADS[0]], rows)}\n"
+        rows = [
+            [*key, f"{started:,}", f"{hours:,.1f}"]
+            for key, (started, hours) in sorted(self.abroad.items())
+        ]
+        heads = ["month", "cloud", "machines started", HEADS[0]]
+        abroad = f"\nIn other clouds\n\n{table(heads, rows)}\n"
         return self._own_text() + (abroad if rows else "")
 
     def _own_text(self) -> str:

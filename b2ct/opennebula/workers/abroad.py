@@ -52,7 +52,10 @@ def read_abroad(hosts: Hosts) -> dict[str, Abroad]:
     return found
 
 
-def hours_by_month(hosts: Hosts) -> dict[tuple[str, str], float]:
-    """Return the hours by month and cloud."""
-    clouds = _report(hosts)["clouds"].items()
-    return {(month, name): hours for name, one in clouds for month, hours in one["hours"].items()}
+def use_by_month(hosts: Hosts) -> dict[tuple[str, str], tuple[int, float]]:
+    """Return the machines that were started, and the hours, by month and cloud."""
+    return {
+        (month, name): (one["started"].get(month, 0), hours)
+        for name, one in _report(hosts)["clouds"].items()
+        for month, hours in one["hours"].items()
+    }

@@ -23,6 +23,7 @@ from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import Site
 from b2ct.model.services.clouds import CloudKind
 from b2ct.node.client import OneError, RefusedError
+from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.overflow.opennebula import OpenNebula
 from b2ct.node.user_text import number_of, printable, text_of, write_template
 from b2ct.opennebula.desktop.transfer import ERROR, LOCKED, READY
@@ -53,16 +54,20 @@ class Sent:
     image: str
     changed: bool
     removed: list[str]
+    #: Why some new workers do not get it.
+    warnings: list[str]
 
     def as_json(self) -> dict[str, Any]:
         """Return it for programs."""
-        return asdict(self)
+        return asdict(self) | {"ec2_id": image_id(self.image)}
 
     def as_text(self) -> str:
         """Return it for people."""
         lines = [f"removed {name}" for name in self.removed]
         has = "now has" if self.changed else "already has"
-        return "\n".join([*lines, f"{self.cloud} {has} the image {self.image}\n"])
+        lines.append(f"{self.cloud} {has} the image {self.image}")
+        lines.append(f"through the EC2 interface of a site of b2ct, it is {image_id(self.image)}")
+        return "\n".join([*lines, *(f"warning: {one}" for one in self.warnings), ""])
 
 
 def open_other(loaded: LoadedSite, name: str, vault: VaultOptions) -> OpenNebula:
@@ -95,16 +100,34 @@ def send(site: Site, cloud: OpenNebula, source: Source, limit_s: float, progress
         changed = all(text_of(one, "STATE") in (ERROR, LOCKED) for one in same)
         if changed:
             _download(cloud, name, image.system, source, limit_s, progress=progress)
-        removed = []
-        for one in cloud.sent_images():
-            if text_of(one, "NAME") != name and text_of(one, "STATE") in (READY, ERROR):
-                with contextlib.suppress(RefusedError):  # a machine has just begun to use it
-                    cloud.oned.call("one.image.delete", number_of(one, "ID"))
-                    removed.append(text_of(one, "NAME"))
+        return Sent(where, name, changed, *_remove_others(site, cloud, name))
     except OneError as error:
         hint = f"{_PAGE} says what its operator must allow"
         raise B2ctError(f"{where}: {error.reason}", hint) from None
-    return Sent(where, name, changed, removed)
+
+
+def _remove_others(site: Site, cloud: OpenNebula, name: str) -> tuple[list[str], list[str]]:
+    """Remove the sent images that no machine and no cloud has; return them, and warnings."""
+    removed, kept, behind = [], [], {}
+    for one in cloud.sent_images():
+        other = text_of(one, "NAME")
+        if other != name:
+            newer = {other: name, image_id(other): image_id(name)}
+            users = {key: newer[it.image] for key, it in site.clouds.items() if it.image in newer}
+            behind |= users
+            if not users and text_of(one, "STATE") in (READY, ERROR):
+                with contextlib.suppress(RefusedError):  # a machine has just begun to use it
+                    cloud.oned.call("one.image.delete", number_of(one, "ID"))
+                    removed.append(other)
+                    continue
+        kept.append(other)
+    # Without the key, workers get the image that was sent last.
+    if (cloud.settings["image"] or next(iter(kept), name)) != name:
+        behind[cloud.settings["name"]] = name
+    return removed, [
+        f"new workers of {key} get another image; set clouds.{key}.image to {value}, and deploy"
+        for key, value in behind.items()
+    ]
 
 
 def _datastore(cloud: OpenNebula, wanted: str | None) -> int:

@@ -29,7 +29,7 @@ def test_tunnel_and_program_run(host: Host) -> None:
 
 
 def test_last_round_has_no_problems(host: Host) -> None:
-    """Each other cloud takes the login, starts and removes machines, and has hours left"""
+    """Each other cloud takes the login, has the image and hours left, and has failed no worker"""
     companions.last_round_is_good(host, "overflow")
 
 

@@ -40,6 +40,20 @@
     label: "{{ item.name }}"
   no_log: "{{ batch_secure_logging }}"
 
+# They have the key of the queue.
+- name: Find the user data of former workers and clouds
+  ansible.builtin.find:
+    paths: /etc/b2ct/batch
+    patterns: "*.cloud-config"
+    excludes: "{{ (batch_pools + batch_clouds) | map(attribute='name') | product(['.cloud-config']) | map('join') | list }}"
+  register: __batch_former
+
+- name: Remove them
+  ansible.builtin.file:
+    path: "{{ item }}"
+    state: absent
+  loop: "{{ __batch_former.files | map(attribute='path') | list }}"
+
 - name: Install the program that starts and removes machines
   b2ct.cloud.node_program:
     name: batch

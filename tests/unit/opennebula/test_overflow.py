@@ -18,12 +18,14 @@ import pytest
 
 from b2ct.node import slurm
 from b2ct.node.client import OneError
-from b2ct.node.programs import overflow
+from b2ct.node.machines import ACTIVE, HOLD, Machine
+from b2ct.node.programs import batch, overflow
 from b2ct.node.programs.ec2 import account
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.overflow import keeper, ledger
 from b2ct.node.programs.overflow.opennebula import OpenNebula
 from b2ct.node.programs.overflow.tunnel import Tunnel
+from b2ct.node.user_text import read_xml
 from b2ct.opennebula.workers import send_image
 from tests.oned import Fault
 from tests.unit.opennebula.client import Client
@@ -142,6 +144,7 @@ def test_a_machine_and_its_key_last_as_long_as_slurm_needs_the_node(abroad):
     abroad.working(1)
     assert len(abroad.peers) == 2 and len(abroad.peers.keys() & keys) == 1
     assert abroad.report["hours"] == {"2027-01": 1.0} and abroad.updates == []
+    assert abroad.report["started"] == {"2027-01": 3}
 
 
 def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monkeypatch):
@@ -313,7 +316,7 @@ def test_a_restored_backup_never_lowers_the_hours(abroad):
     assert abroad.report["hours"] == {"2027-01": 2.0}
     Path(ledger.FILE).unlink()
     ledger.Ledger().take_over(saved)
-    assert abroad.report["hours"] == {"2027-01": 1.0}
+    assert abroad.report["hours"] == abroad.report["started"] == {"2027-01": 1}
 
 
 @pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
@@ -326,15 +329,32 @@ def test_another_users_template_of_the_name_gets_no_key(abroad):
     assert "ada may use no template 'large' there" in problem and abroad.machines == []
 
 
-@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
-def test_a_sent_image_serves_new_workers_and_replaces_unused_ones(abroad, tmp_path, monkeypatch):
-    def send(content):
+@pytest.fixture
+def send(abroad, tmp_path, monkeypatch):
+    def run(content):
         (file := tmp_path / "image").write_bytes(content)
         image = SimpleNamespace(system=file, sha256=hashlib.sha256(content).hexdigest())
         monkeypatch.setattr(send_image, "worker_image", lambda _: image)
         source = send_image.Source(None, "127.0.0.1:0", None)
-        return send_image.send(None, OpenNebula(abroad.cloud), source, 600, lambda *_: None)
+        site = SimpleNamespace(clouds={"padova": SimpleNamespace(**abroad.cloud)})
+        api = {"endpoint": abroad.other.oned.endpoint, "password": PASSWORD, "image": ""}
+        cloud = OpenNebula(abroad.cloud | (api | {"name": "api"} if abroad.is_ec2 else {}))
+        return send_image.send(site, cloud, source, 600, lambda *_: None)
 
+    return run
+
+
+def test_a_sent_image_stays_while_the_site_names_it(abroad, send):
+    key = "ec2_id" if abroad.is_ec2 else "image"
+    abroad.cloud["image"] = send(b"first").as_json()[key]
+    second = send(b"second")
+    (warning,) = second.warnings
+    assert f"set clouds.padova.image to {second.as_json()[key]}" in warning
+    assert second.removed == [] and len(abroad.working(1)) == 1
+
+
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_a_sent_image_serves_new_workers_and_replaces_unused_ones(abroad, send):
     abroad.cloud["image"] = ""
     assert "run: b2ct workers send-image" in abroad.round(padova_1=WANTED)[0]
     first = send(b"first")
@@ -344,6 +364,8 @@ def test_a_sent_image_serves_new_workers_and_replaces_unused_ones(abroad, tmp_pa
     assert dict(abroad.machines[0]["machine"])["DISK"]["IMAGE"] == first.image
     second = send(b"second")
     assert second.removed == [] and send(b"third").removed == [second.image]
+    abroad.working(2)
+    assert second.warnings == [] and f"image to {first.image}" in send(b"first").as_text()
 
 
 def test_the_image_is_served_under_one_name_only(tmp_path):
@@ -394,3 +416,51 @@ def test_the_operators_disks_and_actions_stay_beside_the_end_of_the_lifetime(abr
     abroad.working(1)
     (text,) = [call[3] for name, call, _ in abroad.other.oned.calls if "instantiate" in name]
     assert all(words in text for words in ("swap", "reboot", "terminate-hard", "+345600"))
+
+
+def test_a_missing_image_is_a_problem_before_any_job_needs_it(abroad):
+    right, abroad.cloud["image"] = abroad.cloud["image"], image_id("gone")
+    (problem,) = abroad.round()
+    assert "no machine can start" in problem and image_id("gone") in problem
+    assert abroad.round(3600) == [problem]
+    abroad.cloud["image"] = right
+    assert abroad.round(61) == []
+
+
+def test_workers_that_do_not_join_are_a_problem_until_one_does(abroad):
+    abroad.round(padova_1=WANTED)
+    abroad.settled()
+    (problem,) = abroad.round(600, padova_1="DOWN POWERED_DOWN")
+    abroad.settled()
+    assert abroad.round(slurm.PAUSE_S + 1) == [problem] and abroad.is_offered
+    assert abroad.round(600, padova_1=WANTED) == [problem]
+    abroad.settled()
+    assert abroad.round(60, padova_1=BUSY) == []
+
+
+@pytest.mark.parametrize("abroad", ["ec2"], indirect=True)
+def test_a_misspelt_parameter_is_named_and_counts_no_machine(abroad):
+    abroad.cloud["parameters"] = {"SubnetID": "x"}
+    abroad.round(padova_1=WANTED)
+    assert abroad.report["machines"] == 0
+    assert '"SubnetID"' in abroad.round(keeper.SETTLE_S + 1)[0]
+
+
+@pytest.mark.parametrize(
+    ("other", "waited_s", "is_full"), [(BUSY, 181, True), (WANTED, 181, False), (WANTED, 541, True)]
+)
+def test_home_is_not_full_while_a_burst_starts(tmp_path, monkeypatch, other, waited_s, is_full):
+    def machine(state):
+        begun = int(time.time()) - waited_s
+        return [Machine(read_xml(f"<VM><STATE>{state}</STATE><STIME>{begun}</STIME></VM>"))]
+
+    nodes = {"jobs-1": {*other.split()}, "jobs-2": {*WANTED.split()}}
+    monkeypatch.setattr(slurm, "slurm_nodes", lambda: nodes)
+    monkeypatch.setattr(batch, "update", lambda *_: None)
+    monkeypatch.setattr(batch, "FULL", str(tmp_path))
+    settings = {"name": "jobs", "nodes": "jobs", "password": "x", "lifetime_hours": 96}
+    pool = batch.Pool("http://127.0.0.1:1", settings | {"overflows": True})
+    pool.template = lambda: (None, "")
+    pool.machines = lambda: {"jobs-1": machine(ACTIVE), "jobs-2": machine(HOLD)}
+    pool.adjust()
+    assert pool.is_full() is is_full

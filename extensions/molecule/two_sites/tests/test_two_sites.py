@@ -190,6 +190,7 @@ def test_afterwards_their_machines_are_gone(monkeypatch) -> None:
     assert len(on("control1", "wg show b2ct-workers peers").split()) == 1
     hours = json.loads(run("b2ct", "usage", "torino", "--json"))["abroad"]
     assert {one["cloud"] for one in hours if one["wall_hours"] > 0} == {"padova", "rented"}
+    assert sum(one["started"] for one in hours) == 2
     first_site.backup()
     monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
     dump = ("dump", "latest", "--path", "/overflow.tar", "/overflow.tar")
@@ -218,3 +219,4 @@ def test_keys_are_replaced_and_removed_sections_leave_nothing() -> None:
     attempt("b2ct", "prune", "torino", "--consent")
     left = on("control1", "ls /usr/local/sbin /etc/systemd/system /etc/b2ct; nft list tables")
     assert not re.search("tunnel|overflow|vpn|b2ct_tunnel|b2ct_workers", left)
+    assert on("control1", "cd /etc/b2ct/batch; ls *.cloud-config") == "jobs.cloud-config\n"

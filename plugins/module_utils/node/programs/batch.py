@@ -23,7 +23,7 @@ from xml.etree.ElementTree import Element
 
 from .. import slurm
 from ..client import Client, OneError, RefusedError
-from ..machines import ALL, ENDING, HOLD, MINE, PENDING, Machine, in_parts, read_machines
+from ..machines import ACTIVE, ALL, ENDING, HOLD, MINE, PENDING, Machine, in_parts, read_machines
 from ..ours import find_own
 from ..slurm import log, update
 from ..user_text import number_of, printable, text_of
@@ -122,6 +122,9 @@ class Pool:
         machines = self.machines()
         # Read after the machines: one that starts now belongs to a node that Slurm has just woken.
         nodes = slurm.of_partition(slurm.slurm_nodes(), self.nodes)
+        # While others of a burst boot, a machine may only be waiting for its turn.
+        waking = (own[0] for name, own in machines.items() if "POWERING_UP" in nodes.get(name, ()))
+        wait_s = slurm.WAIT_S * (3 if any(one.state == ACTIVE for one in waking) else 1)
         for name, own in machines.items():
             state = nodes.get(name, {"POWERED_DOWN"})
             if state & slurm.UNUSED:
@@ -134,7 +137,7 @@ class Pool:
             if kept and not state & slurm.LEAVING:
                 self.retire(name, own[0], image)
             waits = kept and own[0].state in (PENDING, HOLD)
-            if waits and time.time() - number_of(own[0].element, "STIME") > slurm.WAIT_S:
+            if waits and time.time() - number_of(own[0].element, "STIME") > wait_s:
                 self.overflow(name)
         complete = True
         for name, state in nodes.items():

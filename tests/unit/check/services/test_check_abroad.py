@@ -29,6 +29,7 @@ CONSENT = "    operator_can_read_all_jobs_and_homes: true\n"
         (THEIRS, "subnets: [10.213.2.0/24] #!", "overlaps the network 'machines', 10.213.0.0/22"),
         (THEIRS, "subnets: [10.20.0.0/16] #!", "overlaps the network 'service'"),
         (THEIRS, "subnets: [10.21.0.0/24] #!", "overlaps an endpoint, 10.21.0.11"),
+        ("cloud.example.org/RPC2", "10.214.0.5/RPC2", "overlaps an endpoint, 10.214.0.5"),
         (THEIRS, "subnets: [192.0.2.0/24] #!", "overlaps a server of the site, 192.0.2.53"),
         (OURS, f"{OURS}  workers: {{subnet: 10.214.0.0/24}} #!\n", "overlaps the site 'padova'"),
         (OURS, f"{OURS}  workers: {{subnet: 10.99.0.0/30}} #!\n", "for 4 workers"),

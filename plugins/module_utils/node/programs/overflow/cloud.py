@@ -38,6 +38,10 @@ class Cloud(ABC):
         """Return all machines with the mark that are not on their way out; never only some."""
 
     @abstractmethod
+    def check(self) -> None:
+        """Look for what a start needs, and start nothing."""
+
+    @abstractmethod
     def start(self, token: str, user_data: bytes) -> None:
         """Make a machine that has mark and token from its first moment, and ends when it is off."""
 

@@ -52,6 +52,8 @@ class Ec2(Cloud):
                 raise FullError(str(error)) from None
             is_refused = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 500) < 500
             raise (NotStartedError if is_refused else OneError)(str(error)) from None
+        except exceptions.ParamValidationError as error:
+            raise NotStartedError(" ".join(str(error).split())[:300]) from None
         except (exceptions.BotoCoreError, parsers.ResponseParserError, ValueError) as error:
             raise OneError(str(error)[:300]) from None
 
@@ -70,6 +72,11 @@ class Ec2(Cloud):
                     found.append(Found(one["InstanceId"], one.get("ClientToken", ""), state))
             page["NextToken"] = answer.get("NextToken")
         return found
+
+    def check(self) -> None:
+        """Look for the image. Not every cloud describes its types."""
+        if not self._call("describe_images", ImageIds=[self.settings["image"]]).get("Images"):
+            raise NotStartedError(f"it has no image {self.settings['image']}")
 
     def start(self, token: str, user_data: bytes) -> None:
         """Run an instance."""

@@ -28,6 +28,8 @@ SETTLE_S = 120
 _IDLE_S, _WORKING_S = 300, 60
 #: OpenNebula cannot remove a machine while it copies or boots it.
 _REMOVING_S = 900
+#: Unless a worker joins, a problem outlasts its pause so long: the alert waits for ten minutes.
+_REPORTED_S = 1800
 
 
 class Keeper:
@@ -48,7 +50,7 @@ class Keeper:
         self.lifetime_s: int = book.cloud["lifetime_hours"] * 3600  # novermin
         #: So long after the site last let it stay, a worker has switched itself off.
         self.grace_s = settings["lost_minutes"] * 60 + TRUSTED_S
-        self.next_listing, self.unlisted = 0.0, ""
+        self.next_listing, self.unlisted, self.lack = 0.0, "", ""
         #: Since when machines should be gone, by their ID.
         self.doomed: dict[str, float] = {}  # novermin
 
@@ -79,8 +81,8 @@ class Keeper:
             self._supply(nodes, listed or {}, now)
             self.ledger.save()
         until, reason, is_problem = self.book.pause
-        if self.unlisted or (is_problem and now < until):
-            yield f"{self.name}: {self.unlisted or reason}"
+        if self.unlisted or self.lack or (is_problem and now < until + _REPORTED_S):
+            yield f"{self.name}: {self.unlisted or self.lack or reason}"
         if self._hours_left(now) < 1:
             yield f"{self.name}: the hours of this month are used up"
 
@@ -111,8 +113,22 @@ class Keeper:
                     continue  # today's settings may lead to the same cloud
                 token = one.ident
                 start = self.book.starts.setdefault(token, Start(now))
+            if not start.ident:
+                self.ledger.count_start(self.name, now)
             start.ident, listed[token] = one.ident, one
+        if not self.is_former and (self.lack or not self.book.starts):
+            self._look_ahead(now)
         return listed
+
+    def _look_ahead(self, now: float) -> None:
+        """Find a missing template or image before a job does, and notice when it is there."""
+        try:
+            self.cloud.check()
+        except OneError as error:
+            self.lack, self.next_listing = f"no machine can start: {error.reason}", now + _WORKING_S
+        else:
+            if self.lack:
+                self.lack, self.book.pause = "", (0, "", False)
 
     def _count(self, listed: "dict[str, Found] | None", now: float) -> None:
         """Count the hours, and forget machines that are gone. What is unknown counts as running."""
@@ -144,8 +160,9 @@ class Keeper:
             node = nodes.get(start.node, slurm.UNUSED)
             if node & slurm.UNUSED or (start.has_joined and "POWERING_UP" in node):
                 reason = "Slurm does not need it"
-            elif "POWERING_UP" not in node:
+            elif "POWERING_UP" not in node and not start.has_joined:
                 start.has_joined = True
+                self.book.pause = (*self.book.pause[:2], False)
         if reason and not start.has_joined and start.node in (nodes or {}):
             why = "has it failed to boot, or" if state == IS_OFF else "is it slow, or"
             words = f"a worker has not joined the queue; {why} is the controller out of its reach?"

@@ -42,7 +42,7 @@ class Book:
 
 
 class Ledger:
-    """The books of all clouds, and the seconds of machines by cloud and month."""
+    """The books of all clouds, and the started machines and their seconds by cloud and month."""
 
     def __init__(self) -> None:
         self._text = Path(FILE).read_text(encoding="utf-8") if Path(FILE).exists() else ""
@@ -50,6 +50,7 @@ class Ledger:
         if stored["format"] != 1:
             raise SystemExit(f"a newer b2ct has written {FILE}; deploy with that one")
         self.seconds: dict[str, dict[str, float]] = stored["seconds"]  # novermin
+        self.started: dict[str, dict[str, int]] = stored.get("started", {})  # novermin
         self.books = {place: Book(one) for place, one in stored["books"].items()}
 
     def book(self, cloud: "dict[str, Any]") -> Book:
@@ -72,6 +73,11 @@ class Ledger:
             months[month] = months.get(month, 0) + until - start.counted
             start.counted = until
 
+    def count_start(self, name: str, now: float) -> None:
+        """Add a machine that is listed for the first time."""
+        months, month = self.started.setdefault(name, {}), month_of(now)
+        months[month] = months.get(month, 0) + 1
+
     def hours(self, name: str, now: float) -> float:
         """Return the hours of this month."""
         return self.seconds.get(name, {}).get(month_of(now), 0) / 3600
@@ -87,7 +93,8 @@ class Ledger:
             place: {**vars(book), "starts": {token: vars(it) for token, it in book.starts.items()}}
             for place, book in self.books.items()
         }
-        text = json.dumps({"format": 1, "seconds": self.seconds, "books": books})
+        counted = {"seconds": self.seconds, "started": self.started}
+        text = json.dumps({"format": 1, **counted, "books": books})
         if text != self._text:
             replace_file(Path(FILE), text, 0o600)
             self._text = text
@@ -102,14 +109,17 @@ class Ledger:
                 "machines": len(starts),
                 "addresses": [one.address for one in starts if one.key and one.has_joined],
                 "hours": {month: s / 3600 for month, s in self.seconds.get(name, {}).items()},
+                "started": self.started.get(name, {}),
                 "paused": next((one.pause[1] for one in books if one.pause[0] > now), ""),
             }
         return {"format": 1, "month": month_of(now), "clouds": clouds}
 
     def take_over(self, report: "dict[str, Any]") -> None:
-        """Take the hours of an earlier report where they are more."""
+        """Take the hours and starts of an earlier report where they are more."""
         for name, one in report["clouds"].items():
-            months = self.seconds.setdefault(name, {})
+            months, started = self.seconds.setdefault(name, {}), self.started.setdefault(name, {})
             for month, hours in one["hours"].items():
                 months[month] = max(months.get(month, 0), hours * 3600)
+            for month, count in one["started"].items():
+                started[month] = max(started.get(month, 0), count)
         self.save()

@@ -79,6 +79,11 @@ class OpenNebula(Cloud):
                 return image
         raise NotStartedError("it has no image for the workers; run: b2ct workers send-image")
 
+    def check(self) -> None:
+        """Look for template and image."""
+        self._find("template", self.settings["type"])
+        self._image()
+
     def start(self, token: str, user_data: bytes) -> None:
         """Start a machine from the operator's template, with the site's image."""
         template, image = self._find("template", self.settings["type"]), self._image()
