@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ssl
 import threading
-import time
 from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
@@ -16,7 +15,8 @@ from b2ct.node.bans import Bans, Keeper
 from b2ct.node.programs.ban_list import BanList, apply, download, parse
 from tests.unit.opennebula.client import LOGIN, Client
 
-NOW, DAY, SUBJECT = int(time.time()), 86400, "/O=Lab/CN=Carl Gauss"
+NOW, DAY, SUBJECT = 1_800_000_000, 86400, "/O=Lab/CN=Carl Gauss"
+OTHERS = "other\nanother\n"
 
 
 class Site(Client):
@@ -63,9 +63,11 @@ def test_a_list_bans_and_a_newer_one_lifts(site):
     [
         ("", NOW),
         ("# nobody\n", NOW),
-        ("other\n", 0),
-        ("other\n", NOW - 21 * DAY),
-        ("other\n", NOW - 8 * DAY),
+        ("Forbidden\n", NOW),
+        (f"{OTHERS}ad", NOW),
+        (OTHERS, 0),
+        (OTHERS, NOW - 21 * DAY),
+        (OTHERS, NOW - 8 * DAY),
         ("other\nBad Gateway\n", NOW),
         ("<html>\nbob\n</html>", NOW),
         (BanList(frozenset(), 0, "cannot be fetched"), 0),
@@ -79,7 +81,7 @@ def test_an_empty_old_or_broken_list_lifts_nothing(site, text, date):
 
 
 def test_a_stale_copy_lifts_no_ban_that_a_newer_list_has(site):
-    for text, age_s in (("ada", 300), ("ada", 100), ("other", 200)):
+    for text, age_s in (("ada", 300), ("ada", 100), (OTHERS, 200)):
         site.take(text, NOW - age_s)
     assert site.disabled == ["ada"]
 
@@ -104,7 +106,7 @@ def test_a_list_gives_no_access_that_something_else_withholds(site, why):
     if why == "by hand":
         Keeper(site.own, client.OneError, print).close(site.own.info("one.user.info", ada), "x")
     site.settings["users"] = {} if why == "removed since" else {"ada": why != "disabled since"}
-    site.take("other\n")
+    site.take(OTHERS)
     assert site.disabled == ["ada"]
 
 
@@ -112,7 +114,15 @@ def test_a_list_gives_no_access_that_something_else_withholds(site, why):
 @pytest.mark.parametrize("line", [SUBJECT, f'"{SUBJECT}"', "CN = Carl Gauss, O = Lab"])
 def test_a_list_as_people_save_it(encoding, line):
     found = parse(f"# banned\r\n\r\n {line} # ticket 7\r\nada".encode(encoding), 1)
-    assert found == BanList(frozenset({SUBJECT.lower(), "ada"}), 1, "")
+    assert {one for one in found.entries if "#" not in one} == {SUBJECT.lower(), "ada"}
+    assert found.fault == ""
+
+
+@pytest.mark.parametrize("line", ["/O=Lab #2/CN=C", '"/O=Lab #2/CN=C"', "CN=C,O=Lab #2"])
+@pytest.mark.parametrize("comment", ["", " # ticket #7"])
+def test_a_subject_may_have_the_sign_of_a_comment(line, comment):
+    found = parse(f"{line}{comment}\n".encode(), 1)
+    assert "/o=lab #2/cn=c" in found.entries and found.fault == ""
 
 
 def test_only_a_whole_answer_of_a_trusted_server_counts(tmp_path, monkeypatch):
@@ -144,7 +154,7 @@ def test_only_a_whole_answer_of_a_trusted_server_counts(tmp_path, monkeypatch):
 def test_an_older_list_lifts_no_ban_of_one_without_a_date_or_ahead_of_the_clock(site, date):
     site.take("ada\n", NOW - 300)
     site.take("ada\n", date)
-    site.take("other\n", date - 100 if date else NOW - 200)
+    site.take(OTHERS, date - 100 if date else NOW - 200)
     assert site.disabled == ["ada"]
 
 
@@ -152,5 +162,5 @@ def test_a_list_does_not_end_a_ban_by_hand_that_has_only_its_mark(site):
     ada = site.own.info("one.user.info", site.users["ada"])
     Keeper(site.own, client.OneError, print).mark(ada, "by hand")
     site.take("ada\n", NOW - 9)
-    site.take("other\n")
+    site.take(OTHERS)
     assert site.disabled == ["ada"]

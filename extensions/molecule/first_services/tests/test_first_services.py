@@ -355,8 +355,8 @@ def test_the_list_bans_and_only_a_good_one_lifts() -> None:
 
     assert state_with("mallory\noneadmin\n") == "mallory"
     assert as_user("mallory", "onevm list").returncode
-    assert state_with("") == "mallory"
-    assert state_with("nobody\n") == ""
+    assert state_with("") == state_with("Forbidden\n") == "mallory"
+    assert state_with("/O=Lab/CN=Nobody\n") == ""
     assert as_user("mallory", "onevm list").returncode == 0
 
 

@@ -23,6 +23,8 @@ from ..user_text import number_of, text_of
 NAME = "ban-list"
 PAUSE_S, ANSWER_S, LARGEST = 300, 30, 8 << 20
 _MERGE = 1
+#: A line is read in at most so many ways.
+_READINGS = 5
 #: A date further ahead of this clock is wrong, and must not keep a ban for ever.
 _SKEW_S = 3600
 _LOGIN = re.compile(r"[\w.@+-]{1,128}")
@@ -38,6 +40,8 @@ class BanList(NamedTuple):
     entries: "frozenset[str]"
     date: int
     fault: str
+    #: Why it may not be whole, although each line can be read.
+    doubt: str = ""
 
 
 class _OnlyHttps(urllib.request.HTTPRedirectHandler):
@@ -74,17 +78,27 @@ def parse(data: bytes, date: int) -> BanList:
     text = data.decode("utf-16" if is_wide else "utf-8-sig", "replace")
     if text.lstrip()[:1] in ("<", "{", "["):
         return BanList(frozenset(), date, "is a web page or other markup")
-    entries, fault = set(), ""
+    entries: set[str] = set()  # novermin
+    fault = ""
     for number, line in enumerate(text.splitlines(), 1):
-        entry = re.sub(r'^"(.*)"$', r"\1", re.sub(r"(^|\s)#.*", "", line).strip())
-        if "=" in entry and not entry.startswith("/"):  # RFC 4514 has the reverse order
-            parts = (re.sub(r"\s*=\s*", "=", one, count=1) for one in _COMMA.split(entry))
-            entry = "/" + "/".join(reversed(list(parts))).replace("\\,", ",")
-        if _LOGIN.fullmatch(entry) or _SUBJECT.fullmatch(entry):
-            entries.add(entry.casefold())
-        elif entry:
-            fault = fault or f"has neither a login nor a subject in line {number}"
-    return BanList(frozenset(entries), date, fault)
+        # Each # may begin a comment, or be part of a subject.
+        ends = [found.start() for found in re.finditer(r"(^|\s)#|$", line)][:_READINGS]
+        readings = [_entry(line[:end]) for end in ends]
+        if readings[0]:
+            good = [one for one in readings if _LOGIN.fullmatch(one) or _SUBJECT.fullmatch(one)]
+            entries.update(one.casefold() for one in good)
+            if not good:
+                fault = fault or f"has neither a login nor a subject in line {number}"
+    is_cut = not text.rstrip(" \t").endswith(("\n", "\r"))
+    return BanList(frozenset(entries), date, fault, "does not end with a line break" * is_cut)
+
+
+def _entry(text: str) -> str:
+    entry = re.sub(r'^"(.*)"$', r"\1", text.strip())
+    if "=" in entry and not entry.startswith("/"):  # RFC 4514 has the reverse order
+        parts = (re.sub(r"\s*=\s*", "=", one, count=1) for one in _COMMA.split(entry))
+        entry = "/" + "/".join(reversed(list(parts))).replace("\\,", ",")
+    return entry
 
 
 def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float) -> "Iterator[str]":
@@ -92,7 +106,11 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
     keeper, bans, url = Keeper(oned, OneError, print), Bans.read(oned.info), settings["url"]
     if listed.fault:
         yield f"the list {url} {listed.fault}; no ban is lifted"
-    for user in serveradmin.accounts(oned):
+    users = list(serveradmin.accounts(oned))
+    unknown = listed.entries - {text_of(one, "NAME").casefold() for one in users}
+    if len(listed.entries) == 1 and any(map(_LOGIN.fullmatch, unknown)):
+        listed = listed._replace(doubt="has one word, which may be a message of its server")
+    for user in users:
         name = text_of(user, "NAME")
         # OpenNebula's own driver x509 keeps subjects as the password, with \20 for a blank.
         subjects = text_of(user, "PASSWORD").replace("\\20", " ").split("|")
@@ -149,6 +167,8 @@ def _doubt(listed: BanList, ban: Element, max_age_days: int, now: float) -> str:
     """Return why a list cannot lift a ban."""
     if listed.fault or not listed.entries:
         return listed.fault or "is empty"
+    if listed.doubt:
+        return listed.doubt
     if not listed.date:
         return "has no date (Last-Modified)"
     if listed.date <= number_of(ban, f"TEMPLATE/{LISTED}"):
