@@ -51,6 +51,8 @@ class Service(NamedTuple):
     by_prune: bool = False
     #: Signs that something counts on it: files, what grep finds in them, and reason and remedy.
     busy: tuple[tuple[str, str, str], ...] = ()
+    #: Of ``groups``, it belongs only on the nodes that are in this one, too.
+    within: str = "all"
 
 
 class Named(NamedTuple):
@@ -189,12 +191,13 @@ SERVICES = {
         files=("/etc/b2ct/idle.json",)),
     **{name: Service(name.replace("-", "_"), f"{_UNITS}/b2ct-{name}.service",
                      units=(f"b2ct-{name}.service",), doors=(f"/etc/b2ct/{name}.json",),
-                     files=(f"/usr/local/sbin/b2ct-{name}",))
+                     files=(f"/usr/local/sbin/b2ct-{name}",) * (name != "jail"), within="control")
        for name in ("ec2", "machine-secrets", "jail", "ban-list")},
     "jail-gate": Service(
         "jail", "/etc/sudoers.d/b2ct_jail", doors=("/etc/b2ct/jail-gate.json",),
-        reload=("nft", "add table bridge b2ct_jail; delete table bridge b2ct_jail"),
-        files=("/usr/local/sbin/b2ct-jail",)),
+        reload=("nft", "add table bridge b2ct_jail; delete table bridge b2ct_jail")),
+    # A former front-end that stays a hypervisor needs it, or no machine starts there.
+    "jail-program": Service("jail", "/usr/local/sbin/b2ct-jail"),
     "fence": Service(
         "control ha", "/usr/local/sbin/b2ct-fence", files=("/etc/b2ct/fence",),
         busy=(_HEARTBEAT, _DRBD)),
@@ -292,7 +295,8 @@ def former_services(site: dict[str, Any]) -> Iterator[Item]:
 
 def _service(name: str, site: dict[str, Any], held: set[str]) -> Iterator[Item]:
     one = SERVICES[name]
-    member = not {"all", *site["group_names"]}.isdisjoint(one.groups.split())
+    groups = {"all", *site["group_names"]}
+    member = one.within in groups and not groups.isdisjoint(one.groups.split())
     if member and all(site.get(switch, True) for switch in one.switches):
         return
     there = any(one.text in read(mark) for mark in matching(one.mark))
