@@ -16,10 +16,15 @@ from tests.unit.test_tunnels import PADOVA
 
 READ = """
 import socket, sys, time
-link, size, end = socket.create_connection((sys.argv[1], 2049)), 0, time.monotonic() + 2
+link, size, end = socket.create_connection((sys.argv[1], 2049)), 0, time.monotonic() + 0.5
 while time.monotonic() < end:
     size += len(link.recv(1 << 20))
-print(size * 4 / 1e6)
+print(size * 16 / 1e6)
+"""
+TRACKING = """
+add table inet least
+add chain inet least input { type filter hook input priority filter; }
+add rule inet least input ct state established accept
 """
 ADD = """
 import base64, os, statistics, time
@@ -57,21 +62,25 @@ def compare(build, rounds):
     with tempfile.TemporaryDirectory() as folder, Machines() as spaces:
         client, server, address, ends = build(spaces, Path(folder))
         spaces.serve(server, 2049, script="exec cat /dev/zero")
-        rules = {name: spaces.sh(name, "nft list ruleset") for name in ends}
-        rates = {True: [], False: []}
-        for has_rules in (True, False, False, True) * rounds:
-            for name in ends:
-                spaces.sh(name, "nft -f -", "flush ruleset\n" + rules[name] * has_rules)
-            rates[has_rules].append(float(spaces.sh(client, f"{sys.executable} - {address}", READ)))
-        own, bare = map(statistics.median, rates.values())
-        what = build.__name__.replace("_", " ")
-        print(f"{what}: {own:.0f} Mbit/s against {bare:.0f}: {own / bare:.2f} (target: 0.9)")
-        for has_rules, found in rates.items():
-            print(f"  {'with' if has_rules else 'without'} rules:", *map(round, found))
+        rules = {
+            "b2ct's rules": {name: spaces.sh(name, "nft list ruleset") for name in ends},
+            "connection tracking alone": dict.fromkeys(ends, TRACKING),
+            "bare": dict.fromkeys(ends, ""),
+        }
+        rates = {kind: [] for kind in rules}
+        for kind in [*rules, *reversed(rules)] * rounds:
+            for name, text in rules[kind].items():
+                spaces.sh(name, "nft -f -", f"flush ruleset\n{text}")
+            rates[kind].append(float(spaces.sh(client, f"{sys.executable} - {address}", READ)))
+        print(build.__name__.replace("_", " "), "(target: 0.9)")
+        for kind, found in rates.items():
+            own, bare = statistics.median(found), statistics.median(rates["bare"])
+            span = f"{min(found):.0f} to {max(found):.0f}"
+            print(f"  {kind}: {own:.0f} Mbit/s ({span}): {own / bare:.2f}")
         if build is of_a_worker:
             print(spaces.overflow(server, ADD))
 
 
 if __name__ == "__main__":
     for one in (between_sites, of_a_worker):
-        compare(one, int(sys.argv[1]) if sys.argv[1:] else 5)
+        compare(one, int(sys.argv[1]) if sys.argv[1:] else 20)
