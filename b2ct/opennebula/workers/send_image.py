@@ -108,7 +108,8 @@ def send(site: Site, cloud: OpenNebula, source: Source, limit_s: float, progress
 
 def _remove_others(site: Site, cloud: OpenNebula, name: str) -> tuple[list[str], list[str]]:
     """Remove the sent images that no machine and no cloud has; return them, and warnings."""
-    removed, kept, behind = [], [], {}
+    removed, kept = [], []
+    behind: dict[str, str] = {}
     for one in cloud.sent_images():
         other = text_of(one, "NAME")
         if other != name:

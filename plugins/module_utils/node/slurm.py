@@ -25,6 +25,11 @@ def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
     syslog.syslog(priority, printable(message))
 
 
+def longest_wait_s(*, others_boot: bool) -> int:
+    """Return how long a machine may wait for a host; in a burst, it may only wait for its turn."""
+    return WAIT_S * (2 if others_boot else 1)
+
+
 def slurm_nodes() -> Nodes:
     """Return the states of Slurm's nodes, such as {"IDLE", "CLOUD", "POWERED_DOWN"}."""
     shown = subprocess.run(

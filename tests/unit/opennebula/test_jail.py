@@ -218,6 +218,7 @@ def test_only_leased_addresses_are_checked_and_a_later_card_is_checked_too(site,
     site.rounds(3)
     assert site.free == ["one-0-0"]
     assert [name for name, _ in site.told["node0"]["held"]] == ["one-0-1", "one-1-1"]
+    assert site.note(0) == "shut: a card has an address without a lease"
 
 
 def test_a_card_without_an_address_is_free_only_before_and_after_the_jail(site):

@@ -418,13 +418,27 @@ def test_the_operators_disks_and_actions_stay_beside_the_end_of_the_lifetime(abr
     assert all(words in text for words in ("swap", "reboot", "terminate-hard", "+345600"))
 
 
-def test_a_missing_image_is_a_problem_before_any_job_needs_it(abroad):
+@pytest.mark.parametrize("busy", [(), (1,)])
+def test_a_missing_image_is_a_problem_before_any_job_needs_it(abroad, busy):
+    abroad.working(*busy)
     right, abroad.cloud["image"] = abroad.cloud["image"], image_id("gone")
-    (problem,) = abroad.round()
-    assert "no machine can start" in problem and image_id("gone") in problem
+    (problem,) = abroad.round(300)
+    assert "no machine starts" in problem and image_id("gone") in problem
     assert abroad.round(3600) == [problem]
     abroad.cloud["image"] = right
     assert abroad.round(61) == []
+
+
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_a_cloud_is_not_full_while_a_burst_starts(abroad):
+    abroad.round(padova_1=WANTED)
+    abroad.settled()
+    abroad.other("one.host.status", 0, 1)
+    abroad.round(padova_2=WANTED)
+    abroad.round(181)
+    assert abroad.is_offered
+    abroad.round(180)
+    assert abroad.report["paused"] == "it is full"
 
 
 def test_workers_that_do_not_join_are_a_problem_until_one_does(abroad):
@@ -432,7 +446,9 @@ def test_workers_that_do_not_join_are_a_problem_until_one_does(abroad):
     abroad.settled()
     (problem,) = abroad.round(600, padova_1="DOWN POWERED_DOWN")
     abroad.settled()
-    assert abroad.round(slurm.PAUSE_S + 1) == [problem] and abroad.is_offered
+    abroad.other.oned.faults.append(Fault("one.imagepool.info", "refuse"))
+    assert abroad.round(300) != [problem], "another one comes and goes"
+    assert abroad.round(301) == [problem] and abroad.is_offered
     assert abroad.round(600, padova_1=WANTED) == [problem]
     abroad.settled()
     assert abroad.round(60, padova_1=BUSY) == []
@@ -447,7 +463,7 @@ def test_a_misspelt_parameter_is_named_and_counts_no_machine(abroad):
 
 
 @pytest.mark.parametrize(
-    ("other", "waited_s", "is_full"), [(BUSY, 181, True), (WANTED, 181, False), (WANTED, 541, True)]
+    ("other", "waited_s", "is_full"), [(BUSY, 181, True), (WANTED, 181, False), (WANTED, 361, True)]
 )
 def test_home_is_not_full_while_a_burst_starts(tmp_path, monkeypatch, other, waited_s, is_full):
     def machine(state):

@@ -122,9 +122,8 @@ class Pool:
         machines = self.machines()
         # Read after the machines: one that starts now belongs to a node that Slurm has just woken.
         nodes = slurm.of_partition(slurm.slurm_nodes(), self.nodes)
-        # While others of a burst boot, a machine may only be waiting for its turn.
         waking = (own[0] for name, own in machines.items() if "POWERING_UP" in nodes.get(name, ()))
-        wait_s = slurm.WAIT_S * (3 if any(one.state == ACTIVE for one in waking) else 1)
+        wait_s = slurm.longest_wait_s(others_boot=any(one.state == ACTIVE for one in waking))
         for name, own in machines.items():
             state = nodes.get(name, {"POWERED_DOWN"})
             if state & slurm.UNUSED:

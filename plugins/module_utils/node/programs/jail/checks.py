@@ -75,6 +75,12 @@ class Checks:
         begun = self._pool.submit(run_check, self._settings, machine, addresses)
         self._running[machine.number], self._owners[begun] = (run, begun), machine.owner
 
+    def fail(self, number: int, why: str) -> None:
+        """Count a failure of a machine, and set the time of its next attempt."""
+        count = self.failed.get(number, (0,))[0]
+        again = time.monotonic() + PAUSES_S[min(count, len(PAUSES_S) - 1)]
+        self.failed[number] = count + 1, again, why
+
     def passed(self, runs: "dict[int, object]") -> "list[int]":
         """Return the machines that have passed, and have run unchanged since their check began."""
         self.failed = {number: one for number, one in self.failed.items() if number in runs}
@@ -85,10 +91,9 @@ class Checks:
                 del self._running[number]
             elif check.done():
                 del self._running[number]
-                count = self.failed.pop(number, (0,))[0]
                 if check.result():
-                    again = time.monotonic() + PAUSES_S[min(count, len(PAUSES_S) - 1)]
-                    self.failed[number] = count + 1, again, check.result()
+                    self.fail(number, check.result())
                 else:
+                    self.failed.pop(number, None)
                     found.append(number)
         return found

@@ -133,6 +133,8 @@ class Warden:
                 # With NETWORK_MODE dummy, a card has any address that its owner has written.
                 if all((machine.number, one) in leases for one in addresses):
                     self._checks.begin(machine, addresses, run)
+                else:
+                    self._checks.fail(machine.number, "a card has an address without a lease")
 
     def _look_up(self) -> "Iterator[str]":
         """Find the addresses of the mirrors; the last known ones stay if that fails."""

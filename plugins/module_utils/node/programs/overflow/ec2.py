@@ -75,8 +75,9 @@ class Ec2(Cloud):
 
     def check(self) -> None:
         """Look for the image. Not every cloud describes its types."""
-        if not self._call("describe_images", ImageIds=[self.settings["image"]]).get("Images"):
-            raise NotStartedError(f"it has no image {self.settings['image']}")
+        found = self._call("describe_images", ImageIds=[self.settings["image"]]).get("Images", ())
+        if not any(one.get("State") == "available" for one in found):
+            raise NotStartedError(f"the image {self.settings['image']} is not available")
 
     def start(self, token: str, user_data: bytes) -> None:
         """Run an instance."""

@@ -14,7 +14,7 @@ from ... import slurm
 from ...client import OneError
 from ...machines import MOST_PENDING
 from ...slurm import Nodes, log
-from .cloud import IS_OFF, WAITS, Found, FullError, NotStartedError
+from .cloud import IS_OFF, RUNS, WAITS, Found, FullError, NotStartedError
 from .ec2 import Ec2
 from .ledger import Book, Ledger, Start
 from .opennebula import OpenNebula
@@ -50,7 +50,9 @@ class Keeper:
         self.lifetime_s: int = book.cloud["lifetime_hours"] * 3600  # novermin
         #: So long after the site last let it stay, a worker has switched itself off.
         self.grace_s = settings["lost_minutes"] * 60 + TRUSTED_S
-        self.next_listing, self.unlisted, self.lack = 0.0, "", ""
+        self.next_listing = self.next_look = 0.0
+        #: Why its machines are unknown, and why none can start.
+        self.unlisted = self.lack = ""
         #: Since when machines should be gone, by their ID.
         self.doomed: dict[str, float] = {}  # novermin
 
@@ -66,8 +68,14 @@ class Keeper:
             now, is_needed=any("POWERING_UP" in it for it in (nodes or {}).values())
         )
         self._count(listed, now)
+        running = (
+            self.book.starts[token] for token, it in (listed or {}).items() if it.state == RUNS
+        )
+        wait_s = slurm.longest_wait_s(
+            others_boot=any(it.key and not it.has_joined for it in running)
+        )
         for token, start in self.book.starts.items():
-            reason = start.node and self._end(start, (listed or {}).get(token), nodes, now)
+            reason = start.node and self._end(start, (listed or {}).get(token), nodes, now, wait_s)
             if reason:
                 log(f"{start.node}: its machine must go: {reason}")
                 start.node = start.key = start.address = ""
@@ -116,19 +124,21 @@ class Keeper:
             if not start.ident:
                 self.ledger.count_start(self.name, now)
             start.ident, listed[token] = one.ident, one
-        if not self.is_former and (self.lack or not self.book.starts):
+        if not self.is_former and (self.lack or now >= self.next_look):
             self._look_ahead(now)
         return listed
 
     def _look_ahead(self, now: float) -> None:
         """Find a missing template or image before a job does, and notice when it is there."""
+        self.next_look = now + _IDLE_S
         try:
             self.cloud.check()
         except OneError as error:
-            self.lack, self.next_listing = f"no machine can start: {error.reason}", now + _WORKING_S
+            self.lack, self.next_listing = f"no machine starts: {error.reason}", now + _WORKING_S
         else:
-            if self.lack:
-                self.lack, self.book.pause = "", (0, "", False)
+            if self.lack == self.book.pause[1]:
+                self.book.pause = (0, "", False)
+            self.lack = ""
 
     def _count(self, listed: "dict[str, Found] | None", now: float) -> None:
         """Count the hours, and forget machines that are gone. What is unknown counts as running."""
@@ -146,12 +156,14 @@ class Keeper:
                     self._pause("a machine has ended before it joined the queue", is_problem=True)
                 del self.book.starts[token]
 
-    def _end(self, start: Start, found: "Found | None", nodes: "Nodes | None", now: float) -> str:
+    def _end(
+        self, start: Start, found: "Found | None", nodes: "Nodes | None", now: float, wait_s: int
+    ) -> str:
         """Return why a machine must go; empty if it stays."""
         reason, state = "", found.state if found else ""
         if self._hours_left(now) <= 0:
             return "the hours of this month are used up"
-        if state == WAITS and now > start.begun + slurm.WAIT_S:
+        if state == WAITS and now > start.begun + wait_s:
             self._pause("it is full", is_problem=False)
             return "the cloud is full"
         if state == IS_OFF or now > start.begun + self.lifetime_s:

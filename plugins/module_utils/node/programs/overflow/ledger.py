@@ -120,6 +120,6 @@ class Ledger:
             months, started = self.seconds.setdefault(name, {}), self.started.setdefault(name, {})
             for month, hours in one["hours"].items():
                 months[month] = max(months.get(month, 0), hours * 3600)
-            for month, count in one["started"].items():
+            for month, count in one.get("started", {}).items():
                 started[month] = max(started.get(month, 0), count)
         self.save()

@@ -73,7 +73,10 @@ class OpenNebula(Cloud):
 
     def _image(self) -> Element:
         if self.settings["image"]:
-            return self._find("image", self.settings["image"])
+            image = self._find("image", self.settings["image"])
+            if number_of(image, "STATE") not in _USABLE:
+                raise NotStartedError(f"the image {self.settings['image']!r} is not ready")
+            return image
         for image in self.sent_images():
             if number_of(image, "STATE") in _USABLE:
                 return image
