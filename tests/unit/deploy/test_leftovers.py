@@ -15,6 +15,7 @@ from b2ct.leftovers import nodes as source
 from b2ct.leftovers import sources
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
+from tests import abroad
 from tests.unit.deploy.conftest import ROOT, Run
 from tests.unit.deploy.folder_node import KEY, Node
 from tests.unit.site_texts import BASE, SSH_KEY
@@ -309,3 +310,13 @@ def test_one_deployment_takes_nat_out_of_the_pair(
     assert b2ct("deploy", "--stage", "base", "--limit", "node1").exit_code == 0
     assert node.read("/etc/ha.d/haresources") == "control1 b2ct-unit::mariadb.service\n"
     assert not node.has("active/own.service")
+
+
+def test_a_former_front_end_keeps_only_what_a_hypervisor_needs_of_the_jail(b2ct, node, site):
+    file = site / "site.yml"
+    file.write_text(f"{abroad.SITE}jail: {{networks: [service], check: 'true'}}\n")
+    needed = ("/usr/local/sbin/b2ct-jail", "/etc/sudoers.d/b2ct_jail", "/etc/b2ct/jail-gate.json")
+    for path in (*needed, "/etc/b2ct/jail.json", "/etc/systemd/system/b2ct-jail.service"):
+        node.write(path)
+    assert names(prune(b2ct, "--yes")["removed"]) == ["service:jail", "files:jail"]
+    assert all(map(node.has, needed)) and not node.has("/etc/b2ct/jail.json")
