@@ -122,6 +122,7 @@ def wpad(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     roles.declaration.cache_clear()
     yield shutil.copytree(ROOT / "roles" / "wpad", tmp_path / "wpad")
     roles.declaration.cache_clear()
+    roles.role_variables.cache_clear()
 
 
 @pytest.mark.parametrize(

@@ -93,8 +93,9 @@ Run = Callable[..., Result]
 
 def forget_roles() -> None:
     """Let b2ct read the roles and plugins again."""
-    for cached in (receipts._source, receipts._release, roles.declaration, roles.arguments):
-        cached.cache_clear()
+    for cached in (receipts._source, receipts._release, *vars(roles).values()):
+        if hasattr(cached, "cache_clear"):
+            cached.cache_clear()
 
 
 @pytest.fixture
