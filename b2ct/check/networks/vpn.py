@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from ipaddress import IPv4Network, ip_network
 from typing import Final
 from urllib.parse import urlsplit
@@ -35,7 +36,9 @@ def _in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
     yield from ((IPv4Network(host), "a server of the site") for host in hosts if ipv4(host))
     if vpn := site.vpn:
         ends = [vpn.endpoint, vpn.workers.endpoint, *(one.endpoint for one in vpn.sites.values())]
-        ends += [urlsplit(one.endpoint).hostname for one in site.clouds.values()]
+        for cloud in site.clouds.values():
+            with suppress(ValueError):  # the rule for clouds reports it
+                ends.append(urlsplit(cloud.endpoint).hostname)
         yield from ((IPv4Network(one), "an endpoint") for one in ends if one and ipv4(one))
     yield from ((IPv4Network(one), "reserved addresses") for one in _NO_HOSTS)
 

@@ -41,6 +41,7 @@ CONSENT = "    operator_can_read_all_jobs_and_homes: true\n"
         (CONSENT, CONSENT.replace("true", "no #!"), "run jobs as each user of the queue"),
         (CONSENT, "", "if you accept that, write operator_can_read_all_jobs_and_homes: true"),
         ("https://cloud.example.org/RPC2", "http://cloud.example.org/RPC2 #!", "in the clear"),
+        ("cloud.example.org/RPC2", "[fd00::1/RPC2 #!", "write it like https://"),
         ("jobs\n    number: 3", "job #!\n    number: 3", "did you mean 'jobs'"),
         ("    hours_per_month: 100\n", "", "hours_per_month"),
         ("type: small", "type: small\n    region: west #!", "only EC2 has this"),
