@@ -12,7 +12,10 @@ from tests.containers.places import SCENARIOS
 from tests.waiting import until
 
 #: The commit of each release from which sites are upgraded.
-RELEASES = ("d1c335213dcd9e26508bdd677601b0dc3c46c156",)
+RELEASES = (
+    "d1c335213dcd9e26508bdd677601b0dc3c46c156",
+    "09e8e9a82ba29b2eb04080f3f4a27d5833b09ce1",
+)
 
 SITE = SCENARIOS / "released" / "inventory"
 HOSTS = ("control1", "node1")
