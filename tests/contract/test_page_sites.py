@@ -121,13 +121,13 @@ READINGS = {
     "how-to/use-ceph-for-datastores.md": Reading(
         notes={
             "the scheduler may choose": "the scheduler may still choose that datastore",
-            "are on the network over which": "are on the network over which",
+            "are on the network over which": "VMs are on the nodes' storage network",
             "no node is of this family": "Debian has Ceph's client",
         }
     ),
     "how-to/use-nfs-for-datastores.md": Reading(
         notes={
-            "are on the network over which": "are on the network over which",
+            "are on the network over which": "VMs are on the nodes' storage network",
             "does not use the volume": "that OpenNebula no longer uses",
         }
     ),
@@ -261,7 +261,8 @@ def test_the_lines_of_a_page_pass_in_a_new_site(
     page: str, new_site: Callable[[str], yaml.Node], folder: Path
 ) -> None:
     reading = READINGS.get(page, Reading())
-    assert [words for words in reading.notes.values() if words not in PAGES[page].read_text()] == []
+    prose = " ".join(PAGES[page].read_text().split())
+    assert [words for words in reading.notes.values() if words not in prose] == []
     site = merged(new_site(reading.options), yaml.compose(reading.given or "{}"))
     found = []
     for block in map(filled, blocks(PAGES[page])):

@@ -90,7 +90,7 @@ def _clashes(site: Site, name: str, path: str) -> Iterator[tuple[str, str]]:
                     f"{mount} moves with the failover pair, and would hide {path} or be hidden",
                     "write DATASTORE_LOCATION: /srv/datastores under opennebula.settings, and"
                     " mount there"
-                    " (see docs/how-to/use-nfs-for-datastores.md, With a failover pair)",
+                    " (see docs/how-to/use-nfs-for-datastores.md, With an HA pair)",
                 )
 
 
