@@ -63,10 +63,9 @@ def test_the_tutorials_promise_no_address_to_a_machine() -> None:
 
 def test_every_role_is_told_with_its_stage() -> None:
     text = (DOCS / "reference" / "roles.md").read_text()
-    told = {
-        stage: set(re.findall(r"`(\w+)`", roles))
-        for stage, roles in re.findall(r"^\| `(\w+)` \| (`.*?) \| ", text, re.M)
-    }
+    told: dict[str, set[str]] = {}
+    for stage, roles in re.findall(r"^\| `(\w+)` \| (`.*?) \| ", text, re.M):
+        told.setdefault(stage, set()).update(re.findall(r"`(\w+)`", roles))
     known: set[str] = set()
     for stage in STAGES:
         known |= told[stage]
