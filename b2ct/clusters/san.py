@@ -45,6 +45,7 @@ class MemberStatus:
     writable: bool = False
     size: int = 0
     used: int = 0
+    waits_for_quorum: bool = False
 
 
 @dataclass(frozen=True)
@@ -99,6 +100,7 @@ def _question(san: San) -> str:
     if san.driver is SanDriver.GFS2:
         mount = san.filesystem.mount
         parts["mount"] = f"findmnt --noheadings --output FSTYPE,OPTIONS {mount}"
+        parts["quorum"] = "corosync-quorumtool -s"
         parts["room"] = f"df --block-size=1 --output=size,used {mount} | tail -n 1"
     return in_sections(parts)
 
@@ -117,7 +119,8 @@ def _read(san: San, name: str, answer: CommandResult) -> MemberStatus:
         return MemberStatus(name, "", paths, group, size=size, used=size - free)
     kind, _, options = parts.get("mount", "").partition(" ")
     if kind != "gfs2":
-        return MemberStatus(name, "", paths, group)
+        waits = "Activity blocked" in parts.get("quorum", "")
+        return MemberStatus(name, "", paths, group, waits_for_quorum=waits)
     size, used = (int(word) for word in parts["room"].split())
     return MemberStatus(
         name, "", paths, group, True, "rw" in options.strip().split(","), size, used
@@ -167,7 +170,12 @@ def _check_mount(site: Site, member: MemberStatus) -> Iterator[str]:
     san = _section(site)
     if member.error or san.driver is not SanDriver.GFS2:
         return
-    if not member.mounted:
+    if member.waits_for_quorum:
+        yield (
+            f"{member.name} has not mounted {san.filesystem.mount}, because it waits for other"
+            " members; see docs/how-to/repair-shared-storage.md, A member waits for quorum"
+        )
+    elif not member.mounted:
         yield f"{member.name} has not mounted {san.filesystem.mount}"
     elif not member.writable:
         yield f"{member.name} has {san.filesystem.mount} read-only: see its kernel log (dmesg)"

@@ -55,6 +55,16 @@ def test_with_consent_all_members_share_it(san: San) -> None:
     assert san.said("node1", f"cat {MOUNT}/note") == "of-node3"
 
 
+def test_an_open_mount_point_is_closed_under_the_mount(san: San) -> None:
+    under_mount = f"unshare --mount sh -c 'umount --lazy {MOUNT} && %s {MOUNT}'"
+    assert san.said("node2", under_mount % "stat -c %u:%a") == "0:500"
+    san.said("node2", under_mount % "install -d -o 9869 -g 9869 -m 750")
+    code, words = san.play("--tags", "san")
+    assert code == 0, words
+    assert san.said("node2", under_mount % "stat -c %u:%a") == "0:500"
+    assert san.said("node2", f"stat -c %u:%a {MOUNT}") == "9869:750"
+
+
 def test_a_second_run_changes_nothing(san: San) -> None:
     code, words = san.play()
     assert code == 0, words

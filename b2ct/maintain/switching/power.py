@@ -28,12 +28,14 @@ class Action:
     """A step of a role. Its nodes do it at the same time, unless ``in_turn``.
 
     :param of_member: a node also does it when it restarts alone.
+    :param without_peer: only needed if one of a cluster's two members stays off.
     """
 
     verb: str
     title: str
     in_turn: bool = False
     of_member: bool = False
+    without_peer: bool = False
 
 
 @dataclass(frozen=True)
@@ -47,9 +49,10 @@ class Part:
     words: Callable[[Site, Variables], Sequence[str] | None] = lambda *_: ()
 
 
-def _cluster(group: str, what: str) -> Part:
+def _cluster(group: str, what: str, *quorum: Action) -> Part:
     start = (
         Action("start-corosync", "Start Corosync", of_member=True),
+        *quorum,
         Action("start-pacemaker", "Start Pacemaker", of_member=True),
         Action("start-resources", f"Start {what}", in_turn=True),
     )
@@ -92,10 +95,12 @@ def _alerts(site: Site, its: Variables) -> Sequence[str] | None:
 
 
 _SERVERS: Final = _both("the database", in_turn=True)
+# Not for the HA pair, whose remaining node may have the older data.
+_ALONE: Final = Action("start-alone", "Stop waiting for the other member", without_peer=True)
 #: What virtual machines need, in the order of starting.
 BELOW_MACHINES: Final = (
     Part("nfs_client", "nfs_client", [Action("start", "Mount the NFS datastores")], words=_nfs),
-    _cluster("cluster", "the shared storage"),
+    _cluster("cluster", "the shared storage", _ALONE),
     Part("san", "san", [Action("start", "Wait for the shared file system")], words=_gfs2),
     Part(
         "mariadb",
@@ -179,7 +184,10 @@ class Power:
             if name in self.nodes and part.group in ("all", *target.groups)
             if (words := part.words(self.running.site, target.variables)) is not None
         }
+        lacks_peer = len(members) == 1 and len(self.running.site.cluster_nodes) == 2
         for action in actions:
+            if action.without_peer and not lacks_peer:
+                continue
             if members and (action.of_member or not self.alone):
                 title = f"{action.title} ({short_list(list(members))})"
                 yield Step(title, partial(self._do, part.role, action, members))

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+import shlex
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import pytest
@@ -11,10 +12,12 @@ from testinfra.host import Host
 
 from b2ct.clusters import san
 from b2ct.clusters.cluster import ClusterMembers
+from b2ct.data import role_program
 from b2ct.verify.job import Job
 
 GROUPS = ("san",)
 UNITS = ("pacemaker", "multipathd", "iscsid")
+FILE_SYSTEM = "gfs2"
 
 
 @pytest.fixture
@@ -53,6 +56,21 @@ def test_owner(host: Host, variables: Mapping[str, Any], shared: str) -> None:
     folder = host.file(shared)
     owner = str(variables["san_owner"])
     assert owner in {str(folder.uid), folder.user}, f"chown {owner} {shared}"
+
+
+def test_mount_point(host: Host, shared: str, warn: Callable[[str], None]) -> None:
+    """Without the shared file system, OpenNebula cannot write to the member's own disk."""
+    script = ["sh", "-c", role_program("san", "mount-point.sh"), "mount-point.sh"]
+    command = shlex.join(["unshare", "--mount", *script, "show", shared, FILE_SYSTEM])
+    state, _, hidden = host.check_output(command).partition("\n")
+    if hidden:
+        warn(
+            f"{hidden} is on the member's own disk, hidden by the mount"
+            " (see docs/how-to/repair-shared-storage.md, Files hidden by the GFS2 mount)"
+        )
+    assert state == "protected", (
+        f"{shared} is open to oneadmin while GFS2 is not mounted: run the stage storage"
+    )
 
 
 def test_journals(host: Host, variables: Mapping[str, Any], shared: str) -> None:

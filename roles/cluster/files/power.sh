@@ -1,7 +1,7 @@
 #!/bin/sh
 # Stop and start a member of a cluster. All members do a step before any does the next: while Corosync runs on all of them, none
 # loses the quorum, and Pacemaker fences none for being late.
-# Usage: power.sh stop-resources | stop-pacemaker | stop-corosync | start-corosync | start-pacemaker | start-resources
+# Usage: power.sh stop-resources | stop-pacemaker | stop-corosync | start-corosync | start-alone | start-pacemaker | start-resources
 property() { crm_attribute --type crm_config --name stop-all-resources "$@" >/dev/null; }
 
 case $1 in
@@ -21,6 +21,8 @@ start-corosync)
     release sbd
     start corosync
     ;;
+# Of two members, the first one waits for the other (wait_for_all). Now Pacemaker fences the other one before it starts anything.
+start-alone) corosync-cmapctl -s quorum.cancel_wait_for_all u8 1 ;;
 start-pacemaker) start pacemaker ;;
 start-resources)
     # Until the members have chosen a controller, its configuration may replace this one's.

@@ -5,6 +5,13 @@
     volume: "{{ opennebula_frontend_datastore_volume }}"
   when: opennebula_frontend_datastore_volume | length > 0
 
+- name: Inspect the folder of the datastores
+  ansible.builtin.stat:
+    path: "{{ opennebula_frontend_datastore_folder }}"
+    follow: true
+    get_checksum: false
+  register: __opennebula_frontend_datastores
+
 # A volume that the installer has mounted belongs to root. sshd accepts no key from a home that others can write to.
 - name: Give oneadmin its home, datastores and .ssh folder
   ansible.builtin.file:
@@ -16,7 +23,10 @@
   loop: "{{ __opennebula_frontend_folders | dict2items }}"
   loop_control:
     label: "{{ item.key }}"
-  when: __opennebula_frontend_installed.stat.exists
+  when:
+    - __opennebula_frontend_installed.stat.exists
+    # The role san gives this mode to a mount point, which must stay closed while its file system is not mounted.
+    - item.key != opennebula_frontend_datastore_folder or __opennebula_frontend_datastores.stat.mode | default('') != '0500'
 
 # The package generates this key on most systems. Its ssh agent uses it for connections to hypervisors.
 - name: Generate oneadmin's key if the package did not

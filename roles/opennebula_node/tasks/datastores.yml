@@ -6,15 +6,27 @@
   register: __opennebula_node_link
   when: opennebula_node_datastore_volume | length > 0
 
+- name: Inspect the folders of the datastores
+  ansible.builtin.stat:
+    path: "{{ item }}"
+    follow: true
+    get_checksum: false
+  loop: "{{ ['/var/lib/one'] + opennebula_node_datastore_folders }}"
+  register: __opennebula_node_folders
+
 # A volume that was mounted before the package came belongs to root. Only the folders themselves change, nothing in them.
 - name: Give oneadmin its home and the folders of the datastores
   ansible.builtin.file:
-    path: "{{ item }}"
+    path: "{{ item.item }}"
     state: directory
     owner: oneadmin
     group: oneadmin
     mode: u+rwx
-  loop: "{{ ['/var/lib/one'] + opennebula_node_datastore_folders }}"
+  loop: "{{ __opennebula_node_folders.results }}"
+  loop_control:
+    label: "{{ item.item }}"
+  # The role san gives this mode to a mount point, which must stay closed while its file system is not mounted.
+  when: item.stat.mode | default('') != '0500'
 
 - name: Remove a former cache of images
   ansible.builtin.file:

@@ -1,11 +1,15 @@
 ---
-- name: Create the mount point
-  ansible.builtin.file:
-    path: "{{ san_mount }}"
-    state: directory
-    owner: "{{ san_owner }}"
-    group: "{{ san_owner }}"
-    mode: "0750"
+- name: Create and protect the mount point
+  ansible.builtin.import_tasks: mount_point.yml
+
+- name: Protect the mount point whenever Pacemaker starts
+  ansible.builtin.template:
+    src: etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf.j2
+    dest: /etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf
+    owner: root
+    group: root
+    mode: "0644"
+  notify: Reload systemd
 
 - name: Read how Pacemaker mounts the file system now
   ansible.builtin.command:
@@ -25,6 +29,16 @@
     wait: "{{ san_start_timeout }}"
   when: inventory_hostname == __san_first
 
+- name: Check that the shared file system covers the mount point
+  ansible.builtin.command:
+    argv: [findmnt, --types, "{{ __san_type }}", --mountpoint, "{{ san_mount }}"]
+  register: __san_covered
+  changed_when: false  # it only reads
+  check_mode: false
+  # 1: it does not.
+  failed_when: __san_covered.rc > 1
+  when: inventory_hostname == __san_first
+
 - name: Set the owner of the shared folder
   ansible.builtin.file:
     path: "{{ san_mount }}"
@@ -32,7 +46,7 @@
     owner: "{{ san_owner }}"
     group: "{{ san_owner }}"
     mode: "0750"
-  when: inventory_hostname == __san_first
+  when: inventory_hostname == __san_first and __san_covered.rc == 0
 
 # On every member: one without the rule would undo the labels for all when it relabels its files.
 - name: Label the shared folder for virtual machines under SELinux

@@ -4,6 +4,8 @@ __san_named: "{{ san_luns | combine(san_named_luns) }}"
 __san_multipath: "{{ san_transport != 'attached' or __san_named.values() | map(attribute='paths') | max > 1 }}"
 # In check mode packages may be missing, and then the disks cannot be inspected.
 __san_ready: "{{ not (ansible_check_mode and __san_installed is changed) }}"
+__san_type: gfs2
+__san_mount_point: [unshare, --mount, sh, -c, "{{ lookup('ansible.builtin.file', 'mount-point.sh') }}", mount-point.sh]
 __san_chap:
   - {name: node.session.auth.authmethod, value: CHAP}
   - {name: node.session.auth.username, value: "{{ san_chap_user }}"}

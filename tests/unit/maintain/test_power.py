@@ -350,6 +350,25 @@ def test_the_workstation_goes_last_and_a_second_run_goes_on(site):
     assert "no node answers" in site.b2ct("shutdown", "--consent", code=1).stderr
 
 
+@pytest.mark.parametrize(
+    ("members", "off", "goes_on_alone"),
+    [
+        (HYPERVISORS[:2], ["node2"], True),
+        (HYPERVISORS[:2], [], False),
+        (HYPERVISORS, ["node2"], False),
+    ],
+)
+def test_one_of_two_members_does_not_wait_for_one_that_is_off(site, members, off, goes_on_alone):
+    site.data["cluster"]["nodes"] = list(members)
+    site.save()
+    site.program(site.nodes / "bin/corosync-cmapctl", '#!/bin/sh\necho "$*" >>$NODES/log\n')
+    with site.running() as running:
+        power = Power(running, [name for name in HYPERVISORS if name not in off], 60)
+        for step in power.starting([part for part in BELOW_MACHINES if part.group == "cluster"]):
+            assert not step.do()
+    assert lines(site, "quorum") == ["-s quorum.cancel_wait_for_all u8 1"] * goes_on_alone
+
+
 def test_a_node_that_is_silent_before_its_turn_does_not_count_as_switched_off(site):
     with site.running() as running:
         work = shutdown(running, (), PATIENT, 60)

@@ -269,3 +269,11 @@ def test_a_san_of_volumes_tells_how_full_the_group_is() -> None:
     (full,) = status("  1000000,50000,0,,").problems
     assert full.startswith("the volume group vg-one-100 is full: 927.7 KiB of 976.6 KiB are used")
     assert status("").problems[0] == "node1 does not see the volume group vg-one-100"
+
+
+def test_a_member_without_quorum_says_why_it_has_no_mount() -> None:
+    quorum = "@@quorum\nQuorum:           1 Activity blocked\nFlags:            2Node WaitForAll\n"
+    waiting = CommandResult(0, member(mount="").text + quorum)
+    found = san.status(Scripted(lambda name, _line: waiting if name == "node2" else member()))
+    (problem,) = found.problems
+    assert problem.startswith("node2 has not mounted /var/lib/one/datastores, because it waits")
