@@ -1,22 +1,22 @@
 ---
 argument_specs:
   main:
-    short_description: Bans from a list on the web
+    short_description: Ban users from a central ban list
     description:
-      - Installs a program that runs together with oned, and fetches the list every five minutes.
+      - Installs a service that runs alongside oned, and fetches the list every five minutes.
     options:
       ban_list_url:
         type: str
-        description: HTTPS address of the list.
+        description: HTTPS URL of the list.
       ban_list_max_age_days:
         type: int
-        description: An older list lifts no ban.
+        description: Maximum age of the list in days. An older list lifts no bans.
       ban_list_proxy:
         type: str
-        description: Address of the HTTP proxy; none if empty.
+        description: HTTP proxy URL; empty for none.
       ban_list_users:
         type: dict
-        description: For each user that the site manages, whether the end of a ban may enable the account.
+        description: For each managed user, whether the account may be re-enabled when its ban ends.
       ban_list_subjects:
         type: dict
-        description: The subject of each user who logs in with a certificate.
+        description: Subject DN of each user who logs in with a certificate.

@@ -1,79 +1,82 @@
 ---
 argument_specs:
   main:
-    short_description: A Slurm controller whose nodes are virtual machines of the cloud
+    short_description: Slurm controller with OpenNebula VMs as compute nodes
     description:
-      - Installs the controller of Slurm. When jobs wait, it starts virtual machines in OpenNebula, and removes them when they are idle.
-      - Serves the homes of the queue's users to the machines over NFS.
+      - Installs the Slurm controller. It starts VMs in OpenNebula when jobs are waiting, and deletes them when idle.
+      - Exports the batch users' home directories to the VMs over NFS.
     options:
       batch_pools:
         type: list
         elements: dict
-        description: The kinds of workers. Each is a partition of Slurm.
+        description: Worker pools. Each is a Slurm partition.
         options:
           name:
             type: str
             required: true
-            description: Name of the partition, and of the template and the user in OpenNebula.
+            description: Name of the partition, and of the OpenNebula template and user.
           nodes:
             type: str
             required: true
-            description: Name of the nodes, to which a hyphen and a number are added.
+            description: Node name prefix; a hyphen and a number are appended.
           number:
             type: int
             required: true
-            description: How many machines there may be at a time.
+            description: Maximum number of VMs.
           cpus:
             type: int
             required: true
-            description: Processors of a machine.
+            description: CPUs per VM.
           memory:
             type: int
             required: true
-            description: Memory of a machine in MiB.
+            description: Memory per VM in MiB.
           lifetime_hours:
             type: int
             required: true
-            description: Hours after which OpenNebula removes a machine. A job may run for half of them.
+            description: Hours after which OpenNebula deletes a VM. A job may run for half that time.
           paced:
             type: bool
-            description: Whether machines start on hold, for the dispatcher of the role C(opennebula_frontend).
+            description: Whether VMs start on hold, to be released by the dispatcher of the C(opennebula_frontend) role.
           controller:
             type: str
             required: true
-            description: Address at which these machines reach the controller.
+            description: Address at which these VMs reach the controller.
       batch_endpoint:
         type: str
-        description: Address of OpenNebula's XML-RPC interface.
+        description: URL of the OpenNebula XML-RPC API.
       batch_passwords:
         type: dict
-        description: Passwords of the users in OpenNebula, by name.
+        description: OpenNebula passwords by user name.
       batch_networks:
         type: list
         elements: str
-        description: Subnets with the addresses that only the machines can have. They may mount the homes, and act there as any user.
+        description: >-
+          Subnets reserved for the workers. Any host in them can mount the home directories and access them as any user.
       batch_clouds:
         type: list
         elements: dict
         description: >-
-          Other clouds, which take jobs when a pool is busy; the first one first. Each is a partition, and has C(name), C(nodes), C(number),
-          C(cpus), C(memory) and C(lifetime_hours) as a pool has, the C(mark) of its machines, and the keys C(kind), C(endpoint), C(authority),
-          C(region), C(user), C(type), C(image), C(parameters), C(overflow_of) and C(hours_per_month) of C(clouds) in site.yml.
+          Clouds to burst into when a pool is busy, in order of preference. Each is a partition, with C(name), C(nodes),
+          C(number), C(cpus), C(memory) and C(lifetime_hours) as for a pool, and the C(mark) that identifies its VMs. It
+          also has C(kind), C(endpoint), C(authority), C(region), C(user), C(type), C(image), C(parameters),
+          C(overflow_of) and C(hours_per_month), as under C(clouds) in site.yml.
       batch_cloud_passwords:
         type: dict
-        description: The password or secret key in each cloud, by its name.
+        description: Password or secret key by cloud name.
       batch_tunnel:
         type: dict
         description: >-
-          The tunnel of the role C(vpn) for the workers in clouds. It has C(device), C(endpoint), C(mtu), C(subnet), this machine's C(address),
-          the C(port) at which workers ask whether they may stay, their C(echo_port), and the C(caches).
+          The VPN for remote workers (see the C(vpn) role). It has C(device), C(endpoint), C(mtu), C(subnet), this
+          host's C(address), the C(port) on which workers ask whether to keep running, their C(echo_port), and the
+          C(caches).
       batch_lost_minutes:
         type: int
-        description: Minutes without the controller after which a worker in another cloud switches itself off.
+        description: Minutes without contact with the controller after which a remote worker powers itself off.
       batch_users:
         type: list
         elements: dict
-        description: Who may log in and submit jobs. The keys of former users are removed.
+        description: Users who may log in and submit jobs. The SSH keys of former users are removed.
         options:
           name:
             type: str
@@ -81,33 +84,36 @@ argument_specs:
             description: Login name.
           comment:
             type: str
-            description: Name and contact.
+            description: Full name and contact details.
           ssh_keys:
             type: list
             elements: str
             required: true
-            description: ssh public keys.
+            description: SSH public keys.
       batch_shares:
         type: dict
-        description: Groups and their shares of the workers. With any, the role sets up Slurm's accounting and fair share.
+        description: >-
+          Groups and their shares of the workers. If set, the role configures Slurm accounting and fair share.
       batch_user_groups:
         type: dict
         description: The group of each user, by login name.
       batch_idle_minutes:
         type: int
-        description: Minutes without a job after which a machine is removed.
+        description: Minutes without a job after which a VM is deleted.
       batch_start_minutes:
         type: int
-        description: Minutes that a machine may take to start. Then it is removed, and its jobs wait for another one.
+        description: Startup timeout in minutes. A VM that exceeds it is deleted, and its jobs wait for another.
       batch_settings:
         type: dict
-        description: Further settings of C(slurm.conf). They replace those of the role.
+        description: Additional C(slurm.conf) settings, which override the role's.
       batch_cgroup_settings:
         type: dict
-        description: Further settings of C(cgroup.conf). They replace those of the role.
+        description: Additional C(cgroup.conf) settings, which override the role's.
       batch_serve_homes:
         type: bool
-        description: Whether this machine serves C(/srv/batch) over NFS. Set it to false if the workers get the folder in another way.
+        description: >-
+          Whether this host exports C(/srv/batch) over NFS. Set it to false if the workers get that directory another
+          way.
       batch_secure_logging:
         type: bool
-        description: Hide passwords and keys from Ansible's output.
+        description: Whether to hide passwords and keys in Ansible's output.

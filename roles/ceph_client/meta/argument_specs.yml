@@ -1,12 +1,13 @@
 ---
 argument_specs:
   main:
-    short_description: Access of a hypervisor to an existing Ceph cluster
+    short_description: Connect a hypervisor to an existing Ceph cluster
     description:
-      - Installs Ceph's client and QEMU's driver, writes C(/etc/ceph/b2ct.conf) and C(/etc/ceph/b2ct.key) for OpenNebula's drivers,
-        and gives the key to libvirt. Other files in C(/etc/ceph) are left alone.
-      - New settings and a new key are used only after the cluster has accepted them.
-      - Run it after the role C(opennebula_node), which brings libvirt and oneadmin.
+      - >-
+        Installs the Ceph client and QEMU's RBD driver, writes C(/etc/ceph/b2ct.conf) and C(/etc/ceph/b2ct.key) for
+        OpenNebula's drivers, and stores the key as a libvirt secret. Other files in C(/etc/ceph) are left alone.
+      - New settings and keys are applied only after the cluster has accepted them.
+      - Run it after the C(opennebula_node) role, which sets up libvirt and oneadmin.
     options:
       ceph_client_monitors:
         type: list
@@ -14,20 +15,20 @@ argument_specs:
         description: Names or addresses of the monitors, with or without a port.
       ceph_client_fsid:
         type: str
-        description: ID of the cluster.
+        description: Cluster ID.
       ceph_client_user:
         type: str
-        description: Ceph's user, without C(client.).
+        description: Ceph user, without C(client.).
       ceph_client_key:
         type: str
-        description: The user's key, as C(ceph auth get-key) prints it.
+        description: The user's key, as printed by C(ceph auth get-key).
       ceph_client_pools:
         type: list
         elements: str
-        description: Pools that the user must be able to use.
+        description: Pools that the user must be able to access.
       ceph_client_libvirt_uuid:
         type: str
-        description: UUID of libvirt's secret, which datastores name as C(CEPH_SECRET).
+        description: UUID of the libvirt secret, which datastores refer to as C(CEPH_SECRET).
       ceph_client_secure_logging:
         type: bool
-        description: Whether the output of tasks that handle the key is hidden.
+        description: Whether to hide the key in Ansible's output.

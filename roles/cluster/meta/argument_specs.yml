@@ -1,22 +1,23 @@
 ---
 argument_specs:
   main:
-    short_description: A Pacemaker cluster with fencing
+    short_description: Pacemaker cluster with fencing
     description:
-      - Sets up Corosync over one or more networks, Pacemaker with the fence devices of each member, and, for shared storage, dlm and
-        lvmlockd on all members. The role fails when a fence device does not answer.
+      - >-
+        Sets up Corosync on one or more networks, and Pacemaker with each member's fence devices. For shared storage, it
+        also runs dlm and lvmlockd on all members. The role fails if a fence device does not respond.
     options:
       cluster_name:
         type: str
-        description: Name of the cluster, 15 characters at most; GFS2 file systems carry it.
+        description: Cluster name, at most 15 characters. It is stored in GFS2 file systems.
       cluster_members:
         type: dict
         description: >-
-          Members by their inventory name. Each has C(id), a number that no present or former member uses, and
-          C(addresses), one on each network, beginning with the preferred network.
+          Members by inventory name. Each has an C(id), a number that no other current or former member uses, and
+          C(addresses), one per network, the preferred network first.
       cluster_token:
         type: int
-        description: Milliseconds of silence after which a member counts as lost.
+        description: Corosync token timeout, the milliseconds after which an unresponsive member counts as lost.
       cluster_locks:
         type: bool
         description: Whether to run dlm and lvmlockd on all members.
@@ -24,8 +25,8 @@ argument_specs:
         type: str
         choices: [freeze, stop]
         description: >-
-          What members without quorum do. C(freeze) suits a shared file system, which cannot be unmounted without the lock
-          manager.
+          What members do without quorum. Use C(freeze) with a shared file system, which cannot be unmounted without the
+          lock manager.
       cluster_fencing:
         type: dict
         description: >-
@@ -34,38 +35,39 @@ argument_specs:
       cluster_fence_delay:
         type: int
         description: >-
-          Seconds that the second of two members waits before it fences the first one when the connection between them is lost. Use 0 where
-          the priority of their resources decides.
+          In a two-node cluster, seconds that the second member waits before fencing the first when their connection is
+          lost. Use 0 if resource priority decides instead.
       cluster_fence_passwords:
         type: dict
-        description: Passwords by member, for devices with the option C(username).
+        description: Passwords by member, for devices with the C(username) option.
       cluster_fence_timeout:
         type: int
-        description: Seconds within which a fence device must switch a member off.
+        description: Seconds within which a fence device must power off a member.
       cluster_sbd_disks:
         type: dict
         description: >-
-          Disks of SBD by name, each with C(wwid) and C(paths). SBD needs one disk or three, and nothing else may be on them. Fence devices
-          with the agent C(fence_sbd) use them. Empty means no SBD.
+          SBD disks by name, each with C(wwid) and C(paths); empty for no SBD. SBD needs one or three dedicated disks.
+          Fence devices with the C(fence_sbd) agent use them.
       cluster_sbd_erase:
         type: dict
-        description: Disks that may be erased for SBD, by name, each with its contents as the error message describes them.
+        description: >-
+          Consent to erase disks for SBD. Maps each disk name to its contents, as printed in the error message.
       cluster_sbd_watchdog:
         type: str
         description: Watchdog device that resets a member whose SBD hangs.
       cluster_sbd_watchdog_module:
         type: str
-        description: >-
-          Kernel module of the watchdog. Empty uses the one that the system has loaded, or C(softdog) when there is none.
+        description: Watchdog kernel module. If empty, the loaded one is used, or C(softdog) if there is none.
       cluster_sbd_watchdog_timeout:
         type: int
-        description: Seconds without access to the disks after which a member is reset.
+        description: Seconds without disk access after which a member is reset.
       cluster_sbd_msgwait:
         type: int
-        description: Seconds after which a member that was told to reset counts as off; at least twice the watchdog's timeout.
+        description: >-
+          Seconds after which a member that was told to reset counts as off; at least twice the watchdog timeout.
       cluster_start_timeout:
         type: int
-        description: Seconds within which all resources must run.
+        description: Seconds within which all resources must start.
       cluster_secure_logging:
         type: bool
-        description: Whether to hide the cluster's key and the passwords in Ansible's output.
+        description: Whether to hide the cluster key and passwords in Ansible's output.

@@ -1,20 +1,22 @@
 ---
 argument_specs:
   main:
-    short_description: A program of b2ct that runs together with oned
+    short_description: A b2ct helper service that runs alongside oned
     description:
-      - Installs it with its settings and its unit, and waits for its first round. The roles C(ec2), C(machine_secrets), C(jail) and C(ban_list) use it.
+      - >-
+        Installs the service with its settings and systemd unit, and waits for its first cycle. Used by the C(ec2),
+        C(machine_secrets), C(jail) and C(ban_list) roles.
     options:
       companion_name:
         type: str
-        description: The program is C(b2ct-NAME).
+        description: Service name; the program is C(b2ct-NAME).
       companion_title:
         type: str
-        description: Description of its unit.
+        description: Description of its systemd unit.
       companion_settings:
         type: dict
         no_log: true
-        description: What it reads from C(/etc/b2ct/NAME.json), which only root can read.
+        description: Settings for C(/etc/b2ct/NAME.json), which only root can read.
       companion_secure_logging:
         type: bool
-        description: Hide the secrets from Ansible's output.
+        description: Whether to hide secrets in Ansible's output.

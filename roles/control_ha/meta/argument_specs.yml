@@ -8,29 +8,29 @@ argument_specs:
     options:
       control_ha_address:
         type: str
-        description: Service address of the pair with its prefix length, such as V(10.20.0.5/24).
+        description: The pair's VIP with its prefix length, such as V(10.20.0.5/24).
       control_ha_nodes:
         type: list
         elements: dict
-        description: The two machines.
+        description: The two hosts.
         options:
           name:
             type: str
             required: true
-            description: Host name of the machine, as C(uname -n) prints it.
+            description: Host name, as printed by C(uname -n).
           host:
             type: str
             required: true
-            description: Inventory name of the machine.
+            description: Inventory name of the host.
       control_ha_units:
         type: list
         elements: str
-        description: systemd units that run on the active machine only, in the order in which they start. Units that are not
-          yet installed on both machines are skipped; run the role again after they are installed.
+        description: systemd units that run only on the active host, in start order. Units that are not yet installed on both
+          hosts are skipped; rerun the role after installing them.
       control_ha_volumes:
         type: list
         elements: dict
-        description: The replicated volumes, in the order of mounting.
+        description: The replicated volumes, in mount order.
         options:
           resource:
             type: str
@@ -43,15 +43,15 @@ argument_specs:
           mount:
             type: path
             required: true
-            description: Mount point on the active machine.
+            description: Mount point on the active host.
           filesystem:
             type: str
             required: true
             description: File system of the volume.
       control_ha_fence_delay:
         type: int
-        description: Seconds that the standby machine waits before it fences the active one. When only the connection between
-          them is lost, the active machine therefore fences first.
+        description: Seconds that the standby waits before fencing the active host. If only their connection is lost, the
+          active host therefore fences first.
       control_ha_timeout:
         type: int
-        description: Seconds within which all resources must run.
+        description: Seconds within which all resources must start.

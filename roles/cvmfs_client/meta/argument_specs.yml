@@ -1,41 +1,43 @@
 ---
 argument_specs:
   main:
-    short_description: Mounts CernVM-FS repositories
+    short_description: Mount CernVM-FS (CVMFS) repositories
     description:
-      - Installs the CernVM-FS client from its vendor's repository, after checking the fingerprint of the repository's key.
-      - Mounts repositories under C(/cvmfs) on demand, and fetches them through the site's caches.
+      - Installs the CernVM-FS client from the upstream repository, after checking the signing key's fingerprint.
+      - Mounts repositories under C(/cvmfs) on demand, through the site's caches.
     options:
       cvmfs_client_repositories:
         type: list
         elements: str
-        description: Full names of the repositories.
+        description: Fully qualified repository names.
       cvmfs_client_proxies:
         type: list
         elements: str
-        description: Site caches as C(http://address:port), between which the client balances. When empty, it connects to the servers directly.
+        description: >-
+          Site caches to load-balance over, as C(http://address:port). If empty, the client connects to the servers
+          directly.
       cvmfs_client_quota:
         type: int
-        description: Size of the client's own cache in bytes.
+        description: Size of the local cache in bytes.
       cvmfs_client_cache:
         type: path
-        description: Folder of the client's own cache.
+        description: Directory of the local cache.
       cvmfs_client_domains:
         type: dict
         description: >-
-          Settings of single domains, by domain. C(servers) is a list of URLs with @fqrn@, C(keys) a list of public keys in
-          PEM format; without keys the vendor's are used.
+          Settings by domain. C(servers) is a list of URLs with @fqrn@, and C(keys) a list of public keys in PEM format;
+          the upstream keys are the default.
       cvmfs_client_package_direct:
         type: bool
-        description: Whether dnf reaches O(cvmfs_client_package_repository) without its proxy.
+        description: Whether dnf bypasses its proxy for O(cvmfs_client_package_repository).
       cvmfs_client_package_repository:
         type: str
-        description: URL of the vendor's packages, or of a mirror with the same folders (apt and yum).
+        description: URL of the upstream packages, or of a mirror with the same layout (apt and yum).
       cvmfs_client_key_url:
         type: str
         description:
-          - URL of the key that signs the packages.
-          - If that is the vendor's, EL 8 and 9 also get its older key, C(RPM-GPG-KEY-CernVM) in the same folder.
+          - URL of the package signing key.
+          - With the upstream key, EL 8 and 9 also get the older C(RPM-GPG-KEY-CernVM) from the same directory.
       cvmfs_client_key_fingerprint:
         type: str
         description: Expected fingerprint of the signing key; any other key is refused.

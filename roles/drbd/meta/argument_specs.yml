@@ -1,34 +1,34 @@
 ---
 argument_specs:
   main:
-    short_description: Volumes replicated between two machines with DRBD
+    short_description: Replicate volumes between two hosts with DRBD
     description:
       - >-
-        Creates a DRBD resource for each volume, with protocol C, where a write completes when it is on both machines. The metadata
-        are at the end of the volume itself.
-      - A volume that holds data is refused; O(drbd_erase) is the consent to overwrite it.
+        Creates a DRBD resource for each volume, with synchronous replication (protocol C) and internal metadata at the
+        end of the volume.
+      - A volume that holds data is refused, unless O(drbd_erase) consents to overwriting it.
       - >-
-        When the other machine fails, writes wait until its copy is marked as outdated or the machine is fenced. After a split brain only
-        a copy without changes is discarded automatically; the admin decides about any other.
-      - A timer verifies both copies block by block each week.
+        When the peer fails, writes block until its copy is marked outdated or it is fenced. After a split brain, only
+        an unchanged copy is discarded automatically; otherwise the admin must decide.
+      - A weekly timer compares both copies block by block.
     options:
       drbd_nodes:
         type: list
         elements: dict
-        description: The two machines; new volumes are initialized from the first one.
+        description: The two hosts; new volumes are initialized from the first.
         options:
           name:
             type: str
             required: true
-            description: Host name of the machine, as C(uname -n) prints it.
+            description: Host name, as printed by C(uname -n).
           host:
             type: str
             required: true
-            description: Inventory name of the machine.
+            description: Inventory name of the host.
           address:
             type: str
             required: true
-            description: Address of the machine for the replication.
+            description: Replication address of the host.
       drbd_resources:
         type: list
         elements: dict
@@ -45,15 +45,15 @@ argument_specs:
           port:
             type: int
             required: true
-            description: TCP port of the replication.
+            description: TCP port for replication.
           disk:
             type: path
             required: true
-            description: Block device that holds the data, the same on both machines.
+            description: Backing block device, the same on both hosts.
           mount:
             type: path
             required: true
-            description: Mount point. A new volume is refused when this folder already holds files.
+            description: Mount point. A new volume is refused if this directory already holds files.
           filesystem:
             type: str
             choices: [ext4, xfs]
@@ -62,23 +62,23 @@ argument_specs:
       drbd_engine:
         type: str
         choices: [heartbeat, pacemaker]
-        description: Cluster software that runs the services. It decides how the other machine's copy is outdated and how the machine is fenced.
+        description: Cluster manager that runs the services. It determines how the peer is marked outdated and fenced.
       drbd_deadtime:
         type: int
-        description: Seconds without a heartbeat after which Heartbeat considers a machine dead and fences it.
+        description: Seconds without a heartbeat after which Heartbeat declares a host dead and fences it.
       drbd_resync_rate:
         type: int
-        description: Speed of resynchronization in bytes per second.
+        description: Resync rate in bytes per second.
       drbd_verify_day:
         type: str
         choices: [Mon, Tue, Wed, Thu, Fri, Sat, Sun]
-        description: Day on which both copies are verified.
+        description: Day on which the copies are compared.
       drbd_erase:
         type: list
         elements: str
         description: >-
-          Contents that may be overwritten on volumes that are not yet DRBD volumes, as the error message gives them: the name of the
-          resource, then type and UUID of the contents. A volume with other contents is not erased.
+          Consent to overwrite volumes that are not yet DRBD volumes. Give the resource name, then the type and UUID of
+          its contents, as printed in the error message. A volume with other contents is not erased.
       drbd_secure_logging:
         type: bool
-        description: Whether to hide the secret of the replication in Ansible's output.
+        description: Whether to hide the replication secret in Ansible's output.

@@ -1,25 +1,28 @@
 ---
 argument_specs:
   main:
-    short_description: Kernel arguments, and PCI devices for virtual machines
+    short_description: Kernel arguments and PCI passthrough
     description:
-      - Keeps arguments on the kernel's command line. It never restarts the machine, but reports that a restart is due.
-      - Gives PCI devices to the driver vfio-pci at each start, and refuses those that the machine needs.
-      - Removes what it has set up when it is no longer asked for.
+      - Manages arguments on the kernel command line. It never reboots the host, but reports when a reboot is needed.
+      - Binds PCI devices to vfio-pci at each boot, and refuses devices that the host needs.
+      - Removes its configuration when it is no longer requested.
     options:
       hardware_kernel_arguments:
         type: list
         elements: str
-        description: Arguments of the kernel, in place of others with the same name; also those of the consoles and the IOMMU.
+        description: >-
+          Kernel arguments, including console and IOMMU arguments. They replace existing ones with the same name.
       hardware_passthrough:
         type: list
         elements: str
-        description: Models of PCI devices for virtual machines, as C(vendor:device) in small letters.
+        description: PCI device models to pass through to VMs, as lower-case C(vendor:device).
       hardware_offered_devices:
         type: list
         elements: str
-        description: Further models that OpenNebula would offer if this machine had them. The role fails if the machine needs one.
+        description: >-
+          Other models that OpenNebula would offer if this host had them. The role fails if the host needs such a
+          device.
       hardware_needed_cards:
         type: list
         elements: str
-        description: Names and MAC addresses of network cards that the machine needs, even if they are not in use yet.
+        description: Names and MAC addresses of NICs that the host needs, even if they are not in use yet.

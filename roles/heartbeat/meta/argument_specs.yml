@@ -8,29 +8,29 @@ argument_specs:
     options:
       heartbeat_address:
         type: str
-        description: Service address of the pair with its prefix length, such as V(10.20.0.5/24).
+        description: The pair's VIP with its prefix length, such as V(10.20.0.5/24).
       heartbeat_nodes:
         type: list
         elements: dict
-        description: The two machines, the preferred one first.
+        description: The two hosts, the preferred one first.
         options:
           name:
             type: str
             required: true
-            description: Host name of the machine, as C(uname -n) prints it.
+            description: Host name, as printed by C(uname -n).
           host:
             type: str
             required: true
-            description: Inventory name of the machine.
+            description: Inventory name of the host.
       heartbeat_units:
         type: list
         elements: str
-        description: systemd units that run on the active machine only, in the order in which they start. Units that are not
-          installed yet are skipped.
+        description: systemd units that run only on the active host, in start order. Units that are not installed yet are
+          skipped.
       heartbeat_volumes:
         type: list
         elements: dict
-        description: The replicated volumes, in the order of mounting.
+        description: The replicated volumes, in mount order.
         options:
           resource:
             type: str
@@ -43,30 +43,30 @@ argument_specs:
           mount:
             type: path
             required: true
-            description: Mount point on the active machine.
+            description: Mount point on the active host.
           filesystem:
             type: str
             required: true
             description: File system of the volume.
       heartbeat_deadtime:
         type: int
-        description: Seconds without a heartbeat after which the other machine is fenced.
+        description: Seconds without a heartbeat after which the peer is fenced.
       heartbeat_keepalive:
         type: int
         description: Seconds between two heartbeats.
       heartbeat_links:
         type: list
         elements: dict
-        description: Connections over which this machine sends heartbeats to the other one.
+        description: Links over which this host sends heartbeats to its peer.
         options:
           interface:
             type: str
             required: true
-            description: Network device.
+            description: Network interface.
           peer:
             type: str
             required: true
-            description: Address of the other machine on that network.
+            description: The peer's address on that network.
       heartbeat_secure_logging:
         type: bool
         description: Whether to hide the key that signs heartbeats in Ansible's output.

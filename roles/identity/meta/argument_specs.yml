@@ -1,27 +1,29 @@
 ---
 argument_specs:
   main:
-    short_description: Logins to OpenNebula with a directory or with certificates
+    short_description: LDAP and X.509 authentication for OpenNebula
     description:
-      - Sets up OpenNebula's LDAP driver so that it verifies the server, and lets only the members of mapped groups in.
-      - Installs the driver C(b2ct_ldap) in front of it. Both refuse names that could give a person a second account.
-      - Installs the driver C(b2ct_x509), which lets OpenSSL judge the certificates of users, and fetches revocation lists each hour.
-      - Runs on all front-ends together, after the role C(opennebula_objects). The role C(opennebula_frontend) switches the drivers on in C(oned.conf).
+      - Configures OpenNebula's LDAP driver to verify the server, and to admit only members of mapped groups.
+      - Installs the C(b2ct_ldap) driver in front of it. Both reject names that could give a person a second account.
+      - Installs the C(b2ct_x509) driver, which validates user certificates with OpenSSL, and fetches CRLs hourly.
+      - >-
+        Runs on all front-ends together, after the C(opennebula_objects) role. The C(opennebula_frontend) role enables
+        the drivers in C(oned.conf).
     options:
       identity_ldap:
         type: dict
         description: >-
-          The directory, with the keys of C(identity.ldap) in site.yml. Each of its servers has host, port and method (C(simple_tls) or
-          C(start_tls)); its groups are a list, each with dn and name.
+          LDAP settings, as under C(identity.ldap) in site.yml. Each server has host, port and method (C(simple_tls) or
+          C(start_tls)). The groups are a list, each with dn and name.
       identity_ldap_password:
         type: str
-        description: Password of the account that searches the directory.
+        description: Password of the LDAP search account.
       identity_authorities:
         type: dict
-        description: Authorities that sign the certificates of users, by name; each with certificate, revocation_list and max_age_days.
+        description: CAs that sign user certificates, by name; each with certificate, revocation_list and max_age_days.
       identity_subjects:
         type: dict
-        description: The subject of each user's certificate, by the user's name.
+        description: Certificate subject DN by user name.
       identity_secure_logging:
         type: bool
         description: Whether to hide passwords in Ansible's output.

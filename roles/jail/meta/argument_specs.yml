@@ -1,58 +1,58 @@
 ---
 argument_specs:
   main:
-    short_description: New virtual machines have almost no network until they pass a check
+    short_description: Quarantine new VMs until they pass a check
     description:
-      - On a hypervisor, a hook of OpenNebula's network drivers shuts a machine's cards before they exist.
-      - On a front-end, a program that runs together with oned runs the check, and tells the hypervisors which cards are free.
+      - On a hypervisor, an OpenNebula network driver hook blocks a VM's NICs before they are created.
+      - On a front-end, a service alongside oned runs the check, and tells the hypervisors which NICs to release.
     options:
       jail_bridges:
         type: list
         elements: str
-        description: Bridges whose machines are jailed.
+        description: Bridges whose VMs are quarantined.
       jail_networks:
         type: list
         elements: str
-        description: Virtual networks whose machines stay shut also while they have another bridge.
+        description: Virtual networks whose VMs stay quarantined even if they use a different bridge.
       jail_hypervisor:
         type: bool
-        description: Whether this machine is a hypervisor.
+        description: Whether this host is a hypervisor.
       jail_check:
         type: str
-        description: Shell script that judges C($ADDRESS). Only for front-ends.
+        description: Shell script that checks C($ADDRESS). Front-ends only.
       jail_packages:
         type: list
         elements: str
-        description: Packages that it needs.
+        description: Packages that the script needs.
       jail_check_minutes:
         type: int
-        description: After this time, a check has failed.
+        description: Timeout of a check in minutes.
       jail_off_days:
         type: int
-        description: A machine that was off for so long returns to the jail.
+        description: Days powered off after which a VM returns to quarantine.
       jail_mirrors:
         type: list
         elements: list
-        description: Host and TCP port of each server that a jailed machine reaches.
+        description: Host and TCP port of each server that quarantined VMs may reach.
       jail_name_servers:
         type: list
         elements: str
-        description: IPv4 addresses of the name servers that it reaches.
+        description: IPv4 addresses of the DNS servers that they may reach.
       jail_routers:
         type: list
         elements: str
-        description: IPv4 addresses of its routers.
+        description: IPv4 addresses of their routers.
       jail_scanners:
         type: list
         elements: str
-        description: IPv4 addresses that reach it.
+        description: IPv4 addresses that may connect to them.
       jail_mail:
         type: dict
-        description: The server through which owners are told, as C(idle_mail); none if empty.
+        description: Mail server for notifying owners, in the format of C(idle_mail); empty for none.
       jail_mail_password:
         type: str
         no_log: true
-        description: Password of the mail server's user.
+        description: Password of the mail server account.
       jail_secure_logging:
         type: bool
-        description: Hide the secrets from Ansible's output.
+        description: Whether to hide secrets in Ansible's output.

@@ -1,13 +1,14 @@
 ---
 argument_specs:
   main:
-    short_description: The ssh host keys of a site's machines in ssh_known_hosts
+    short_description: Distribute the site's SSH host keys
     description:
-      - Writes the public host keys of other machines into a marked block of C(/etc/ssh/ssh_known_hosts). The keys are read
-        over Ansible's connection to each machine, never over an unverified one.
-      - A machine that does not answer keeps the keys that the file has for it.
+      - >-
+        Writes other hosts' public host keys to a marked block in C(/etc/ssh/ssh_known_hosts). The keys are read over
+        Ansible's connection to each host, never over an unverified one.
+      - The existing keys of an unreachable host are kept.
     options:
       known_hosts_peers:
         type: list
         elements: str
-        description: Inventory names of the machines.
+        description: Inventory names of the hosts.

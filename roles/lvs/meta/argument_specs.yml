@@ -1,22 +1,23 @@
 ---
 argument_specs:
   main:
-    short_description: Service addresses that are balanced over several servers (LVS)
+    short_description: Load-balanced virtual IPs (VIPs) with keepalived and LVS
     description:
       - >-
-        Sets up keepalived on two directors. One of them holds the service addresses and forwards each connection to one of the
-        healthy servers (LVS, direct routing). When it fails, the other director takes the addresses over.
+        Sets up keepalived on two directors. One holds the VIPs, and forwards each connection to a healthy server (LVS
+        direct routing). If it fails, the other takes over the VIPs.
       - >-
-        The servers have the addresses on the loopback device and do not answer ARP requests for them. A machine may be both.
+        The servers have the VIPs on their loopback interface, and do not answer ARP requests for them. A host can be
+        both director and server.
       - Both directors need the same list of services. A service must listen on all addresses of its servers.
     options:
       lvs_director:
         type: bool
-        description: Whether this machine is one of the two directors.
+        description: Whether this host is one of the two directors.
       lvs_instances:
         type: list
         elements: dict
-        description: On a director, one entry for each network that has service addresses.
+        description: On a director, one entry for each network with VIPs.
         options:
           name:
             type: str
@@ -25,11 +26,11 @@ argument_specs:
           interface:
             type: str
             required: true
-            description: Network device.
+            description: Network interface.
           source:
             type: str
             required: true
-            description: Address of this machine on that network, from which it sends VRRP advertisements.
+            description: This host's address on that network, from which it sends VRRP advertisements.
           peer:
             type: str
             required: true
@@ -37,29 +38,30 @@ argument_specs:
           priority:
             type: int
             required: true
-            description: VRRP priority; the director with the higher one is active first. The addresses do not move back automatically.
+            description: >-
+              VRRP priority; the director with the higher one is active first. There is no automatic failback.
           addresses:
             type: list
             elements: str
             required: true
-            description: The service addresses.
+            description: The VIPs.
       lvs_services:
         type: list
         elements: dict
-        description: On a director, the services at the service addresses.
+        description: On a director, the services behind the VIPs.
         options:
           name:
             type: str
             required: true
-            description: Name of the service, of lower-case letters, digits and C(_).
+            description: Service name, consisting of lower-case letters, digits and C(_).
           instance:
             type: str
             required: true
-            description: Name of the network to which the service address belongs.
+            description: Name of the VIP's network.
           address:
             type: str
             required: true
-            description: The service address (IPv4).
+            description: The VIP (IPv4).
           port:
             type: int
             required: true
@@ -67,7 +69,7 @@ argument_specs:
           mark:
             type: int
             required: true
-            description: Firewall mark by which the kernel identifies the service; a unique number.
+            description: Unique firewall mark that identifies the service to the kernel.
           scheduler:
             type: str
             choices: [wlc, lc, wrr, rr, sh]
@@ -81,19 +83,19 @@ argument_specs:
             type: str
             choices: [tcp, http, https]
             default: tcp
-            description: Type of the health check.
+            description: Health check type.
           path:
             type: str
             default: /
             description: Path that the health check requests, for V(http) and V(https).
           status:
             type: int
-            description: Expected HTTP status of the health check; any from 200 to 299 when not set.
+            description: Expected HTTP status of the health check; 200 to 299 by default.
           servers:
             type: list
             elements: dict
             required: true
-            description: Servers of the service.
+            description: Backend servers.
             options:
               name:
                 type: str
@@ -102,7 +104,7 @@ argument_specs:
               address:
                 type: str
                 required: true
-                description: Address on the same network as the service address.
+                description: Server address on the VIP's network.
               weight:
                 type: int
                 default: 1
@@ -110,7 +112,7 @@ argument_specs:
       lvs_held_addresses:
         type: list
         elements: str
-        description: On a server, the service addresses that it accepts connections for.
+        description: On a server, the VIPs for which it accepts connections.
       lvs_interval:
         type: int
         description: Seconds between two health checks of a server.
@@ -119,8 +121,8 @@ argument_specs:
         description: Seconds within which a server must answer a health check.
       lvs_retries:
         type: int
-        description: How often a failed health check is repeated, at intervals of a second, before the server is taken out of service.
+        description: Number of retries, one second apart, before a failing server is taken out of service.
       lvs_advertise:
         type: int
         description: >-
-          Seconds between two VRRP advertisements of the active director. After three missed ones the other director takes over.
+          Seconds between the active director's VRRP advertisements. The standby takes over after missing three.

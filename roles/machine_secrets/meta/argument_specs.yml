@@ -1,17 +1,19 @@
 ---
 argument_specs:
   main:
-    short_description: Files from the vault in the RAM disks of virtual machines
+    short_description: Deliver vault secrets to RAM disks in VMs
     description:
-      - On a front-end, installs a program that runs together with oned, and sends the files through QEMU's guest agent.
+      - On a front-end, installs a service that runs alongside oned, and sends the files through the QEMU guest agent.
     options:
       machine_secrets_grants:
         type: dict
         no_log: true
-        description: By the name of a machine, its C(owner), and its C(files) and C(base64_files) with their contents. Only for front-ends.
+        description: >-
+          Maps each VM name to its C(owner), and to its C(files) and C(base64_files) with their contents. Front-ends
+          only.
       machine_secrets_hypervisor:
         type: bool
-        description: Whether this machine is a hypervisor, which passes the files on.
+        description: Whether this host is a hypervisor, which relays the files.
       machine_secrets_secure_logging:
         type: bool
-        description: Hide the secrets from Ansible's output.
+        description: Whether to hide secrets in Ansible's output.

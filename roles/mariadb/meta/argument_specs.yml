@@ -1,7 +1,7 @@
 ---
 argument_specs:
   main:
-    short_description: OpenNebula's database
+    short_description: MariaDB or Galera database for OpenNebula
     description:
       - Sets up a MariaDB server for local connections, or a Galera cluster, with OpenNebula's database and account.
       - A timer dumps the database every day; C(playbooks/database_restore.yml) restores a dump.
@@ -9,12 +9,12 @@ argument_specs:
       mariadb_member:
         type: str
         choices: [server, arbitrator]
-        description: Whether this host is a server with the data, or an arbitrator that only votes in a Galera cluster.
+        description: Whether this host is a database server, or an arbitrator that only votes in a Galera cluster.
       mariadb_failover:
         type: bool
         description: >-
-          Whether the data are on a volume that a failover pair mounts on one machine at a time. The pair then starts the server
-          on that machine; it is not enabled at boot.
+          Whether the data is on a replicated volume of an HA pair. The pair then starts the server on the active node;
+          it is not enabled at boot.
       mariadb_bind_address:
         type: str
         description: Address on which the server listens.
@@ -33,10 +33,10 @@ argument_specs:
         description: Hosts from which the account may connect.
       mariadb_password:
         type: str
-        description: Password of the account, from the vault; at least 12 characters, without quotes and backslashes.
+        description: Password of the account, from the vault; at least 12 characters, without quotes or backslashes.
       mariadb_buffer_pool:
         type: int
-        description: Size of InnoDB's buffer pool in bytes.
+        description: InnoDB buffer pool size in bytes.
       mariadb_max_connections:
         type: int
         description: Maximum number of connections.
@@ -59,19 +59,19 @@ argument_specs:
       mariadb_galera_certificate:
         type: path
         description: >-
-          Folder with the certificate (C(cert.pem), C(key.pem)) by which the members authenticate each other, as the role C(tls) creates
-          it. The authority's certificate is C(../ca.pem). All traffic between members uses TLS.
+          Directory with the certificate (C(cert.pem), C(key.pem)) with which members authenticate each other, as
+          created by the C(tls) role. The CA certificate is C(../ca.pem). All traffic between members uses TLS.
       mariadb_galera_group:
         type: str
         description: Group that may read the certificate's key.
       mariadb_galera_bootstrap_from:
         type: str
         description: >-
-          After an outage of all servers, the host whose data a new cluster starts with. The other servers copy its data
-          and lose their own.
+          Host from which to bootstrap the cluster after all servers were down. The other servers copy its data and lose
+          their own.
       mariadb_backup_folder:
         type: path
-        description: Folder of the dumps, readable by root only.
+        description: Directory for dumps, readable only by root.
       mariadb_backup_time:
         type: str
         description: Time of the daily dump.
@@ -86,11 +86,12 @@ argument_specs:
         description: Consent to replace the whole database with that dump.
       mariadb_restore_discard:
         type: bool
-        description: Consent to go on if the current database cannot be dumped first. What is in it is then lost.
+        description: Consent to continue if the current database cannot be dumped first. Its contents are then lost.
       mariadb_restore_lost:
         type: list
         elements: str
-        description: Hypervisors that the restore need not ask, because they are off and stay off until they are installed again.
+        description: >-
+          Hypervisors that the restore need not query, because they are off and will stay off until reinstalled.
       mariadb_secure_logging:
         type: bool
         description: Whether to hide the password in Ansible's output.

@@ -1,45 +1,48 @@
 ---
 argument_specs:
   main:
-    short_description: Metrics, alerts, one status page, and checks for Nagios
+    short_description: Prometheus metrics, alerts, a status page and Nagios checks
     description:
-      - Every machine runs node_exporter, on its address of the service network only, and a timer that collects
-        further metrics (squid, libvirt, OpenNebula, certificates, backups, failed units).
-      - Machines with O(monitoring_server) run Prometheus, on the loopback address only and with a password, with alert
-        rules, and write a static status page that nginx serves.
-      - When O(monitoring_nrpe_hosts) lists Nagios servers, the machine answers them through NRPE.
+      - >-
+        Every host runs node_exporter, only on its service network address, and a timer that collects additional metrics
+        (Squid, libvirt, OpenNebula, certificates, backups, failed units).
+      - >-
+        Hosts with O(monitoring_server) run Prometheus with alert rules, password-protected and only on loopback. They
+        also generate a static status page, which nginx serves.
+      - If O(monitoring_nrpe_hosts) lists Nagios servers, the host answers them through NRPE.
     options:
       monitoring_enabled:
         type: bool
-        description: Whether to set up monitoring. V(false) stops the services of an earlier run.
+        description: Whether to set up monitoring. V(false) stops services set up by an earlier run.
       monitoring_address:
         type: str
-        description: The machine's address on the service network, on which its exporter listens. Required.
+        description: The host's service network address, on which its exporter listens. Required.
       monitoring_node_port:
         type: int
         description: TCP port of node_exporter.
       monitoring_squid_port:
         type: int
-        description: TCP port of this machine's squid; 0 where there is none.
+        description: TCP port of this host's Squid; 0 if there is none.
       monitoring_libvirt:
         type: bool
-        description: Whether to measure this machine's virtual machines with virsh, which only reads.
+        description: Whether to collect metrics of this host's VMs with read-only virsh calls.
       monitoring_opennebula:
         type: bool
-        description: Whether to collect metrics of hosts, virtual machines and datastores from this machine's oned.
+        description: Whether to collect host, VM and datastore metrics from this host's oned.
       monitoring_opennebula_endpoint:
         type: str
         description: XML-RPC endpoint of oned.
       monitoring_opennebula_auth:
         type: path
-        description: File with C(user:password) for oned. While oned's unit does not run, the machine counts as standby.
+        description: >-
+          File with C(user:password) for oned. While the oned unit is not running, the host counts as standby.
       monitoring_certificates:
         type: path
-        description: Folder whose certificates (C(*/cert.pem)) are monitored for expiry.
+        description: Directory whose certificates (C(*/cert.pem)) are monitored for expiry.
       monitoring_backups:
         type: list
         elements: dict
-        description: Backups of this machine whose age is monitored.
+        description: Backups on this host whose age is monitored.
         options:
           name:
             type: str
@@ -48,56 +51,58 @@ argument_specs:
           files:
             type: str
             required: true
-            description: Pattern of the files, such as C(/var/backups/b2ct/*.gz).
+            description: File pattern, such as C(/var/backups/b2ct/*.gz).
           hours:
             type: int
             default: 26
             description: Maximum age of the newest file in hours.
       monitoring_server:
         type: bool
-        description: Whether this machine runs Prometheus and serves the status page.
+        description: Whether this host runs Prometheus and serves the status page.
       monitoring_targets:
         type: list
         elements: dict
-        description: Machines that Prometheus collects metrics from.
+        description: Hosts that Prometheus scrapes.
         options:
           name:
             type: str
             required: true
-            description: Name of the machine.
+            description: Host name.
           address:
             type: str
             required: true
-            description: Address of the machine.
+            description: Host address.
           roles:
             type: list
             elements: str
             default: []
-            description: Roles of the machine in the site, shown on the status page.
+            description: The host's roles in the site, shown on the status page.
       monitoring_interval:
         type: int
-        description: Seconds between two measurements.
+        description: Scrape interval in seconds.
       monitoring_retention_days:
         type: int
-        description: Days for which measurements are kept.
+        description: Days for which metrics are kept.
       monitoring_hold:
         type: int
-        description: Seconds for which a problem must last before an alert is raised.
+        description: Seconds for which a problem must last before an alert fires.
       monitoring_disk_percent:
         type: int
-        description: Usage of a file system or datastore in percent above which an alert is raised.
+        description: Alert threshold for file system and datastore usage, in percent.
       monitoring_memory_percent:
         type: int
-        description: Memory usage in percent above which an alert is raised.
+        description: Alert threshold for memory usage, in percent.
       monitoring_squid_hit_percent:
         type: int
-        description: Hit rate of a cache in percent, over an hour, below which an alert is raised.
+        description: An alert fires if a cache's hit rate over an hour is below this percentage.
       monitoring_certificate_days:
         type: int
-        description: Days before a certificate's expiry from which an alert is raised; the role C(tls) renews certificates 30 days before.
+        description: >-
+          An alert fires this many days before a certificate expires. The C(tls) role renews certificates 30 days
+          before.
       monitoring_clock_seconds:
         type: int
-        description: Difference in seconds to the clock of the machine with Prometheus above which an alert is raised.
+        description: Alert threshold for clock skew against the Prometheus host, in seconds.
       monitoring_page_title:
         type: str
         description: Title of the status page; the site's name.
@@ -107,25 +112,27 @@ argument_specs:
       monitoring_page_networks:
         type: list
         elements: str
-        description: Networks that may read the status page, besides the machine itself.
+        description: Networks that may read the status page, besides the host itself.
       monitoring_page_certificate:
         type: str
-        description: Folder with C(fullchain.pem) and C(key.pem) for the status page. When empty, the page is served over plain HTTP.
+        description: >-
+          Directory with C(fullchain.pem) and C(key.pem) for the status page. If empty, the page is served over plain
+          HTTP.
       monitoring_page_folder:
         type: path
-        description: Folder of the status page.
+        description: Directory of the status page.
       monitoring_mail:
         type: dict
         description: >-
-          Sends the alerts by mail, with the keys C(to) (a list), C(sender), C(server) (with its port), and optionally C(user) and
-          C(tls) (whether STARTTLS is required; true by default; port 465 always has TLS). When empty, no mail is sent.
+          Email settings for alerts, with C(to) (a list), C(sender) and C(server) (with its port). Optionally C(user),
+          and C(tls), which requires STARTTLS (true by default; port 465 always uses TLS). If empty, no email is sent.
       monitoring_mail_password:
         type: str
-        description: Password of the user of O(monitoring_mail).
+        description: Password of the user in O(monitoring_mail).
         no_log: true
       monitoring_webhook:
         type: str
-        description: Address to which Alertmanager posts the alerts. When empty, it posts none.
+        description: URL to which Alertmanager posts alerts; empty for none.
         no_log: true
       monitoring_secure_logging:
         type: bool
@@ -133,12 +140,12 @@ argument_specs:
       monitoring_nrpe_hosts:
         type: list
         elements: str
-        description: Addresses or networks of the Nagios servers. When empty, NRPE is not installed.
+        description: Addresses or networks of the Nagios servers. If empty, NRPE is not installed.
       monitoring_nrpe_port:
         type: int
         description: TCP port of NRPE, on O(monitoring_address).
       monitoring_nrpe_certificate:
         type: str
         description: >-
-          Folder with C(fullchain.pem) and C(key.pem) for NRPE. Required with O(monitoring_nrpe_hosts), because
-          NRPE without a certificate is not protected.
+          Directory with C(fullchain.pem) and C(key.pem) for NRPE. Required with O(monitoring_nrpe_hosts), because NRPE
+          is insecure without a certificate.

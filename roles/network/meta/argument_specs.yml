@@ -1,50 +1,52 @@
 ---
 argument_specs:
   main:
-    short_description: Configures a node's network, and undoes changes that cut off ssh
+    short_description: Configure a node's network, with automatic rollback
     description:
-      - Writes NetworkManager keyfiles on Enterprise Linux, and files of systemd-networkd and
-        C(/etc/resolv.conf) on Debian. Other files are left alone.
-      - Applies all changes of a host as one transaction, after starting a timer on the host. If the
-        controller cannot confirm over a new ssh connection in time, the timer restores the previous
-        files and the previous network, and the play fails.
-      - When nothing differs, changes nothing and starts no timer.
+      - >-
+        Writes NetworkManager keyfiles on Enterprise Linux, and systemd-networkd files and C(/etc/resolv.conf) on
+        Debian. Other files are left alone.
+      - >-
+        Starts a rollback timer on the host, then applies all changes as one transaction. If the controller cannot
+        confirm over a new SSH connection in time, the timer restores the previous files and network, and the play
+        fails.
+      - If nothing differs, it changes nothing and starts no timer.
     options:
       network_interfaces:
         type: list
         elements: dict
         description:
-          - All network devices of the host. A bond or card comes before the VLANs on it, and a
-            bridge after its ports.
+          - All network devices of the host. List a bond or NIC before its VLANs, and a bridge after its ports.
           - Required. The role fails if it is empty, because the host would lose its network.
         options:
           name:
             type: str
             required: true
-            description: Name of the device. A card with O(network_interfaces[].mac) keeps its own name; this one is only
-              used in file names.
+            description: >-
+              Device name. A NIC with O(network_interfaces[].mac) keeps its own name; this one is then used only in file
+              names.
           type:
             type: str
             required: true
             choices: [card, bond, vlan, bridge]
-            description: Kind of the device.
+            description: Device type.
           uuid:
             type: str
-            description: UUID of NetworkManager's connection. By default derived from the host and the device's name.
+            description: UUID of the NetworkManager connection. By default it is derived from the host and device names.
           mtu:
             type: int
             default: 1500
             description: MTU in bytes.
           mac:
             type: str
-            description: Permanent MAC address of a card, which identifies it whatever its name.
+            description: Permanent MAC address of a NIC, which identifies it regardless of its name.
           controller:
             type: str
-            description: Bond or bridge of which the device is a port.
+            description: Bond or bridge that the device belongs to.
           mode:
             type: str
             choices: [active-backup, 802.3ad, balance-alb, balance-xor]
-            description: Mode of a bond.
+            description: Bonding mode.
           options:
             type: dict
             description: Options of a bond under the kernel's names, on top of b2ct's for its mode. Several addresses have
@@ -52,11 +54,11 @@ argument_specs:
           infiniband:
             type: str
             choices: [datagram, connected]
-            description: Makes a card one for IP over InfiniBand, in this mode. Debian has only V(datagram).
+            description: Enables IP over InfiniBand in this mode. Debian supports only V(datagram).
           routes:
             type: list
             elements: dict
-            description: Static routes over the device, of the IP versions that it has.
+            description: Static routes through the device, for the IP versions that it has.
             options:
               to:
                 type: str
@@ -68,14 +70,15 @@ argument_specs:
                 description: Address of the router.
           parent:
             type: str
-            description: Device on which a VLAN runs.
+            description: Parent device of a VLAN.
           vlan:
             type: int
             description: VLAN ID.
           dns:
             type: bool
             default: false
-            description: Whether the name servers are set in this device's NetworkManager connection. Only one device needs it.
+            description: >-
+              Whether to set the DNS servers in this device's NetworkManager connection. Only one device needs it.
           ipv4:
             type: dict
             description: IPv4 settings of the device. Without them it has no IPv4 address.
@@ -90,7 +93,7 @@ argument_specs:
                 description: Address with prefix length, such as V(10.20.0.21/24).
               gateway:
                 type: str
-                description: Gateway of the default route.
+                description: Default gateway.
               default:
                 type: bool
                 default: false
@@ -109,7 +112,7 @@ argument_specs:
                 description: Address with prefix length, such as V(2001:db8::21/64).
               gateway:
                 type: str
-                description: Gateway of the default route.
+                description: Default gateway.
               default:
                 type: bool
                 default: false
@@ -118,7 +121,7 @@ argument_specs:
       network_dns_servers:
         type: list
         elements: str
-        description: Addresses of name servers. If empty, the host's name resolution is not changed.
+        description: DNS server addresses. If empty, the host's name resolution is not changed.
       network_dns_search:
         type: list
         elements: str
@@ -126,8 +129,8 @@ argument_specs:
       network_confirm_seconds:
         type: int
         description:
-          - Seconds after which an unconfirmed change is undone.
-          - At least 30. A port of a switch with LACP or spanning tree needs up to 50 seconds until it forwards.
+          - Seconds after which an unconfirmed change is rolled back.
+          - At least 30. A switch port with LACP or spanning tree needs up to 50 seconds to start forwarding.
       network_current_addresses:
         type: dict
         description:

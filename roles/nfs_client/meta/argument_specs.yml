@@ -1,17 +1,18 @@
 ---
 argument_specs:
   main:
-    short_description: Folders of NFS servers, mounted before libvirt and OpenNebula start
+    short_description: Mount NFS exports before libvirt and OpenNebula start
     description:
-      - Mounts each folder with systemd, at boot and whenever a program needs it. While it cannot be mounted, programs get an
-        error, and nothing is written to the local disk.
-      - Refuses a mount point that holds files, or another file system.
-      - Tests that oneadmin can write to the folders of datastores, and that all machines of the play see the same ones.
+      - >-
+        Mounts each export with systemd, at boot and on access. While it cannot be mounted, programs get an error, and
+        nothing is written to the local disk.
+      - Refuses a mount point that contains files or has another file system mounted.
+      - Tests that oneadmin can write to datastore mounts, and that all hosts in the play see the same files.
     options:
       nfs_client_mounts:
         type: list
         elements: dict
-        description: The folders.
+        description: The NFS mounts.
         options:
           source:
             type: str
@@ -27,10 +28,10 @@ argument_specs:
             description: Mount options. A change takes effect at the next mount.
           datastore:
             type: bool
-            description: Whether it holds datastores of OpenNebula.
+            description: Whether it holds OpenNebula datastores.
       nfs_client_owner:
         type: int
-        description: ID of the user and the group oneadmin, which need not exist yet.
+        description: UID and GID of oneadmin, which need not exist yet.
       nfs_client_timeout:
         type: int
-        description: Seconds for which a mount waits for the server. At boot, libvirt and oned wait as long.
+        description: Mount timeout in seconds. At boot, libvirt and oned wait up to this long.

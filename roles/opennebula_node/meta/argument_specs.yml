@@ -1,18 +1,19 @@
 ---
 argument_specs:
   main:
-    short_description: A hypervisor of OpenNebula with KVM
+    short_description: OpenNebula KVM hypervisor
     description:
-      - Installs OpenNebula's KVM node package from its repository, authorizes the ssh keys of the front-ends' oneadmin, and
-        configures libvirt to run virtual machines as oneadmin.
-      - Refuses a machine whose CPU does not support virtualization (vmx or svm).
+      - >-
+        Installs the KVM node package from the OpenNebula repository, authorizes the front-ends' oneadmin SSH keys, and
+        configures libvirt to run VMs as oneadmin.
+      - Refuses a host whose CPU does not support virtualization (vmx or svm).
     options:
       opennebula_node_version:
         type: str
         description: Release line, 6.10 or 7.x.
       opennebula_node_repository:
         type: str
-        description: URL of the repository for this distribution. Empty when the repository is already configured.
+        description: Repository URL for this distribution. Leave it empty if the repository is already configured.
       opennebula_node_gpg_key:
         type: str
         description: URL of the repository's signing key.
@@ -22,40 +23,52 @@ argument_specs:
       opennebula_node_frontends:
         type: list
         elements: str
-        description: Inventory names of the front-ends, whose oneadmin may log in as oneadmin.
+        description: Inventory names of the front-ends whose oneadmin may log in here as oneadmin.
       opennebula_node_peers:
         type: list
         elements: str
-        description: Inventory names of the machines that oneadmin connects to over ssh; their host keys are added to known_hosts.
+        description: >-
+          Inventory names of the hosts that oneadmin connects to over SSH; their host keys are added to known_hosts.
       opennebula_node_networks:
         type: list
         elements: str
-        description: Subnets from which migrations and consoles are accepted. The firewall of the role C(base) uses it.
+        description: >-
+          Subnets from which migration and console connections are accepted. Used by the C(base) role's firewall.
       opennebula_node_datastore_folders:
         type: list
         elements: str
-        description: Folders with datastores. They belong to oneadmin, and SELinux and AppArmor let virtual machines use the files in them.
+        description: >-
+          Datastore directories. They are owned by oneadmin, and SELinux and AppArmor allow VMs to use their files.
       opennebula_node_datastore_volume:
         type: str
-        description: Mount point of a volume. The first of these folders becomes a link to its folder C(datastores), unless that would hide a disk.
+        description: >-
+          Mount point of a volume for the datastores. The first datastore directory becomes a symlink to C(datastores)
+          on it, unless that would hide a disk.
       opennebula_node_lvm:
         type: bool
-        description: Whether disks of virtual machines are logical volumes. Installs what OpenNebula's LVM drivers need, and lets oneadmin write to disks.
+        description: >-
+          Whether VM disks are logical volumes. Installs the requirements of OpenNebula's LVM drivers, and lets oneadmin
+          write to disks.
       opennebula_node_image_cache:
         type: bool
-        description: Whether the front-end keeps copies of images here, in C(.b2ct-cache) of the first folder of datastores. Otherwise they are removed.
+        description: >-
+          Whether the front-end caches images on this host, in C(.b2ct-cache) in the first datastore directory. If not,
+          cached images are removed.
       opennebula_node_nfs:
         type: bool
-        description: Whether datastores are mounted over NFS. Installs the client, and sets SELinux's C(virt_use_nfs), as any NFS mount does.
+        description: >-
+          Whether datastores are mounted over NFS. Installs the client, and sets the SELinux boolean C(virt_use_nfs), as
+          for any NFS mount.
       opennebula_node_apparmor:
         type: bool
-        description: Whether libvirt confines virtual machines with AppArmor on Debian. Incremental backups need C(false).
+        description: Whether libvirt confines VMs with AppArmor on Debian. Incremental backups need C(false).
       opennebula_node_emulation:
         type: bool
-        description: Whether to accept a CPU without virtualization, on which QEMU emulates the virtual machines' CPU slowly. For trials.
+        description: >-
+          Whether to accept a CPU without virtualization support, on which QEMU emulates VMs slowly. For testing.
       opennebula_node_migration_ports:
         type: dict
-        description: TCP ports of live migrations.
+        description: TCP port range for live migration.
         options:
           first:
             type: int
@@ -68,26 +81,26 @@ argument_specs:
       opennebula_node_hugepages:
         type: list
         elements: dict
-        description: Huge pages to reserve for virtual machines that use them.
+        description: Huge pages to reserve for VMs.
         options:
           size:
             type: str
             required: true
             choices: [2M, 1G]
-            description: Size of a page.
+            description: Page size.
           count:
             type: int
             required: true
-            description: Number of pages, over all NUMA nodes.
+            description: Total number of pages across all NUMA nodes.
       opennebula_node_virtual_functions:
         type: list
         elements: dict
-        description: Network cards with virtual functions (SR-IOV) that virtual machines use as PCI devices.
+        description: NICs with SR-IOV virtual functions that VMs use as PCI devices.
         options:
           device:
             type: str
             required: true
-            description: Network device of the card.
+            description: Interface name of the NIC.
           count:
             type: int
             required: true

@@ -1,37 +1,41 @@
 ---
 argument_specs:
   main:
-    short_description: The site's objects in OpenNebula
+    short_description: Manage the site's OpenNebula objects
     description:
       - Creates and changes clusters, hosts, datastores, networks, images, templates, users, groups, quotas, ACL rules, security groups and hooks.
-      - Changes only the objects and attributes that are listed here, except with opennebula_objects_whole_site.
-      - Beside its attributes, an object may list in secret_attributes the keys whose values the output must not show.
+      - Changes only the objects and attributes listed here, unless opennebula_objects_whole_site is set.
+      - An object may list attribute names in secret_attributes, to hide their values in the output.
     options:
       opennebula_objects_here:
         type: bool
-        description: Whether this host manages the objects. Of several front-ends only one does.
+        description: Whether this host manages the objects. Only one front-end does.
       opennebula_objects_failover_address:
         type: str
-        description: Service address of a failover pair. When set, the host that has this address manages the objects.
+        description: Virtual IP (VIP) of an HA pair. If set, the host that holds the VIP manages the objects.
       opennebula_objects_endpoint:
         type: str
-        description: XML-RPC endpoint of oned. From another machine than the front-end it must be https.
+        description: XML-RPC endpoint of oned. It must use HTTPS unless the role runs on the front-end.
       opennebula_objects_auth_file:
         type: path
-        description: File on the host with the login, as C(user:password).
+        description: File on the host with the credentials, as C(user:password).
       opennebula_objects_ca_file:
         type: path
-        description: File with the CA certificates for an https endpoint; the system's trust store if empty.
+        description: CA certificate file for an HTTPS endpoint. If empty, the system trust store is used.
       opennebula_objects_fenced_hosts:
         type: list
         elements: str
-        description: Hosts that the front-end switches off if it cannot monitor them. They are added only once they accept oneadmin's key.
+        description: >-
+          Hosts that the front-end fences if it cannot monitor them. They are added only once they accept oneadmin's SSH
+          key.
       opennebula_objects_host_timeout:
         type: int
-        description: Seconds to wait until the next of the new hosts is monitored.
+        description: Seconds to wait for the next new host to be monitored.
       opennebula_objects_copy_folder:
         type: str
-        description: Folder of the front-end for the copies of image files, which are named C(b2ct-image.*). It must be in the datastore's C(SAFE_DIRS).
+        description: >-
+          Front-end directory for temporary image copies, named C(b2ct-image.*). It must be in the datastore's
+          C(SAFE_DIRS).
       opennebula_objects_image_timeout:
         type: int
         description: Seconds within which a new image must be ready.
@@ -41,9 +45,10 @@ argument_specs:
       opennebula_objects_whole_site:
         type: bool
         description:
-          - Whether the lists are all that the site has, as with the inventory of site.yml.
-          - Then the role records in OpenNebula what it makes. When that is no longer listed, it disables a user, and removes an ACL rule, a membership or an
-            unused address range.
+          - Whether the lists describe the whole site, as they do with the site.yml inventory.
+          - >-
+            If so, the role records in OpenNebula what it creates. When an entry is no longer listed, it disables the
+            user, or removes the ACL rule, membership or unused address range.
       opennebula_objects_clusters:
         type: list
         elements: dict
@@ -71,15 +76,22 @@ argument_specs:
         elements: dict
         description:
           - Images, each with name, datastore, type, format, persistent, owner, group, mode and attributes.
-          - The data come from one of path (file on the front-end or web address), size (MB, of a new empty image) and file.
-          - The value file is the absolute path of a file on the workstation, and sha256 its SHA256. It is copied to the front-end and imported if OpenNebula
-            does not have the image yet, and is not needed afterwards.
-          - The value cloud_image names the file in the catalogue of b2ct, for the message if the file is missing.
-          - An image whose value existing is true was made by hand, and has only name and owner. The role fails if it is not there.
+          - >-
+            The data comes from one of path (a file on the front-end, or a URL), size (in MB, for a new empty image) or
+            file.
+          - >-
+            The file field is an absolute path on the workstation, and sha256 is its checksum. If OpenNebula does not
+            have the image yet, the file is copied to the front-end and imported. It is not needed afterwards.
+          - >-
+            The cloud_image field is the file's ID in b2ct's catalogue, used in the error message if the file is
+            missing.
+          - >-
+            An image with existing set to true was created by hand, and has only name and owner. The role fails if it is
+            missing.
       opennebula_objects_templates:
         type: list
         elements: dict
-        description: Templates of virtual machines, each with name, owner, group, mode and attributes.
+        description: VM templates, each with name, owner, group, mode and attributes.
       opennebula_objects_groups:
         type: list
         elements: dict
@@ -91,7 +103,9 @@ argument_specs:
       opennebula_objects_quotas:
         type: list
         elements: dict
-        description: Limits, each of a user, a group or all_users, by vm, clusters, datastores, networks and images.
+        description: >-
+          Quotas, each for a user, a group or all_users, with limits under vm, clusters, datastores, networks and
+          images.
       opennebula_objects_acls:
         type: list
         elements: dict
@@ -107,4 +121,4 @@ argument_specs:
       opennebula_objects_user_passwords:
         type: dict
         no_log: true
-        description: Passwords of the users by name, from the vault.
+        description: Passwords by user name, from the vault.

@@ -1,20 +1,20 @@
 ---
 argument_specs:
   main:
-    short_description: OpenNebula's package repository with a verified key
+    short_description: OpenNebula package repository with a verified signing key
     description:
       - Fetches the repository's key over TLS, checks its fingerprint, and then trusts it for this repository only.
       - On EL it also enables EPEL and CRB, which OpenNebula's packages need.
     options:
       opennebula_repository_url:
         type: str
-        description: URL of the repository for this distribution; https only.
+        description: Repository URL for this distribution; HTTPS only.
       opennebula_repository_login:
         type: str
-        description: C(user:password), such as the token of a subscription. Only root can read it on the node.
+        description: Credentials as C(user:password), such as a subscription token. Only root can read them on the node.
       opennebula_repository_gpg_key:
         type: str
-        description: URL of the repository's signing key; https only.
+        description: URL of the repository's signing key; HTTPS only.
       opennebula_repository_gpg_fingerprint:
         type: str
         description: Expected fingerprint of the signing key.
@@ -23,5 +23,6 @@ argument_specs:
         description: Whether to enable EPEL and CRB on EL. Set it to V(false) when a local mirror provides their packages.
       opennebula_repository_check_line:
         type: bool
-        description: Whether to refuse a site whose release line is not the installed one, or whose upgrade is not finished.
-          C(b2ct deploy) switches it off, because it asks all nodes itself.
+        description: >-
+          Whether to refuse a site whose release line differs from the installed one, or whose upgrade is unfinished.
+          C(b2ct deploy) disables this, because it checks all nodes itself.

@@ -1,56 +1,56 @@
 ---
 argument_specs:
   main:
-    short_description: A failover pair of two machines, with Heartbeat
+    short_description: Two-node HA pair with Heartbeat
     description:
       - >-
-        Sets up Heartbeat on a pair of machines. It runs the replicated volumes, their file systems, a service address and systemd units
-        as one group on one machine at a time. The group does not move back automatically.
-      - A machine that no longer sends heartbeats is fenced through C(b2ct-fence) before the other one takes the group over.
+        Sets up Heartbeat on two hosts. It runs the replicated volumes, their file systems, a virtual IP (VIP) and
+        systemd units as one group, on one host at a time. There is no automatic failback.
+      - A host that stops sending heartbeats is fenced with C(b2ct-fence) before its peer takes over the group.
       - >-
-        A machine that boots waits until the replicated volumes are connected. Without the other machine it starts the group only
-        after the admin's consent (C(b2ct-ha-alone)).
-      - Needs the roles C(drbd) and C(fence).
+        At boot, a host waits until the replicated volumes are connected. Without its peer, it starts the group only
+        with the admin's consent (C(b2ct-ha-alone)).
+      - Needs the C(drbd) and C(fence) roles.
     options:
       pair_heartbeat_nodes:
         type: list
         elements: dict
-        description: The two machines, the preferred one first.
+        description: The two hosts, the preferred one first.
         options:
           name:
             type: str
             required: true
-            description: Host name of the machine, as C(uname -n) prints it.
+            description: Host name, as printed by C(uname -n).
           host:
             type: str
             required: true
-            description: Inventory name of the machine.
+            description: Inventory name of the host.
       pair_heartbeat_links:
         type: list
         elements: dict
-        description: Connections over which this machine sends heartbeats to the other one.
+        description: Links over which this host sends heartbeats to its peer.
         options:
           interface:
             type: str
             required: true
-            description: Network device.
+            description: Network interface.
           peer:
             type: str
             required: true
-            description: Address of the other machine on that network.
+            description: The peer's address on that network.
       pair_heartbeat_keepalive:
         type: int
         description: Seconds between two heartbeats.
       pair_heartbeat_deadtime:
         type: int
-        description: Seconds without a heartbeat after which the other machine is fenced.
+        description: Seconds without a heartbeat after which the peer is fenced.
       pair_heartbeat_address:
         type: str
-        description: Service address of the pair with its prefix length, such as V(10.20.0.5/24).
+        description: The pair's VIP with its prefix length, such as V(10.20.0.5/24).
       pair_heartbeat_volumes:
         type: list
         elements: dict
-        description: The replicated volumes, in the order of mounting.
+        description: The replicated volumes, in mount order.
         options:
           resource:
             type: str
@@ -63,7 +63,7 @@ argument_specs:
           mount:
             type: path
             required: true
-            description: Mount point on the active machine.
+            description: Mount point on the active host.
           filesystem:
             type: str
             required: true
@@ -72,8 +72,7 @@ argument_specs:
         type: list
         elements: str
         description: >-
-          systemd units that run on the active machine only, in the order in which they start. Units that are not installed yet
-          are skipped.
+          systemd units that run only on the active host, in start order. Units that are not installed yet are skipped.
       pair_heartbeat_secure_logging:
         type: bool
         description: Whether to hide the key that signs heartbeats in Ansible's output.

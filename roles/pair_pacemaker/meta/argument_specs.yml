@@ -1,33 +1,33 @@
 ---
 argument_specs:
   main:
-    short_description: A failover pair of two machines, with Pacemaker
+    short_description: Two-node HA pair with Pacemaker
     description:
       - >-
-        Configures Pacemaker to promote the replicated volumes on one machine at a time, and to run the file systems, the service
-        address and systemd units as one group on that machine. The group does not move back automatically.
-      - Needs the roles C(drbd) and C(cluster), and a cluster with working fencing.
+        Configures Pacemaker to promote the replicated volumes on one host at a time. That host runs the file systems,
+        the virtual IP (VIP) and systemd units as one group. There is no automatic failback.
+      - Needs the C(drbd) and C(cluster) roles, and working fencing.
     options:
       pair_pacemaker_nodes:
         type: list
         elements: dict
-        description: The two machines.
+        description: The two hosts.
         options:
           name:
             type: str
             required: true
-            description: Host name of the machine, as C(uname -n) prints it.
+            description: Host name, as printed by C(uname -n).
           host:
             type: str
             required: true
-            description: Inventory name of the machine.
+            description: Inventory name of the host.
       pair_pacemaker_address:
         type: str
-        description: Service address of the pair with its prefix length, such as V(10.20.0.5/24).
+        description: The pair's VIP with its prefix length, such as V(10.20.0.5/24).
       pair_pacemaker_volumes:
         type: list
         elements: dict
-        description: The replicated volumes, in the order of mounting.
+        description: The replicated volumes, in mount order.
         options:
           resource:
             type: str
@@ -40,7 +40,7 @@ argument_specs:
           mount:
             type: path
             required: true
-            description: Mount point on the active machine.
+            description: Mount point on the active host.
           filesystem:
             type: str
             required: true
@@ -49,13 +49,13 @@ argument_specs:
         type: list
         elements: str
         description: >-
-          systemd units that run on the active machine only, in the order in which they start. Units that are not yet installed on both
-          machines are skipped; run the role again after they are installed.
+          systemd units that run only on the active host, in start order. Units that are not yet installed on both hosts
+          are skipped; rerun the role after installing them.
       pair_pacemaker_fence_delay:
         type: int
         description: >-
-          Seconds that the standby machine waits before it fences the active one. When only the connection between them is lost, the active
-          machine therefore fences first.
+          Seconds that the standby waits before fencing the active host. If only their connection is lost, the active
+          host therefore fences first.
       pair_pacemaker_timeout:
         type: int
-        description: Seconds within which all resources must run.
+        description: Seconds within which all resources must start.

@@ -1,22 +1,22 @@
 ---
 argument_specs:
   main:
-    short_description: Reports every problem that would make a deployment fail, before anything is changed
+    short_description: Check nodes for problems before a deployment changes anything
     description:
-      - Checks every node of the play without changing it, and fails once with the problems of all nodes.
-      - Nodes that do not answer, have no Python or no sudo are among the problems. Needs no gathered facts.
+      - Checks every node in the play without changing it, then fails once with all problems found.
+      - Also reports nodes that are unreachable, or lack Python or sudo. Needs no gathered facts.
     options:
       precheck_family:
         type: str
         choices: ["", el, debian]
-        description: Family of distributions that the node must have; not checked if empty.
+        description: Required OS family; not checked if empty.
       precheck_major:
         type: int
-        description: Major release that the node must have; not checked if 0.
+        description: Required major release; not checked if 0.
       precheck_ansible_before:
         type: str
         description: >-
-          The first release of ansible-core, such as 2.17, that cannot manage the node's packages; not checked if empty.
+          The first ansible-core release, such as 2.17, that cannot manage the node's packages; not checked if empty.
       precheck_names:
         type: list
         elements: str
@@ -24,17 +24,19 @@ argument_specs:
       precheck_repositories:
         type: list
         elements: str
-        description: Index files of package repositories, such as C(repodata/repomd.xml); each URL must answer with HTTP 200.
+        description: Index files of package repositories, such as C(repodata/repomd.xml); each URL must return HTTP 200.
       precheck_logins:
         type: dict
-        description: C(user:password) by URL, for the repositories that need one.
+        description: Repository credentials as C(user:password), by URL.
       precheck_access:
         type: dict
-        description: How the repositories are reached, with the keys C(proxy), C(direct) and C(trust) of M(b2ct.cloud.package_access).
+        description: >-
+          How to reach the repositories, with the C(proxy), C(direct) and C(trust) options of
+          M(b2ct.cloud.package_access).
       precheck_mounts:
         type: list
         elements: str
-        description: Folders on which a volume must be mounted.
+        description: Directories on which a volume must be mounted.
       precheck_devices:
         type: list
         elements: str
@@ -47,7 +49,7 @@ argument_specs:
           port:
             type: int
             required: true
-            description: Number of the port.
+            description: Port number.
           protocol:
             type: str
             choices: [tcp, udp]
@@ -57,26 +59,26 @@ argument_specs:
             type: list
             elements: str
             default: []
-            description: Programs that may already use the port, as C(ps -o comm) prints them.
+            description: Programs that may already be using the port, as printed by C(ps -o comm).
       precheck_virtualization:
         type: bool
         description: Whether the node's CPU must support virtualization.
       precheck_memory_mb:
         type: int
-        description: Memory that the node must have, in MiB.
+        description: Required memory in MiB.
       precheck_free_mb:
         type: dict
-        description: Free space in MiB that a folder's file system must have, by folder.
+        description: Required free space in MiB, by directory.
       precheck_clock_limit:
         type: float
-        description: Maximum difference between the clocks of nodes and controller in seconds.
+        description: Maximum clock skew between the nodes and the controller, in seconds.
       precheck_timeout:
         type: int
         description: Timeout in seconds for a name lookup or a repository.
       precheck_secrets:
         type: list
         elements: dict
-        description: Variables with passwords that the node's roles need; they are checked on the controller.
+        description: Password variables that the node's roles need; they are checked on the controller.
         options:
           name:
             type: str
@@ -85,17 +87,17 @@ argument_specs:
           lines:
             type: bool
             default: false
-            description: Whether it may be a text of several lines.
+            description: Whether the value may have several lines.
           variables:
             type: list
             elements: str
             default: []
-            description: Variables of roles that get their value from it; these are checked instead.
+            description: Role variables that take their value from it; these are checked instead.
           keys:
             type: list
             elements: str
             default: []
-            description: Keys that a mapping of passwords must have.
+            description: Required keys, if it is a mapping of passwords.
       precheck_optional:
         type: bool
-        description: Whether the run goes on without the node if it does not answer. It then counts as unreachable.
+        description: Whether the run continues without the node if it is unreachable.

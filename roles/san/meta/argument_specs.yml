@@ -1,64 +1,65 @@
 ---
 argument_specs:
   main:
-    short_description: Shared disks of a SAN
+    short_description: Shared SAN storage with LVM and GFS2
     description:
-      - Sets up iSCSI logins, stable names for the disks, one volume group on them and, with the driver V(gfs2), one file system that all
-        members of the cluster mount. Nothing is erased without consent. Run the role C(cluster) first.
+      - >-
+        Sets up iSCSI logins, stable LUN names and one volume group. With the V(gfs2) driver, it also creates a file
+        system that all cluster members mount. Nothing is erased without consent. Run the C(cluster) role first.
     options:
       san_members:
         type: list
         elements: str
-        description: All hosts that share the disks.
+        description: All hosts that share the LUNs.
       san_transport:
         type: str
         choices: [iscsi, fc, attached]
-        description: How the hosts are connected to the disks.
+        description: How the hosts connect to the LUNs.
       san_luns:
         type: dict
-        description: Disks by name, each with C(wwid) and C(paths), the minimum number of paths on each host.
+        description: LUNs by name, each with C(wwid) and C(paths), the minimum number of paths on each host.
       san_named_luns:
         type: dict
         description: >-
-          Additional disks that only get a name, such as those of SBD; nothing is written on them. Each has C(wwid) and C(paths).
+          Additional LUNs, such as SBD's, that only get a name and are not written to. Each has C(wwid) and C(paths).
       san_portals:
         type: list
         elements: str
-        description: Addresses of the iSCSI target.
+        description: iSCSI portal addresses.
       san_targets:
         type: list
         elements: str
-        description: Names of the iSCSI targets. The hosts log in to each of them over every portal.
+        description: iSCSI target names. The hosts log in to each target through every portal.
       san_initiator:
         type: str
-        description: Name of this host's iSCSI initiator. Empty keeps the present one.
+        description: This host's iSCSI initiator name. Empty keeps the current one.
       san_chap_user:
         type: str
-        description: User name for CHAP; empty for no authentication.
+        description: CHAP user name; empty for no authentication.
       san_chap_password:
         type: str
-        description: Password for CHAP, from the vault.
+        description: CHAP password, from the vault.
       san_driver:
         type: str
         choices: [gfs2, lvm]
         description: V(gfs2) for one shared file system, V(lvm) for a volume group for OpenNebula's LVM drivers.
       san_cluster:
         type: str
-        description: Name of the cluster, for the driver gfs2.
+        description: Cluster name, for the gfs2 driver.
       san_volume_group:
         type: str
         description: Name of the volume group.
       san_erase:
         type: dict
         description: >-
-          Disks that may be erased for the volume group, by name, each with its contents as the error message describes them. An existing
-          volume group and a disk in use are never erased.
+          Consent to erase LUNs for the volume group. Maps each LUN name to its contents, as printed in the error
+          message. An existing volume group or a LUN in use is never erased.
       san_filesystem:
         type: str
         description: Name of the logical volume and the file system.
       san_size:
         type: int
-        description: Size of the logical volume in bytes; 0 for all of the volume group.
+        description: Size of the logical volume in bytes; 0 for the whole volume group.
       san_journals:
         type: int
         description: Number of journals, at least one for each member; missing ones are added.
@@ -70,10 +71,11 @@ argument_specs:
         description: Mount point of the file system.
       san_owner:
         type: str
-        description: Owner and group of the file system's top folder, as a number because OpenNebula's packages are installed later.
+        description: >-
+          Numeric owner and group of the file system's root directory; numeric because OpenNebula is installed later.
       san_start_timeout:
         type: int
-        description: Seconds within which it must be mounted on all members.
+        description: Seconds within which the file system must be mounted on all members.
       san_secure_logging:
         type: bool
-        description: Whether to hide the password for CHAP in Ansible's output.
+        description: Whether to hide the CHAP password in Ansible's output.

@@ -1,25 +1,25 @@
 ---
 argument_specs:
   main:
-    short_description: The site's cache for CVMFS, Frontier, images and packages
+    short_description: Squid cache for CVMFS, Frontier, images and packages
     description:
-      - Installs squid as a proxy that only the site's networks can use, and only for the listed hosts.
-      - The size of the disk cache follows from its partition; a larger size is refused before anything is changed.
+      - Installs Squid as a proxy that only the site's networks can use, and only to reach the listed hosts.
+      - The disk cache size is limited by its partition; a larger size is refused before anything is changed.
     options:
       squid_flavour:
         type: str
         choices: [distribution, frontier]
-        description: The distribution's squid, or frontier-squid (EL only; its repository must be configured already).
+        description: The distribution's Squid, or frontier-squid (EL only; its repository must already be configured).
       squid_port:
         type: int
         description: TCP port of the cache.
       squid_visible_name:
         type: str
-        description: Host name that squid reports in headers and error pages; the inventory name if empty.
+        description: Host name that Squid reports in headers and error pages; the inventory name if empty.
       squid_client_networks:
         type: list
         elements: str
-        description: Networks that may use the cache. At least one is required; networks that are too wide are refused.
+        description: Networks that may use the cache. At least one is required; overly broad networks are refused.
       squid_monitors:
         type: list
         elements: str
@@ -27,18 +27,20 @@ argument_specs:
       squid_siblings:
         type: list
         elements: str
-        description: Addresses of the site's other caches, which squid queries (ICP, UDP 3130) before it fetches from a remote server.
+        description: >-
+          Addresses of the site's other caches, which Squid queries (ICP, UDP 3130) before fetching from a remote
+          server.
       squid_parent:
         type: str
-        description: Address of an HTTP proxy, with its port, through which the cache reaches servers outside; none if empty.
+        description: Address and port of a parent HTTP proxy for external servers; empty for none.
       squid_parent_direct:
         type: list
         elements: str
-        description: Domains, hosts and subnets that the cache reaches without that proxy.
+        description: Domains, hosts and subnets that bypass the parent proxy.
       squid_stratum_ones:
         type: list
         elements: str
-        description: Hosts of CVMFS repositories; a name with a leading dot matches all hosts of that domain.
+        description: CVMFS stratum-1 servers; a name with a leading dot matches the whole domain.
       squid_conditions_servers:
         type: list
         elements: str
@@ -46,11 +48,11 @@ argument_specs:
       squid_image_hosts:
         type: list
         elements: str
-        description: Hosts of images for virtual machines.
+        description: Servers of VM images.
       squid_package_hosts:
         type: list
         elements: str
-        description: Hosts of package repositories.
+        description: Package repository servers.
       squid_further_hosts:
         type: list
         elements: str
@@ -64,10 +66,10 @@ argument_specs:
         description: Whether clients may open TLS tunnels to port 443 of image, package and additional hosts. This traffic is not cached.
       squid_cache_size:
         type: int
-        description: Size of the disk cache in bytes; 0 takes 50 GB, or what the partition allows if that is less.
+        description: Disk cache size in bytes; 0 uses 50 GB, or less if the partition is too small.
       squid_memory:
         type: int
-        description: Memory for cached objects in bytes, in addition to what squid itself needs.
+        description: Memory for cached objects in bytes, in addition to what Squid itself needs.
       squid_maximum_object:
         type: int
         description: Maximum size in bytes of an object in the disk cache.
@@ -79,7 +81,7 @@ argument_specs:
         description: Maximum number of open files and connections; at least 8192.
       squid_shutdown_seconds:
         type: int
-        description: Seconds that squid waits for its clients when it stops.
+        description: Seconds that Squid waits for its clients when stopping.
       squid_log_days:
         type: int
         description: Days for which logs are kept.

@@ -1,19 +1,20 @@
 ---
 argument_specs:
   main:
-    short_description: Counts what OpenNebula's virtual machines use
+    short_description: Usage accounting for OpenNebula VMs
     description:
-      - Adds a probe for CPU time to OpenNebula's front-end, which copies it to the hypervisors.
-      - While oned runs, a timer adds up wall time, CPU time and memory in C(/var/lib/one/b2ct/usage.db).
+      - Adds a CPU time probe to the OpenNebula front-end, which copies it to the hypervisors.
+      - While oned runs, a timer totals wall time, CPU time and memory in C(/var/lib/one/b2ct/usage.db).
     options:
       usage_purge_after_days:
         type: int
-        description: Days after their end at which counted machines are erased from OpenNebula's database; 0 is never.
+        description: Days after termination at which accounted VMs are purged from OpenNebula's database; 0 for never.
       usage_apel:
         type: dict
         description: >-
-          What APEL's C(ssmsend) sends each night: C(site), C(server), C(since), C(organisations), C(certificate), C(key)
-          and optionally C(hepscore), as in C(usage.apel) of site.yml. Nothing is sent if it is empty.
+          Settings for the nightly APEL upload with C(ssmsend), as under C(usage.apel) in site.yml. They are C(site),
+          C(server), C(since), C(organisations), C(certificate), C(key) and optionally C(hepscore). If empty, nothing is
+          sent.
       usage_proxy:
         type: str
-        description: HTTP proxy on the way to APEL's server.
+        description: HTTP proxy for reaching the APEL server.

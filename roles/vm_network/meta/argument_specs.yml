@@ -1,31 +1,36 @@
 ---
 argument_specs:
   main:
-    short_description: A network for virtual machines that needs neither addresses nor a VLAN of the site
+    short_description: Private VM network with VXLAN and NAT
     description:
-      - Gives each machine a bridge for virtual machines. Their packets travel between the machines in VXLAN, over the network that these share.
-      - One machine is the gateway of this network, with NAT. From there, virtual machines reach the internet, and only the listed ports of the
-        site's own machines.
+      - >-
+        Gives each host a VM bridge. Traffic between hosts crosses their shared network as VXLAN, so the site need not
+        provide addresses or a VLAN.
+      - >-
+        One host is the NAT gateway. Through it, VMs reach the internet, but only the listed ports on the site's own
+        hosts.
     options:
       vm_network_bridge:
         type: str
         description: Name of the bridge.
       vm_network_address:
         type: str
-        description: This machine's IPv4 address, at which the other machines reach it. Required.
+        description: This host's IPv4 address, at which the other hosts reach it. Required.
       vm_network_peers:
         type: list
         elements: str
-        description: IPv4 addresses of the other machines.
+        description: IPv4 addresses of the other hosts.
       vm_network_subnet:
         type: str
-        description: Subnet of the virtual machines, such as V(10.213.0.0/22). The gateway needs it.
+        description: VM subnet, such as V(10.213.0.0/22). Needed on the gateway.
       vm_network_gateway:
         type: str
-        description: Address of the gateway with its prefix length, such as V(10.213.0.1/22), on a machine that can be the gateway; else empty.
+        description: >-
+          Gateway address with its prefix length, such as V(10.213.0.1/22), on hosts that can be the gateway; otherwise
+          empty.
       vm_network_start_gateway:
         type: bool
-        description: Whether to start the gateway on this machine. In a failover pair, the pair does.
+        description: Whether to start the gateway on this host. In an HA pair, the cluster manager starts it.
       vm_network_uplinks:
         type: list
         elements: str
@@ -33,15 +38,17 @@ argument_specs:
       vm_network_closed_subnets:
         type: list
         elements: str
-        description: Subnets that virtual machines cannot reach, except for O(vm_network_open_ports).
+        description: Subnets that VMs cannot reach, except for O(vm_network_open_ports).
       vm_network_open_ports:
         type: list
         elements: dict
-        description: What virtual machines can reach there, and on the gateway. A port of O(vm_network_address) is open at each address of the gateway.
+        description: >-
+          What VMs can reach in the closed subnets and on the gateway. A port opened for O(vm_network_address) is open
+          on all the gateway's addresses.
         options:
           name:
             type: str
-            description: What it is.
+            description: Description of the entry.
           address:
             type: str
             required: true
@@ -58,4 +65,4 @@ argument_specs:
             description: Ports and ranges such as V(49152-49215).
       vm_network_tunnel:
         type: str
-        description: Device of the tunnel to other sites, whose own rules decide what crosses it; none if empty.
+        description: Interface of the site-to-site VPN, whose traffic is filtered by its own rules; empty for none.

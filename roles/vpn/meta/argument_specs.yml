@@ -1,22 +1,22 @@
 ---
 argument_specs:
   main:
-    short_description: A tunnel of WireGuard to other sites
+    short_description: Site-to-site WireGuard VPN
     description:
-      - It runs where the gateway of the role C(vm_network) does.
+      - Runs on the gateway of the C(vm_network) role.
     options:
       vpn_mtu:
         type: int
-        description: MTU in the tunnel.
+        description: MTU inside the VPN.
       vpn_sites:
         type: list
         elements: dict
-        description: The other sites.
+        description: The remote sites.
         options:
           name:
             type: str
             required: true
-            description: Its name in messages.
+            description: Site name, used in messages.
           endpoint:
             type: str
             required: true
@@ -29,25 +29,27 @@ argument_specs:
             type: list
             elements: str
             required: true
-            description: Subnets of its virtual machines.
+            description: Its VM subnets.
           gateway:
             type: str
             required: true
-            description: Its gateway's address in them, which may try the tunnel; or empty.
+            description: Its gateway's address in those subnets, which may test the VPN; or empty.
           allow:
             type: list
             elements: dict
             required: true
-            description: What it may reach, each with C(to), C(protocol) and C(ports). No ports are all ports and protocols.
+            description: >-
+              What the remote site may reach, each entry with C(to), C(protocol) and C(ports). Without ports, all ports
+              and protocols are allowed.
       vpn_key:
         type: str
-        description: Private key of the tunnel to sites.
+        description: This site's WireGuard private key.
       vpn_port:
         type: int
-        description: UDP port of the tunnel to sites.
+        description: UDP port of the site-to-site VPN.
       vpn_gateway:
         type: str
-        description: Address of this site's gateway, with the length of its prefix.
+        description: Address of this site's gateway, with its prefix length.
       vpn_secure_logging:
         type: bool
-        description: Hide the key from Ansible's output.
+        description: Whether to hide the key in Ansible's output.

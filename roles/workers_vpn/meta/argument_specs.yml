@@ -1,24 +1,25 @@
 ---
 argument_specs:
   main:
-    short_description: The tunnel of WireGuard for workers in other clouds
+    short_description: WireGuard VPN for remote workers in other clouds
     description:
-      - It has no peers of its own; the role C(batch) adds one for each machine.
+      - It defines no peers; the C(batch) role adds one for each VM.
     options:
       workers_vpn_mtu:
         type: int
-        description: MTU in the tunnel.
+        description: MTU inside the VPN.
       workers_vpn_address:
         type: str
-        description: Address of this machine in the tunnel of workers, with the length of its prefix.
+        description: This host's address in the worker VPN, with its prefix length.
       workers_vpn_port:
         type: int
-        description: UDP port of the tunnel of workers.
+        description: UDP port of the worker VPN.
       workers_vpn_reach:
         type: list
         elements: str
-        description: TCP ports of this machine that workers reach.
+        description: TCP ports on this host that workers may reach.
       workers_vpn_caches:
         type: list
         elements: dict
-        description: The caches, each with its C(address) and C(port), and the port C(relay) of this machine that leads there.
+        description: >-
+          The caches, each with its C(address) and C(port), and the C(relay) port on this host that forwards to it.
