@@ -132,7 +132,7 @@ def _shown(text: str) -> str:
 @click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(__version__, prog_name="b2ct")
 def main() -> None:
-    """Install servers and turn them into an OpenNebula cloud, from one site file.
+    """Install bare-metal servers and deploy an OpenNebula cloud, from one site file.
 
     \b
     Example:

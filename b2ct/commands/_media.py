@@ -22,7 +22,7 @@ base_option = click.option(
     "--base",
     metavar="ID|ISO",
     shell_complete=_complete.media,
-    help="Base medium: an ID of b2ct base list, or a verified ISO. Default: that of the release.",
+    help="Base ISO: an ID from b2ct base list, or a verified file. Default: the release's.",
 )
 
 
@@ -34,14 +34,14 @@ def media_options(what: str) -> Callable[[Command], Command]:
 
     def decorate(command: Command) -> Command:
         @nodes_argument()
-        @click.option("--all", "everything", is_flag=True, help=f"Make one {what} for all nodes.")
+        @click.option("--all", "everything", is_flag=True, help=f"Build one {what} for all nodes.")
         @click.option(
             "--release",
             type=click.Choice([ident.value for ident in ReleaseId]),
             metavar="ID",
-            help="Only for nodes of this release, if the site has several.",
+            help="Include only nodes of this release, if the site has several.",
         )
-        @json_option("Print the manifest as JSON, and progress as JSON lines to stderr.")
+        @json_option("Print the manifest as JSON, and progress as JSON lines on stderr.")
         @functools.wraps(command)
         def collected(
             *, nodes: tuple[str, ...], everything: bool, release: str | None, **others: object

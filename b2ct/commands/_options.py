@@ -53,7 +53,7 @@ def route_option(command: Command) -> Command:
         type=SitePath(),
         expose_value=False,
         callback=_for_site,
-        help="Download with the proxy and the certificate authorities of this site.",
+        help="Download with this site's proxy and CA certificates.",
     )(command)
 
 
@@ -95,7 +95,7 @@ def is_off_option(text: str, *, names: bool = True) -> Callable[[Command], Comma
         multiple=True,
         metavar="NODE",
         shell_complete=_complete.nodes,
-        help=f"{text} May be given several times.",
+        help=f"{text} Repeatable.",
     )
 
 
@@ -135,7 +135,7 @@ def vault_options(command: Command) -> Command:
         "--vault-id",
         multiple=True,
         metavar="ID@SOURCE",
-        help="Vault ID and the source of its password: a file, a program, or prompt.",
+        help="Vault ID and its password source: a file, a program, or prompt.",
     )
     @click.option(
         "--vault-password-file",
@@ -185,22 +185,22 @@ def login_options(command: Command) -> Command:
 def stage_options(command: Command) -> Command:
     """Add the options of a run of stages; the function gets ``names``, ``full`` and ``verbose``."""
     for option in (
-        click.option("-v", "--verbose", count=True, help="Log more of Ansible's output."),
+        click.option("-v", "--verbose", count=True, help="Make Ansible's log more verbose."),
         click.option(
             "--plain-ssh",
             is_flag=True,
             expose_value=False,
             callback=lambda _, __, given: given and os.environ.update(ANSIBLE_STRATEGY="linear"),
-            help="Do not use Mitogen, which is faster; the same as ANSIBLE_STRATEGY=linear.",
+            help="Use plain ssh instead of the faster Mitogen; same as ANSIBLE_STRATEGY=linear.",
         ),
-        click.option("--full", is_flag=True, help="Also take roles for which nothing has changed."),
+        click.option("--full", is_flag=True, help="Include unchanged roles."),
         click.option(
             "--stage",
             "names",
             multiple=True,
             metavar="STAGE",
             shell_complete=_complete.stages,
-            help="Run only this stage; may be given several times.",
+            help="Run only this stage. Repeatable.",
         ),
     ):
         command = option(command)

@@ -35,11 +35,13 @@ class Report(Protocol):
     def as_text(self) -> str: ...
 
 
-lost_option = is_off_option("A hypervisor that is off, and stays off until it is installed again.")
+lost_option = is_off_option(
+    "A hypervisor that is powered off, and will stay off until it is reinstalled."
+)
 discard_option = click.option(
     "--discard-current",
     is_flag=True,
-    help="Go on if MariaDB's database cannot be dumped first. What is in it is then lost.",
+    help="Continue if the current MariaDB database cannot be dumped. Its contents are lost.",
 )
 
 

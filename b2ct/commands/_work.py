@@ -124,7 +124,7 @@ def moving_options(command: Command) -> Command:
     @click.option(
         "--interrupt",
         is_flag=True,
-        help="Restart or pause machines that cannot move live, such as those with PCI devices.",
+        help="Restart or pause VMs that cannot live-migrate, such as those with PCI devices.",
     )
     @click.option(
         "-j",
@@ -132,9 +132,9 @@ def moving_options(command: Command) -> Command:
         type=click.IntRange(1, 64),
         default=2,
         show_default=True,
-        help="Number of machines that move at the same time.",
+        help="Number of VMs to migrate in parallel.",
     )
-    @timeout_option(60, "How long to wait for one machine or node.")
+    @timeout_option(60, "How long to wait for each VM or node.")
     @functools.wraps(command)
     def with_moving(
         *args: object,
@@ -155,12 +155,12 @@ def moving_options(command: Command) -> Command:
 remove_workers_option = click.option(
     "--remove-workers",
     is_flag=True,
-    help="Terminate workers, with their jobs, if otherwise machines have no room.",
+    help="Terminate workers, and lose their jobs, if other VMs need the capacity.",
 )
 
 
 def power_options(command: Command) -> Command:
     """Add the options that shutdown and startup share."""
-    is_off = is_off_option("Leave out this node, which is off.")
-    timeout = timeout_option(30, "How long to wait for one step.")
+    is_off = is_off_option("Skip this node, which is powered off.")
+    timeout = timeout_option(30, "How long to wait for each step.")
     return is_off(timeout(command))

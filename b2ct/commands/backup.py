@@ -47,16 +47,17 @@ class _WithList(click.Group):
     cls=_WithList, commands=[backups.command], no_args_is_help=False, subcommand_metavar=""
 )
 @planned
-@click.option("--init", is_flag=True, help="Create the repository, for the first backup.")
-@consent_option("Save a cloud that is not that of the last backup.")
-@click.option("--prune", is_flag=True, help="Remove old backups, although backup.prune is false.")
+@click.option("--init", is_flag=True, help="Create the repository before the first backup.")
+@consent_option("Back up even if the cloud differs from the one in the last backup.")
+@click.option("--prune", is_flag=True, help="Remove old backups even if backup.prune is false.")
 def command(running: RunningSite, *, init: bool, consent: bool, prune: bool) -> Work:
-    """Save what cannot be rebuilt in the site's repository of restic.
+    """Back up the database, keys and images to a restic repository.
 
-    That is the certificate authority, OpenNebula's database, keys, settings and images, and the
-    homes of the batch queue. Each part is read back; what cannot be read is named, and taken from
-    the backup before. Then the backups that site.yml no longer keeps are removed. The disks of
-    running machines are not saved.
+    The backup contains the site's CA; OpenNebula's database, keys, configuration and images; and
+    the batch queue's home directories. It does not contain the disks of running VMs.
+
+    Each part is read back after it is written. A part that cannot be saved is reported, and taken
+    from the previous backup. Old backups are then removed, according to backup.keep in site.yml.
 
     \b
     Example:

@@ -17,7 +17,9 @@ from b2ct.load import VaultOptions, read_site
 @json_option()
 @vault_options
 def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
-    """List the whole backups with their contents and gaps, the oldest first. It needs no node.
+    """List the complete backups, oldest first, with what each contains and lacks.
+
+    This works without access to any node.
 
     \b
     Example:

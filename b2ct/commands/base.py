@@ -46,39 +46,43 @@ _sha256_option = click.option(
     "--sha256",
     metavar="HEX",
     callback=_checked(normalise_sha256),
-    help="SHA256 of the medium, from a source that you trust; the vendor's list is not used then.",
+    help="SHA256 of the file, from a source that you trust. Replaces the distribution's checksum"
+    " list.",
 )
 _key_option = click.option(
-    "--key", type=_FILE, help="File with the vendor's public key, instead of a download."
+    "--key",
+    type=_FILE,
+    help="Read the distribution's public key from this file instead of downloading it.",
 )
 _fingerprint_option = click.option(
     "--fingerprint",
     metavar="HEX",
     callback=_checked(normalise_fingerprint),
-    help="Full fingerprint of the vendor's key, for a medium whose catalogue entry has none.",
+    help="Full fingerprint of the distribution's key, if b2ct's catalogue has none.",
 )
 _mirror_option = click.option(
     "--mirror",
     metavar="URL",
     callback=_checked(check_address),
-    help="Download medium, checksums and signature from this folder (for -netboot: from this "
-    "Debian archive). http:// is safe, too: signature and SHA256 are verified.",
+    help="Download the file, checksums and signature from this directory URL (for -netboot: from"
+    " this Debian archive). http:// is safe, because the signature and SHA256 are verified.",
 )
 _older_option = click.option(
     "--accept-older",
     is_flag=True,
-    help="Accept a medium that is older than the one that was verified before.",
+    help="Accept a file that is older than the one verified before.",
 )
-_json_option = json_option("Results as JSON; progress as JSON lines on stderr.")
+_json_option = json_option("Print results as JSON, and progress as JSON lines on stderr.")
 
 
 @click.group()
 def command() -> None:
-    """Download and verify the vendors' install media and cloud images.
+    """Download and verify base media: installer ISOs and cloud images.
 
-    b2ct builds its own media from the install media, and imports the cloud images into OpenNebula.
-    It uses only files whose checksum is in the vendor's signed list or in b2ct's catalogue, or that
-    you vouch for yourself. They are stored in $B2CT_BASE_DIR, by default ~/.cache/b2ct/base.
+    b2ct builds its install media from the ISOs, and imports the cloud images into OpenNebula. It
+    uses a file only if its checksum is in the distribution's signed list or in b2ct's catalogue, or
+    if you supply the checksum yourself. Files are stored in $B2CT_BASE_DIR, by default
+    ~/.cache/b2ct/base.
 
     \b
     Example:
@@ -112,7 +116,9 @@ def list_command(as_json: bool) -> None:
 @_key_option
 @_mirror_option
 @route_option
-@click.option("--refresh", is_flag=True, help="Check whether the vendor has a newer medium.")
+@click.option(
+    "--refresh", is_flag=True, help="Check whether the distribution has published a newer file."
+)
 @_older_option
 @_json_option
 def fetch_command(
@@ -126,11 +132,11 @@ def fetch_command(
     accept_older: bool,
     as_json: bool,
 ) -> None:
-    """Download base media and verify them.
+    """Download and verify base media.
 
-    b2ct base list shows their IDs. An interrupted download is resumed by the next run. Debian's
-    -netboot media come from a Debian package, through apt; this needs no root and does not change
-    apt's state on this machine.
+    b2ct base list shows their IDs. The next run resumes an interrupted download. Debian's -netboot
+    media are downloaded as a Debian package with apt; this needs no root, and does not change apt's
+    state on this workstation.
 
     \b
     Example:
@@ -179,16 +185,16 @@ def fetch_command(
 
 @command.command("add")
 @click.argument("file", type=_FILE)
-@click.option("--id", "ident", metavar="ID", help="ID of the medium in the catalogue.")
+@click.option("--id", "ident", metavar="ID", help="ID of the file in b2ct's catalogue.")
 @_sha256_option
-@click.option("--checksums", type=_FILE, help="Saved list of checksums.")
-@click.option("--signature", type=_FILE, help="Detached signature of the list of checksums.")
+@click.option("--checksums", type=_FILE, help="A saved checksum list.")
+@click.option("--signature", type=_FILE, help="Detached signature of the checksum list.")
 @_fingerprint_option
 @_key_option
 @_mirror_option
 @route_option
 @click.option(
-    "--copy", is_flag=True, help="Copy the file into the store. By default it is used where it is."
+    "--copy", is_flag=True, help="Copy the file into b2ct's store. By default it is used in place."
 )
 @_older_option
 @_json_option
@@ -206,12 +212,12 @@ def add_command(
     accept_older: bool,
     as_json: bool,
 ) -> None:
-    """Verify an ISO or a cloud image that you have already, and add it to the base media.
+    """Verify a local ISO or cloud image, and add it to the base media.
 
-    With --id its SHA256 must be in the vendor's current signed list of checksums, under any file
-    name. For an older release, give the list that you saved with it: --checksums (and
-    --signature). With --sha256 you vouch for the file yourself; the manifests of media made from it
-    say so.
+    With --id, its SHA256 must be in the distribution's current signed checksum list, under any file
+    name. For an older release, pass the list that you saved at the time with --checksums (and
+    --signature). With --sha256, you vouch for the file yourself, and the manifests of media built
+    from it record that.
 
     \b
     Example:
@@ -244,10 +250,10 @@ def add_command(
 @click.argument("refs", metavar="[REF]…", nargs=-1, shell_complete=_complete.downloaded)
 @_json_option
 def verify_command(refs: tuple[str, ...], as_json: bool) -> None:
-    """Verify downloaded media again.
+    """Verify downloaded base media again.
 
-    This repeats the check of the SHA256 and of the signature. REF is an ID or the path of a file;
-    without REF, all media are verified.
+    This rechecks the SHA256 and the signature. REF is an ID or a file path. Without REF, all base
+    media are verified.
 
     \b
     Example:
@@ -273,9 +279,9 @@ def verify_command(refs: tuple[str, ...], as_json: bool) -> None:
     "refs", metavar="REF…", nargs=-1, required=True, shell_complete=_complete.downloaded
 )
 def remove_command(refs: tuple[str, ...]) -> None:
-    """Remove base media and unfinished downloads.
+    """Remove base media and partial downloads.
 
-    A file that b2ct base add did not copy is not deleted; only its entry in the list is removed.
+    A file that b2ct base add did not copy is only removed from the list, not deleted.
 
     \b
     Example:

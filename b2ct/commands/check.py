@@ -45,15 +45,16 @@ class _Findings:
 @json_option("Report as one JSON object.")
 @vault_options
 def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
-    """Check a site with its vault.yml and lab.yml, and report all problems in one run.
+    """Validate site.yml, vault.yml and lab.yml, and report all problems in one run.
 
-    Each problem is reported with its file and line, what is wrong and what to do. Notes are advice,
-    for example about an old system image; they do not make the check fail. The secrets in vault.yml
-    are checked if a vault password is given.
+    Each problem is reported with its file, line, cause and remedy. Notes are advice, for example
+    about an outdated system image, and do not fail the check. vault.yml is checked only if you
+    supply the vault password.
 
-    A template or worker that no hypervisor can run is a problem here, but stops no other command.
+    A template or worker that no hypervisor can run counts as a problem here, but blocks no other
+    command.
 
-    The exit code is 0 if the site has no problems, else 2.
+    The exit code is 0 if the site has no problems, otherwise 2.
 
     \b
     Example:

@@ -19,7 +19,7 @@ from b2ct.text.console import say
 
 @click.group()
 def command() -> None:
-    """List the dumps of OpenNebula's database, and restore one.
+    """List and restore dumps of OpenNebula's database.
 
     \b
     Example:
@@ -32,8 +32,8 @@ def command() -> None:
 def list_command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
     """List the dumps on the nodes, with their dates and contents.
 
-    The exit code is 0 if all database servers have listed theirs. It is 2 for bad input, and if
-    only other nodes answer; else 1.
+    The exit code is 0 if every database server listed its dumps, 2 for bad input or if only other
+    nodes are reachable, and 1 otherwise.
 
     \b
     Example:
@@ -62,15 +62,15 @@ def restore(
 ) -> None:
     """Replace OpenNebula's database with a dump.
 
-    FILE is a name from b2ct database list, or the absolute path of a dump on the node with the
-    database. Without it, the dumps are listed, and nothing is changed.
+    FILE is a name from b2ct database list, or the absolute path of a dump on the database node.
+    Without FILE, the dumps are listed and nothing is changed.
 
-    OpenNebula is stopped, the current database is dumped and replaced, the new one is compared with
-    the hypervisors as in b2ct restore, and OpenNebula is started again. If that fails, OpenNebula
-    stays stopped: run the command again. Deploy afterwards, to bring passwords and objects back to
-    what site.yml says.
+    b2ct stops OpenNebula, then dumps and replaces the current database. It reconciles the result
+    with the hypervisors, as b2ct restore does, and starts OpenNebula. After a failure, OpenNebula
+    stays stopped: run the command again. Deploy afterwards, to reset passwords and objects to match
+    site.yml.
 
-    The exit code is 0 if the dump was restored, 1 if a step failed, 2 for bad input and without
+    The exit code is 0 if the dump was restored, 1 if a step failed, 2 for bad input or without
     FILE, and 130 after Ctrl-C.
 
     \b

@@ -34,32 +34,31 @@ from b2ct.text.console import human_count, human_time, say
 @site_argument
 @nodes_argument()
 @stage_options
-@dry_run_option("Only show what would change: the same as b2ct plan.")
+@dry_run_option("Only show what would change, like b2ct plan.")
 @json_option("Report as JSON, one object per line.")
 @login_options
 @vault_options
 @needs_nodes
 def command(*, dry_run: bool, **options: Any) -> None:  # noqa: ANN401 - those of deploy()
-    """Configure the nodes of a site as site.yml describes them.
+    """Configure a site's nodes according to site.yml.
 
-    NODE is a node, a group, or a host pattern of Ansible such as 'all:!node2'; by default it is the
+    NODE is a node, a group, or an Ansible host pattern such as 'all:!node2'. The default is the
     whole site.
 
-    This does the same as ansible-playbook -i SITE/site.yml b2ct.cloud.site, and shows the
-    progress of each stage and host. It skips roles for which nothing has changed since they last
-    ran, unless you give --full or their stage. If a stage fails on any host, the run ends. Fix the
-    cause and run the command again: it continues there. If a node other than a control node does
-    not answer, the others are deployed without it, and the run ends by naming it. A node is
-    not finished either if a check that made a role run there still fails.
+    This is equivalent to ansible-playbook -i SITE/site.yml b2ct.cloud.site, with a progress display
+    for each stage and host. Roles that are unchanged since their last run are skipped, unless you
+    pass --full or select their stage. Missing cloud images are downloaded first.
 
-    Access that site.yml no longer grants is withdrawn. The run ends by naming all else that b2ct
-    made and site.yml no longer has; `b2ct prune` removes that.
+    If a stage fails on any host, the run ends. Fix the cause and run the command again: it resumes
+    at that stage. An unreachable node is skipped and reported as unfinished, unless it is a control
+    node. A node is also unfinished if a failed check caused a role to run there, and still fails.
 
-    Cloud images that the site needs and that are not on this machine yet are downloaded first.
+    Access that site.yml no longer grants is revoked. Anything else that b2ct created and site.yml
+    no longer lists is reported at the end; `b2ct prune` removes it.
 
-    Ansible's complete output is written to a log that only you can read, without the secrets of the
-    vault. The exit code is 0 if every stage succeeded, 1 if one failed or a node is not finished, 2
-    for bad input and 130 after Ctrl-C.
+    Ansible's full output, without vault secrets, goes to a log that only you can read. The exit
+    code is 0 if every stage succeeded, 1 if a stage failed or a node is unfinished, 2 for bad input
+    and 130 after Ctrl-C.
 
     \b
     Example:

@@ -69,19 +69,19 @@ def _disk(_ctx: click.Context, _param: click.Parameter, value: str | None) -> st
     callback=_nodes,
     multiple=True,
     metavar="NUMBER=NAME",
-    help="Name the node that a server becomes; may be given several times.",
+    help="Assign a server to a node. Repeatable.",
 )
 @click.option(
     "--like",
     metavar="NODE",
     shell_complete=_complete.nodes,
-    help="Add every new server as a node like this one: same roles, hardware and networks.",
+    help="Copy the roles, hardware and networks of this node to every new server.",
 )
 @click.option(
     "--disk",
     metavar="TEXT",
     callback=_disk,
-    help="Disk to install on, if not that of the copied node: type and size, such as 'ssd 480GB'.",
+    help="Type and size of the install disk, such as 'ssd 480GB'. Default: as on the copied node.",
 )
 @click.option(
     "--column",
@@ -89,13 +89,11 @@ def _disk(_ctx: click.Context, _param: click.Parameter, value: str | None) -> st
     callback=_columns,
     multiple=True,
     metavar="HEADER=MEANING",
-    help="Say what a column of a list is, by its header or number: node, serial, model, address,"
-    " role, board, card, mac, ignore, or a network card of site.yml; may be given several times.",
+    help="Map a list column, by header or number, to node, serial, model, address, role, board"
+    " (BMC), card (NIC), mac, ignore, or a NIC name from site.yml. Repeatable.",
 )
-@click.option(
-    "--sheet", metavar="NAME", help="Sheet of a workbook to read, if several have servers."
-)
-@click.option("--yes", is_flag=True, help="Ask nothing, and use the suggested values.")
+@click.option("--sheet", metavar="NAME", help="Worksheet to read, if several list servers.")
+@click.option("--yes", is_flag=True, help="Accept the suggested values without prompting.")
 @click.option("--dry-run", is_flag=True, help="Show what would change in site.yml.")
 @json_option()
 def command(
@@ -111,19 +109,19 @@ def command(
     dry_run: bool,
     as_json: bool,
 ) -> None:
-    """Add the servers that an install key has noted to site.yml.
+    """Add new servers to site.yml, from an installer USB key or a server list.
 
-    A server that site.yml does not know and that boots an install key is noted on it, with a
-    number, before the installer asks anything. KEY is that stick, its image, or the folder where
-    it is mounted. LIST is a CSV or .xlsx file with a row for each server and a column of MAC
-    addresses for each network card, such as eno1, or with a row for each card, as NetBox exports.
-    b2ct says which column it took for what.
+    When a server that is not in site.yml boots the USB key, it is recorded there under a number,
+    before the installer asks anything. KEY is that USB key, its image, or its mount point.
 
-    Nodes in site.yml without MAC addresses and serial number get those of the first servers. For
-    further servers nodes are added: names and addresses continue those of the existing nodes,
-    and equal servers share a description of their hardware. b2ct asks only where there is a
-    choice. Comments and order of site.yml are kept, and it is changed only if it passes b2ct
-    check afterwards.
+    LIST is a CSV or .xlsx file. It has either one row per server and one MAC address column per
+    NIC, such as eno1, or one row per NIC, as NetBox exports it. b2ct shows how it interpreted each
+    column.
+
+    The first servers are assigned to the nodes in site.yml that have no MAC address or serial
+    number. The others become new nodes, whose names and addresses continue the existing sequence.
+    Identical servers share a hardware entry. b2ct asks only where there is a choice. It preserves
+    the comments and order in site.yml, and writes the file only if the result passes b2ct check.
 
     \b
     Example:

@@ -20,7 +20,7 @@ _STEP_S = 600.0
 
 @click.group()
 def command() -> None:
-    """Replace the disks of a node's software RAIDs.
+    """Replace disks in a node's software RAID arrays.
 
     \b
     Example:
@@ -29,20 +29,20 @@ def command() -> None:
 
 
 @command.command()
-@dry_run_option("Only say which disk would be erased and taken in.")
+@dry_run_option("Only show which disk would be erased and added.")
 @site_options
 @node_argument
 def replace(
     site: Path, *, node: str, dry_run: bool, as_json: bool, login: Login, vault: VaultOptions
 ) -> None:
-    """Take new disks into the degraded RAIDs of a running node.
+    """Add new disks to the degraded RAID arrays of a running node.
 
-    The selectors of site.yml choose the disk, and erase: says what may be on it, as in an
-    installation. A disk of the system's mirror also gets the boot loader. The command waits for the
-    rebuild; you can interrupt it and run it again.
+    As in an installation, the selectors in site.yml choose the disk, and erase: determines what may
+    be overwritten. A new system disk also gets the boot loader. The command waits for the rebuild;
+    you can interrupt it and run it again.
 
-    The exit code is 0 if every RAID is complete (with --dry-run: would be), 1 if one stays
-    degraded, 2 if no disk can be taken in, a step fails, or for bad input.
+    The exit code is 0 if every array is complete (or would be, with --dry-run), and 1 if one stays
+    degraded. It is 2 if no disk can be added, if a step fails, or for bad input.
 
     \b
     Example:

@@ -23,16 +23,18 @@ if TYPE_CHECKING:
     "--remove-workers/--keep-workers",
     default=True,
     show_default=True,
-    help="Terminate workers, with their jobs, if otherwise machines have no room.",
+    help="Terminate workers, and lose their jobs, if other VMs need the capacity.",
 )
-@click.option("--back", is_flag=True, help="Check its hypervisors, and bring their machines back.")
+@click.option(
+    "--back", is_flag=True, help="Check the building's hypervisors, and migrate their VMs back."
+)
 @click.option(
     "--lost",
     is_flag=True,
-    help="It has failed: fence its hypervisors, and start their important machines elsewhere.",
+    help="The building is down: fence its hypervisors, and restart their important VMs elsewhere.",
 )
 @is_off_option(
-    "With --lost: go on if fencing fails. You have seen that its hosts are off, and stay off.",
+    "With --lost: continue if fencing fails. You confirm that the hosts are off and will stay off.",
     names=False,
 )
 @click.argument("building")
@@ -45,11 +47,11 @@ def command(
     is_off: bool,
     moving: Moving,
 ) -> Work:
-    """Move services and virtual machines out of a building.
+    """Move services and VMs out of a building.
 
-    Nodes name their building in site.yml. The failover pair switches first; then the machines
-    move, those with the highest USER_PRIORITY first. Unlike b2ct node drain, it moves all that it
-    can, and then names the machines that stay.
+    Each node's building is set in site.yml. The HA pair switches over first. Then the VMs migrate,
+    highest USER_PRIORITY first. Unlike b2ct node drain, this migrates every VM that it can, and
+    then reports those that remain.
 
     \b
     Example:

@@ -17,7 +17,7 @@ from b2ct.text.console import ProgressPrinter
 
 @click.group()
 def command() -> None:
-    """Check and test the fencing of the cluster's members.
+    """Check and test fencing (STONITH) of cluster members.
 
     \b
     Example:
@@ -29,12 +29,12 @@ def command() -> None:
 @command.command()
 @site_options
 def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
-    """Check that every fencing device answers. No node is switched off.
+    """Check that every fence device responds, without powering off any node.
 
-    If the cluster uses SBD, also check that each member can read the SBD disks, that they hold no
-    poison pill, and that the member's watchdog is armed.
+    With SBD, this also checks that each member can read the SBD disks, that they hold no poison
+    pill, and that each member's watchdog is armed.
 
-    The exit code is 0 if everything works, 1 if something does not, 2 for bad input.
+    The exit code is 0 if everything works, 1 if not, and 2 for bad input.
 
     \b
     Example:
@@ -53,7 +53,7 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
 
 
 @command.command()
-@consent_option("Required, because the nodes lose power.")
+@consent_option("Required, because the nodes are power-cycled.")
 @site_options
 @nodes_argument()
 def test(
@@ -65,11 +65,11 @@ def test(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Test fencing: power members off and on again, one after the other.
+    """Test fencing by power-cycling cluster members, one at a time.
 
-    Virtual machines on the node are killed: migrate them first. The test is refused unless all
-    members are in the cluster and all fencing devices answer. A node that is already off counts as
-    fenced. Without NODE, all members are tested.
+    VMs on the node are killed, so migrate them first. The test runs only if all members have joined
+    the cluster and all fence devices respond. A node that is already off counts as fenced. Without
+    NODE, all members are tested.
 
     \b
     Example:

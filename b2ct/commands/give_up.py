@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 @planned
 @click.argument("words", nargs=-1, metavar="[WORK]...")
 def command(running: RunningSite, *, words: tuple[str, ...]) -> Work:
-    """Give up work that was begun and not finished, where that is safe.
+    """Abandon an unfinished operation, if that is safe.
 
-    WORK is its name in b2ct status; you can leave it out if there is only one. What was stopped for
-    the work is started again. If there is no way back, the command says why.
+    WORK is the operation's name in b2ct status; you can omit it if there is only one. Anything that
+    the operation stopped is started again. If it cannot be abandoned, the command says why.
 
     \b
     Example:

@@ -18,7 +18,7 @@ from b2ct.text.console import ProgressPrinter
 
 @click.group()
 def command() -> None:
-    """Show the failover pair, move its services, and test a failover.
+    """Show the HA pair's status, switch over, and test failover.
 
     \b
     Example:
@@ -31,11 +31,11 @@ def command() -> None:
 @command.command()
 @site_options
 def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
-    """Show which node is active, and the problems of the pair.
+    """Show which node is active, and any problems of the HA pair.
 
-    This includes the fencing devices: a node that cannot fence the other one cannot take over.
+    This includes the fence devices, because a node that cannot fence its peer cannot take over.
 
-    The exit code is 0 if the pair is healthy, 1 if it has a problem, 2 for bad input.
+    The exit code is 0 if the HA pair is healthy, 1 if it has a problem, and 2 for bad input.
 
     \b
     Example:
@@ -56,16 +56,16 @@ def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> N
     "target",
     metavar="NODE",
     shell_complete=_complete.nodes,
-    help="Node that becomes active. Default: the one that stands by.",
+    help="Node to make active. Default: the standby node.",
 )
 @site_options
 def switch(
     site: Path, *, target: str | None, as_json: bool, login: Login, vault: VaultOptions
 ) -> None:
-    """Move the services to the other node.
+    """Switch the services over to the other node.
 
-    This is refused unless both nodes answer, both copies of every volume are in sync, and the
-    cluster engine runs on both nodes.
+    Both nodes must be reachable and running the cluster manager, and every DRBD volume must be in
+    sync.
 
     \b
     Example:
@@ -92,10 +92,10 @@ def switch(
     type=click.Choice(["switch", "power", "crash"]),
     default="switch",
     show_default=True,
-    help="switch: a planned switch; power: cut the power of the active node through its fence"
+    help="switch: a planned switchover; power: power off the active node through its fence"
     " agents; crash: crash its kernel.",
 )
-@consent_option("Required for power and crash: the services are down for about the deadtime.")
+@consent_option("Required for power and crash: the services are down for roughly the deadtime.")
 @click.option(
     "--count", type=click.IntRange(1, 100), default=1, show_default=True, help="Number of drills."
 )
@@ -110,14 +110,14 @@ def drill(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Test a failover, and measure the outage and lost data.
+    """Test a failover, and measure downtime and data loss.
 
-    While the services move, a client writes numbered records through the service address; each one
-    is synced to disk and acknowledged. The report shows the time of each step, how long the client
-    got no answer, and which acknowledged records were lost.
+    During the failover, a client writes numbered records through the virtual IP. Each record is
+    synced to disk and acknowledged. The report shows the duration of each step, how long the client
+    got no response, and which acknowledged records were lost.
 
-    The exit code is 0 if no record was lost, 1 if one was, 2 if the pair was not ready for a drill
-    or did not recover.
+    The exit code is 0 if no record was lost, 1 if one was, and 2 if the HA pair was not ready for a
+    drill or did not recover.
 
     \b
     Example:

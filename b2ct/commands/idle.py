@@ -15,13 +15,13 @@ from b2ct.remote.fleet import Login
 @click.command()
 @site_options
 def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
-    """List idle virtual machines, and what happens to them.
+    """List idle VMs, and what will happen to them.
 
-    It also lists those that were undeployed, wait to be woken, or are awake. It changes nothing:
-    the front-end does what the section idle of site.yml asks for.
+    The list includes VMs that were undeployed, are waiting to be woken, or are awake. The command
+    changes nothing: the front-end itself applies the idle section of site.yml.
 
-    The exit code is 1 if something needs an admin, such as an owner without a mail address, and 2
-    for bad input or if the front-end does not answer.
+    The exit code is 1 if something needs an admin, such as an owner without an email address, and 2
+    for bad input or if the front-end is unreachable.
 
     \b
     Example:

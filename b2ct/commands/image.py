@@ -34,9 +34,9 @@ _key_option = click.option(
     type=click.Path(path_type=Path),
     metavar="FILE",
     required=True,
-    help="Your secret key of minisign; its .pub file must be beside it.",
+    help="Your minisign secret key. Its .pub file must be in the same directory.",
 )
-_json_option = json_option("Result as JSON; progress as JSON lines.")
+_json_option = json_option("Print the result as JSON, and progress as JSON lines.")
 
 
 def _release_option(text: str) -> Callable[[Command], Command]:
@@ -46,12 +46,12 @@ def _release_option(text: str) -> Callable[[Command], Command]:
 
 @click.group()
 def command() -> None:
-    """Build or capture system images, and share them with other workstations.
+    """Build, capture and share system images.
 
-    A system image is an installed system with the packages that all servers of a site need. It
-    contains no secret, and nothing that belongs to a single server. Images of Debian are built on
-    this machine, those of Enterprise Linux are captured from an installed node. Another kind of
-    image is for the virtual machines that run the jobs of an experiment.
+    A system image is a preinstalled system with the packages that all of a site's servers need. It
+    contains no secrets and nothing specific to one server. Debian images are built on this
+    workstation; Enterprise Linux images are captured from an installed node. Worker images are for
+    the VMs that run an experiment's jobs.
 
     \b
     Example:
@@ -68,28 +68,28 @@ def command() -> None:
 @command.command("build")
 @site_argument
 @_release_option(
-    "Build only the image of this release; for workers the default is the newest one, or that of"
+    "Build only this release. For workers, the default is the newest release, or that of"
     " the batch queue's controller."
 )
-@click.option("--worker", is_flag=True, help="Build the image for the site's virtual workers.")
-@click.option("--rocci", is_flag=True, help="Build the system in which rOCCI-server runs.")
-@click.option("--mirror", metavar="URL", help="The Debian mirror from which to take the packages.")
+@click.option("--worker", is_flag=True, help="Build the site's worker image.")
+@click.option("--rocci", is_flag=True, help="Build the root file system for rOCCI-server.")
+@click.option("--mirror", metavar="URL", help="Debian mirror to download the packages from.")
 @json_option("Print the manifests as JSON, and progress as JSON lines.")
 def build_command(
     site: Path, *, release: str | None, worker: bool, rocci: bool, mirror: str | None, as_json: bool
 ) -> None:
-    """Build a system image for each release of Debian that the site uses, or one for workers.
+    """Build a system image for each Debian release in the site, or a worker image.
 
-    It is built from Debian's signed packages and today's security updates, and stored beside the
-    base media, in $B2CT_BASE_DIR or ~/.cache/b2ct/base. If nothing has changed since the last
-    build, that image is kept. A build takes some minutes, needs a network and 5 GB of disk space,
-    and changes nothing else on this machine.
+    The image is built from Debian's signed packages with current security updates, and stored with
+    the base media in $B2CT_BASE_DIR or ~/.cache/b2ct/base. If nothing has changed since the last
+    build, the existing image is kept. A build takes a few minutes, needs network access and 5 GB of
+    disk space, and changes nothing else on this workstation.
 
-    With --worker, it is the disk of virtual machines that run an experiment's jobs: it has
-    cloud-init, and the CVMFS client with the repositories and caches of the site.
+    --worker builds the disk image for VMs that run an experiment's jobs. It contains cloud-init,
+    and a CVMFS client configured for the site's repositories and caches.
 
-    With --rocci, it is the archive that b2ct deploy unpacks on the control node if site.yml enables
-    rocci: rOCCI-server with Debian 11's Ruby and Rails.
+    --rocci builds an archive of rOCCI-server with Debian 11's Ruby and Rails. b2ct deploy unpacks
+    it on the control node if site.yml enables rocci.
 
     \b
     Example:
@@ -123,15 +123,15 @@ def build_command(
 def capture_command(
     site: Path, *, node: str, as_json: bool, login: Login, vault: VaultOptions
 ) -> None:
-    """Capture a system image of Enterprise Linux 8 or later from an installed node.
+    """Capture a system image from a node that runs Enterprise Linux 8 or later.
 
-    The image has the same packages as NODE, in the same versions. NODE installs them once more from
-    its own repositories, into a temporary folder, and sends the result to this machine. No file of
-    NODE is copied: its settings, accounts, keys and data are not in the image. Packages of other
-    vendors than that of the distribution are left out, and listed.
+    The image has the same packages and versions as NODE. NODE reinstalls them from its own
+    repositories into a temporary directory, and sends the result to this workstation. None of
+    NODE's files are copied, so the image contains none of its configuration, accounts, keys or
+    data. Third-party packages are omitted and listed.
 
-    This takes some minutes. NODE needs its package mirror and 5 GB of free disk space in /var/tmp;
-    nothing on it is changed.
+    This takes a few minutes. NODE needs access to its package mirror and 5 GB free in /var/tmp, and
+    is not modified.
 
     \b
     Example:
@@ -169,13 +169,13 @@ def stage_command(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Copy an image of virtual machines to the caches of all hypervisors, or of some.
+    """Copy a VM image to the image caches of some or all hypervisors.
 
-    Otherwise each hypervisor fetches it when its first machine starts. IMAGE is a name of
-    opennebula.images, or the ID of another image in OpenNebula. A full cache drops the images that
-    were not used for the longest time.
+    Otherwise, each hypervisor fetches the image when it starts the first VM from it. IMAGE is a
+    name under opennebula.images, or the ID of any other OpenNebula image. A full cache evicts the
+    least recently used images.
 
-    The exit code is 1 if a hypervisor lacks the image afterwards.
+    The exit code is 1 if a hypervisor still lacks the image afterwards.
 
     \b
     Example:
@@ -196,10 +196,9 @@ def stage_command(
 @click.argument("source", metavar="[URL|FOLDER]", required=False)
 @json_option("Print the manifests as JSON.")
 def list_command(source: str | None, *, as_json: bool) -> None:
-    """List the system images on this machine, or those that are published at URL or in FOLDER.
+    """List the system images on this workstation, or those published at URL or in FOLDER.
 
-    The newest image is shown first. The signature of a published list is verified only by b2ct
-    image import.
+    The newest image comes first. Only b2ct image import verifies the signature of a published list.
 
     \b
     Example:
@@ -224,12 +223,12 @@ def list_command(source: str | None, *, as_json: bool) -> None:
 @click.option(
     "--publisher",
     metavar="TEXT",
-    help="Who publishes the image; by default your login name and this machine's.",
+    help="Name of the publisher. Default: your login name and host name.",
 )
 @click.option(
     "--remove-older",
     is_flag=True,
-    help="Remove older images of the same release and settings from FOLDER.",
+    help="Remove older images with the same release and settings from FOLDER.",
 )
 @_json_option
 def publish_command(
@@ -241,16 +240,18 @@ def publish_command(
     remove_older: bool,
     as_json: bool,
 ) -> None:
-    """Copy an image to FOLDER, and sign the list of all images there.
+    """Copy an image to FOLDER, and sign the list of images there.
 
-    A web server can serve FOLDER as it is. IMAGE is the folder of an image, as b2ct image list
-    shows it; it may be left out if there is only one image, or one of the release. It can also be
-    a disk that you have prepared for virtual machines, as a qcow2 file: the published image gets
-    the file's name. FOLDER is a marketplace of OpenNebula, too, for images of virtual machines.
+    Any web server can serve FOLDER unchanged. For VM images, FOLDER is also an OpenNebula
+    marketplace.
 
-    The list is signed with minisign, which asks for the key's password, or takes it from
-    $B2CT_MINISIGN_PASSWORD. Readers always find a complete list with all its files, also while
-    this command runs and after it was interrupted.
+    IMAGE is an image directory, as shown by b2ct image list. You can omit it if there is only one
+    image, or only one for the release. IMAGE can also be a qcow2 VM disk that you have prepared,
+    which is published under its file name.
+
+    minisign signs the list. It prompts for the key's password, or reads it from
+    $B2CT_MINISIGN_PASSWORD. Clients always see a complete list with all its files, even while this
+    command runs or after it is interrupted.
 
     \b
     Example:
@@ -290,11 +291,11 @@ def publish_command(
 @_key_option
 @click.option("--reason", metavar="TEXT", required=True, help="What is wrong with the image.")
 def revoke_command(name: str, folder: Path, *, key: Path, reason: str) -> None:
-    """Revoke the published image NAME in FOLDER, and remove its files there.
+    """Revoke the image NAME published in FOLDER, and delete its files there.
 
-    b2ct image import then refuses it. Workstations learn of this when they import from FOLDER
-    again: b2ct check warns of it, and no install key can be made from it any more. If it is an
-    image of virtual machines, b2ct verify fails at every site that has it in OpenNebula.
+    b2ct image import then refuses the image. A workstation learns of the revocation at its next
+    import from FOLDER. From then on, b2ct check warns about the image, and no USB key can be built
+    from it. For a VM image, b2ct verify fails at every site that has it in OpenNebula.
 
     \b
     Example:
@@ -317,12 +318,12 @@ def revoke_command(name: str, folder: Path, *, key: Path, reason: str) -> None:
 @click.option(
     "--cloud",
     is_flag=True,
-    help="Import the images of virtual machines that site.yml names, instead of those of servers.",
+    help="Import the VM images that site.yml names, instead of system images.",
 )
 @click.option(
     "--accept-older",
     is_flag=True,
-    help="Accept a list that is older than the last one of the same publisher.",
+    help="Accept a list that is older than the publisher's previous one.",
 )
 @_json_option
 def import_command(
@@ -336,15 +337,15 @@ def import_command(
 ) -> None:
     """Import published images for a site.
 
-    For each release of Debian that the site uses, the newest image is taken whose packages and
-    settings are those of the site. Then b2ct usb image SITE --from image uses it.
+    For each Debian release in the site, this imports the newest image whose packages and settings
+    match the site. b2ct usb image SITE --from image then uses it.
 
-    The list of images must be signed with a key of install.image_keys in site.yml, and each file
-    must have the SHA256 of that list. An interrupted download is resumed by the next run.
+    The image list must be signed with a key from install.image_keys in site.yml, and each file must
+    match its SHA256 in the list. The next run resumes an interrupted download.
 
-    With --cloud, the published images are imported that site.yml names under cloud_image, and the
-    key must be one of opennebula.publishers. b2ct deploy does this by itself if it can reach the
-    publisher.
+    With --cloud, this imports the published images that site.yml names under cloud_image, and the
+    signing key must be in opennebula.publishers. b2ct deploy does so automatically if it can reach
+    the publisher.
 
     \b
     Example:

@@ -16,22 +16,22 @@ from b2ct.remote.fleet import Login, connections
 
 @click.command()
 @consent_option(
-    "Required for nodes that have a running system, or whose disks site.yml allows erasing."
+    "Required for nodes that have a running system, or whose disks site.yml allows to be erased."
 )
 @click.option(
     "--consent-to-power-cut",
     is_flag=True,
-    help="Required for nodes that are on and do not answer: virtual machines on them are killed.",
+    help="Required for nodes that are powered on but unreachable. Any VMs on them are killed.",
 )
-@dry_run_option("Ask the boards and nodes, but change nothing.")
+@dry_run_option("Query the BMCs and nodes, but change nothing.")
 @click.option(
     "--port",
     type=click.IntRange(0, 65535),
     default=0,
     metavar="PORT",
-    help="TCP port from which the boards load the ISO. Default: any free one.",
+    help="TCP port on which to serve the ISO to the BMCs. Default: any free port.",
 )
-@timeout_option(60, "How long to wait for a new system.")
+@timeout_option(60, "How long to wait for an installed system to come up.")
 @site_options
 @nodes_argument(required=True)
 def command(
@@ -47,16 +47,16 @@ def command(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Install servers through their management boards, all at the same time.
+    """Install servers in parallel through their BMCs (Redfish virtual media).
 
-    b2ct builds an ISO, gives it to each board as a virtual CD (Redfish), starts the server from it
-    once, and waits until the new system answers over ssh. Then it ejects the ISO, also after an
-    error or Ctrl-C. The installer erases only what erase: in site.yml allows.
+    b2ct builds an ISO, attaches it to each BMC, boots the server from it once, and waits until the
+    new system accepts an ssh login. It then ejects the ISO, even after an error or Ctrl-C. The
+    installer erases only what erase: in site.yml allows.
 
-    No server is touched unless every board has a trusted certificate and shows its node's serial
-    number or a MAC address of it, and no node runs virtual machines.
+    No server is touched unless every BMC has a trusted certificate and reports its node's serial
+    number or one of its MAC addresses, and no node runs VMs.
 
-    The exit code is 0 if all nodes are installed, 1 if one is not, 2 if nothing was begun.
+    The exit code is 0 if all nodes were installed, 1 if one was not, and 2 if nothing was started.
 
     \b
     Example:

@@ -27,7 +27,7 @@ _FILE = click.Path(path_type=Path)
 
 @click.group()
 def command() -> None:
-    """Build install ISOs, and inspect them.
+    """Build and inspect installer ISOs.
 
     \b
     Example:
@@ -45,7 +45,8 @@ def command() -> None:
 @click.option(
     "--no-media-check",
     is_flag=True,
-    help="Enterprise Linux: omit the MD5 sum and the menu's media check, which saves time.",
+    help="Enterprise Linux: save time by omitting the implanted MD5 sum and the menu's media"
+    " check.",
 )
 @vault_options
 def build_command(
@@ -58,16 +59,15 @@ def build_command(
     vault: VaultOptions,
     as_json: bool,
 ) -> None:
-    """Build an install ISO for NODEs, or for all nodes with --all.
+    """Build an installer ISO for NODEs, or for all nodes with --all.
 
-    The ISO boots with BIOS and UEFI: as a CD, as the virtual CD of a management board (b2ct
-    install), or from a USB stick (b2ct usb write). The manifest beside it lists what it was made
-    from, its nodes and its SHA256.
+    The ISO boots with BIOS and UEFI: from a CD, as BMC virtual media (b2ct install), or from a USB
+    key (b2ct usb write). A manifest next to it lists its sources, its nodes and its SHA256.
 
-    For Enterprise Linux it is made from the vendor's boot ISO, whose boot loaders, kernel and
-    signatures are not changed; b2ct adds the kickstart, and menu entries to every copy of the boot
-    configuration. For Debian it carries a system image, like the key, and needs no base medium. If
-    the nodes have both, the ISO is for Enterprise Linux, unless --release names Debian.
+    An Enterprise Linux ISO is based on the distribution's boot ISO, with unchanged boot loaders,
+    kernel and signatures. b2ct adds the kickstart, and adds menu entries to every copy of the boot
+    configuration. A Debian ISO carries a system image and needs no base ISO. If the nodes use both
+    families, the ISO is for Enterprise Linux, unless --release selects Debian.
 
     \b
     Example:
@@ -117,13 +117,13 @@ def build_command(
 @click.option("--full", is_flag=True, help="Read the whole ISO and check its implanted MD5.")
 @json_option()
 def inspect_command(iso: Path, *, full: bool, as_json: bool) -> None:
-    """Show how an ISO boots, whether b2ct built it or not.
+    """Show how any ISO boots, including one that b2ct did not build.
 
-    ISO is a file, or a USB stick with an ISO on it. The report lists boot images, partition
-    tables with their checksums, signatures, the kernel command lines of every copy of the boot
-    configuration, volume labels, kickstarts and the media check.
+    ISO is a file, or a USB key that holds an ISO. The report lists boot images, partition tables
+    and their checksums, signatures, volume labels, kickstarts, the media check, and the kernel
+    command lines in every copy of the boot configuration.
 
-    The exit code is 0 if no problem was found, else 2.
+    The exit code is 0 if no problem was found, otherwise 2.
 
     \b
     Example:
@@ -146,16 +146,16 @@ def inspect_command(iso: Path, *, full: bool, as_json: bool) -> None:
     metavar="ID|ISO",
     required=True,
     shell_complete=_complete.media,
-    help="Base medium: an ID of b2ct base list, or a verified ISO.",
+    help="Base ISO: an ID from b2ct base list, or a verified file.",
 )
 @json_option()
 def verify_command(iso: Path, *, base: str, as_json: bool) -> None:
-    """Compare an ISO with its base medium.
+    """Compare an ISO with the base ISO that it was built from.
 
-    All files are compared byte by byte. Allowed differences are added files, the boot menus, and
-    structures that contain their own position on the medium.
+    All files are compared byte by byte. The only differences allowed are added files, the boot
+    menus, and structures that record their own position in the ISO.
 
-    The exit code is 0 if nothing else differs, else 2.
+    The exit code is 0 if nothing else differs, otherwise 2.
 
     \b
     Example:

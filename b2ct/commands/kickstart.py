@@ -32,25 +32,25 @@ _SUFFIXES = (".ks", ".preseed")
     "--output",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Write one file for each node into this folder, readable by you only.",
+    help="Write one file per node to this directory, readable only by you.",
 )
 @click.option(
     "--whole-site",
     is_flag=True,
-    help="Render one text for all nodes of a release, as b2ct usb image --all does.",
+    help="Render one file for all nodes of a release, as b2ct usb image --all does.",
 )
 @click.option(
     "--diff",
     "old",
     type=click.Path(path_type=Path, exists=True),
     metavar="OLD",
-    help="Compare with an earlier output, a folder or a file; exit with 1 if they differ.",
+    help="Compare with earlier output, a directory or a file. Exit with 1 if they differ.",
 )
 @click.option(
     "-j",
     "--jobs",
     type=click.IntRange(min=1),
-    help="Number of processes; by default one for each core.",
+    help="Number of processes. Default: one per core.",
 )
 @json_option()
 @vault_options
@@ -65,16 +65,16 @@ def command(
     as_json: bool,
     vault: VaultOptions,
 ) -> None:
-    """Render and validate kickstarts and preseeds.
+    """Render and validate kickstart and preseed files.
 
-    Without NODE, this is done for every node of the site.
+    Without NODE, all nodes of the site are rendered.
 
-    Each text is validated by b2ct's linter, and for its release by pykickstart, with warnings as
-    errors (Debian: debconf-set-selections). All problems are reported in one run; if there are any,
-    nothing is written. Without -o a single text is printed.
+    Each file is validated by b2ct's linter, and by pykickstart for its release (Debian:
+    debconf-set-selections). Warnings count as errors. One run reports all problems; if there are
+    any, nothing is written. Without -o, a single file is printed.
 
-    With --json, "roles" are those of site.yml, and "kind" is the installer's profile: "hypervisor"
-    for a node with only this role, else "control".
+    With --json, "roles" are the roles in site.yml, and "kind" is the installer profile:
+    "hypervisor" for a node with only that role, otherwise "control".
 
     \b
     Example:

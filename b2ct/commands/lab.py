@@ -18,22 +18,21 @@ from b2ct.text.console import ProgressPrinter, aligned, human_time
 if TYPE_CHECKING:
     from b2ct.lab.lab import Lab
 
-_json_option = json_option("Results as JSON; progress as JSON lines on stderr.")
+_json_option = json_option("Print results as JSON, and progress as JSON lines on stderr.")
 
 
 @click.group()
 def command() -> None:
-    """Run a site as ready-made virtual machines, to simulate failures.
+    """Run a site as prebuilt VMs, to simulate failures.
 
-    A lab skips the installation, and deploys nothing itself. To try the whole way from the install
-    key to the acceptance report, use b2ct rehearse; these commands work on its machines, too.
+    A lab skips the installation, and deploys nothing by itself. To test everything from the USB key
+    to the acceptance report, use b2ct rehearse. The lab commands also work on a rehearsal's VMs.
 
-    The nodes of site.yml become virtual machines with the same names, addresses, networks and
-    accounts; a simulated power switch replaces their management boards. b2ct deploy and b2ct verify
-    reach them over ssh, like servers. The memory and shared disks of the machines are set in
-    lab.yml, beside site.yml.
+    Each node in site.yml becomes a VM with the same name, addresses, networks and accounts. A
+    simulated power switch replaces the BMCs. b2ct deploy and b2ct verify reach the VMs over ssh,
+    like real servers. Set their memory and shared disks in lab.yml, next to site.yml.
 
-    The machines run Debian 12. Without KVM they are emulated, which is about ten times slower.
+    The VMs run Debian 12. Without KVM they are emulated, which is about ten times slower.
 
     \b
     Example:
@@ -50,14 +49,14 @@ def command() -> None:
 @click.option(
     "--resume/--boot",
     default=True,
-    help="Resume new machines from a saved one with the same hardware (default), or boot them.",
+    help="Resume new VMs from a saved VM with the same hardware (default), or boot them.",
 )
 @_json_option
 def up_command(site: Path, *, resume: bool, as_json: bool) -> None:
-    """Start the lab of a site, or those of its machines that are off.
+    """Start a site's lab, or those of its VMs that are off.
 
-    The first run builds the disk image of the machines from Debian packages; this takes some
-    minutes. The image is stored in $B2CT_LAB_CACHE, by default ~/.cache/b2ct/lab.
+    The first run builds the VMs' disk image from Debian packages, which takes a few minutes. The
+    image is stored in $B2CT_LAB_CACHE, by default ~/.cache/b2ct/lab.
 
     \b
     Example:
@@ -104,9 +103,9 @@ def _notes(as_json: bool) -> Callable[[str], None]:
 @site_argument
 @_json_option
 def status_command(site: Path, *, as_json: bool) -> None:
-    """Show the power, ssh ports and CPU time of the machines.
+    """Show each VM's power state, ssh port and CPU time.
 
-    The exit code is 0 if every node is on, else 1.
+    The exit code is 0 if every node is on, otherwise 1.
 
     \b
     Example:
@@ -144,7 +143,7 @@ def status_command(site: Path, *, as_json: bool) -> None:
 def inventory_command(site: Path, *, as_json: bool) -> None:
     """Print the path of a lab's inventory, for Ansible and b2ct.
 
-    The folder has a copy of the current site.yml, and the ssh settings of each virtual machine.
+    The directory contains a copy of the current site.yml, and each VM's ssh settings.
 
     \b
     Example:
@@ -180,7 +179,7 @@ def ssh_command(site: Path, node: str, words: tuple[str, ...]) -> None:
 @node_argument
 @click.argument("action", type=click.Choice(["on", "off", "reboot", "status"]))
 def power_command(site: Path, node: str, action: str) -> None:
-    """Switch a node on or off at once, like its IPMI.
+    """Power a node on or off immediately, as IPMI would.
 
     \b
     Example:
@@ -195,7 +194,7 @@ def power_command(site: Path, node: str, action: str) -> None:
 @click.argument("card", metavar="CARD")
 @click.argument("action", type=click.Choice(["pull", "plug"]))
 def cable_command(site: Path, node: str, card: str, action: str) -> None:
-    """Pull the cable of a node's network card, or plug it in again.
+    """Unplug the cable of a node's NIC, or plug it back in.
 
     \b
     Example:
@@ -212,11 +211,11 @@ def cable_command(site: Path, node: str, card: str, action: str) -> None:
 @click.argument("disk", metavar="DISK")
 @click.argument("action", type=click.Choice(["break", "mend"]))
 def disk_command(site: Path, node: str, disk: str, action: str) -> None:
-    """Break a node's disk, or repair it.
+    """Make a node's disk fail, or repair it.
 
-    Every read and write of a broken disk fails. DISK is own (the disk with the DRBD volumes), or
-    one path of a shared disk, such as lun0-path1. Breaking a single path is like pulling one cable
-    of the SAN.
+    All reads and writes on a failed disk return errors. DISK is own (the disk with the DRBD
+    volumes), or one path to a LUN, such as lun0-path1. Failing a single path simulates unplugging
+    one SAN cable.
 
     \b
     Example:
@@ -230,9 +229,9 @@ def disk_command(site: Path, node: str, disk: str, action: str) -> None:
 @command.command("freeze")
 @site_argument
 @node_argument
-@click.option("--thaw", is_flag=True, help="Let a frozen node continue.")
+@click.option("--thaw", is_flag=True, help="Unfreeze the node.")
 def freeze_command(site: Path, node: str, *, thaw: bool) -> None:
-    """Freeze a node, so that it hangs.
+    """Freeze a node, to simulate a hang.
 
     \b
     Example:
@@ -260,7 +259,7 @@ def down_command(site: Path) -> None:
 
 @command.command("image")
 def image_command() -> None:
-    """Build the disk image of the machines, unless it exists.
+    """Build the VMs' disk image, unless it already exists.
 
     \b
     Example:

@@ -43,18 +43,18 @@ def _field_options(command: Command) -> Command:
 @click.command()
 @site_argument
 @_field_options
-@click.option("--yes", is_flag=True, help="Ask no questions, and use the defaults.")
+@click.option("--yes", is_flag=True, help="Use the defaults without prompting.")
 @vault_options
 def command(site: Path, *, yes: bool, vault: VaultOptions, **values: str | None) -> None:
-    """Write a commented site.yml for a new site.
+    """Create a commented site.yml for a new site.
 
-    SITE is a name, for a folder below ./inventories, or the path of a folder. At a terminal b2ct
-    asks for every value that you did not give as an option; press Enter to accept its suggestion.
-    The new file passes b2ct check. Add the MAC addresses or serial numbers of your machines to it.
-    A further hypervisor needs only its name, its address and its MAC address.
+    SITE is a directory path, or a name for a directory in ./inventories. In a terminal, b2ct
+    prompts for every value that you did not pass as an option; press Enter to accept its
+    suggestion. The new file passes b2ct check. Add your servers' MAC addresses or serial numbers to
+    it. Each additional hypervisor needs only a name, an IP address and a MAC address.
 
-    If a vault password is given, b2ct also writes an encrypted vault.yml with random passwords for
-    root, the admin, the boot menu and the cloud's services.
+    If you supply a vault password, b2ct also writes an encrypted vault.yml with random passwords
+    for root, the admin, the boot menu and the cloud's services.
 
     \b
     Example:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 @click.group()
 def command() -> None:
-    """Take hypervisors out of service and back, and remove nodes.
+    """Drain and resume hypervisors, and remove nodes.
 
     \b
     Example:
@@ -31,14 +31,14 @@ def command() -> None:
 @planned
 @moving_options
 @remove_workers_option
-@click.option("--partly", is_flag=True, help="Begin even if some machines cannot move.")
+@click.option("--partly", is_flag=True, help="Start even if some VMs cannot migrate.")
 @nodes_argument(required=True)
 def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving: Moving) -> Work:
-    """Move all virtual machines away from hypervisors, and keep new ones away.
+    """Migrate all VMs off hypervisors, and stop scheduling new ones there.
 
-    b2ct plans where each machine goes, by room, clusters, requirements, VM groups and PCI devices.
-    If one cannot move, it says why, and changes nothing. Running machines move live. The command
-    ends when the hosts are empty.
+    b2ct plans a target for each VM, based on capacity, clusters, requirements, VM groups and PCI
+    devices. If a VM cannot migrate, it says why and changes nothing. Running VMs are live-migrated.
+    The command finishes when the hosts are empty.
 
     \b
     Example:
@@ -55,13 +55,13 @@ def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving:
 @command.command()
 @planned
 @moving_options
-@click.option("--bring-back", is_flag=True, help="Also move their former machines back.")
-@click.option("--force", is_flag=True, help="Do not check the nodes first.")
+@click.option("--bring-back", is_flag=True, help="Also migrate their previous VMs back.")
+@click.option("--force", is_flag=True, help="Skip the checks of the nodes.")
 @nodes_argument(required=True)
 def resume(
     running: RunningSite, *, nodes: tuple[str, ...], bring_back: bool, force: bool, moving: Moving
 ) -> Work:
-    """Put drained hypervisors back into service, if they pass the checks of b2ct verify.
+    """Return drained hypervisors to service, if they pass the checks of b2ct verify.
 
     \b
     Example:
@@ -81,17 +81,17 @@ def resume(
 @moving_options
 @remove_workers_option
 @is_off_option(
-    "You have made sure that the node is off, and stays off. If it is not, its machines may run"
-    " twice, and destroy their disks.",
+    "You confirm that the node is powered off and will stay off. Otherwise its VMs may run"
+    " twice, and corrupt their disks.",
     names=False,
 )
 @node_argument
 def remove(running: RunningSite, *, node: str, is_off: bool, moving: Moving) -> Work:
-    """Take a node out of the site for good. No disk is erased.
+    """Remove a node from the site permanently, without erasing any disk.
 
-    b2ct moves its machines away, stops its services, deletes its keys, takes it out of site.yml,
-    and deploys the site. Then the cluster, OpenNebula and known_hosts no longer have it. If
-    something keeps the node from leaving, b2ct says so, and changes nothing.
+    b2ct migrates its VMs away, stops its services, deletes its keys, removes it from site.yml, and
+    deploys the site. The node is then gone from the cluster, OpenNebula and known_hosts. If
+    something prevents the removal, b2ct reports it and changes nothing.
 
     \b
     Example:

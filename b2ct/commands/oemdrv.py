@@ -16,18 +16,18 @@ from b2ct.text.console import ProgressPrinter
 
 @click.command()
 @site_argument
-@media_options("OEMDRV medium")
+@media_options("OEMDRV volume")
 @click.option(
     "-o",
     "--output",
     type=click.Path(path_type=Path),
     required=True,
-    help="File to write: an ISO if its name ends in .iso, else an image for a USB stick.",
+    help="File to write: an ISO if the name ends in .iso, otherwise a USB image.",
 )
 @click.option(
     "--worker",
     is_flag=True,
-    help="Make the CD that installs the image of virtual workers, in a virtual machine.",
+    help="Build the ISO that installs a worker image inside a VM.",
 )
 @vault_options
 def command(
@@ -39,15 +39,15 @@ def command(
     vault: VaultOptions,
     as_json: bool,
 ) -> None:
-    """Make a kickstart medium for the vendor's unmodified ISO.
+    """Build a kickstart volume for use with the distribution's unmodified ISO.
 
-    The medium is for NODEs, or for all nodes with --all. Boot the server from the vendor's
-    unmodified boot ISO, with this second medium plugged in. The installer (EL 7 and later) finds
-    the kickstart on it by its label, OEMDRV. Secure Boot and the media check work as usual.
+    The volume covers NODEs, or all nodes with --all. Attach it, and boot the server from the
+    unmodified boot ISO. The installer (EL 7 and later) finds the kickstart by the volume label
+    OEMDRV. Secure Boot and the media check work as usual.
 
-    With --worker, the medium is an ISO for a virtual machine of OpenNebula with an empty disk. The
-    installer makes the disk an image for virtual workers, with AlmaLinux 9 or the release after
-    --release. b2ct downloads the key of the CVMFS client's packages for it.
+    With --worker, the output is an ISO for an OpenNebula VM with an empty disk. The installer turns
+    that disk into a worker image, with AlmaLinux 9 or the release given by --release. b2ct
+    downloads the signing key of the CVMFS packages for it.
 
     \b
     Example:

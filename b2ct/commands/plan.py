@@ -20,26 +20,27 @@ EXIT_CHANGES = 3
 
 @click.command()
 @stage_options
-@click.option("--diff", "diffs", is_flag=True, help="Show the changed lines of each file.")
+@click.option("--diff", "diffs", is_flag=True, help="Show a diff of each changed file.")
 @click.option("--exit-code", is_flag=True, help="Exit with 3 if something would change.")
 @site_options
 @nodes_argument()
 def command(*, exit_code: bool, **options: Any) -> None:  # noqa: ANN401 - those of show_plan()
-    """Show what b2ct deploy would change, host by host. Nothing is changed.
+    """Show what b2ct deploy would change on each host, without changing anything.
 
-    NODE is a node, a group, or a host pattern of Ansible such as 'all:!node2'; by default it is the
+    NODE is a node, a group, or an Ansible host pattern such as 'all:!node2'. The default is the
     whole site.
 
-    Each change has a risk: none, restart (a service restarts), network (connections may be cut)
-    or data (data may be lost). The plan comes from Ansible's check mode, which cannot predict
-    tasks that depend on earlier changes, above all on a new node; the plan lists these tasks.
-    Like a deployment, the plan ends if the precheck finds a problem or a control node does not
-    answer, goes on without other nodes that do not answer, and skips roles for which nothing has
-    changed, unless you give --full or their stage. It also names what b2ct made and site.yml no
-    longer has.
+    Each change has a risk: none, restart (a service restarts), network (connections may drop) or
+    data (data may be lost). The plan uses Ansible's check mode, which cannot predict tasks that
+    depend on earlier changes, especially on a new node. It lists those tasks, and anything that
+    b2ct created and site.yml no longer lists.
 
-    The exit code is 0 with and without changes; with --exit-code it is 3 if there are changes. It
-    is 1 if the plan of a host is incomplete, 2 for bad input and 130 after Ctrl-C.
+    Like a deployment, the plan stops if the precheck finds a problem or a control node is
+    unreachable, and skips other unreachable nodes. It also skips unchanged roles, unless you pass
+    --full or select their stage.
+
+    The exit code is 0 whether or not there are changes; with --exit-code, changes give 3. It is 1
+    if a host's plan is incomplete, 2 for bad input and 130 after Ctrl-C.
 
     \b
     Example:

@@ -29,13 +29,13 @@ if TYPE_CHECKING:
 
 @click.command()
 @dry_run_option("Only show the leftovers.")
-@consent_option("Do not ask. Data still needs --delete-data.")
+@consent_option("Do not ask for confirmation. Deleting data still needs --delete-data.")
 @click.option(
     "--delete-data",
     "consents",
     multiple=True,
     metavar="NODE:KIND:NAME",
-    help="Also delete this leftover, which holds data; may be given several times.",
+    help="Also delete this leftover, which holds data. Repeatable.",
 )
 @site_options
 @nodes_argument()
@@ -50,14 +50,15 @@ def command(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Remove what b2ct made, and site.yml no longer has.
+    """Remove leftovers: what b2ct created and site.yml no longer lists.
 
-    NODE is a node, a group, or a host pattern of Ansible such as 'all:!node2'; by default it is the
+    NODE is a node, a group, or an Ansible host pattern such as 'all:!node2'. The default is the
     whole site.
 
-    It shows the leftovers on the nodes and in OpenNebula, asks, and removes them. One that holds
-    data is deleted only if you name it with --delete-data. Accounts are locked, never deleted, and
-    what b2ct did not make is never touched. If the command is interrupted, run it again.
+    This shows the leftovers on the nodes and in OpenNebula, asks for confirmation, and removes
+    them. A leftover that holds data is deleted only if you name it with --delete-data. Accounts are
+    locked, never deleted. Anything that b2ct did not create is left alone. If the command is
+    interrupted, run it again.
 
     The exit code is 0 on success, 1 if a node could not be searched or a removal failed, 2 for bad
     input and 130 after Ctrl-C.

@@ -30,28 +30,28 @@ _STEPS = ("install", "deploy", "verify")
     type=click.Choice(_STEPS),
     default=_STEPS[-1],
     show_default=True,
-    help="The last step.",
+    help="Stop after this step.",
 )
-@json_option("Report as JSON; all else goes to stderr.")
+@json_option("Report as JSON; all other output goes to stderr.")
 @vault_options
 def command(
     site: Path, *, nodes: tuple[str, ...], until: str, as_json: bool, vault: VaultOptions
 ) -> None:
-    """Install, deploy and verify a site on empty virtual machines.
+    """Install, deploy and verify a site on empty VMs.
 
-    Each node, or each NODE, becomes an empty virtual server that boots the install key of the site
-    and installs itself from the system image. Then b2ct deploy configures the servers, and b2ct
-    verify checks them. Real servers are not touched: a simulated power switch replaces the fence
-    devices, and sections of site.yml that need other nodes are left out.
+    Each node, or each NODE, becomes an empty VM that boots the site's USB key and installs the
+    system image. b2ct deploy then configures the VMs, and b2ct verify checks them. Real servers are
+    not touched: a simulated power switch replaces the fence devices, and sections of site.yml that
+    need other nodes are skipped.
 
-    To simulate failures without waiting for an installation, use b2ct lab up: its machines are
-    ready-made.
+    To simulate failures without waiting for an installation, use b2ct lab up, which starts prebuilt
+    VMs.
 
-    The virtual servers go on running: b2ct lab ssh logs in to them, b2ct lab down removes them.
-    Run the command again to continue after an interruption.
+    The VMs keep running afterwards: b2ct lab ssh logs in to them, and b2ct lab down removes them.
+    After an interruption, run the command again to resume.
 
-    Servers with Enterprise Linux cannot be rehearsed. Without KVM, the machines are emulated, which
-    is about ten times slower. The exit code is 1 if b2ct deploy or b2ct verify fails.
+    Enterprise Linux nodes cannot be rehearsed. Without KVM, the VMs are emulated, which is about
+    ten times slower. The exit code is 1 if b2ct deploy or b2ct verify fails.
 
     \b
     Example:

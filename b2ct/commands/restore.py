@@ -18,9 +18,14 @@ if TYPE_CHECKING:
 
 @click.command()
 @planned
-@click.option("--backup", default="", metavar="NAME", help="One of b2ct backup list, not the last.")
+@click.option(
+    "--backup",
+    default="",
+    metavar="NAME",
+    help="Backup to restore, from b2ct backup list. Default: the latest.",
+)
 @click.option("--only", multiple=True, metavar="PART", help="Restore only this part. Repeatable.")
-@consent_option("Replace parts that the nodes still have.")
+@consent_option("Replace parts that still exist on the nodes.")
 @discard_option
 @lost_option
 def command(
@@ -32,11 +37,11 @@ def command(
     discard_current: bool,
     is_off: tuple[str, ...],
 ) -> Work:
-    """Bring lost control nodes back from a backup, while the virtual machines go on.
+    """Restore lost control nodes from a backup, while the VMs keep running.
 
-    Install the nodes again, and run this command instead of b2ct deploy. Before OpenNebula starts,
-    it compares the old database with the hypervisors, so that no ID, disk or address is given out
-    twice and no machine runs twice. At the end it says what you must look after.
+    Reinstall the nodes, then run this command instead of b2ct deploy. Before OpenNebula starts,
+    b2ct reconciles the old database with the hypervisors, so that no ID, disk or address is reused
+    and no VM runs twice. At the end, it lists what needs your attention.
 
     \b
     Example:

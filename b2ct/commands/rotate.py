@@ -24,17 +24,19 @@ if TYPE_CHECKING:
 )
 @nodes_argument()
 def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
-    """Replace keys while the site runs.
+    """Rotate keys while the site is running.
 
-    WHAT is oneadmin (the ssh key with which OpenNebula logs in), host-keys (those of sshd, also in
-    known_hosts on the nodes and here), cluster (Corosync's key on the hypervisors), pair (the key
-    of Heartbeat or Corosync, and DRBD's secret), batch (munge's key, and that of the workers'
-    tunnel) or serveradmin (the password of the web services). All nodes that know a key must
-    answer. With host-keys, NODE names the nodes whose keys are replaced; by default it is all.
+    WHAT is oneadmin (OpenNebula's ssh key), host-keys (the ssh host keys, also updated in
+    known_hosts on the nodes and this workstation), cluster (the hypervisors' Corosync key), pair
+    (the HA pair's Heartbeat or Corosync key, and the DRBD secret), batch (the munge key, and the
+    key of the workers' VPN) or serveradmin (the password of the web services).
 
-    Other passwords, the keys for EC2 and other sites, and the secrets of machines are in the vault.
-    docs/how-to/rotate-secrets.md says how each one is applied:
-    b2ct deploy does not change those of root, the admins, the boot menu and the backups.
+    All nodes that hold the key must be reachable. With host-keys, NODE selects the nodes whose keys
+    are rotated; the default is all.
+
+    Other passwords, the EC2 and site-to-site VPN keys, and VM secrets are in the vault.
+    docs/how-to/rotate-secrets.md explains how to apply each one: b2ct deploy does not change the
+    passwords of root, the admins, the boot menu or the backups.
 
     \b
     Example:

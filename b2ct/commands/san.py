@@ -15,7 +15,7 @@ from b2ct.remote.fleet import Login
 
 @click.group()
 def command() -> None:
-    """Check, show and grow the shared disks.
+    """Check, show and grow SAN storage (LUNs, clustered LVM, GFS2).
 
     \b
     Example:
@@ -28,13 +28,13 @@ def command() -> None:
 @command.command()
 @site_options
 def check(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
-    """Check the shared disks before the first deployment.
+    """Check the LUNs before the first deployment, without changing anything.
 
-    Nothing is changed. The check reports disks that a member does not see, or sees over too few
-    paths; data on a disk that would be lost; and a volume group that belongs to another cluster.
-    iSCSI disks and multipath names exist only after the first run of the stage storage.
+    This reports LUNs that a member cannot see or sees over too few paths, data on a LUN that would
+    be lost, and a volume group that belongs to another cluster. iSCSI LUNs and multipath names
+    exist only after the storage stage has run once.
 
-    The exit code is 0 if no problem was found, 1 if one was, 2 for bad input.
+    The exit code is 0 if no problem was found, 1 if one was, and 2 for bad input.
 
     \b
     Example:
@@ -46,11 +46,11 @@ def check(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> No
 @command.command()
 @site_options
 def grow(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
-    """Grow the shared file system onto new or enlarged disks.
+    """Grow the shared file system onto new or enlarged LUNs.
 
-    Add the new disks to site.yml first. The volume group, the volume and the file system grow while
-    they are in use, and new members get their journals. Nothing is shrunk, and no disk is erased
-    without consent.
+    Add new LUNs to site.yml first. The volume group, logical volume and file system grow online,
+    and new members get their GFS2 journals. Nothing is shrunk, and no LUN is erased without
+    consent.
 
     \b
     Example:
@@ -62,9 +62,9 @@ def grow(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> Non
 @command.command()
 @site_options
 def status(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
-    """Show the disks of each member, and the free space.
+    """Show each member's LUNs, and the free space.
 
-    The exit code is 0 if no problem was found, 1 if one was, 2 for bad input.
+    The exit code is 0 if no problem was found, 1 if one was, and 2 for bad input.
 
     \b
     Example:

@@ -16,8 +16,8 @@ from b2ct.schema import schema_text
 def command(output: Path | None) -> None:
     """Print the JSON Schema of site.yml, for editors.
 
-    With it an editor completes keys and marks mistakes as you type. Most editors find the schema
-    through a comment at the top of site.yml:
+    With the schema, an editor completes settings and flags mistakes as you type. Most editors find
+    it through a comment at the top of site.yml:
 
     \b
       # yaml-language-server: $schema=../site.schema.json

@@ -20,15 +20,15 @@ FORMATS = ("text", "svg", "html", "json")
     "--format",
     "form",
     type=click.Choice(FORMATS),
-    help="Format. Default: the ending of the output file's name, else text.",
+    help="Output format. Default: from the output file's extension, otherwise text.",
 )
 @output_option
 @json_option("The same as --format json.")
 def command(site: Path, *, form: str | None, output: Path | None, as_json: bool) -> None:
-    """Show the nodes of a site, and a picture of its networks.
+    """Show a site's nodes, and a diagram of its networks.
 
-    The output is text for the terminal, an SVG picture, a web page, or JSON for programs, with all
-    defaults filled in. It contains no secrets, because vault.yml is not read.
+    The output is terminal text, SVG, HTML or JSON, with all defaults filled in. It contains no
+    secrets, because vault.yml is not read.
 
     \b
     Example:

@@ -18,17 +18,17 @@ if TYPE_CHECKING:
 
 @click.command()
 @planned
-@consent_option(
-    "Required, because all machines and nodes are switched off, and running jobs are lost."
-)
+@consent_option("Required, because all VMs and nodes are powered off, and running jobs are lost.")
 @time_option(
     "--grace", "grace_s", 5, "How long a guest may take to shut down.", Duration("minutes")
 )
-@click.option("--suspend", is_flag=True, help="Suspend the guests that still run after that.")
+@click.option(
+    "--suspend", is_flag=True, help="Suspend guests that are still running after the grace period."
+)
 @click.option(
     "--force-off",
     is_flag=True,
-    help="Cut their power; with --suspend, only if that fails. They may lose data.",
+    help="Force those guests off; with --suspend, only if suspending fails. They may lose data.",
 )
 @power_options
 def command(
@@ -41,10 +41,10 @@ def command(
     is_off: tuple[str, ...],
     limit_s: float,
 ) -> Work:
-    """Shut down all virtual machines, services and nodes, before a power cut.
+    """Shut down all VMs, services and nodes before a power outage.
 
-    Nothing fails over, and no node is fenced. OpenNebula notes which machines ran, and workers are
-    terminated. The services stay stopped, also after a boot, until b2ct startup.
+    Nothing fails over, and no node is fenced. The running VMs are recorded in OpenNebula, and
+    workers are terminated. Services stay stopped, even after a reboot, until you run b2ct startup.
 
     \b
     Example:

@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 @planned
 @power_options
 def command(running: RunningSite, *, is_off: tuple[str, ...], limit_s: float) -> Work:
-    """Start the nodes, services and virtual machines that b2ct shutdown has stopped.
+    """Start the nodes, services and VMs that b2ct shutdown stopped.
 
-    Nodes with a management board in site.yml are switched on through it; you switch on the others.
-    The services start when all nodes answer, so that none is fenced for being late. This also takes
-    back a shutdown that was interrupted.
+    Nodes with a BMC in site.yml are powered on through it; power on the others yourself. Services
+    start only when all nodes are reachable, so that no node is fenced for booting late. This also
+    undoes an interrupted shutdown.
 
     \b
     Example:

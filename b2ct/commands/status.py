@@ -14,13 +14,13 @@ from b2ct.remote.fleet import Login
 @click.command()
 @site_options
 def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> None:
-    """Show whether a site is well.
+    """Show the health of a site.
 
-    It shows the nodes with their versions and pending updates, the machines and the free room, the
-    failover pair, the storage, the certificates and the last backup. It takes seconds, and looks at
-    less than b2ct verify.
+    This shows the nodes with their versions and pending updates, the VMs and free capacity, the HA
+    pair, storage, certificates and the last backup. It takes seconds, and checks less than b2ct
+    verify.
 
-    The exit code is 0 if the site is well, 1 if it has a problem, and 2 for bad input.
+    The exit code is 0 if the site is healthy, 1 if it has a problem, and 2 for bad input.
 
     \b
     Example:

@@ -21,12 +21,14 @@ if TYPE_CHECKING:
 @remove_workers_option
 @nodes_argument()
 def command(running: RunningSite, *, nodes: tuple[str, ...], moving: Moving) -> Work:
-    """Install the system's updates and restart, one node after the other.
+    """Install OS updates and reboot, one node at a time.
 
-    By default this concerns all nodes that need it. Each hands over its machines or services first,
-    and gets its machines back when it passes its checks. At the first failure the command stops,
-    and the other nodes do the work. OpenNebula's own packages stay as they are. A machine that no
-    other host can take stays if it is off; --interrupt shuts it down, and starts it again.
+    By default, all nodes that need it are updated. Each node first hands over its VMs or services,
+    and gets its VMs back once it passes its checks. The command stops at the first failure, and the
+    other nodes carry the load. OpenNebula's own packages are not updated.
+
+    A VM that no other host can take stays in place if it is powered off. If it is running,
+    --interrupt shuts it down and starts it again afterwards.
 
     \b
     Example:

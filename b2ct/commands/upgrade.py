@@ -16,13 +16,13 @@ if TYPE_CHECKING:
 
 @click.command()
 @planned
-@timeout_option(10, "How long to wait for machines that are starting, moving or being saved.")
+@timeout_option(10, "How long to wait for VMs that are starting, migrating or being saved.")
 def command(running: RunningSite, *, limit_s: float) -> Work:
-    """Upgrade OpenNebula to the newest release of the line in site.yml.
+    """Upgrade OpenNebula to the latest version of the release line in site.yml.
 
-    Virtual machines keep running, but for some minutes nobody can start or change one. If packages,
-    configuration or database cannot be upgraded, the old ones are put back. To change the release
-    line, first set opennebula.version. An older line is refused.
+    VMs keep running, but cannot be started or changed for a few minutes. If the packages,
+    configuration or database cannot be upgraded, they are rolled back. To change the release line,
+    set opennebula.version first. Downgrading to an older line is refused.
 
     \b
     Example:

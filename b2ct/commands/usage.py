@@ -35,13 +35,18 @@ def _month(_: click.Context, option: click.Parameter, text: str | None) -> str:
     "--by",
     type=click.Choice(["month", "organisation", "user"]),
     multiple=True,
-    help="What has a row of its own. Repeatable; by default all three.",
+    help="Group the rows by this. Repeatable. Default: all three.",
 )
 @click.option("--from", "first", metavar="MONTH", callback=_month, help="First month or year.")
 @click.option("--to", "last", metavar="MONTH", callback=_month, help="Last month or year.")
-@click.option("--organisation", multiple=True, metavar="GROUP", help="Only this one. Repeatable.")
-@click.option("--csv", "sheet", type=_FILE, help="Write the rows to this file, for a spreadsheet.")
-@click.option("--html", "page", type=_FILE, help="Write a page with charts to this file.")
+@click.option(
+    "--organisation",
+    multiple=True,
+    metavar="GROUP",
+    help="Show only this organisation. Repeatable.",
+)
+@click.option("--csv", "sheet", type=_FILE, help="Write the rows to this CSV file.")
+@click.option("--html", "page", type=_FILE, help="Write an HTML report with charts to this file.")
 def command(
     site: Path,
     *,
@@ -55,11 +60,11 @@ def command(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Show what the virtual machines have used.
+    """Report the resource usage of VMs (accounting).
 
-    It shows wall time, CPU time, memory and efficiency by month (in UTC), organisation and user.
-    An organisation is a group of OpenNebula. The site needs the section usage. The table and JSON
-    also have the machines and hours in other clouds.
+    This shows wall time, CPU time, memory and efficiency by month (UTC), organisation and user. An
+    organisation is an OpenNebula group. site.yml must have a usage section. The table and the JSON
+    also include the VMs and hours in other clouds.
 
     \b
     Example:

@@ -34,7 +34,7 @@ _FILE = click.Path(path_type=Path)
 
 @click.group()
 def command() -> None:
-    """Make install keys, and write them to USB sticks.
+    """Build installer images, and write them to USB keys.
 
     \b
     Example:
@@ -46,17 +46,17 @@ def command() -> None:
 
 @command.command("image")
 @site_argument
-@media_options("key")
+@media_options("USB image")
 @base_option
 @click.option(
     "--from",
     "source",
     type=click.Choice(["image", "mirror"]),
-    help="Install a system image that the key carries, or packages from a mirror."
-    " Default: image for Debian, mirror for Enterprise Linux.",
+    help="Install from a system image on the USB key, or from a package mirror. Default: image"
+    " for Debian, mirror for Enterprise Linux.",
 )
 @click.option("-o", "--output", type=_FILE, required=True, help="The image to write.")
-@click.option("--size", type=SizeType(), help="Size of the image; by default as small as possible.")
+@click.option("--size", type=SizeType(), help="Size of the image. Default: as small as possible.")
 @vault_options
 def image_command(
     site: Path,
@@ -69,19 +69,19 @@ def image_command(
     vault: VaultOptions,
     as_json: bool,
 ) -> None:
-    """Make an install key for NODEs, or for all nodes with --all.
+    """Build a USB installer image for NODEs, or for all nodes with --all.
 
-    The result is an image, which b2ct usb write copies to a stick.
+    b2ct usb write copies the image to a USB key.
 
-    The key has one FAT32 partition with the site's label, and boots with BIOS and UEFI. With --all,
-    or with several nodes, the kickstart recognises each server by its MAC address or serial
-    number; the menu also lists each node, and asks for the settings of servers that are not in
-    site.yml. The manifest beside the image lists its base medium, its nodes and its SHA256.
+    The image has one FAT32 partition with the site's label, and boots with BIOS and UEFI. With
+    --all or several nodes, the kickstart identifies each server by MAC address or serial number.
+    The boot menu also lists each node, and the installer prompts for the settings of servers that
+    are not in site.yml. A manifest next to the image lists its base ISO, its nodes and its SHA256.
 
-    A key for Debian carries a system image, so that it installs a server in minutes and without a
-    network. The image is built if the site has none yet. One key installs all releases of Debian
-    that the site uses; any other key installs one release. For Enterprise Linux, --from image uses
-    an image that b2ct image capture has captured.
+    A Debian USB key carries a system image, which installs a server in minutes without a network.
+    The system image is built first if the site has none. One USB key covers all Debian releases in
+    the site; any other release needs its own. For Enterprise Linux, --from image uses an image from
+    b2ct image capture.
 
     \b
     Example:
@@ -141,7 +141,7 @@ def image_command(
 @click.argument("image", type=_FILE)
 @json_option()
 def inspect_command(image: Path, *, as_json: bool) -> None:
-    """Show how a key boots, and check its boot menu.
+    """Show how a USB key or its image boots, and check its boot menu.
 
     \b
     Example:
@@ -162,7 +162,7 @@ def inspect_command(image: Path, *, as_json: bool) -> None:
 @json_option()
 @click.pass_context
 def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None:
-    """List the USB sticks, and whether they can be written to.
+    """List the USB keys, and whether b2ct can write to them.
 
     \b
     Example:
@@ -191,7 +191,7 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
 @click.argument("device", type=_FILE, shell_complete=_complete.sticks)
 @dry_run_option("Run all checks, but write nothing.")
 @consent_option(
-    "Model and serial number of the stick, for scripts: b2ct then does not ask for them.",
+    "Model and serial number of the USB key, to skip the prompt in scripts.",
     "'MODEL SERIAL'",
 )
 @click.option(
@@ -200,9 +200,9 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
     default=SIZE_LIMIT // 10**9,
     show_default=True,
     metavar="GB",
-    help="Refuse larger devices: they are rarely USB sticks.",
+    help="Refuse larger devices, which are rarely USB keys.",
 )
-@json_option("Result as JSON; progress as JSON lines.")
+@json_option("Print the result as JSON, and progress as JSON lines.")
 @click.pass_context
 def write_command(
     ctx: click.Context,
@@ -214,12 +214,12 @@ def write_command(
     max_size: int,
     as_json: bool,
 ) -> None:
-    """Write an image to a USB stick, and verify it.
+    """Write an image to a USB key, and verify it.
 
-    IMAGE is an install key or an ISO. DEVICE is the name of the stick in /dev/disk/by-id, as b2ct
-    usb list shows it. Everything on the stick is lost, so you confirm it by typing its model and
+    IMAGE is a USB installer image or an ISO. DEVICE is the USB key's name in /dev/disk/by-id, as
+    shown by b2ct usb list. The USB key is erased, so you must confirm by typing its model and
     serial number. Devices that are mounted, in use, not removable or not on USB are refused. If
-    several sticks have the same serial number, use the name of the USB port in /dev/disk/by-path.
+    several USB keys have the same serial number, use the port's name in /dev/disk/by-path.
 
     \b
     Example:

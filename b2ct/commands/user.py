@@ -23,7 +23,7 @@ _names = click.argument("names", nargs=-1, required=True, metavar="NAME...")
 
 @click.group()
 def command() -> None:
-    """List the users of OpenNebula, shut them out, and let them in again.
+    """List OpenNebula users, and ban or unban them.
 
     \b
     Example:
@@ -51,16 +51,16 @@ def list_users(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) 
 
 @command.command()
 @partial(planned, urgent=True)
-@click.option("--reason", default="", help="Why; b2ct user list shows it.")
+@click.option("--reason", default="", help="Reason for the ban, shown by b2ct user list.")
 @click.option(
     "--stop-machines",
     is_flag=True,
-    help="Also cut the power of their machines. The disks stay, except those of workers.",
+    help="Also force their VMs off. Disks are kept, except those of workers.",
 )
 @click.option(
-    "--in-advance", is_flag=True, help="Accept people of the directory who have never logged in."
+    "--in-advance", is_flag=True, help="Allow banning LDAP users who have never logged in."
 )
-@timeout_option(10, "How long to wait until the machines are off.")
+@timeout_option(10, "How long to wait for the VMs to power off.")
 @_names
 def ban(
     running: RunningSite,
@@ -71,10 +71,10 @@ def ban(
     in_advance: bool,
     limit_s: float,
 ) -> Work:
-    """Shut users out at once, with their tokens. No deployment lets them in again.
+    """Ban users immediately, and invalidate their tokens.
 
-    The web interface restarts, so all other users have to log in again. The command also works
-    while another one has locked the site.
+    A deployment never lifts the ban. The web interface restarts, so all other users have to log in
+    again. This also works while another command holds the site's lock.
 
     \b
     Example:
@@ -99,7 +99,7 @@ def ban(
 @planned
 @_names
 def unban(running: RunningSite, *, names: tuple[str, ...]) -> Work:
-    """Let banned users log in again. Their old login tokens stay invalid.
+    """Lift a ban. The users' old login tokens stay invalid.
 
     \b
     Example:

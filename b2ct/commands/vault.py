@@ -20,10 +20,10 @@ from b2ct.system.process import ansible_locale
 
 @click.group()
 def command() -> None:
-    """Create, show and edit vault.yml, the encrypted file of a site's passwords.
+    """Create, view and edit vault.yml, the site's encrypted password file.
 
-    SITE is the site, or the path of an encrypted file. If no option or setting gives the vault
-    password, b2ct asks for it. The editor is that of $EDITOR.
+    SITE is the site, or the path of an encrypted file. b2ct prompts for the vault password unless
+    an option or setting supplies it. $EDITOR selects the editor.
 
     \b
     Example:
@@ -35,7 +35,7 @@ def command() -> None:
 @site_argument
 @vault_options
 def create(site: Path, vault: VaultOptions) -> None:
-    """Write a new vault.yml in your editor.
+    """Create vault.yml in your editor.
 
     \b
     Example:
@@ -48,7 +48,7 @@ def create(site: Path, vault: VaultOptions) -> None:
 @site_argument
 @vault_options
 def edit(site: Path, vault: VaultOptions) -> None:
-    """Change vault.yml in your editor.
+    """Edit vault.yml in your editor.
 
     \b
     Example:
@@ -61,7 +61,7 @@ def edit(site: Path, vault: VaultOptions) -> None:
 @site_argument
 @vault_options
 def view(site: Path, vault: VaultOptions) -> None:
-    """Show the passwords of vault.yml.
+    """Show the passwords in vault.yml.
 
     \b
     Example:
@@ -74,7 +74,7 @@ def view(site: Path, vault: VaultOptions) -> None:
 @site_argument
 @vault_options
 def encrypt(site: Path, vault: VaultOptions) -> None:
-    """Encrypt a vault.yml that is plain text.
+    """Encrypt a plaintext vault.yml.
 
     \b
     Example:
@@ -93,7 +93,7 @@ def encrypt(site: Path, vault: VaultOptions) -> None:
 )
 @vault_options
 def rekey(site: Path, new: str | None, vault: VaultOptions) -> None:
-    """Encrypt vault.yml with a new vault password.
+    """Re-encrypt vault.yml with a new vault password.
 
     \b
     Example:

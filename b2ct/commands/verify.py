@@ -53,7 +53,7 @@ def _is_site(word: object) -> bool:
     multiple=True,
     metavar="AREA",
     shell_complete=_complete.check_areas,
-    help="Run only the checks of this area, such as squid; may be given several times.",
+    help="Run only the checks of this area, such as squid. Repeatable.",
 )
 @click.option("--junit", type=click.Path(path_type=Path), help="Write JUnit XML to this file.")
 @click.option(
@@ -79,7 +79,7 @@ def _is_site(word: object) -> bool:
     type=click.IntRange(1, 256),
     default=8,
     show_default=True,
-    help="Number of hosts that are checked at the same time.",
+    help="Number of hosts to check in parallel.",
 )
 @click.option("-q", "--quiet", is_flag=True, help="Show only checks that did not pass.")
 @login_options
@@ -99,18 +99,20 @@ def command(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Check all services of a site.
+    """Check all services of a site, with testinfra.
 
-    NODE is a node or group; by default all nodes are checked. Each check is one line of the report;
-    a failed check also shows the reason and the last lines of the unit's journal. A node that does
-    not answer, or on which nothing could be checked, counts as a failure. Put your own checks into
-    the folder checks/ beside site.yml. The report also names what b2ct made and site.yml no longer
-    has; that is a failure only if it still gives access.
+    NODE is a node or group; the default is all nodes. Each check is one line of the report. A
+    failed check also shows the reason and the last lines of the unit's journal. A node counts as
+    failed if it is unreachable or no check could run on it. Put your own checks in the directory
+    checks/ next to site.yml.
 
-    Nothing is changed on the nodes. If site.yml names a template under opennebula.test_template, a
-    virtual machine is started from it, and removed again.
+    The report also lists what b2ct created and site.yml no longer lists. Such a leftover is a
+    failure only if it still grants access.
 
-    The exit code is 0 if the site is accepted, 1 if a check failed, 2 for bad input and 130 after
+    Nothing is changed on the nodes. If site.yml sets opennebula.test_template, a test VM is started
+    from that template and removed again.
+
+    The exit code is 0 if the site passes, 1 if a check failed, 2 for bad input and 130 after
     Ctrl-C.
 
     \b

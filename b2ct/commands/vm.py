@@ -17,7 +17,7 @@ from b2ct.text.console import ProgressPrinter
 
 @click.group()
 def command() -> None:
-    """Try, import and export virtual machines.
+    """Start a test VM, and import and export VMs.
 
     \b
     Example:
@@ -31,12 +31,10 @@ def command() -> None:
 @click.option(
     "--template",
     metavar="NAME",
-    help="Start the machine from this template. Default: opennebula.test_template of site.yml.",
+    help="Start the VM from this template. Default: opennebula.test_template in site.yml.",
 )
-@click.option("--keep", is_flag=True, help="Leave the machine there, also if a step fails.")
-@timeout_option(
-    600, "Give up if the machine is not reachable after this time.", "seconds", (10, 7200)
-)
+@click.option("--keep", is_flag=True, help="Keep the VM, even if a step fails.")
+@timeout_option(600, "Give up if the VM is not reachable after this time.", "seconds", (10, 7200))
 @site_options
 def try_(
     site: Path,
@@ -48,15 +46,14 @@ def try_(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Start a virtual machine, wait until ssh works, and remove it.
+    """Start a test VM, wait until ssh works, and remove it.
 
-    The report shows how long each step took: placed by the scheduler, image copied, started by the
-    hypervisor, booted, and the ssh key accepted. If a step fails, it shows OpenNebula's reason and
-    what to look at. Then it tries a port that the machine's security groups do not open: the
-    request must be dropped.
+    The report shows the duration of each step: scheduling, image transfer, start on the hypervisor,
+    boot and ssh login. If a step fails, it shows OpenNebula's reason and where to look. The command
+    also probes a port that the VM's security groups do not open; that connection must be dropped.
 
-    The ssh key is new and exists only while the command runs. The machine is also removed after
-    Ctrl-C, and if the connection is lost.
+    The ssh key is generated for this run and then discarded. The VM is removed even after Ctrl-C or
+    a lost connection.
 
     The exit code is 0 if ssh worked, 1 if a step failed, 2 for bad input, and 130 after Ctrl-C.
 
@@ -84,7 +81,7 @@ def try_(
 
 
 _copy_timeout = timeout_option(
-    7200, "Give up if OpenNebula needs longer than this to copy one disk.", "seconds"
+    7200, "Give up if OpenNebula takes longer than this to copy one disk.", "seconds"
 )
 
 
@@ -93,34 +90,53 @@ _copy_timeout = timeout_option(
 @click.argument(
     "files", nargs=-1, required=True, type=click.Path(exists=True, dir_okay=False, path_type=Path)
 )
-@click.option("--name", metavar="NAME", help="Of the template and image. Default: the file's.")
-@click.option("--owner", metavar="USER", help="Who gets them. Default: oneadmin.")
 @click.option(
-    "--datastore", metavar="NAME", default="default", show_default=True, help="For the images."
+    "--name", metavar="NAME", help="Name of the template and image. Default: the file name."
+)
+@click.option(
+    "--owner", metavar="USER", help="Owner of the template and images. Default: oneadmin."
+)
+@click.option(
+    "--datastore",
+    metavar="NAME",
+    default="default",
+    show_default=True,
+    help="Datastore for the images.",
 )
 @click.option(
     "--network",
     "networks",
     multiple=True,
     metavar="NAME",
-    help="Add a card on this virtual network. Repeatable. Default: the cloud's only one.",
+    help="Add a NIC on this virtual network. Repeatable. Default: the cloud's network, if it has"
+    " only one.",
 )
-@click.option("--no-network", is_flag=True, help="Give the machine no network card.")
-@click.option("--cpus", type=click.IntRange(1), help="Default: as in the OVA, or 2.")
+@click.option("--no-network", is_flag=True, help="Give the VM no NIC.")
 @click.option(
-    "--cpu-model", metavar="NAME", default="", help="One of libvirt's. Default: the host's."
+    "--cpus", type=click.IntRange(1), help="Number of CPUs. Default: as in the OVA, or 2."
 )
-@click.option("--memory", type=SizeType(), help="Default: as in the OVA, or 4GiB.")
 @click.option(
-    "--uefi/--bios", default=None, help="Default: as in the OVA, or what the partitions need."
+    "--cpu-model", metavar="NAME", default="", help="A libvirt CPU model. Default: the host's."
+)
+@click.option("--memory", type=SizeType(), help="Memory size. Default: as in the OVA, or 4GiB.")
+@click.option(
+    "--uefi/--bios",
+    default=None,
+    help="Firmware type. Default: as in the OVA, or detected from the partitions.",
 )
 @click.option(
     "--local-time/--utc",
     default=None,
-    help="The machine's clock; Windows expects local time. Default: as in the OVA, or UTC.",
+    help="The VM's clock; Windows expects local time. Default: as in the OVA, or UTC.",
 )
-@click.option("--persistent", is_flag=True, help="For one machine, whose changes the images keep.")
-@click.option("--virtio", is_flag=True, help="Use faster devices: the guest has virtio drivers.")
+@click.option(
+    "--persistent",
+    is_flag=True,
+    help="Make the images persistent: one VM uses them, and its changes are kept.",
+)
+@click.option(
+    "--virtio", is_flag=True, help="Use the faster virtio devices. The guest must have the drivers."
+)
 @_copy_timeout
 def import_(
     site: Path,
@@ -143,11 +159,11 @@ def import_(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Make images and a template of a machine from a desktop.
+    """Import a VirtualBox, VMware or Hyper-V VM as images and a template.
 
-    FILES is one OVA, or the disks of one machine as VMDK, VDI, VHDX or qcow2; it boots from the
-    first. A file that refers to other files is refused. The template has SATA disks and Intel's
-    network card, so the guest needs no virtio drivers. No image or template is ever replaced.
+    FILES is one OVA, or one VM's disks as VMDK, VDI, VHDX or qcow2, with the boot disk first. A
+    file that references other files is refused. The template uses SATA disks and an Intel NIC, so
+    the guest needs no virtio drivers. Existing images and templates are never replaced.
 
     \b
     Example:
@@ -189,10 +205,15 @@ def import_(
     "--output",
     required=True,
     type=click.Path(dir_okay=False, path_type=Path),
-    help="The file to write: .ova for the whole machine; .vmdk, .vdi, .vhdx or .qcow2 for a disk.",
+    help="File to write: .ova for the whole VM; .vmdk, .vdi, .vhdx or .qcow2 for one disk.",
 )
 @click.option(
-    "--disk", "disks", multiple=True, type=int, metavar="ID", help="Only this disk. Repeatable."
+    "--disk",
+    "disks",
+    multiple=True,
+    type=int,
+    metavar="ID",
+    help="Export only this disk. Repeatable.",
 )
 @consent_option("Replace the file if it exists.")
 @_copy_timeout
@@ -208,10 +229,11 @@ def export(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Write a machine of the cloud to a file for a desktop.
+    """Export a VM to an OVA or disk file, for a desktop hypervisor.
 
-    MACHINE is its ID or name. It must be powered off or undeployed, and stays as it is. Only you
-    can read the file: it has all data of the disks, passwords and keys included.
+    MACHINE is the VM's ID or name. The VM must be powered off or undeployed, and is not changed.
+    Only you can read the file, because it contains all data on the disks, including passwords and
+    keys.
 
     \b
     Example:

@@ -13,9 +13,9 @@ from b2ct.load import VaultOptions, read_site
 
 @click.group()
 def command() -> None:
-    """Join the virtual machines of this site with those of another one.
+    """Connect this site's VMs to another site over a WireGuard VPN.
 
-    The section vpn of site.yml describes the tunnel, and b2ct deploy sets it up.
+    The vpn section of site.yml describes the tunnel, and b2ct deploy sets it up.
 
     \b
     Example:
@@ -28,10 +28,10 @@ def command() -> None:
 @json_option()
 @vault_options
 def handover(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
-    """Write what the other site's admin puts into their site.yml.
+    """Print the settings that the other site's admin adds to their site.yml.
 
-    This is the gateway's endpoint and public key, and the subnet of the virtual machines. It has
-    no secret. It needs the password of the vault.
+    These are the gateway's endpoint and public key, and the VM subnet. The output contains no
+    secret, but the command needs the vault password.
 
     \b
     Example:

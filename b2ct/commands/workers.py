@@ -18,10 +18,10 @@ from b2ct.text.console import ProgressPrinter
 
 @click.group()
 def command() -> None:
-    """Let an organisation such as Belle II run its jobs on virtual machines.
+    """Let an organisation such as Belle II run its jobs on worker VMs.
 
-    The section workers of site.yml describes them, and b2ct deploy creates their objects in
-    OpenNebula.
+    The workers section of site.yml describes them, and b2ct deploy creates their OpenNebula
+    objects.
 
     \b
     Example:
@@ -32,7 +32,7 @@ def command() -> None:
 
 
 @command.command()
-@click.option("--with-password", is_flag=True, help="Write the user's password, too.")
+@click.option("--with-password", is_flag=True, help="Include the user's password.")
 @site_options
 @click.argument("names", nargs=-1, metavar="[NAME]...", shell_complete=_complete.workers)
 def handover(
@@ -44,11 +44,11 @@ def handover(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Write what the organisation's administrators need to start workers.
+    """Print what the organisation's admins need to start workers.
 
-    This is the address of OpenNebula, the certificate of the site's authority, the user, the
-    template, the limits, and the configuration for DIRAC, or for HTCondor and boto3. The password
-    is left out: send it separately. Without NAME, all workers of the site are described.
+    The output has OpenNebula's endpoint, the site's CA certificate, the user, the template, the
+    limits, and the configuration for DIRAC, or for HTCondor and boto3. It omits the password: send
+    that separately. Without NAME, it covers all of the site's workers.
 
     \b
     Example:
@@ -72,13 +72,13 @@ def handover(
 def probe(
     site: Path, *, names: tuple[str, ...], as_json: bool, login: Login, vault: VaultOptions
 ) -> None:
-    """Check that DIRAC, or a client of EC2, can start workers, with its own calls.
+    """Check that DIRAC or an EC2 client can start workers, using the same API calls.
 
-    It logs in as the user of the workers, from this machine. Nothing is started. It needs the
-    password of the vault. It also reports if the hypervisors are too small for all workers.
+    This logs in from this workstation as the workers' user, and needs the vault password. It starts
+    nothing. It also reports if the hypervisors cannot hold all the workers.
 
-    The exit code is 0 if nothing would stop it, 1 if something would, 2 for bad input and if
-    OpenNebula does not answer.
+    The exit code is 0 if workers could start, 1 if not, and 2 for bad input or if OpenNebula is
+    unreachable.
 
     \b
     Example:
@@ -99,17 +99,22 @@ def probe(
 
 
 @command.command("send-image")
-@click.option("--url", metavar="URL", help="Where the cloud finds the image; nothing is served.")
+@click.option(
+    "--url",
+    metavar="URL",
+    help="URL from which the cloud downloads the image. b2ct then does not serve it.",
+)
 @click.option(
     "--listen",
     metavar="ADDRESS:PORT",
-    help="Where this machine serves it; by default port 8080 of its address towards the cloud.",
+    help="Address on which this workstation serves the image. Default: port 8080 of its address"
+    " towards the cloud.",
 )
-@click.option("--datastore", metavar="NAME", help="The datastore there, if it has several.")
+@click.option("--datastore", metavar="NAME", help="The remote datastore, if the cloud has several.")
 @consent_option(
-    "Send it also if the cloud takes no hash, and so cannot notice a change on the way."
+    "Send the image even if the cloud accepts no checksum, and so cannot detect tampering."
 )
-@timeout_option(60, "Give up if the cloud has not copied it in this time.")
+@timeout_option(60, "Give up if the cloud has not copied the image after this time.")
 @site_argument
 @click.argument("cloud")
 @json_option()
@@ -126,11 +131,11 @@ def send_image(
     as_json: bool,
     vault: VaultOptions,
 ) -> None:
-    """Make the workers' image available in another OpenNebula.
+    """Send the worker image to another OpenNebula cloud, for cloud bursting.
 
-    CLOUD is one of the section clouds. Its front-end downloads the image from this machine, and
-    checks its hash. New workers there start from it; earlier images are removed unless a machine
-    uses them or site.yml names them. It needs the password of the vault.
+    CLOUD is an entry in the clouds section of site.yml. Its front-end downloads the image from this
+    workstation, and verifies the checksum. New workers there start from it. Earlier images are
+    removed, unless a VM uses them or site.yml names them. The command needs the vault password.
 
     \b
     Example:
@@ -161,14 +166,15 @@ def check(
     login: Login,
     vault: VaultOptions,
 ) -> None:
-    """Check that fresh workers get their software through the site's caches.
+    """Check that new workers get their software through the site's caches.
 
-    It starts two workers, one after the other, and removes them. Each gets DIRAC's settings of
-    CVMFS if DIRAC starts such workers, and reads a file of each repository. No cache may refuse a
-    server, no client may leave the caches, and these must log hits for the second worker.
+    This starts two workers in turn, and removes them. Each reads a file from every CVMFS
+    repository, with DIRAC's CVMFS settings if DIRAC starts such workers. The check passes if no
+    cache denies access to a server, no client bypasses the caches, and the caches log hits for the
+    second worker.
 
-    The exit code is 0 if all of that holds, 1 if not or if no node answers, 2 for bad input and if
-    OpenNebula does not answer, and 130 after Ctrl-C.
+    The exit code is 0 if the check passes, and 1 if it fails or no node is reachable. It is 2 for
+    bad input or if OpenNebula is unreachable, and 130 after Ctrl-C.
 
     \b
     Example:

@@ -252,8 +252,8 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "release",
         "Release to install",
-        f"Release to install. {BEST_TESTED} is the best tested one, and is suggested at a terminal;"
-        " otherwise almalinux-9 if not given.",
+        f"Release to install. The prompt suggests {BEST_TESTED}, which is the best tested. Without"
+        " a prompt, the default is almalinux-9.",
         _release,
         lambda machine, answers: ReleaseId.ALMALINUX_9.value,
         suggestion=lambda machine: BEST_TESTED,
@@ -269,7 +269,7 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "gateway",
         "Gateway of the service network",
-        "Gateway of the service network; its first address if not given.",
+        "Gateway of the service network. Default: its first address.",
         _fits_type(Address4),
         _first_host,
         gateway_problem,
@@ -277,7 +277,7 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "dns",
         "Name servers, separated by commas",
-        "IPv4 addresses of the name servers, separated by commas.",
+        "IPv4 addresses of the DNS servers, separated by commas.",
         _several(_fits_type(Address4)),
         lambda machine, answers: next(iter(machine.name_servers), answers["gateway"]),
         suggestion=lambda machine: ", ".join(machine.name_servers),
@@ -285,36 +285,35 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "ntp",
         "Time servers, separated by commas",
-        "Time servers, names or addresses, separated by commas.",
+        "Names or addresses of the NTP servers, separated by commas.",
         _several(_fits_type(HostOrAddress)),
         lambda machine, answers: "pool.ntp.org",
     ),
     Field(
         "timezone",
         "Time zone",
-        "Time zone, such as Europe/Rome; this machine's if not given.",
+        "Time zone, such as Europe/Rome. Default: this workstation's.",
         _timezone,
         lambda machine, answers: machine.timezone,
     ),
     Field(
         "keyboard",
         "Console keyboard",
-        "Console keyboard, such as us or it; this machine's if not given.",
+        "Console keyboard, such as us or it. Default: this workstation's.",
         _among("keyboard", keyboards),
         lambda machine, answers: machine.keyboard,
     ),
     Field(
         "language",
         "Language",
-        "System locale, such as en_US.UTF-8; this machine's if not given.",
+        "System locale, such as en_US.UTF-8. Default: this workstation's.",
         _among("locale", locales, ".UTF-8"),
         lambda machine, answers: machine.language,
     ),
     Field(
         "card",
         "Network card of the service network, as `ip link` names it on the servers",
-        "Network card of the service network, as `ip link` names it on the servers; eno1 if not"
-        " given.",
+        "NIC on the service network, as `ip link` names it on the servers. Default: eno1.",
         _fits_type(DeviceName),
         lambda machine, answers: "eno1",
     ),
@@ -322,23 +321,23 @@ FIELDS: Final[tuple[Field, ...]] = (
         "disk",
         f"Disk to install on: '{ONLY}' if the servers have one, else type and size, such as"
         " 'ssd 480GB'",
-        f"Disk to install on: '{ONLY}' if the servers have one, else type and size that one disk"
-        " has, such as 'ssd 480GB'; of several alike, its name below /dev/disk/by-path.",
+        f"Install disk: '{ONLY}' if each server has a single disk, otherwise its type and size,"
+        " such as 'ssd 480GB'. Among identical disks, use its name in /dev/disk/by-path.",
         check_disk,
         lambda machine, answers: "",
     ),
     Field(
         "controls",
         "Number of control nodes (1, or 2 for a pair)",
-        "Number of control nodes; 2 are a failover pair.",
+        "Number of control nodes: 1, or 2 for an HA pair.",
         _number(1),
         lambda machine, answers: FIRST_ANSWERS["controls"],
     ),
     Field(
         "boards",
         "Management boards of control1 and control2, separated by a comma",
-        "For a pair: names or addresses of the management boards of its two nodes, separated by a"
-        " comma; bmc-control1 and bmc-control2 in the nodes' domain if not given.",
+        "For an HA pair: names or addresses of the two BMCs, separated by a comma. Default:"
+        " bmc-control1 and bmc-control2 in the nodes' domain.",
         _boards,
         lambda machine, answers: ", ".join(
             f"bmc-control{number}.{answers.get('domain') or 'example.org'}" for number in (1, 2)
@@ -350,7 +349,7 @@ FIELDS: Final[tuple[Field, ...]] = (
     Field(
         "board_user",
         "User name on these boards",
-        "For a pair: user name on the management boards; b2ct if not given.",
+        "For an HA pair: user name on the BMCs. Default: b2ct.",
         _board_user,
         lambda machine, answers: "b2ct",
         of_pair=True,
@@ -366,9 +365,9 @@ FIELDS: Final[tuple[Field, ...]] = (
         "vm_range",
         "Addresses for virtual machines, used by nothing else, no DHCP server either;"
         f" or '{NO_RANGE}': they get a private network",
-        "Addresses of the service network for virtual machines, such as"
-        " 10.20.0.200-10.20.0.249. Nothing else may use them, no DHCP server either. With"
-        f" '{NO_RANGE}', virtual machines get a private network behind a control node.",
+        "Address range for VMs on the service network, such as 10.20.0.200-10.20.0.249."
+        " Nothing else may use it, including DHCP servers. With"
+        f" '{NO_RANGE}', VMs get a private network behind a control node.",
         _vm_range,
         lambda machine, answers: free_range(answers),
         range_problem,
