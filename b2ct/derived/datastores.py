@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from itertools import count
 from typing import Any, Final
 
+from b2ct.derived.datastore import Datastore
+from b2ct.derived.datastore_folders import location
+from b2ct.derived.once import once
+from b2ct.derived.san_datastores import with_san
 from b2ct.model.clusters.ceph import CONFIGURATION, OWN_ACCESS
 from b2ct.model.opennebula.cloud import CloudDatastore, DatastoreType
 from b2ct.model.site import Site
@@ -23,35 +27,29 @@ BACKUP_DRIVERS: Final = ("restic", "rsync", "interactive")
 PAIRED_DRIVERS: Final = ("ceph", "dev", "iscsi_libvirt", "lvm", "netapp", "purefa", "virtiofs")
 #: The transfer driver of a backup datastore.
 NO_DRIVER: Final = "-"
+_FIRST_OWN_ID: Final = 100
 
 
-@dataclass(frozen=True)
-class Datastore:
-    """A datastore as a first deployment makes it.
-
-    ``keeps_tm_mad``: nothing in site.yml decides the transfer driver, so an existing datastore
-    keeps its own. ``section`` is what site.yml says, with the attributes that follow from the
-    section ``ceph``; it is empty for an unlisted built-in one.
-    """
-
-    type: DatastoreType
-    ds_mad: str | None
-    tm_mad: str
-    keeps_tm_mad: bool
-    clusters: tuple[str, ...]
-    section: CloudDatastore
-
-
+@once
 def datastores(site: Site) -> dict[str, Datastore]:
     """Return all datastores by name, the built-in ones first."""
     sections = dict.fromkeys(BUILT_IN, CloudDatastore.model_validate({}))
-    return {
-        name: _resolved(site, name, section)
+    own = [name for name in site.opennebula.datastores if name not in BUILT_IN]
+    numbers = dict(zip(BUILT_IN, count())) | dict(zip(own, count(_FIRST_OWN_ID)))
+    declared = {
+        name: _resolved(site, name, section, numbers[name])
         for name, section in (sections | site.opennebula.datastores).items()
     }
+    return with_san(site, declared)
 
 
-def _resolved(site: Site, name: str, section: CloudDatastore) -> Datastore:
+def cluster_of(site: Site, host: str) -> str:
+    """Return the cluster that a first deployment puts a hypervisor into."""
+    settings = site.opennebula.hosts.get(host)
+    return (settings.cluster if settings else None) or DEFAULT_CLUSTER
+
+
+def _resolved(site: Site, name: str, section: CloudDatastore, number: int) -> Datastore:
     usual = DatastoreType.BACKUP if section.ds_mad in BACKUP_DRIVERS else DatastoreType.IMAGE
     # oned never changes the type of datastore 0.
     kind = (section.type if name != "system" else None) or BUILT_IN.get(name, usual)
@@ -63,13 +61,18 @@ def _resolved(site: Site, name: str, section: CloudDatastore) -> Datastore:
         tm_mad = NO_DRIVER
     if derived := ceph_datastores(site).get(name):
         section = section.model_copy(update={"attributes": derived})
+    clusters = (DEFAULT_CLUSTER,) if section.clusters is None else section.clusters
+    hypervisors = site.with_role(Role.HYPERVISOR)
     return Datastore(
         type=kind,
         ds_mad=ds_mad,
         tm_mad=tm_mad or site.opennebula.line.default_tm_mad,
         keeps_tm_mad=tm_mad is None,
-        clusters=(DEFAULT_CLUSTER,) if section.clusters is None else section.clusters,
+        clusters=clusters,
         section=section,
+        number=number,
+        folder=f"{location(site)}/{number}",
+        hosts=tuple(host for host in hypervisors if cluster_of(site, host) in clusters),
     )
 
 

@@ -77,14 +77,9 @@ opennebula:
     node1: {cluster: production}
     node2: {cluster: production}
   datastores:
-    # On the SAN. The hypervisors copy the images, so the front-end needs no access to it.
-    shared_images:
-      type: image
-      ds_mad: fs
-      tm_mad: qcow2
-      clusters: [production]
-      attributes: {BRIDGE_LIST: node1 node2}
-    shared_system: {type: system, tm_mad: qcow2, clusters: [production]}
+    # All hosts of their cluster have the SAN, so b2ct derives their drivers and BRIDGE_LIST.
+    shared_images: {type: image, ds_mad: fs, clusters: [production]}
+    shared_system: {type: system, clusters: [production]}
   security_groups:
     ssh:
       description: ssh from everywhere, everything to everywhere

@@ -33,10 +33,25 @@ options:
     description: The transfer driver, such as C(ssh) (6.10), C(local) (7.x), C(shared) or C(qcow2).
     type: str
   update_tm_mad:
-    description: Whether to change the transfer driver of an existing datastore, too.
+    description:
+      - Whether to change the transfer driver of an existing datastore, too.
+      - With V(while_unused), a datastore with images or VMs keeps its driver, with a warning.
     type: str
-    choices: [always, on_create]
+    choices: [always, on_create, while_unused]
     default: always
+  change_with:
+    description:
+      - Other datastores that get the same transfer driver. With O(update_tm_mad=while_unused), this
+        one keeps its driver as long as one of them does.
+    type: list
+    elements: str
+    default: []
+    version_added: "0.5.0"
+  driver_template:
+    description: Attributes that the datastore gets only together with the driver O(tm_mad).
+    type: dict
+    default: {}
+    version_added: "0.5.0"
 """
 
 EXAMPLES = r"""
@@ -65,11 +80,13 @@ id:
   sample: 100
 """
 
+from functools import cached_property
 from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import read_machines
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
@@ -107,7 +124,7 @@ class Datastore(Clustered):
         return attributes
 
     def requested_template(self) -> dict[str, Any]:
-        requested = super().requested_template()
+        requested = {**self._of_driver(), **super().requested_template()}
         attributes = {
             key.upper(): self.params[key] for key in ("ds_mad", "tm_mad") if self.params[key]
         }
@@ -126,13 +143,51 @@ class Datastore(Clustered):
     def requested_changes(self, element: Element) -> dict[str, Any]:
         requested = self.requested_template()
         # A backup datastore has no transfer driver, whatever it is told.
-        if self.params["update_tm_mad"] == "on_create" or _type(element) == "BACKUP_DS":
-            requested.pop("TM_MAD", None)
+        if _type(element) == "BACKUP_DS" or self._keeps_driver(element):
+            for key in ("TM_MAD", *self._of_driver()):
+                requested.pop(key, None)
         # The default replaces nothing, and oned refuses it for a datastore with images.
         settled = element.find("IMAGES/ID") is not None or "NFS_AUTO_OPTS" in self.template(element)
         if settled and "NFS_AUTO_OPTS" not in super().requested_template():
             requested.pop("NFS_AUTO_OPTS", None)
         return requested
+
+    def _of_driver(self) -> dict[str, Any]:
+        return texts.normalised(self.params["driver_template"])
+
+    def _keeps_driver(self, element: Element) -> bool:
+        wanted = self.params["tm_mad"]
+        present = text_of(element, "TM_MAD")
+        if present == wanted or self.params["update_tm_mad"] == "always":
+            return False
+        if self.params["update_tm_mad"] == "on_create":
+            return True
+        if self._used:
+            self.directory.warn(
+                f"{self.label} keeps the driver {present} instead of {wanted}, because there are"
+                f" images or VMs in {', '.join(self._used)}. To consent, set tm_mad: {wanted} for"
+                " it; first see docs/explanation/shared-storage.md, Move existing datastores to"
+                " the SAN"
+            )
+        return bool(self._used)
+
+    @cached_property
+    def _used(self) -> list[str]:
+        """The datastores that have images or VMs, among those whose driver would change."""
+        names = {self.params["name"], *self.params["change_with"]}
+        changing = [
+            store
+            for store in self.client.info("one.datastorepool.info")
+            if text_of(store, "NAME") in names and text_of(store, "TM_MAD") != self.params["tm_mad"]
+        ]
+        unreadable: list[int] = []
+        vms = read_machines(self.client, lambda vm, _: unreadable.append(vm), extended=False)
+        with_vms = {text_of(vm.last, "DS_ID") for vm in vms}
+        return [
+            repr(text_of(store, "NAME"))
+            for store in changing
+            if unreadable or store.find("IMAGES/ID") is not None or text_of(store, "ID") in with_vms
+        ]
 
     def refuse(self, element: Element) -> None:
         images = element.findall("IMAGES/ID")
@@ -165,9 +220,11 @@ def main() -> None:
             "tm_mad": {"type": "str"},
             "update_tm_mad": {
                 "type": "str",
-                "choices": ["always", "on_create"],
+                "choices": ["always", "on_create", "while_unused"],
                 "default": "always",
             },
+            "change_with": {"type": "list", "elements": "str", "default": []},
+            "driver_template": {"type": "dict", "default": {}},
         },
     )
 

@@ -69,7 +69,7 @@ READINGS = {
     "explanation/service-addresses.md": Reading(PAIR, CACHE + TWO_OF_EACH),
     "explanation/shared-storage.md": Reading(
         notes={
-            "needs one shared file system": "there is no shared folder",
+            "its volumes are thin": "The VM has thin LVM volumes",
             "the scheduler may choose": "the scheduler may choose `san_system`",
         }
     ),

@@ -180,9 +180,12 @@ BRIDGED = "attributes: {BRIDGE_LIST: node1}"
     ("stores", "message"),
     [
         (f"a: {{type: system, tm_mad: fs_lvm_ssh, {BRIDGED}}}", None),
-        (f"a: {{ds_mad: lvm, {BRIDGED}}}, b: {{type: system, tm_mad: lvm}}", None),
+        (
+            f"a: {{ds_mad: lvm, {BRIDGED}}}, b: {{type: system, tm_mad: lvm}}",
+            "its volumes are thin",
+        ),
         (f"a: {{type: system, tm_mad: fs_lvm, {BRIDGED}}}", "also needs a shared file system"),
-        ("a: {ds_mad: lvm}", "write attributes: {BRIDGE_LIST: node1 node2}"),
+        ("a: {type: system, tm_mad: fs_lvm_ssh}", None),
         (f"system: {{tm_mad: fs_lvm_ssh, {BRIDGED}}}", "looks for the volume group vg-one-0,"),
     ],
 )

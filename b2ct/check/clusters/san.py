@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 
 from b2ct.check.el import lacks
-from b2ct.check.opennebula.datastores import ON_SAN
+from b2ct.check.opennebula.shared_storage import ON_SAN
 from b2ct.check.report import Report, short_list
 from b2ct.derived.datastores import datastores as all_datastores
 from b2ct.documents.yaml_path import YamlPath
@@ -153,7 +153,7 @@ def _lvm(report: Report, san: San) -> None:
         report.problem(
             ("san", "volume_group"),
             "OpenNebula's LVM drivers look for vg-one-<number of the datastore>",
-            "write vg-one-100 for the first datastore of a new OpenNebula"
+            "write vg-one-0 to put OpenNebula's built-in system datastore on the SAN"
             " (docs/explanation/shared-storage.md)",
             depends_on=[("san", "driver")],
         )

@@ -16,7 +16,8 @@ from typing import Any, Final
 
 from b2ct.check.report import Report, short_list
 from b2ct.derived.cloud_resolved import virtual_networks
-from b2ct.derived.datastores import DEFAULT_CLUSTER, Datastore, datastores, system_drivers
+from b2ct.derived.datastore import Datastore
+from b2ct.derived.datastores import DEFAULT_CLUSTER, cluster_of, datastores, system_drivers
 from b2ct.derived.wiring import hypervisors_of
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
@@ -54,11 +55,6 @@ def templates(report: Report) -> None:
                 f"name a fitting driver in attributes: {{TM_MAD_SYSTEM: {machine.drivers()[0]}}},"
                 " or take that datastore out of the cluster",
             )
-
-
-def cluster_of(site: Site, host: str) -> str:
-    """Return the cluster that a first deployment puts a hypervisor into."""
-    return _host(site, host).cluster or DEFAULT_CLUSTER
 
 
 def _host(site: Site, name: str) -> CloudHost:

@@ -126,7 +126,8 @@ def _with_secrets(one: dict[str, Any]) -> dict[str, Any]:
 def _datastores(site: Site) -> list[dict[str, Any]]:
     stores, found = datastores(site), []
     cached = cached_datastores(site) if cache_percent(site) else []
-    for name in dict.fromkeys([*site.opennebula.datastores, *cached]):
+    on_san = [name for name, store in stores.items() if store.follows_san]
+    for name in dict.fromkeys([*site.opennebula.datastores, *cached, *on_san]):
         store = stores[name]
         one = _plain(name, store.section, _OWNED | {"clusters"})
         if name in cached:
@@ -136,7 +137,11 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
         one["type"] = store.type.value
         if store.section.ds_mad is not None and store.ds_mad is not None:
             one["ds_mad"] = store.ds_mad
-        if not store.keeps_tm_mad:
+        if store.follows_san:
+            attributes = one.get("attributes", {})
+            one["driver_attributes"] = {key: attributes.pop(key) for key in store.san_attributes}
+            one |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused", "change_with": on_san}
+        elif not store.keeps_tm_mad:
             one["tm_mad"] = store.tm_mad
         elif name not in BUILT_IN:
             one |= {"tm_mad": store.tm_mad, "update_tm_mad": "on_create"}

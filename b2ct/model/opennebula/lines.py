@@ -50,6 +50,7 @@ class Line:
     auth_mads: tuple[str, ...]
     ds_mads: Mapping[str, str]
     tm_mads: Mapping[str, str]
+    subscription_drivers: tuple[str, ...]
     default_tm_mad: str
 
     @property

@@ -165,7 +165,7 @@ def test_datastores_are_there(cloud: Cloud) -> None:
     """The site's datastores have their types, drivers and clusters, and are enabled"""
     wrong = []
     for one, there in cloud.wanted("datastores"):
-        kept = one.get("update_tm_mad") == "on_create"
+        kept = one.get("update_tm_mad", "always") != "always"
         wrong += _differences(
             one,
             there,

@@ -6,6 +6,8 @@
     ds_mad: "{{ item.ds_mad | default(omit) }}"
     tm_mad: "{{ item.tm_mad | default(omit) }}"
     update_tm_mad: "{{ item.update_tm_mad | default(omit) }}"
+    change_with: "{{ item.change_with | default(omit) }}"
+    driver_template: "{{ item.driver_attributes | default(omit) }}"
     clusters: "{{ item.clusters | default(omit) }}"
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"

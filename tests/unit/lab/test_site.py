@@ -189,12 +189,13 @@ def test_a_bucket_of_the_default_s3_service_is_not_reached(example: Path) -> Non
 
 def test_servers_inside_the_lab_stay_and_other_nodes_do_not(example: Path) -> None:
     loaded = read_site(
-        with_datastore(example, "ds_mad: rsync, attributes: {RSYNC_HOST: 10.20.0.9}")
+        with_datastore(
+            example, "ds_mad: rsync, attributes: {RSYNC_HOST: 10.20.0.9, BRIDGE_LIST: node1 node2}"
+        )
     )
     text = lab_site(loaded, ("control1", "node1"), rehearsal=False).text
     stores = check_text(text, example).opennebula.datastores
-    assert stores["real"].attributes == {"RSYNC_HOST": "10.20.0.9"}
-    assert stores["shared_images"].attributes == {"BRIDGE_LIST": "node1"}
+    assert stores["real"].attributes == {"RSYNC_HOST": "10.20.0.9", "BRIDGE_LIST": "node1"}
 
 
 def test_the_queue_of_a_lab_reports_to_no_real_server(tmp_path: Path) -> None:

@@ -242,7 +242,7 @@ APPLES = [
         "  transport: attached\n",
         "  transport: attached\n  driver: lvm\n  volume_group: vg-san #!\n",
         "san.volume_group: OpenNebula's LVM drivers look for vg-one-<number of the datastore>;"
-        " write vg-one-100 for the first datastore of a new OpenNebula"
+        " write vg-one-0 to put OpenNebula's built-in system datastore on the SAN"
         " (docs/explanation/shared-storage.md)",
     ),
     Apple(
@@ -340,8 +340,8 @@ def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
             " node2 has el8; install the same release on all members",
         ),
         (
-            "tm_mad: qcow2",
-            "tm_mad: dummy",
+            "system: {tm_mad: qcow2}",
+            "system: {tm_mad: dummy}\n    default: {tm_mad: dummy}",
             "san.driver: no datastore of OpenNebula has the transfer driver shared or qcow2, so its"
             " virtual machines do not use the SAN; add one under opennebula.datastores"
             " (docs/explanation/shared-storage.md)",
@@ -405,11 +405,3 @@ def test_levels_of_a_node(tmp_path: Path) -> None:
     assert second["options"] == {"ip": "pdu1"}
     # What hardware says holds for each of its machines.
     assert hosts["node1"]["b2ct_fence"][0]["options"]["ip"] == "bmc-node1.example.org"
-
-
-def test_a_driver_that_would_delete_disks_on_the_shared_file_system_gets_a_note(
-    tmp_path: Path,
-) -> None:
-    text = GOOD.replace("system: {tm_mad: qcow2}", "own: {type: system, tm_mad: qcow2}")
-    (found,) = notes(tmp_path, text)
-    assert "share /var/lib/one/datastores/0, so the driver 'local' would delete the disks" in found

@@ -1,0 +1,63 @@
+"""Which nodes share the folder of each datastore, and where its files are."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from b2ct.derived.datastore import Datastore
+from b2ct.derived.datastore_folders import gfs2_mounts, inside
+from b2ct.derived.datastores import datastores
+from b2ct.derived.once import once
+from b2ct.derived.san_datastores import has_nfs
+from b2ct.model import Role, Site
+from b2ct.model.opennebula.cloud import DatastoreType
+from b2ct.node.storage_drivers import SHARED_FOLDER
+
+
+@dataclass(frozen=True)
+class Placement:
+    """Where a datastore's folder is, on its hosts and on the control nodes."""
+
+    store: Datastore
+    #: The nodes that have the folder on NFS, and those that have it on the SAN's GFS2.
+    on_nfs: tuple[str, ...]
+    on_gfs2: tuple[str, ...]
+    #: The front-end's own disk holds files of it: images, or the folders of undeployed VMs.
+    on_front_end: bool
+
+    @property
+    def folder(self) -> str:
+        """The datastore's folder; it is the same path on each node."""
+        return self.store.folder
+
+    @property
+    def sharing(self) -> tuple[str, ...]:
+        """The nodes that have the folder on a shared file system."""
+        return (*self.on_nfs, *self.on_gfs2)
+
+
+@once
+def placements(site: Site) -> Mapping[str, Placement]:
+    """Return the placement of each datastore, by name."""
+    return {name: _placement(site, store) for name, store in datastores(site).items()}
+
+
+def _placement(site: Site, store: Datastore) -> Placement:
+    front_ends = site.with_role(Role.CONTROL)
+    nodes = dict.fromkeys([*store.hosts, *front_ends])
+    on_nfs = tuple(node for node in nodes if store.mounts_nfs or has_nfs(site, node, store))
+    on_gfs2 = tuple(
+        node
+        for node in nodes
+        if node not in on_nfs
+        and any(inside(store.folder, mount) for mount in gfs2_mounts(site, node))
+    )
+    is_mounted = set(front_ends) <= {*on_nfs, *on_gfs2}
+    return Placement(store, on_nfs, on_gfs2, _writes_to_front_end(store) and not is_mounted)
+
+
+def _writes_to_front_end(store: Datastore) -> bool:
+    if store.type is DatastoreType.SYSTEM:
+        return bool(store.hosts) and store.tm_mad not in SHARED_FOLDER
+    return store.ds_mad == "fs" and not store.bridges

@@ -1,0 +1,53 @@
+"""What OpenNebula's transfer drivers need, and which disks they cannot migrate live.
+
+The facts are from the scripts in OpenNebula's src/tm_mad, of the releases 6.10 to 7.4.
+"""
+
+from xml.etree.ElementTree import Element
+
+from .machines import Machine
+from .user_text import text_of
+
+#: They expect the same folder on all hosts of a datastore, and never move a VM's files.
+SHARED_FOLDER = ("shared", "qcow2")
+#: They keep each disk in a logical volume of a shared volume group.
+LVM = ("fs_lvm", "fs_lvm_ssh", "lvm")
+#: A live migration deletes the VM's folder on one of the two hosts if any disk has such a driver.
+DISK_CLEARS_FOLDER = ("local", "ssh", "fs_lvm_ssh", "lvm")
+#: The same happens if the system datastore has such a driver.
+SYSTEM_CLEARS_FOLDER = (*DISK_CLEARS_FOLDER, "ceph")
+
+
+def system_driver(vm: Machine) -> str:
+    """Return the transfer driver of a VM's system datastore."""
+    return text_of(vm.last, "TM_MAD")
+
+
+def is_thin(disk: Element) -> bool:
+    """Return whether a disk is a thin logical volume."""
+    enabled = text_of(disk, "LVM_THIN_ENABLE").lower() == "yes"
+    return enabled or text_of(disk, "TM_MAD") == "lvm"
+
+
+def has_thin_volumes(vm: Machine) -> bool:
+    """Return whether a VM uses a thin pool, which only one host may have active."""
+    return system_driver(vm) == "lvm" or any(map(is_thin, vm.element.findall("TEMPLATE/DISK")))
+
+
+def folder_clearing_drivers(vm: Machine) -> "list[str]":
+    """Return the drivers of a VM that delete its folder on one host during a live migration."""
+    drivers = {text_of(disk, "TM_MAD") for disk in vm.element.findall("TEMPLATE/DISK")}
+    clearing = drivers.intersection(DISK_CLEARS_FOLDER)
+    if system_driver(vm) in SYSTEM_CLEARS_FOLDER:
+        clearing.add(system_driver(vm))
+    return sorted(clearing)
+
+
+def live_migration_risk(vm: Machine) -> str:
+    """Return why a live migration would damage a VM's disks, or an empty string."""
+    if has_thin_volumes(vm):
+        return "thin LVM volumes"
+    clearing = folder_clearing_drivers(vm)
+    if clearing and system_driver(vm) in SHARED_FOLDER:
+        return f"a disk with the driver {clearing[0]} on a shared file system"
+    return ""

@@ -1,0 +1,153 @@
+"""Datastores on a SAN: what b2ct derives from ``san``, and what `b2ct check` refuses."""
+
+import pytest
+
+from b2ct.derived.storage import placements
+from b2ct.inventory.roles.opennebula_objects import site_variables
+from b2ct.load import load_site
+from tests.unit.cloud_sites import checked, write_site
+
+LUNS = "transport: fc, luns: {a: {wwid: '350000b2c70000001'}}"
+GFS2 = ""
+THICK = "driver: lvm, volume_group: vg-one-0"
+THIN = "driver: lvm, volume_group: vg-one-100"
+LVM_STORES = "datastores: {a: {ds_mad: lvm}, b: {type: system, tm_mad: lvm}}"
+NFS = "one: {source: '198.51.100.9:/one'}"
+PLACE = "/var/lib/one/datastores"
+MEMBERS = {"BRIDGE_LIST": "node1 node2"}
+
+
+def san_site(folder, san, *cloud, **sections):
+    if "lvm" not in san:
+        sections["cluster"] = "{name: unit}"
+    fenced = "box: {fence: [{agent: fence_b2ctlab}]}"
+    return write_site(folder, *cloud, san=f"{{{LUNS}, {san}}}", hardware=fenced, **sections)
+
+
+def deployed(file):
+    """Return the driver and all attributes that the role gives each datastore."""
+    variables = site_variables(load_site(file))
+    return {
+        store["name"]: (
+            store.get("tm_mad"),
+            store.get("driver_attributes", {}) | store.get("attributes", {}),
+        )
+        for store in variables["opennebula_objects_datastores"]
+    }
+
+
+def test_gfs2_alone_gives_working_datastores(tmp_path):
+    file = san_site(tmp_path, GFS2)
+    assert checked(file) == ([], [])
+    assert deployed(file) == {
+        "system": ("qcow2", MEMBERS),
+        "default": ("qcow2", MEMBERS | {"STAGING_DIR": PLACE}),
+    }
+
+
+def test_lvm_alone_gives_thick_volumes_and_leaves_the_images_on_the_front_end(tmp_path):
+    file = san_site(tmp_path, THICK)
+    assert checked(file) == ([], [])
+    assert deployed(file) == {
+        "system": ("fs_lvm_ssh", MEMBERS | {"DISK_TYPE": "BLOCK"}),
+        "default": ("fs_lvm_ssh", {}),
+    }
+
+
+def test_both_datastores_of_the_driver_lvm_get_bridges_and_block_disks(tmp_path):
+    block = MEMBERS | {"DISK_TYPE": "BLOCK"}
+    assert deployed(san_site(tmp_path, THIN, LVM_STORES)) == {
+        "a": ("lvm", block),
+        "b": ("lvm", block),
+    }
+
+
+def test_explicit_settings_win_and_new_datastores_follow_them(tmp_path):
+    stores = "{system: {tm_mad: shared, attributes: {BRIDGE_LIST: node2}}, more: {ds_mad: fs}}"
+    file = san_site(tmp_path, GFS2, f"datastores: {stores}")
+    assert checked(file) == ([], [])
+    found = deployed(file)
+    assert found["system"] == ("shared", {"BRIDGE_LIST": "node2"})
+    assert found["more"] == found["default"] == ("shared", MEMBERS | {"STAGING_DIR": PLACE})
+
+
+def test_a_derived_driver_waits_for_all_datastores_that_change_with_it(tmp_path):
+    file = san_site(tmp_path, GFS2, "datastores: {mine: {ds_mad: fs, tm_mad: qcow2}}")
+    variables = site_variables(load_site(file))
+    assert {
+        store["name"]: (store.get("update_tm_mad"), store.get("change_with"))
+        for store in variables["opennebula_objects_datastores"]
+    } == {
+        "mine": (None, None),
+        "system": ("while_unused", ["system", "default"]),
+        "default": ("while_unused", ["system", "default"]),
+    }
+
+
+@pytest.mark.parametrize(
+    ("san", "on_front_end"), [(GFS2, ["files"]), (THICK, ["system", "default", "files"])]
+)
+def test_the_model_says_what_the_front_end_stores(tmp_path, san, on_front_end):
+    found = placements(load_site(san_site(tmp_path, san)))
+    assert [name for name, placement in found.items() if placement.on_front_end] == on_front_end
+    assert found["system"].sharing == (("node1", "node2") if san == GFS2 else ())
+
+
+def bridged(names):
+    return f"datastores: {{default: {{attributes: {{BRIDGE_LIST: '{names}'}}}}}}"
+
+
+@pytest.mark.parametrize(
+    ("san", "cloud", "message"),
+    [
+        (GFS2, bridged("node1 nod2"), "'nod2' is not a member of the SAN's cluster"),
+        (GFS2, bridged("control1"), "'control1' is not a member"),
+        (GFS2, bridged("node1,node2"), "'node1,node2' is not a member"),
+        (GFS2, bridged(""), "it is empty, and the front-end has no access to the SAN"),
+        (THICK, bridged("node1"), "reads its images on the front-end"),
+        (
+            "filesystem: {mount: /srv/san}",
+            "datastores: {system: {tm_mad: qcow2}, default: {tm_mad: qcow2}}",
+            "outside the shared file system",
+        ),
+        (GFS2, "datastores: {system: {tm_mad: local}}", "would delete the disks of a VM"),
+        (GFS2, "datastores: {default: {tm_mad: ssh}}", "would delete all disks of the VM"),
+        (THICK, "datastores: {system: {attributes: {DISK_TYPE: FILE}}}", "are block devices"),
+        (THIN, f"{{{LVM_STORES}, settings: {{DATASTORE_LOCATION: /srv/one}}}}", "'lvm' ignores it"),
+        (THIN, f"{{{LVM_STORES}, version: '7.2'}}", "7.2 lack the driver 'lvm'"),
+        (THIN, f"{{{LVM_STORES}, version: '6.10'}}", "6.10 lack the driver 'lvm'"),
+    ],
+)
+def test_check_refuses_what_cannot_work_but_the_site_can_be_maintained(
+    tmp_path, san, cloud, message
+):
+    file = san_site(tmp_path, san, cloud)
+    problems, _ = checked(file)
+    assert problems and all(message in problem for problem in problems)
+    assert load_site(file).san is not None
+
+
+def test_a_subscription_has_the_driver_lvm_before_7_4(tmp_path):
+    cloud = f"{{{LVM_STORES}, version: '7.2', repository: 'https://packages.example.org/one'}}"
+    problems, notes = checked(san_site(tmp_path, THIN, cloud))
+    assert problems == []
+    assert any("do not lock the volume group" in note for note in notes)
+
+
+def test_thin_volumes_get_a_warning(tmp_path):
+    cloud = "datastores: {default: {attributes: {LVM_THIN_ENABLE: 'YES'}}}"
+    problems, (note,) = checked(san_site(tmp_path, THICK, cloud))
+    assert problems == []
+    assert "live migration is refused" in note
+
+
+def test_a_second_image_datastore_on_nfs_needs_the_shared_driver(tmp_path):
+    stores = "{system: {tm_mad: qcow2}, default: {tm_mad: qcow2}, data: {ds_mad: fs}}"
+    (problem,), _ = checked(write_site(tmp_path, f"datastores: {stores}", nfs=NFS))
+    assert problem.startswith("opennebula.datastores.data: its driver 'local' does not fit")
+    assert "write tm_mad: qcow2 for 'data'" in problem
+
+
+def test_lvm_that_copies_folders_is_refused_on_nfs(tmp_path):
+    (problem,), _ = checked(san_site(tmp_path, THICK, nfs=NFS))
+    assert "the driver 'fs_lvm_ssh' would delete the files of a VM" in problem
