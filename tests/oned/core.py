@@ -72,6 +72,7 @@ class World:
         self.host_delay = host_delay
         self.logins = Logins()
         self.image_delay = image_delay
+        self.datastore_location = "/var/lib/one//datastores"
         self.data = data or {"last": {}, "objects": {kind: {} for kind in KINDS}}
 
     def pool(self, kind: str) -> dict[str, Any]:

@@ -210,7 +210,7 @@ def datastore_xml(world: World, one: Any, extended: bool = True) -> str:
         f"<DATASTORE>{world.head(one)}{world.permissions(one)}"
         f"{at.cdata('DS_MAD', at.get(one['template'], 'DS_MAD') or '-')}"
         f"{at.cdata('TM_MAD', tm)}"
-        f"{at.cdata('BASE_PATH', '/var/lib/one//datastores/' + str(one['id']))}"
+        f"{at.cdata('BASE_PATH', world.datastore_location + '/' + str(one['id']))}"
         f"<TYPE>{one['kind']}</TYPE><DISK_TYPE>{one['disk']}</DISK_TYPE><STATE>0</STATE>"
         f"{world.ids('CLUSTERS', one['clusters'])}<TOTAL_MB>{room(one)}</TOTAL_MB>"
         f"<FREE_MB>{room(one)}</FREE_MB><USED_MB>0</USED_MB>{world.ids('IMAGES', images)}"

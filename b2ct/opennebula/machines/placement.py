@@ -184,7 +184,8 @@ class _Planner:
             if not self.cloud.is_shared(one):
                 return "its disks are on its host, which is off"
         elif _how(one) in {How.PAUSED, How.RESTARTED} and not self.consents.interrupt:
-            cause = "a PCI device" if one.devices else "pinned processors or a shared folder"
+            cause = "a PCI device" if one.devices else one.live_risk
+            cause = cause or "pinned processors or a shared folder"
             return f"it has {cause}, and would be {_how(one)}; allow that with --interrupt"
         try:
             for text in one.requirements:
@@ -255,4 +256,4 @@ def _how(one: Machine) -> How:
         return How.OFF
     if one.devices or one.has_folders or one.state is State.UNKNOWN:
         return How.RESTARTED
-    return How.PAUSED if one.pinned else How.LIVE
+    return How.PAUSED if one.pinned or one.live_risk else How.LIVE

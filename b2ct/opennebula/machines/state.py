@@ -11,6 +11,7 @@ from xml.etree.ElementTree import Element
 
 from b2ct.node import machines as vm
 from b2ct.node.room import add_measurements, needs_of
+from b2ct.node.storage_drivers import live_migration_risk
 from b2ct.node.user_text import amount_of, number_of, printable, text_of
 from b2ct.opennebula.oned import Oned
 from b2ct.text.console import say
@@ -111,6 +112,8 @@ class Machine:
     too_large: bool = False
     #: The level of a lock that a person has set; 0 also for the lock of a restore.
     own_lock: int = 0
+    #: What it has that a live migration would damage.
+    live_risk: str = ""
 
     def __str__(self) -> str:
         if self.too_large and not self.name:
@@ -243,5 +246,6 @@ def _machine(machine: vm.Machine) -> Machine:
         error=printable(" ".join(machine.attribute("ERROR").split())),
         # Only a restore, which writes to the database, sets a lock without a request.
         own_lock=0 if element.findtext("LOCK/REQ_ID") == "-1" else _number(element, "LOCK/LOCKED"),
+        live_risk=live_migration_risk(machine),
         has_tpm=element.find("TEMPLATE/TPM") is not None,
     )

@@ -155,7 +155,10 @@ SERVICES = {
             "scheduler", "hem", "flow", "gate", "fireedge", "sunstone", "guacd", "ssh-agent")),
             "b2ct-guard.socket", "b2ct-guard.service"),
         files=("/usr/local/sbin/b2ct-guard", "/var/lib/one/remotes/auth/server_b2ct",
-               "/etc/b2ct/no-login", "/etc/b2ct/fireedge.nft"),
+               "/etc/b2ct/no-login", "/etc/b2ct/fireedge.nft",
+               "/etc/systemd/system/opennebula.service.d/b2ct-storage.conf",
+               *(f"/usr/libexec/b2ct/{name}" for name in (
+                   "storage_step", "route_steps.rb", "lvm_fixes.rb"))),
         doors=("/etc/nginx/conf.d/b2ct-opennebula.conf",), reload=_NGINX, data="/etc/b2ct/ca",
         stays=("/etc/one", "/var/lib/one/.one")),
     "identity": Service(

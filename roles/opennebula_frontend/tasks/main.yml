@@ -6,6 +6,9 @@
 - name: Check the settings, and install the packages
   ansible.builtin.import_tasks: install.yml
 
+- name: Guard the storage drivers
+  ansible.builtin.import_tasks: storage_steps.yml
+
 - name: Set oned's proxy
   ansible.builtin.import_tasks: proxy.yml
 

@@ -1,13 +1,4 @@
 ---
-- name: Create the folder of oned's drop-ins
-  ansible.builtin.file:
-    path: /etc/systemd/system/opennebula.service.d
-    state: directory
-    owner: root
-    group: root
-    mode: "0755"
-  when: opennebula_frontend_proxy | length > 0
-
 - name: Give oned the proxy
   b2ct.cloud.config_file:
     src: etc/systemd/system/opennebula-proxy.conf.j2

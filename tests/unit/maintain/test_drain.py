@@ -241,3 +241,18 @@ def test_a_host_that_was_offline_for_its_repair_gets_its_machines_back(bench, fa
         work = finish(drain.resume(running, ["node1"], MOVING, bring_back=True, checked=True))
     assert (bench.stage.places()[machine], work.notes) == (("node1", "RUNNING"), [])
     assert not bench.stage.statuses()
+
+
+@pytest.mark.parametrize(
+    ("system", "disk", "cause"),
+    [
+        ("lvm", "lvm", "thin LVM volumes"),
+        ("qcow2", "local", "a disk with the driver local on a shared file system"),
+    ],
+)
+def test_a_vm_that_must_not_migrate_live_is_offered_a_cold_migration(bench, system, disk, cause):
+    number = bench.stage.machine("node1", more=f"DISK=[TYPE=FS,SIZE=1,TM_MAD={disk}]")
+    bench.stage.world.get("vm", number)["history"][-1]["TM_MAD"] = system
+    refused = bench.b2ct("node drain", "node1", "--dry-run", code=1)
+    assert f"it has {cause}, and would be paused; allow that with --interrupt" in refused.output
+    assert ", paused" in bench.b2ct("node drain", "node1", "--dry-run", "--interrupt").stdout

@@ -1,0 +1,40 @@
+# Managed by b2ct. The program storage_step loads this file before a script of the driver lvm.
+require 'load_opennebula_paths'
+require File.realpath('../../datastore/lvm.rb', File.dirname($PROGRAM_NAME))
+
+# The script must not run with a release of OpenNebula in which these fixes have no effect.
+MAD::LVMImage.instance_method(:create)
+MAD::Datastore.instance_method(:pick_bridge)
+
+# The driver does not zero a new thick volume, and skips zeros when it copies into it.
+module B2ctZeroNewImages
+
+    def create(*)
+        return super if persistent # a thin pool zeroes its blocks
+
+        @ds.run_bridge_locked(lv.create_sh(size, :activate => true), 'Error creating LV')
+        begin
+            # Without the lock of the volume group, for which other steps wait only two minutes.
+            @ds.run_bridge("blkdiscard --force --zeroout #{lv.dev}", 'Error zeroing LV')
+        rescue StandardError
+            delete
+            raise
+        end
+        lv.define_singleton_method(:create_sh) {|*| "true\n" }
+        super
+    end
+
+end
+
+# The driver picks a bridge at random, also a dead one, and cpds ignores the error.
+module B2ctChosenBridge
+
+    def pick_bridge
+        chosen = ENV.fetch('B2CT_BRIDGE', '')
+        chosen.empty? ? super : chosen
+    end
+
+end
+
+MAD::LVMImage.prepend(B2ctZeroNewImages)
+MAD::Datastore.prepend(B2ctChosenBridge)

@@ -1,0 +1,32 @@
+# Managed by b2ct. oned's drivers load this file through RUBYOPT.
+#
+# It starts some scripts of the storage drivers through the program storage_step. OpenNebula has no
+# setting for that: a driver with another name would not cover the VMs that exist.
+if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb].include?(File.basename($PROGRAM_NAME))
+    module B2ctRouteSteps
+
+        PROGRAM = File.join(__dir__, 'storage_step')
+        SCRIPTS = %r{
+            \A\S+/remotes/(
+                datastore/(fs|lvm)/(cp|clone|mkfs|rm|monitor|snap_\w+)
+              | tm/\w+/(pre|fail)migrate
+              | tm/local/mv
+              | tm/fs_lvm_ssh/(clone|ln)
+              | tm/(shared|qcow2|lvm|fs_lvm|fs_lvm_ssh)/(delete|mvds|cpds|monitor)
+              | tm/(fs_lvm|fs_lvm_ssh)/resize
+            )(\.\w+)?\s
+        }x.freeze
+
+        def initialize(command, *others)
+            super(SCRIPTS.match?(command) ? "#{PROGRAM} #{command}" : command, *others)
+        end
+
+    end
+
+    # CommandManager.rb adds the methods. The drivers run each script with this class.
+    class GenericCommand
+
+        prepend B2ctRouteSteps
+
+    end
+end

@@ -1,0 +1,43 @@
+---
+- name: Create the folders of the storage guard
+  ansible.builtin.file:
+    path: "{{ item }}"
+    state: directory
+    owner: root
+    group: root
+    mode: "0755"
+  loop: [/usr/libexec/b2ct, /etc/systemd/system/opennebula.service.d]
+
+- name: Install the program that guards the storage drivers
+  b2ct.cloud.node_program:
+    name: storage_step
+    dest: /usr/libexec/b2ct/storage_step
+
+- name: Install the fixes for the driver lvm
+  ansible.builtin.copy:
+    src: lvm_fixes.rb
+    dest: /usr/libexec/b2ct/lvm_fixes.rb
+    owner: root
+    group: root
+    mode: "0644"
+
+- name: Route the storage drivers through the guard
+  ansible.builtin.copy:
+    src: "{{ item.src }}"
+    dest: "{{ item.dest }}"
+    owner: root
+    group: root
+    mode: "0644"
+  loop:
+    - {src: route_steps.rb, dest: /usr/libexec/b2ct/route_steps.rb}
+    - {src: opennebula.service.d/b2ct-storage.conf, dest: /etc/systemd/system/opennebula.service.d/b2ct-storage.conf}
+  loop_control:
+    label: "{{ item.src }}"
+  notify: Restart oned
+  register: __opennebula_frontend_routed
+
+# Not in a handler: oned may start for the first time before handlers run.
+- name: Reload systemd for the storage guard # noqa: no-handler
+  ansible.builtin.systemd_service:
+    daemon_reload: true
+  when: __opennebula_frontend_routed is changed

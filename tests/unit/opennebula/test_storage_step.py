@@ -1,0 +1,276 @@
+"""The program between oned's drivers and their scripts. The scripts only record their calls."""
+
+import base64
+import os
+import shutil
+import subprocess
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from b2ct.node.client import Client
+from tests.node_programs import installed
+from tests.oned.stage import Stage
+
+DOUBLES = Path(__file__).with_name("storage_hosts")
+FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"
+
+
+class Site:
+    """A front-end, and the hosts node1 and node2, each with its own folder of datastores."""
+
+    def __init__(self, cloud, folder):
+        self.cloud = cloud
+        self.folder = folder
+        self.hosts = folder / "hosts"
+        self.datastores = folder / "datastores"
+        self.stage = Stage(cloud.oned, "node1", "node2")
+        cloud.oned.world.datastore_location = str(self.datastores)
+        self.client = Client(cloud.oned.endpoint, str(cloud.auth_file))
+        self.program = installed("storage_step", folder / "libexec/storage_step")
+        for place in (self.hosts / "node1", self.hosts / "node2", self.datastores, folder / "bin"):
+            place.mkdir(parents=True)
+        (folder / "bin/ssh").symlink_to(DOUBLES / "ssh")
+        for tool in ("sudo", "blockdev", "ruby"):
+            (folder / "bin" / tool).symlink_to(DOUBLES / "record")
+
+    def share(self):
+        shutil.rmtree(self.hosts / "node2")
+        (self.hosts / "node2").symlink_to("node1")
+
+    def vm(self, system, state="running", bridges="node1 node2", **disk):
+        """Create VM 0 on node1, and return its folder."""
+        self.cloud.done(
+            "datastore", name="system", tm_mad=system, template={"BRIDGE_LIST": bridges}
+        )
+        self.stage.machine("node1", more="DISK=[TYPE=FS,SIZE=1]", state=state)
+        stored = self.cloud.oned.world.get("vm", 0)
+        stored["history"][-1]["TM_MAD"] = system
+        dict(stored["machine"])["DISK"].update(disk)
+        (self.hosts / "node1/0/0").mkdir(parents=True)
+        return self.datastores / "0/0"
+
+    def run(self, script, *arguments, feed=""):
+        path = self.folder / "remotes" / script
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.unlink(missing_ok=True)
+        path.symlink_to(DOUBLES / "record")
+        variables = {
+            "PATH": f"{self.folder}/bin:{os.environ['PATH']}",
+            "HOSTS": str(self.hosts),
+            "DATASTORES": str(self.datastores),
+            "ONE_XMLRPC": self.cloud.oned.endpoint,
+            "ONE_AUTH": str(self.cloud.auth_file),
+        }
+        return subprocess.run(
+            [self.program, path, *map(str, arguments)],
+            input=base64.b64encode(feed.encode()).decode(),
+            env=variables,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+
+    def migrate(self, script, folder):
+        description = self.client.call("one.vm.info", 0)
+        return self.run(script, "node1", "node2", folder, 0, 0, feed=description)
+
+    def calls(self):
+        file = self.hosts / "calls"
+        text = file.read_text() if file.exists() else ""
+        return text.replace(str(self.datastores), "DS").splitlines()
+
+
+@pytest.fixture
+def site(cloud, tmp_path):
+    return Site(cloud, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("system", "disk", "is_shared", "refusal"),
+    [
+        ("qcow2", {"TM_MAD": "local"}, True, "which the driver local would delete"),
+        ("shared", {"TM_MAD": "ssh"}, True, "which the driver ssh would delete"),
+        ("local", {"TM_MAD": "local"}, True, "which the driver local would delete"),
+        ("ceph", {"TM_MAD": "ceph"}, True, "which the driver ceph would delete"),
+        ("fs_lvm_ssh", {}, True, "which the driver fs_lvm_ssh would delete"),
+        ("lvm", {}, False, "thin LVM volumes"),
+        ("local", {"TM_MAD": "lvm"}, False, "thin LVM volumes"),
+        ("fs_lvm_ssh", {"LVM_THIN_ENABLE": "yes"}, False, "thin LVM volumes"),
+    ],
+)
+def test_an_unsafe_live_migration_runs_no_script(site, system, disk, is_shared, refusal):
+    folder = site.vm(system, **disk)
+    if is_shared:
+        site.share()
+    refused = site.migrate(f"tm/{system}/premigrate", folder)
+    assert refused.returncode == 1
+    assert refusal in refused.stderr
+    assert refused.stderr.endswith("Use a cold migration: onevm migrate 0 node2\n")
+    assert site.migrate(f"tm/{system}/failmigrate", folder).returncode == 0
+    assert site.calls() == []
+    assert list((site.hosts / "node1/0/0").iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("system", "disk", "is_shared"),
+    [
+        ("qcow2", "qcow2", True),
+        ("qcow2", "ceph", True),
+        ("local", "local", False),
+        ("fs_lvm_ssh", "fs_lvm_ssh", False),
+    ],
+)
+def test_a_safe_live_migration_runs(site, system, disk, is_shared):
+    folder = site.vm(system, TM_MAD=disk)
+    (site.hosts / "node2/0/0").mkdir(parents=True)  # as an earlier attempt leaves it
+    if is_shared:
+        site.share()
+    assert site.migrate(f"tm/{system}/premigrate", folder).returncode == 0
+    assert site.calls() == ["front premigrate node1 node2 DS/0/0 0 0"]
+
+
+def test_an_unreachable_target_is_not_taken_for_one_with_its_own_disk(site):
+    folder = site.vm("qcow2", TM_MAD="local")
+    (site.hosts / "node2").rmdir()
+    assert "node2: No route to host" in site.migrate("tm/qcow2/premigrate", folder).stderr
+    assert site.calls() == []
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_the_driver_local_moves_only_a_folder_that_is_not_shared(site, is_shared):
+    folder = site.vm("local")
+    if is_shared:
+        site.share()
+    assert site.run("tm/local/mv", f"node1:{folder}", f"node2:{folder}", 0, 0).returncode == 0
+    assert site.calls() == ([] if is_shared else ["front mv node1:DS/0/0 node2:DS/0/0 0 0"])
+
+
+@pytest.mark.parametrize("fault", ["dead", "unmounted", "disabled", "in error"])
+def test_an_undeployed_vm_is_deleted_on_a_member_that_has_the_san(site, fault):
+    folder = site.vm("qcow2", "undeployed")
+    if fault == "dead":
+        shutil.rmtree(site.hosts / "node1")
+    elif fault == "unmounted":
+        (site.hosts / "node1.unmounted").touch()
+    elif fault == "disabled":
+        site.stage.host("node1")["status"] = 1
+    else:
+        site.stage.host("node1")["lost"] = True
+    for _ in range(3):
+        assert site.run("tm/qcow2/delete", f"front:{folder}", 0, 0).returncode == 0
+    assert site.calls() == ["front delete node2:DS/0/0 0 0"] * 3
+
+
+def test_without_a_member_the_deletion_fails_instead_of_leaving_the_disks(site):
+    folder = site.vm("qcow2", "undeployed", bridges="node2")
+    (site.hosts / "node2").rmdir()
+    failed = site.run("tm/qcow2/delete", f"front:{folder}", 0, 0)
+    assert failed.returncode == 1
+    assert "no host can reach the datastore system (node2: No route to host)" in failed.stderr
+    assert site.calls() == []
+
+
+@pytest.mark.parametrize(("host", "bridges"), [("node1", "node2"), ("front", "")])
+def test_other_steps_keep_their_host(site, host, bridges):
+    folder = site.vm("qcow2", bridges=bridges)
+    assert site.run("tm/qcow2/delete", f"{host}:{folder}", 0, 0).returncode == 0
+    assert site.calls() == [f"front delete {host}:DS/0/0 0 0"]
+
+
+def test_a_persistent_volume_is_active_while_it_is_copied_back(site):
+    folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
+    assert site.run("tm/fs_lvm_ssh/mvds", f"front:{folder}/disk.0", "/image", 0, 1).returncode == 0
+    assert site.calls() == [
+        "node2 sudo -n lvchange -K -ay vg-one-0/lv-one-0-0",
+        "front mvds node2:DS/0/0/disk.0 /image 0 1",
+        "node2 sudo -n lvchange -an vg-one-0/lv-one-0-0",
+    ]
+
+
+def test_an_image_is_not_emptied_if_its_volume_cannot_be_activated(site):
+    folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
+    (site.hosts / "sudo.fails").touch()
+    assert site.run("tm/fs_lvm_ssh/mvds", f"front:{folder}/disk.0", "/image", 0, 1).returncode == 1
+    assert site.calls() == ["node2 sudo -n lvchange -K -ay vg-one-0/lv-one-0-0"]
+
+
+def test_the_link_to_a_volume_goes_to_the_member_and_stays_until_the_volume_is_deleted(site):
+    folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
+    folder.mkdir(parents=True)
+    (folder / "disk.0").symlink_to("/dev/vg-one-0/lv-one-0-0")
+    (site.hosts / "delete.fails").touch()
+    assert site.run("tm/fs_lvm_ssh/delete", f"front:{folder}/disk.0", 0, 1).returncode == 1
+    assert (site.hosts / "node2/0/0/disk.0").readlink() == (folder / "disk.0").readlink()
+    (site.hosts / "delete.fails").unlink()
+    assert site.run("tm/fs_lvm_ssh/delete", f"front:{folder}/disk.0", 0, 1).returncode == 0
+    assert list(folder.iterdir()) == []
+    assert site.run("tm/fs_lvm_ssh/delete", f"front:{folder}", 0, 0).returncode == 0
+    assert site.calls()[-1] == "front delete node2:DS/0/0 0 0"
+    assert not folder.exists()
+
+
+def test_the_driver_lvm_runs_with_its_fixes(site):
+    folder = site.vm("lvm", "undeployed", bridges="node2")
+    assert site.run("tm/lvm/delete", f"front:{folder}", 0, 0).returncode == 0
+    fixes = site.program.with_name("lvm_fixes.rb")
+    script = site.folder / "remotes/tm/lvm/delete"
+    assert site.calls() == [f"front ruby -r{fixes} {script} node2:DS/0/0 0 0"]
+
+
+def test_a_volume_is_zeroed_behind_an_image_that_is_smaller_than_its_header_says(site):
+    folder = site.vm("fs_lvm_ssh")
+    image = site.folder / "image"
+    subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", image, "4M"], check=True)
+    volume = site.hosts / "node1/0/0/disk.0"
+    volume.write_bytes(b"x" * (4 << 20))
+    cloned = site.run("tm/fs_lvm_ssh/clone", f"front:{image}", f"node1:{folder}/disk.0", 0, 1)
+    assert cloned.returncode == 0, cloned.stderr
+    assert volume.read_bytes() == (b"x" * image.stat().st_size).ljust(4 << 20, b"\0")
+
+
+def import_image(site):
+    site.cloud.done("datastore", name="default", template={"BRIDGE_LIST": "node1 node2 later"})
+    image = "<IMAGE><NAME><![CDATA[a <b> & é]]></NAME></IMAGE>"
+    store = site.client.call("one.datastore.info", 1)
+    feed = f"<DS_DRIVER_ACTION_DATA>{image}{store}</DS_DRIVER_ACTION_DATA>"
+    return site.run("datastore/fs/cp", 7, feed=feed)
+
+
+def test_an_import_gets_one_bridge_that_works(site):
+    (site.hosts / "node1.unmounted").touch()
+    assert import_image(site).returncode == 0
+    action = ElementTree.parse(site.hosts / "input")
+    assert action.findtext("DATASTORE/TEMPLATE/BRIDGE_LIST") == "node2"
+    assert action.findtext("IMAGE/NAME") == "a <b> & é"
+
+
+def test_an_import_fails_while_all_bridges_are_drained(site):
+    for host in ("node1", "node2"):
+        site.stage.host(host)["status"] = 1
+    failed = import_image(site)
+    assert failed.returncode == 1
+    assert "node1: disabled, offline or in error" in failed.stderr
+    assert site.calls() == []
+
+
+@pytest.mark.parametrize(
+    ("program", "script", "is_routed"),
+    [
+        ("one_vmm_exec.rb", "tm/qcow2/premigrate", True),
+        ("one_tm.rb", "tm/shared/cpds.ssh", True),
+        ("one_tm.rb", "tm/local/clone.b2ct", False),
+        ("one_datastore.rb", "datastore/lvm/mkfs", True),
+        ("one_datastore.rb", "datastore/fs/stat", False),
+        ("onevm", "tm/qcow2/delete", False),
+    ],
+)
+def test_the_drivers_start_their_scripts_through_the_program(tmp_path, program, script, is_routed):
+    shutil.copy(DOUBLES / "driver.rb", tmp_path / program)
+    command = f"/var/lib/one/remotes/{script} 1"
+    variables = os.environ | {"RUBYOPT": f"-r{FILES}/route_steps.rb"}
+    started = subprocess.check_output(
+        ["ruby", tmp_path / program, command], env=variables, text=True
+    )
+    assert started == (f"{FILES}/storage_step {command}" if is_routed else command)
