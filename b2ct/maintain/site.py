@@ -34,8 +34,8 @@ if TYPE_CHECKING:
 _AGAIN = "Run the command again."
 PAUSE_S: float = 10.0
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
-#: One starts a virtual machine, one is about site.yml, and one would find the work itself.
-_NOT_CHECKED = frozenset({"vm", "leftovers", "unfinished"})
+#: These start a VM, are about site.yml, would find the work itself, or are about users' disks.
+_NOT_CHECKED = frozenset({"vm", "leftovers", "unfinished", "storage_contents"})
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,8 @@ A check looks like this; its docstring is its title in the report::
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import json
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
@@ -21,6 +22,10 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.compat.old_names import Kind, renamed
+from b2ct.opennebula.frontend import Frontend, is_active
+from b2ct.opennebula.oned import Oned, open_oned
+from b2ct.opennebula.shared_datastores import DATASTORES
+from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import JOB, WARNING, Job
 
 
@@ -46,6 +51,28 @@ def groups(pytestconfig: pytest.Config) -> Mapping[str, tuple[str, ...]]:
 def job(pytestconfig: pytest.Config) -> Job:
     """Return everything known about the host that is verified."""
     return pytestconfig.stash[JOB]
+
+
+@pytest.fixture(scope="module")
+def oned(host: Host, variables: Mapping[str, Any], job: Job) -> Iterator[Oned]:
+    """Return the oned of this front-end."""
+    if not is_active(host.check_output, variables):
+        pytest.skip("this front-end is a standby")
+    front = Frontend.of(job.target.name, variables)
+    with job.open(RemoteHosts, [front.name]) as hosts, open_oned(hosts, front) as client:
+        yield client
+
+
+@pytest.fixture(scope="module")
+def oned_datastores(host: Host, variables: Mapping[str, Any], job: Job) -> list[dict[str, Any]]:
+    """Return oned's datastores."""
+    if not is_active(host.check_output, variables):
+        pytest.skip("this front-end is a standby")
+    front = Frontend.of(job.target.name, variables)
+    words = (DATASTORES, front.endpoint, front.auth_file, front.ca_file)
+    done = host.run("python3 -c %s %s %s %s", *words)
+    assert done.rc == 0, f"oned gives no answer: {done.stderr.strip().splitlines()[-1:]}"
+    return list(json.loads(done.stdout))
 
 
 @pytest.fixture

@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+from collections.abc import Callable, Iterator
 from xml.etree.ElementTree import Element
 
 import pytest
-from testinfra.host import Host
 
 from b2ct.model import Role
 from b2ct.node.machines import MINE
 from b2ct.opennebula.desktop.template import IMPORTED, OVMF_CODE
 from b2ct.opennebula.desktop.transfer import ERROR, TEMPORARY
-from b2ct.opennebula.frontend import Frontend, is_active
-from b2ct.opennebula.oned import Oned, open_oned
+from b2ct.opennebula.oned import Oned
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
 
@@ -28,16 +25,6 @@ _UEFI_TESTS = {
     "UEFI": "virsh -c qemu:///system domcapabilities --machine q35 | grep -q '>efi</value>'",
     OVMF_CODE: f"test -r {OVMF_CODE}",
 }
-
-
-@pytest.fixture(scope="module")
-def oned(host: Host, variables: Mapping[str, Any], job: Job) -> Iterator[Oned]:
-    """Return the oned of this front-end."""
-    if not is_active(host.check_output, variables):
-        pytest.skip("this front-end is a standby")
-    front = Frontend.of(job.target.name, variables)
-    with job.open(RemoteHosts, [front.name]) as hosts, open_oned(hosts, front) as client:
-        yield client
 
 
 def test_imported_templates(oned: Oned, job: Job, warn: Callable[[str], None]) -> None:

@@ -1,0 +1,96 @@
+"""Checks of what is on shared storage: orphaned disks, missing images and wrong capacities."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.check.report import short_list
+from b2ct.node.machines import Machine
+from b2ct.node.storage_drivers import live_migration_risk
+from b2ct.opennebula import storage_contents
+from b2ct.opennebula.oned import Oned
+from b2ct.opennebula.storage_contents import Storage
+from b2ct.remote.hosts import RemoteHosts
+from b2ct.verify.job import Job
+
+GROUPS = ("control",)
+UNITS = ("opennebula",)
+# No deployment removes an orphan or brings an image back.
+ROLES = ()
+
+#: Oned measures a datastore with new settings only at its next round, after five minutes at most.
+_MEASURED_S = 330
+_PAUSE_S = 5
+
+
+@pytest.fixture(scope="module")
+def storages(oned_datastores: list[dict[str, Any]]) -> list[Storage]:
+    """Return the shared folders and volume groups."""
+    found = list(storage_contents.storages(oned_datastores))
+    if not found:
+        pytest.skip("no datastore is on shared storage")
+    return found
+
+
+@pytest.fixture(scope="module")
+def hosts(storages: list[Storage], job: Job) -> Iterator[RemoteHosts]:
+    """Return connections to the nodes that have them."""
+    names = {node for storage in storages for node in storage.nodes}
+    with job.open(RemoteHosts, names & set(job.fleet.groups["all"])) as opened:
+        yield opened
+
+
+@pytest.mark.usefixtures("storages")
+def test_drivers_are_guarded(host: Host) -> None:
+    """The storage drivers run through b2ct's guard, which refuses unsafe migrations"""
+    number = host.check_output("systemctl show --value --property=MainPID opennebula")
+    loaded = host.run("grep -qzF /route_steps.rb /proc/%s/environ", number)
+    assert loaded.rc == 0, "oned runs without the guard; run b2ct deploy, which restarts it"
+
+
+def test_capacities(storages: list[Storage], hosts: RemoteHosts, oned: Oned) -> None:
+    """OpenNebula knows the true capacity of each shared datastore"""
+    measured = [(storage, storage_contents.read(hosts, storage)) for storage in storages]
+    deadline = time.monotonic() + _MEASURED_S
+    while True:
+        wrong = [
+            line for pair in measured if (line := storage_contents.wrong_capacity(oned, *pair))
+        ]
+        if not wrong or time.monotonic() > deadline:
+            break
+        time.sleep(_PAUSE_S)
+    assert not wrong, "\n".join(["its BRIDGE_LIST must name hosts that have the storage:", *wrong])
+
+
+def test_disks_and_images(storages: list[Storage], hosts: RemoteHosts, oned: Oned) -> None:
+    """Shared storage has each image, and no orphaned disk"""
+    problems = []
+    for storage in storages:
+        orphans, missing = storage_contents.compare(oned, hosts, storage)
+        if orphans:
+            problems.append(
+                f"{storage.name}: no VM or image owns these in {storage.place}: "
+                f"{' '.join(orphans)}; delete them once you are sure that nobody needs them"
+            )
+        if missing:
+            problems.append(
+                f"{storage.name}: {storage.place} lacks the images {' '.join(missing)}; look for"
+                " them on the front-end's own disk, or restore them"
+            )
+    assert not problems, "\n".join(problems)
+
+
+@pytest.mark.usefixtures("storages")
+def test_vms_can_migrate_live(oned: Oned, warn: Callable[[str], None]) -> None:
+    """VMs that cannot be migrated live are listed"""
+    by_risk: dict[str, list[str]] = {}
+    for vm in map(Machine, oned.pool("one.vmpool.infoextended")):
+        if risk := live_migration_risk(vm):
+            by_risk.setdefault(risk, []).append(str(vm.number))
+    for risk, numbers in by_risk.items():
+        warn(f"live migration is refused for VMs with {risk}: {short_list(numbers)}")

@@ -1,0 +1,106 @@
+"""What is on shared storage, against what oned believes."""
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from b2ct.errors import B2ctError
+from b2ct.node.client import Client
+from b2ct.node.pools import read_pool
+from b2ct.opennebula import storage_contents
+from b2ct.opennebula.shared_datastores import DATASTORES
+from b2ct.opennebula.storage_contents import Contents, Storage
+from b2ct.remote.hosts import CommandResult
+from tests.oned.stage import Stage
+from tests.unit.opennebula.conftest import cloud  # noqa: F401 - a fixture
+
+OLD_IMAGE = "0123456789abcdef" * 2
+
+
+class Oned(Client):
+    def pool(self, method, leave_out):
+        return list(read_pool(self.info, method, leave_out))
+
+
+class Hosts:
+    """node1 is dead; node2 runs the commands here, or answers with the next listing."""
+
+    connections = ("node1", "node2")
+
+    def __init__(self, *listings):
+        self.listings = list(listings)
+
+    def run_each(self, commands):
+        ((node, command),) = commands.items()
+        if node == "node1":
+            return {node: CommandResult(255, "")}
+        if self.listings:
+            return {node: CommandResult(0, self.listings.pop(0))}
+        command = command.removeprefix("runuser -u oneadmin -- ")
+        done = subprocess.run(command, shell=True, capture_output=True, text=True, check=False)
+        return {node: CommandResult(done.returncode, done.stdout.strip())}
+
+
+@pytest.fixture
+def double(cloud):  # noqa: F811
+    Stage(cloud.oned, "node1", "node2").machine("node1", state="undeployed")
+    cloud.done("image", name="disk", datastore="default", type="datablock", size=1)
+    return cloud
+
+
+@pytest.fixture
+def oned(double):
+    return Oned(double.oned.endpoint, str(double.auth_file))
+
+
+def storage(number, place):
+    return Storage(number, "san", str(place), ("node1", "node2"))
+
+
+def test_the_folder_of_a_terminated_vm_is_an_orphan(oned, tmp_path):
+    for name in ("0", "6", "lost+found"):
+        (tmp_path / "0" / name).mkdir(parents=True)
+    assert storage_contents.compare(oned, Hosts(), storage(0, tmp_path / "0")) == (["6"], [])
+
+
+def test_an_image_that_is_not_on_the_san_is_missing(oned, tmp_path):
+    images = storage(1, tmp_path / "1")
+    assert storage_contents.compare(oned, Hosts(), images) == ([], ["0"])
+    (tmp_path / "1").mkdir()
+    name = oned.info("one.image.info", 0).findtext("SOURCE").rpartition("/")[2]
+    for file in (name, f"{name}.snap", OLD_IMAGE):
+        (tmp_path / "1" / file).touch()
+    assert storage_contents.compare(oned, Hosts(), images) == ([OLD_IMAGE], [])
+
+
+def test_volumes_that_come_or_go_meanwhile_are_no_orphans(oned):
+    kept = "4092.00 lv-one-0-0 vm-one-0-pool lv-one-6-0 vm-one-7-pool img-one-9-pool root"
+    hosts = Hosts(f"{kept} lv-one-5-0", f"{kept} lv-one-8-0")
+    orphans, _ = storage_contents.compare(oned, hosts, storage(0, "vg-one-0"))
+    assert orphans == ["img-one-9-pool", "lv-one-6-0", "vm-one-7-pool"]
+
+
+def test_storage_that_no_host_can_read_is_not_empty(tmp_path):
+    with pytest.raises(B2ctError, match="no host of the datastore san can read"):
+        storage_contents.read(Hosts(), storage(0, tmp_path / "unmounted/0"))
+
+
+def test_the_size_of_another_disk_is_a_wrong_capacity(oned):
+    san = storage(0, "/san/0")
+    assert not storage_contents.wrong_capacity(oned, san, Contents("node2", 100001, frozenset()))
+    assert storage_contents.wrong_capacity(oned, san, Contents("node2", 4096, frozenset())) == (
+        "san: OpenNebula reports 100000 MiB, and node2 measures 4096 MiB in /san/0"
+    )
+
+
+def test_the_storages_come_from_oned(double):
+    double.done("datastore", name="system", tm_mad="qcow2", template={"BRIDGE_LIST": "node2"})
+    double.done("datastore", name="images", ds_mad="fs", tm_mad="fs_lvm_ssh")
+    double.done("datastore", name="volumes", type="system", tm_mad="fs_lvm_ssh")
+    argv = [sys.executable, "-c", DATASTORES, double.oned.endpoint, str(double.auth_file), ""]
+    assert set(storage_contents.storages(json.loads(subprocess.check_output(argv)))) == {
+        Storage(0, "system", "/var/lib/one/datastores/0", ("node2", "node1")),
+        Storage(101, "volumes", "vg-one-101", ("node2", "node1")),
+    }
