@@ -80,7 +80,7 @@ def decimal_comma(text: str) -> tuple[str, str] | None:
     return f"{text!r} has a comma", hint
 
 
-def parse_size(value: Any) -> int:  # noqa: ANN401 - raw YAML scalar
+def parse_size(value: Any, least: int = 1 << 20) -> int:  # noqa: ANN401 - raw YAML scalar
     """Return the bytes of ``40 GiB``, ``40G`` (both binary) or ``480 GB`` (decimal)."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         raise ValueError("this is not a size; write a number with a unit, such as 40GiB or 480GB")
@@ -100,8 +100,9 @@ def parse_size(value: Any) -> int:  # noqa: ANN401 - raw YAML scalar
         # OpenNebula and others write sizes in MB: 16384 is seldom meant as 16 TiB.
         unit = "MiB" if size >= _UNITS["K"] else "GiB"
         raise ValueError(f"{value} has no unit; write for example {value}{unit}")
-    if size < _UNITS["M"]:
-        raise ValueError(f"{value!r} is less than 1 MiB; correct the number or its unit")
+    if size < least:
+        smallest = format_size(least)
+        raise ValueError(f"{value!r} is less than {smallest}; correct the number or its unit")
     return size
 
 
@@ -208,6 +209,18 @@ SizeText = Annotated[
     matching(r"^\s*\d+(\.\d+)?\s*([KMGTkmgt]([iI]?[bB])?)\s*$", "a size such as 40GiB or 480GB"),
 ]
 Size = Annotated[int, BeforeValidator(parse_size, json_schema_input_type=SizeText)]
+
+
+def size_between(least: int, most: int) -> BeforeValidator:
+    """Return the validator of a size with limits of its own, in bytes."""
+
+    def validate(value: Any) -> int:  # noqa: ANN401 - raw YAML scalar
+        size = parse_size(value, least)
+        if size > most:
+            raise ValueError(f"{value!r} is too large; the maximum is {format_size(most)}")
+        return size
+
+    return BeforeValidator(validate, json_schema_input_type=SizeText)
 
 
 def for_editors(pattern: str, what: str) -> Any:  # noqa: ANN401 - pydantic's FieldInfo

@@ -35,6 +35,27 @@ def disks(report: Report) -> None:
             )
 
 
+def multipath(report: Report) -> None:
+    """A member that has lost a LUN does not keep its GFS2 locks for ever."""
+    san = report.site.san
+    if san is None:
+        return
+    if san.driver is SanDriver.GFS2 and san.multipath.no_path_retry == "queue":
+        report.problem(
+            ("san", "multipath", "no_path_retry"),
+            "a member that loses all paths would keep its GFS2 locks, and block the others",
+            "write a number of checks, 5 s apart, that outlasts a failover of the array",
+            depends_on=[("san", "driver")],
+        )
+    count, *features = (san.multipath.features or "0").split()
+    if int(count) != len(features):
+        report.problem(
+            ("san", "multipath", "features"),
+            f"it begins with {count}, but {len(features)} words follow",
+            f"begin it with {len(features)}",
+        )
+
+
 def named_disks(
     report: Report, path: YamlPath, luns: Mapping[str, Lun], erase: Iterable[str]
 ) -> None:

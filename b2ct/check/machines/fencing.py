@@ -52,9 +52,8 @@ def _device(report: Report, path: YamlPath, device: FenceDevice) -> None:
 
 
 def targets(report: Report) -> None:
-    """No board belongs to two nodes, and none is a node's own address."""
+    """No BMC has a node's own address."""
     site = report.site
-    owners: dict[str, str] = {}
     own = {
         address: node.name
         for node in site.resolved.values()
@@ -63,7 +62,7 @@ def targets(report: Report) -> None:
     }
     for name, node in site.resolved.items():
         for position, device in enumerate(node.fence):
-            address = _plain(device.options.get("ip", ""))
+            address = plain_address(device.options.get("ip", ""))
             if device.agent not in BOARD_AGENTS or not address:
                 continue
             path = (*fence_device_path(site, name, position), "options")
@@ -75,17 +74,10 @@ def targets(report: Report) -> None:
                     "write the address of its management board",
                     depends_on=[("nodes", own[address])],
                 )
-            target = f"{address} {device.options.get('ipport', '')} {device.plug or ''}"
-            if owners.setdefault(target, name) != name:
-                report.problem(
-                    path,
-                    f"{address} would switch off {owners[target]} as well as {name}",
-                    "write each node's own board, or {node} in its name",
-                    depends_on=[("nodes", owners[target]), ("hardware",)],
-                )
 
 
-def _plain(address: str) -> str:
+def plain_address(address: str) -> str:
+    """Return the standard spelling of an address or host name."""
     try:
         return str(ip_address(address))
     except ValueError:

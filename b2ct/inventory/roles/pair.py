@@ -6,6 +6,7 @@ from typing import Any
 
 from b2ct.derived.pair import FENCE_DELAY_S, drbd_minor, kernel_name, pair_of, units
 from b2ct.model import HaEngine, ResolvedNode, Site
+from b2ct.model.clusters.ha import DRBD_TUNING
 from b2ct.model.ports import DRBD_PORT, HEARTBEAT_PORT
 from b2ct.model.service import Ports
 
@@ -58,6 +59,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         }
     else:
         engine["fence_delay"] = FENCE_DELAY_S
+    tuning = section.model_dump(include=set(DRBD_TUNING), exclude_none=True)
     return {
         "drbd_nodes": [
             {
@@ -81,6 +83,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "drbd_engine": pair.engine.value,
         "drbd_deadtime": section.deadtime,
         "drbd_resync_rate": section.resync_rate,
+        **({"drbd_tuning": tuning} if tuning else {}),
         "drbd_verify_day": section.verify_day,
         **{f"pair_{pair.engine.value}_{name}": value for name, value in engine.items()},
     }

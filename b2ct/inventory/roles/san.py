@@ -25,6 +25,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             mode="json", include={"transport", "luns", "driver", "volume_group", "erase"}
         ),
     }
+    if multipath := san.multipath.model_dump(exclude_none=True):
+        variables["multipath"] = multipath
     if site.sbd is not None:
         variables["named_luns"] = site.sbd.model_dump(mode="json")["disks"]
     if san.iscsi is not None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Final
 
 from pydantic import Field
 
@@ -18,6 +18,7 @@ from b2ct.model.types import (
     Size,
     VolumeName,
     matching,
+    size_between,
 )
 
 
@@ -45,6 +46,14 @@ UnitName = Annotated[
     ),
 ]
 Seconds = Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN, SECONDS]
+_SocketBuffer = Annotated[int, size_between(32 << 10, 10 << 20)]
+#: The settings of ``Ha`` that go to DRBD under their own names. None of them affects safety.
+DRBD_TUNING: Final = frozenset(
+    {
+        *("c_min_rate", "c_fill_target", "c_plan_ahead", "al_extents"),
+        *("max_buffers", "max_epoch_size", "sndbuf_size", "rcvbuf_size"),
+    }
+)
 
 
 class HaVolume(Model):
@@ -88,6 +97,31 @@ class Ha(Model):
     )
     resync_rate: Annotated[Size, PER_SECOND, BITS] = Field(
         100 << 20, description="Bytes a second at which a node that was offline is synchronised"
+    )
+    c_min_rate: Annotated[int, size_between(1 << 10, 4 << 30), PER_SECOND, BITS] | None = Field(
+        None, description="DRBD's c-min-rate: bytes a second that a resync keeps under load"
+    )
+    c_fill_target: Annotated[int, size_between(1 << 10, 512 << 20)] | None = Field(
+        None, description="DRBD's c-fill-target: resync data in flight, such as 1MiB"
+    )
+    c_plan_ahead: Annotated[int, Field(ge=0, le=300), NOT_A_BOOLEAN] | None = Field(
+        None, description="DRBD's c-plan-ahead in tenths of a second; 0 fixes the resync rate"
+    )
+    al_extents: Annotated[int, Field(ge=67, le=6433), NOT_A_BOOLEAN] | None = Field(
+        None, description="DRBD's al-extents: 4 MiB areas that are resynced after a crash"
+    )
+    max_buffers: Annotated[int, Field(ge=32, le=131072), NOT_A_BOOLEAN] | None = Field(
+        None, description="DRBD's max-buffers: 4 KiB pages for received data"
+    )
+    max_epoch_size: Annotated[int, Field(ge=1, le=20000), NOT_A_BOOLEAN] | None = Field(
+        None, description="DRBD's max-epoch-size: write requests between two barriers"
+    )
+    sndbuf_size: _SocketBuffer | None = Field(
+        None, description="DRBD's sndbuf-size: the TCP send buffer, to 10MiB; automatic if absent"
+    )
+    rcvbuf_size: _SocketBuffer | None = Field(
+        None,
+        description="DRBD's rcvbuf-size: the TCP receive buffer, to 10MiB; automatic if absent",
     )
     verify_day: Annotated[
         str, matching(r"^(Mon|Tue|Wed|Thu|Fri|Sat|Sun)$", "a day of the week such as Sun")

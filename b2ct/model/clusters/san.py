@@ -9,6 +9,7 @@ from typing import Annotated, Any, Final, Literal
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from b2ct.model.machines.storage import size_or_rest
+from b2ct.model.marks import SECONDS
 from b2ct.model.paths import DATASTORES
 from b2ct.model.types import (
     NOT_A_BOOLEAN,
@@ -111,7 +112,7 @@ class Iscsi(Model):
 
     portals: tuple[_Portal, ...] = Field(min_length=1, description="Addresses of the target")
     targets: tuple[Iqn, ...] = Field(
-        min_length=1, description="Names of the targets; each is logged into over each portal"
+        min_length=1, description="Names of the targets; each is used on each portal that offers it"
     )
     initiator: Iqn | None = Field(
         None,
@@ -129,6 +130,89 @@ class Lun(Model):
     wwid: Wwid = Field(description="World-wide identifier (WWID), such as 3600…")
     paths: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] = Field(
         2, description="Paths over which each node must see the disk; b2ct refuses fewer"
+    )
+
+
+_Positive = Annotated[int, Field(ge=1, le=1_000_000), NOT_A_BOOLEAN]
+_Seconds = Annotated[int, Field(ge=1, le=2**31 - 1), NOT_A_BOOLEAN, SECONDS]
+
+
+def _number_or(*words: str) -> BeforeValidator:
+    """Return a validator whose error names the words that a setting takes besides numbers."""
+
+    def validate(value: Any) -> Any:  # noqa: ANN401 - raw YAML
+        if value is False and "off" in words:  # as YAML reads the word
+            return "off"
+        if isinstance(value, bool | str) and value not in words and not str(value).isdigit():
+            raise ValueError(f"{value!r} is not valid; write a number, or {' or '.join(words)}")
+        return value
+
+    return BeforeValidator(validate)
+
+
+_Retries = Annotated[_Positive | Literal["fail", "queue"], _number_or("fail", "queue")]
+_Failback = Annotated[
+    _Seconds | Literal["immediate", "manual", "followover"],
+    _number_or("immediate", "manual", "followover"),
+]
+_SecondsOrOff = Annotated[_Seconds | Literal["off"], _number_or("off")]
+_SecondsOrInfinity = Annotated[_Seconds | Literal["infinity"], _number_or("infinity")]
+
+
+class Multipath(Model):
+    """Settings of multipath.conf(5) that the array's vendor asks for."""
+
+    no_path_retry: _Retries | None = Field(
+        None,
+        description="Checks, 5 s apart, until I/O to a LUN without paths fails; 12 if absent."
+        " GFS2 refuses queue",
+    )
+    path_selector: (
+        Literal["round-robin 0", "queue-length 0", "service-time 0", "historical-service-time 0"]
+        | None
+    ) = Field(None, description="How I/O is spread over the paths of a group")
+    path_grouping_policy: (
+        Literal["failover", "multibus", "group_by_serial", "group_by_prio", "group_by_node_name"]
+        | None
+    ) = Field(None, description="How paths are grouped")
+    prio: (
+        Literal["const", "sysfs", "alua", "ana", "emc", "ontap", "rdac", "hp_sw", "hds"] | None
+    ) = Field(None, description="Source of path priorities; sets detect_prio to false")
+    prio_args: Literal["exclusive_pref_bit"] | None = Field(None, description="For alua and sysfs")
+    failback: _Failback | None = Field(
+        None, description="When I/O returns to the best group; a number is a delay in seconds"
+    )
+    features: (
+        Annotated[
+            str,
+            matching(
+                r"^[0-8]( [a-z0-9_]+){0,8}$", "a count and words, such as 2 pg_init_retries 50"
+            ),
+        ]
+        | None
+    ) = Field(None, description="Features of the device mapper; no_path_retry outranks them")
+    rr_weight: Literal["priorities", "uniform"] | None = Field(None, description="For round-robin")
+    rr_min_io_rq: _Positive | None = Field(None, description="Requests per path, for round-robin")
+    max_sectors_kb: _Positive | None = Field(None, description="Largest request in KiB")
+    path_checker: Literal["tur", "directio", "emc_clariion", "hp_sw", "rdac", "none"] | None = (
+        Field(
+            None, description="How paths are tested; sets detect_checker to false. For all arrays"
+        )
+    )
+    detect_prio: bool | None = Field(None, description="Prefer ALUA to prio. For all arrays")
+    detect_checker: bool | None = Field(
+        None, description="Prefer tur to path_checker with ALUA. For all arrays"
+    )
+    fast_io_fail_tmo: _SecondsOrOff | None = Field(
+        None, description="Seconds until I/O to a lost port fails. For all arrays"
+    )
+    dev_loss_tmo: _SecondsOrInfinity | None = Field(
+        None,
+        description="Seconds until a lost port's devices are removed; multipath raises it to the"
+        " time of no_path_retry. For all arrays",
+    )
+    eh_deadline: _SecondsOrOff | None = Field(
+        None, description="Seconds of SCSI error handling until the HBA is reset. For all arrays"
     )
 
 
@@ -164,6 +248,9 @@ class San(Model):
     iscsi: Iscsi | None = Field(None, description="For the transport iscsi")
     luns: dict[SectionName, Lun] = Field(
         min_length=1, description="The disks, by the name that they get under /dev/mapper"
+    )
+    multipath: Multipath = section(
+        Multipath, "Multipath settings for the disks; they outrank multipath's table of arrays"
     )
     volume_group: Annotated[
         str,

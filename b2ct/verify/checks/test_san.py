@@ -43,6 +43,27 @@ def test_member(member: san.MemberStatus, job: Job, name: str) -> None:
     assert problems == [], "\n".join(problems)
 
 
+def test_queueing(host: Host, variables: Mapping[str, Any]) -> None:
+    """Multipath queues I/O to a LUN without paths only as long as site.yml says."""
+    luns = {**variables["san_luns"], **variables["san_named_luns"]}
+    if variables["san_transport"] == "attached" and all(lun["paths"] == 1 for lun in luns.values()):
+        pytest.skip("this SAN does not use multipath")
+    retries = variables["san_multipath"].get("no_path_retry", 12)
+    expected = {"queue": "on", "fail": "off"}.get(retries, f"{retries} chk")
+    listing = host.check_output("multipathd show maps raw format %s", "%w %Q")
+    in_effect = dict(re.findall(r"(?m)^(\S+) +(.*?) *$", listing))
+    # A LUN with one path has no map, and another check reports missing paths.
+    wrong = [
+        f"{name} has '{in_effect[lun['wwid']]}'"
+        for name, lun in luns.items()
+        if in_effect.get(lun["wwid"], expected) != expected
+    ]
+    assert not wrong, (
+        f"multipathd's queueing is not '{expected}': {', '.join(wrong)}; run the stage storage,"
+        " and look for no_path_retry in /etc/multipath/conf.d"
+    )
+
+
 def test_volume(host: Host, variables: Mapping[str, Any], shared: str) -> None:
     """The kernel sees the current size of the shared volume."""
     volume = f"{variables['san_volume_group']}/{variables['san_filesystem']}"

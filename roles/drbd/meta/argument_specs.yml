@@ -69,6 +69,18 @@ argument_specs:
       drbd_resync_rate:
         type: int
         description: Resync rate in bytes per second.
+      drbd_tuning:
+        type: dict
+        description: Options of drbd.conf(5) that affect only speed. Those that are absent keep DRBD's defaults.
+        options:
+          c_min_rate: {type: int, description: Bytes a second that a resync keeps under load.}
+          c_fill_target: {type: int, description: Bytes of resync data in flight.}
+          c_plan_ahead: {type: int, description: Tenths of a second; 0 fixes the resync rate.}
+          al_extents: {type: int, description: Size of the activity log.}
+          max_buffers: {type: int, description: Pages for received data.}
+          max_epoch_size: {type: int, description: Write requests between two barriers.}
+          sndbuf_size: {type: int, description: Bytes of the TCP send buffer.}
+          rcvbuf_size: {type: int, description: Bytes of the TCP receive buffer.}
       drbd_verify_day:
         type: str
         choices: [Mon, Tue, Wed, Thu, Fri, Sat, Sun]

@@ -4,6 +4,7 @@ san_members: []
 san_transport: attached
 san_luns: {}
 san_named_luns: {}
+san_multipath: {}
 san_portals: []
 san_targets: []
 san_initiator: ""

@@ -22,6 +22,11 @@ argument_specs:
         type: dict
         description: >-
           Additional LUNs, such as SBD's, that only get a name and are not written to. Each has C(wwid) and C(paths).
+      san_multipath:
+        type: dict
+        description: >-
+          Settings of multipath.conf(5) for the disks, which outrank multipath's built-in table of arrays. C(no_path_retry) is 12 unless
+          it is set here.
       san_portals:
         type: list
         elements: str
@@ -29,7 +34,7 @@ argument_specs:
       san_targets:
         type: list
         elements: str
-        description: iSCSI target names. The hosts log in to each target through every portal.
+        description: iSCSI target names. The hosts log in to each target through each portal that offers it.
       san_initiator:
         type: str
         description: This host's iSCSI initiator name. Empty keeps the current one.

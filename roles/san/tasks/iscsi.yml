@@ -26,25 +26,10 @@
 - name: Restart the initiator now if its name changed
   ansible.builtin.meta: flush_handlers
 
-- name: List the iSCSI sessions
-  ansible.builtin.command:
-    argv: [iscsiadm, --mode, session]
-  register: __san_sessions
-  changed_when: false  # it only asks
-  failed_when: false  # without any it fails
-  check_mode: false
-
-- name: Discover the targets
-  ansible.builtin.command:
-    argv: [iscsiadm, --mode, discovery, --type, sendtargets, --portal, "{{ item }}"]
-  loop: "{{ __san_missing | map('first') | unique | list }}"
-  changed_when: true  # only where a session is missing
-
 - name: Log in to the targets
-  ansible.builtin.command:
-    argv: [iscsiadm, --mode, node, --targetname, "{{ item[1] }}", --portal, "{{ item[0] }}", --login]
-  loop: "{{ __san_missing }}"
-  changed_when: true  # only where a session is missing
+  b2ct.cloud.san_iscsi:
+    portals: "{{ san_portals }}"
+    targets: "{{ san_targets }}"
 
 # Also with existing sessions: at shutdown the unit logs out, after the services that use the disks have stopped.
 - name: Log in at boot

@@ -1,4 +1,12 @@
 ---
+- name: Check whether multipath detects the grouping of paths, as newer versions do
+  ansible.builtin.command:
+    argv: [multipath, -t]
+  register: __san_built_in
+  changed_when: false  # it only prints
+  check_mode: false
+  when: __san_ready and 'path_grouping_policy' in san_multipath
+
 - name: Configure multipath
   ansible.builtin.template:
     src: etc/multipath.conf.j2

@@ -14,13 +14,10 @@ __san_chap:
 __san_iscsid: >-
   {{ [{'name': 'node.startup', 'value': 'automatic'}, {'name': 'node.session.timeo.replacement_timeout', 'value': '15'}]
      + (__san_chap if san_chap_user else []) }}
-__san_missing: >-
-  {%- set found = [] -%}
-  {%- for portal, target in san_portals | product(san_targets)
-        if __san_sessions.stdout | default('') is not search(portal | regex_escape ~ '[:,].*\s' ~ target | regex_escape ~ '(\s|$)') -%}
-  {%-   set _ = found.append([portal, target]) -%}
-  {%- endfor -%}
-  {{ found }}
+# Settings that multipath.conf does not take for a single LUN.
+__san_overrides: [path_checker, detect_prio, detect_checker, detect_pgpolicy, fast_io_fail_tmo, dev_loss_tmo, eh_deadline]
+# Settings that multipath ignores for an array with ALUA unless their autodetection is off.
+__san_detections: {prio: detect_prio, path_checker: detect_checker, path_grouping_policy: detect_pgpolicy}
 # The shared volume starts after the lock managers, and stops before them.
 __san_resources:
   - name: shared

@@ -1,0 +1,73 @@
+"""Fencing one node never switches another one off."""
+
+from __future__ import annotations
+
+import pytest
+import yaml
+
+from b2ct.errors import Fault
+from b2ct.load import read_site
+from tests.unit.check.clusters.test_check_san import GOOD
+
+
+def faults(tmp_path, first, second, nodes=("node1", "node2")):
+    """Return the faults of a site in which two nodes have these agents and options."""
+    site = yaml.safe_load(GOOD)
+    for node, device in zip(nodes, (first, second), strict=True):
+        agent, _, options = device.partition(" ")
+        fence = {"agent": f"fence_{agent}", "options": yaml.safe_load(f"{{{options}}}")}
+        site["nodes"][node]["fence"] = [fence]
+    file = tmp_path / "site.yml"
+    file.write_text(yaml.safe_dump(site, sort_keys=False))
+    # It loads, so such a site can still be drained and backed up.
+    return [note for note in read_site(file).notes if isinstance(note, Fault)]
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("wti ip: pdu, plug: '1'", "wti ip: pdu, plug: '1'"),
+        ("wti ip: pdu, plug: 1", "wti ipaddr: PDU.example.org., port: '01'"),
+        ("apc ip: pdu, plug: '1,2'", "apc_snmp ip: pdu, ipport: 161, plug: '3, 2'"),
+        ("apc ip: pdu, plug: 1+2, plug_separator: +", "apc ip: pdu, plug: 2"),
+        ("apc ip: pdu, switch: 2, plug: 1", "apc ip: pdu, plug: '2:1'"),
+        ("apc ip: pdu, switch: 1, plug: 1", "apc ip: pdu, plug: 1"),
+        ("raritan ip: '2001:db8::1', plug: 1", "raritan ip: '2001:db8:0::1', plug: 1"),
+        ("virsh ip: host", "virsh ip: host, plug: node1"),
+        ("xvm port: guest", "xvm port: guest"),
+        ("openstack uuid: a1", "openstack uuid: a1"),
+        ("bladecenter ip: chassis, plug: 3", "bladecenter ip: chassis, plug: 3"),
+        ("ilo4_ssh ip: bmc", "ilo4_ssh ip: bmc"),
+        ("ipmilan ip: bmc, plug: 1", "ipmilan ip: bmc, plug: 2"),
+        ("ipmilan ip: bmc, ipport: 623", "redfish ip: bmc.example.org"),
+    ],
+)
+def test_a_shared_outlet_is_a_fault(tmp_path, first, second):
+    (fault,) = faults(tmp_path, first, second)
+    assert fault.message.startswith("nodes.node2.fence[0].options: ")
+    assert fault.message.endswith("would switch off node1 as well as node2")
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("wti ip: pdu, plug: '1,2'", "wti ip: pdu, plug: '3,12'"),
+        ("wti ip: pdu-a, plug: 1", "wti ip: pdu-b, plug: 1"),
+        ("apc ip: pdu, switch: 1, plug: 1", "apc ip: pdu, switch: 2, plug: 1"),
+        ("virsh ip: host", "virsh ip: host"),
+        ("virsh ip: host, plug: 'vm-{node}'", "virsh ip: host, plug: 'vm-{node}'"),
+        ("ipmilan ip: host, ipport: 6230", "ipmilan ip: host, ipport: 6231"),
+        ("ipmilan ip: chassis, target: '0x82'", "ipmilan ip: chassis, target: '0x84'"),
+        ("drac5 ip: chassis, plug: server-1", "drac5 ip: chassis, plug: server-2"),
+        ("lpar ip: hmc, managed: a, plug: 1", "lpar ip: hmc, managed: b, plug: 1"),
+    ],
+)
+def test_different_outlets_are_accepted(tmp_path, first, second):
+    assert faults(tmp_path, first, second) == []
+
+
+def test_nodes_outside_the_cluster_count_too(tmp_path):
+    device = "wti ip: pdu, plug: 4"
+    (fault,) = faults(tmp_path, device, device, ("control1", "node2"))
+    assert "outlet 4 of pdu.example.org would switch off control1 as well as node2" in fault.message
+    assert fault.hint == "give each node its own outlet in the option plug"
