@@ -47,75 +47,71 @@ class Sections(Model):
         description="Makes this file an Ansible inventory; always b2ct.cloud.site"
     )
     format: Format = Field(
-        1, description="Format of this file; b2ct refuses one newer than its own"
+        1, description="File format version; b2ct refuses one newer than it knows"
     )
-    site: General = Field(description="Settings for every machine")
-    networks: dict[SectionName, Network] = Field(min_length=1, description="The networks, by name")
-    install: Install = Field(description="How machines are installed")
-    opennebula: OpenNebula = section(OpenNebula, "The cloud's own software")
+    site: General = Field(description="Settings for all nodes")
+    networks: dict[SectionName, Network] = Field(min_length=1, description="Networks, by name")
+    install: Install = Field(description="OS installation")
+    opennebula: OpenNebula = section(OpenNebula, "OpenNebula and its objects")
     identity: Identity | None = Field(
-        None, description="Logins with a directory or with certificates; none if absent"
+        None, description="LDAP and certificate logins; off by default"
     )
     workers: dict[SectionName, Workers] = Field(
         default_factory=dict,
-        description="Virtual machines that an organisation starts for its jobs, by name",
+        description="Worker VMs that an organisation starts for its jobs, by name",
     )
-    batch: Batch = section(Batch, "The queue of the workers that Slurm starts")
+    batch: Batch = section(Batch, "The Slurm batch queue")
     clouds: dict[SectionName, OtherCloud] = Field(
-        default_factory=dict, description="Other clouds that take the queue's overflow, by name"
+        default_factory=dict, description="Remote clouds for cloud bursting, by name"
     )
     vpn: Vpn | None = Field(
-        None, description="Tunnels to other sites, and to workers in clouds; none if absent"
+        None, description="VPNs to peer sites and remote workers; off by default"
     )
     mariadb: MariaDb = section(MariaDb, "OpenNebula's database")
-    squid: Squid = section(Squid, "The cache nodes' squid")
+    squid: Squid = section(Squid, "The squid caching proxy")
     cvmfs: Cvmfs = section(Cvmfs, "CernVM-FS repositories")
-    belle2: Belle2 = section(Belle2, "What only the Belle II experiment needs")
-    tls: Tls = section(Tls, "Who signs the certificates of the site's services")
+    belle2: Belle2 = section(Belle2, "Settings for the Belle II experiment")
+    tls: Tls = section(Tls, "TLS certificates for the site's services")
     monitoring: Monitoring = section(
         Monitoring, "Metrics, alerts, the status page, and checks for Nagios"
     )
     backup: Backup | None = Field(
-        None, description="Where b2ct backup saves what cannot be rebuilt; none if absent"
+        None, description="Repository and retention for b2ct backup; off by default"
     )
-    usage: Usage | None = Field(
-        None, description="Counts what the virtual machines use; nothing is counted if absent"
-    )
+    usage: Usage | None = Field(None, description="VM usage accounting; off by default")
     idle: Idle | None = Field(
-        None, description="Idle and forgotten virtual machines; all are left alone if absent"
+        None, description="Handling of idle and forgotten VMs; off by default"
     )
-    ec2: Ec2 | None = Field(None, description="Users of the EC2 interface; only workers if absent")
+    ec2: Ec2 | None = Field(None, description="EC2 API users; default: only workers")
     machine_secrets: dict[CloudName, MachineSecrets] = Field(
-        default_factory=dict, description="Files in a RAM disk, by the name of a virtual machine"
+        default_factory=dict, description="Secret files for a VM's RAM disk, by VM name"
     )
     jail: Jail | None = Field(
-        None, description="New virtual machines wait for a check; none does if absent"
+        None, description="Quarantine for new VMs until they pass a check; off by default"
     )
     ban_list: BanList | None = Field(
-        None, description="Bans from a list on the web; none if absent"
+        None, description="Bans from a downloaded list; off by default"
     )
-    rocci: Rocci = section(Rocci, "OCCI, for clients that speak nothing else")
+    rocci: Rocci = section(Rocci, "rOCCI-server, for OCCI-only clients")
     cluster: Cluster | None = Field(
-        None, description="The hypervisors as a cluster with fencing; none if absent"
+        None, description="Hypervisor cluster with fencing; off by default"
     )
-    san: San | None = Field(None, description="Disks that the hypervisors share; none if absent")
+    san: San | None = Field(
+        None, description="SAN storage shared by the hypervisors; off by default"
+    )
     nfs: dict[SectionName, NfsMount] = Field(
-        default_factory=dict, description="Folders of NFS servers that nodes mount, by name"
+        default_factory=dict, description="NFS mounts, by name"
     )
     ceph: Ceph | None = Field(
-        None, description="An existing Ceph cluster for datastores; none if absent"
+        None, description="An existing Ceph cluster for datastores; off by default"
     )
-    ha: Ha | None = Field(None, description="The control nodes as a failover pair; none without it")
-    lvs: Lvs | None = Field(
-        None, description="Load balancing over several nodes (LVS); none without it"
-    )
+    ha: Ha | None = Field(None, description="The control nodes as an HA pair; off by default")
+    lvs: Lvs | None = Field(None, description="Load balancing with LVS; off by default")
     hardware: dict[SectionName, Hardware] = Field(
-        default_factory=dict, description="What identical machines share, by a name for the model"
+        default_factory=dict, description="Hardware profiles for identical servers, by name"
     )
-    node_defaults: NodeDefaults = section(NodeDefaults, "Roles and hardware of nodes without any")
-    nodes: dict[HostName, Node] = Field(
-        min_length=1, description="The machines, by short host name"
-    )
+    node_defaults: NodeDefaults = section(NodeDefaults, "Default roles and hardware profile")
+    nodes: dict[HostName, Node] = Field(min_length=1, description="Servers, by short host name")
 
     @field_validator("nodes", mode="before")
     @classmethod

@@ -17,7 +17,7 @@ from b2ct.model.types import Role
 
 
 class Site(Sections):
-    """A site: the one source of its media, its inventory and its checks."""
+    """A site: the single source for its media, inventory and checks."""
 
     @cached_property
     def service_network(self) -> str | None:

@@ -25,18 +25,18 @@ _Name = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$"
 
 
 class Ceph(Model):
-    """A Ceph cluster that others run. The user's key is vault_ceph_key of the vault."""
+    """An existing Ceph cluster. The Ceph user's key is vault_ceph_key."""
 
     monitors: tuple[_Monitor, ...] = Field(min_length=1, description="The cluster's monitors")
     fsid: Annotated[
         str,
         matching(r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", "what 'ceph fsid' prints"),
-    ] = Field(description="ID of the cluster, as 'ceph fsid' prints it")
+    ] = Field(description="Cluster ID, from 'ceph fsid'")
     user: Annotated[str, matching(_Name, "a name of letters, digits, _, . and -")] = Field(
-        "libvirt", description="Ceph's user, without 'client.'"
+        "libvirt", description="Ceph user, without 'client.'"
     )
     pool: Annotated[str, matching(_Name, "a name of letters, digits, _, . and -")] = Field(
-        "one", description="Pool of the datastores that have no attribute POOL_NAME"
+        "one", description="Pool for datastores without a POOL_NAME attribute"
     )
 
     @property

@@ -28,10 +28,10 @@ _Seconds = Annotated[int, Field(ge=5, le=600), NOT_A_BOOLEAN, SECONDS]
 
 
 class Sbd(Model):
-    """Fencing with SBD: poison pills on small shared disks, and a watchdog on each member."""
+    """SBD fencing: poison pills on small shared disks, and a watchdog on each member."""
 
     disks: dict[SectionName, Lun] = Field(
-        description="One disk or three, of a few MiB each, that hold nothing else"
+        description="One or three dedicated disks, of a few MiB each"
     )
     watchdog: Annotated[
         str,
@@ -39,34 +39,33 @@ class Sbd(Model):
             r"^/dev/[A-Za-z0-9/_.-]{0,30}watchdog[A-Za-z0-9_.-]{0,20}$",
             "the device of a watchdog, such as /dev/watchdog",
         ),
-    ] = Field("/dev/watchdog", description="The watchdog that resets a member whose SBD hangs")
+    ] = Field("/dev/watchdog", description="Watchdog that resets a member if SBD hangs")
     watchdog_module: (
         Annotated[str, matching(r"^[a-z][A-Za-z0-9_]{0,55}$", "a module such as ipmi_watchdog")]
         | None
     ) = Field(
         None,
-        description="Kernel module of the watchdog; if absent, what the system finds by itself, and"
-        " softdog where it finds none",
+        description="Watchdog kernel module; default: autodetected, else softdog",
     )
     watchdog_timeout: _Seconds | None = Field(
         None,
-        description="Seconds without reading the disks after which a member is reset; 15,"
-        " or 30 with several paths or iSCSI, if absent",
+        description="Seconds without disk access before a member resets; default: 15, or 30 with"
+        " multipath or iSCSI",
     )
     msgwait: _Seconds | None = Field(
         None,
-        description="Seconds after which a poison pill counts as executed; if absent, twice the"
-        " watchdog's",
+        description="Seconds until a poison pill counts as delivered; default: twice"
+        " watchdog_timeout",
     )
     fence_timeout: Annotated[int, Field(ge=10, le=3600), NOT_A_BOOLEAN, SECONDS] | None = Field(
         None,
-        description="Seconds that Pacemaker gives a fencing device (stonith-timeout), more than"
-        " 1.2 times msgwait; 120, or 1.5 times msgwait where that is more, if absent",
+        description="Seconds for Pacemaker's stonith-timeout, over 1.2 times msgwait; default:"
+        " 120, or 1.5 times msgwait if greater",
     )
     erase: Consents = Field(
         default_factory=dict,
-        description="Consent to lose what a disk holds, in the words with which the stage storage"
-        " refuses it; an empty disk, and one that SBD has prepared already, needs none",
+        description="Consent to erase a disk: its content as quoted in the storage stage's"
+        " refusal. Not needed for empty or SBD-initialised disks",
     )
 
 
@@ -99,19 +98,16 @@ class Cluster(Model):
             r"^[a-z][a-z0-9-]{0,14}$",
             f"small letters, digits and -, {CLUSTER_NAME_MAX} characters at most, a letter first",
         ),
-    ] = Field(
-        description="Name of the cluster; it is written into each GFS2 file system, so it stays"
-    )
-    nodes: tuple[HostName, ...] = Field((), description="The members; if empty, all hypervisors")
+    ] = Field(description="Cluster name; permanent, because each GFS2 file system stores it")
+    nodes: tuple[HostName, ...] = Field((), description="Cluster members; default: all hypervisors")
     links: tuple[SectionName, ...] = Field(
         (),
         max_length=LINKS_MAX,
-        description="Networks over which the members communicate, the preferred one first;"
-        " if empty, the service network",
+        description="Corosync networks, the preferred one first; default: the service network",
     )
     token: Annotated[int, Field(ge=1000, le=300000), NOT_A_BOOLEAN, MILLISECONDS] = Field(
-        10000, description="Milliseconds of silence after which a member counts as lost"
+        10000, description="Milliseconds without a response before a member counts as lost"
     )
     sbd: Sbd | None = Field(
-        None, description="Fencing through shared disks (agent fence_sbd); none if absent"
+        None, description="Fencing through shared disks (fence_sbd); off by default"
     )

@@ -18,30 +18,33 @@ class DatabaseMode(StrEnum):
 
 
 class DatabaseBackup(Model):
-    """The dumps that a timer makes."""
+    """Scheduled database dumps."""
 
     time: Annotated[str, matching(r"^([01][0-9]|2[0-3]):[0-5][0-9]$", "a time such as 02:30")] = (
-        Field("02:30", description="When, each day")
+        Field("02:30", description="Time of the daily dump")
     )
     keep: Annotated[int, Field(ge=1, le=366), NOT_A_BOOLEAN] = Field(
-        14, description="How many dumps are kept"
+        14, description="Number of dumps to keep"
     )
 
 
 class MariaDb(Model):
-    """OpenNebula's database, on the control nodes unless other nodes are named."""
+    """OpenNebula's database, by default on the control nodes."""
 
     mode: DatabaseMode = Field(
         DatabaseMode.SINGLE,
-        description="single: one server; galera: each server holds all data, and commits on all",
+        description="single: one server; galera: a cluster in which every server holds and"
+        " commits all data",
     )
     nodes: tuple[HostName, ...] = Field(
-        (), description="The servers; if empty, the first control node, or with galera all of them"
+        (),
+        description="Database servers; default: the first control node, or all control nodes with"
+        " galera",
     )
     arbitrator: HostName | None = Field(
         None,
-        description="galera only: a node that votes without holding data (garbd), where the"
-        " number of servers is even",
+        description="galera only: a voting node without data (garbd), for an even number of"
+        " servers",
     )
-    buffer_pool: Size = Field(256 << 20, description="Memory for InnoDB's pages")
+    buffer_pool: Size = Field(256 << 20, description="InnoDB buffer pool size")
     backup: DatabaseBackup = section(DatabaseBackup, "The daily dumps")

@@ -57,46 +57,48 @@ DRBD_TUNING: Final = frozenset(
 
 
 class HaVolume(Model):
-    """A replicated volume, mounted where the services run."""
+    """A DRBD volume, mounted on the active node."""
 
-    mount: MountPoint = Field(description="Where it is mounted on the active node")
-    filesystem: FileSystem = Field(FileSystem.EXT4, description="Made when the volume is new")
+    mount: MountPoint = Field(description="Mount point on the active node")
+    filesystem: FileSystem = Field(
+        FileSystem.EXT4, description="File system to create on a new volume"
+    )
 
 
 class Ha(Model):
-    """Two control nodes, of which one is active and the other takes over."""
+    """High availability: two control nodes as an active/passive HA pair."""
 
     engine: HaEngine = Field(
         HaEngine.AUTO,
         description="heartbeat (Debian), pacemaker, or auto: heartbeat on Debian, pacemaker on EL",
     )
     nodes: tuple[HostName, ...] = Field(
-        (), description="The two nodes, the preferred one first; if empty, the control nodes"
+        (), description="The two nodes, the preferred one first; default: the control nodes"
     )
     address: SectionName = Field(
-        description="Which of the service network's service_addresses moves with the services"
+        description="The HA pair's virtual IP: a name in the service network's service_addresses"
     )
     links: tuple[SectionName, ...] = Field(
         (),
-        description="Networks over which the nodes watch each other; the first one carries the"
-        " replication. If empty, the service network alone",
+        description="Heartbeat networks; the first also carries DRBD replication. Default: the"
+        " service network",
     )
-    keepalive: Seconds = Field(1, description="Seconds between two signs of life")
+    keepalive: Seconds = Field(1, description="Seconds between heartbeats")
     deadtime: Seconds = Field(
-        20, description="Seconds without a sign of life after which a node is dead and is fenced"
+        20, description="Seconds without a heartbeat before a node is declared dead and fenced"
     )
     volumes: dict[VolumeName, HaVolume] = Field(
-        min_length=1, description="Volumes of purpose drbd of both nodes, in the order of mounting"
+        min_length=1, description="Both nodes' volumes with purpose drbd, in mount order"
     )
     services: tuple[HaService, ...] = Field(
         (HaService.MARIADB, HaService.OPENNEBULA),
-        description="What runs on the active node only, in the order of starting",
+        description="Services that run only on the active node, in start order",
     )
     units: tuple[UnitName, ...] = Field(
-        (), description="Further systemd units of your own, started after the services"
+        (), description="Your own systemd units, started after the services"
     )
     resync_rate: Annotated[Size, PER_SECOND, BITS] = Field(
-        100 << 20, description="Bytes a second at which a node that was offline is synchronised"
+        100 << 20, description="Bytes per second for resyncing a node that was offline"
     )
     c_min_rate: Annotated[int, size_between(1 << 10, 4 << 30), PER_SECOND, BITS] | None = Field(
         None, description="DRBD's c-min-rate: bytes a second that a resync keeps under load"
@@ -125,4 +127,4 @@ class Ha(Model):
     )
     verify_day: Annotated[
         str, matching(r"^(Mon|Tue|Wed|Thu|Fri|Sat|Sun)$", "a day of the week such as Sun")
-    ] = Field("Sun", description="On which night both copies are compared block by block")
+    ] = Field("Sun", description="Night on which DRBD compares both copies block by block")

@@ -52,17 +52,17 @@ class NfsMount(Model):
 
     source: Annotated[
         str, AfterValidator(_source), for_editors(_SOURCE, "SERVER:/FOLDER"), _URL
-    ] = Field(description="Server and exported folder, such as filer:/export/one")
+    ] = Field(description="Server and export path, such as filer:/export/one")
     mount: MountPoint | None = Field(
-        None, description="Mount point; the folder of OpenNebula's datastores if absent"
+        None, description="Mount point; default: OpenNebula's datastore directory"
     )
     options: tuple[_Option, ...] = Field(
-        (), description="Mount options of nfs(5), after nosuid and nodev"
+        (), description="Mount options from nfs(5), appended to nosuid and nodev"
     )
     nodes: tuple[HostName, ...] | None = Field(
         None,
         min_length=1,
-        description="The nodes that mount it; all control nodes and hypervisors if absent",
+        description="Nodes that mount it; default: all control nodes and hypervisors",
     )
 
     @property

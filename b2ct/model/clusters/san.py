@@ -110,26 +110,26 @@ class SanDriver(StrEnum):
 class Iscsi(Model):
     """The iSCSI initiator."""
 
-    portals: tuple[_Portal, ...] = Field(min_length=1, description="Addresses of the target")
+    portals: tuple[_Portal, ...] = Field(min_length=1, description="The target's portal addresses")
     targets: tuple[Iqn, ...] = Field(
-        min_length=1, description="Names of the targets; each is used on each portal that offers it"
+        min_length=1, description="Target names; each is used on every portal that offers it"
     )
     initiator: Iqn | None = Field(
         None,
-        description="Name of the initiator, with {node} for the node's name; if absent, each node"
-        " keeps the one that its installation made",
+        description="Initiator name, where {node} is the node's name; default: the name generated"
+        " at installation",
     )
     chap_user: Annotated[str, matching(r"^[!-~]{1,64}$", "a name without blanks")] | None = Field(
-        None, description="User of CHAP; the password is vault_san_chap_password of the vault"
+        None, description="CHAP user; the password is vault_san_chap_password"
     )
 
 
 class Lun(Model):
-    """One disk of the SAN."""
+    """A SAN LUN."""
 
     wwid: Wwid = Field(description="World-wide identifier (WWID), such as 3600…")
     paths: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] = Field(
-        2, description="Paths over which each node must see the disk; b2ct refuses fewer"
+        2, description="Minimum number of paths from each node to the LUN"
     )
 
 
@@ -226,28 +226,26 @@ class SanFileSystem(Model):
         ),
     ] = Field("one", description="Name of the logical volume and of the file system")
     journals: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] | None = Field(
-        None, description="Journals, one for each member at least; members plus one if absent"
+        None, description="Number of journals, at least one per member; default: members plus one"
     )
     journal_size: Size = Field(128 << 20, description="Size of each journal")
     size: Annotated[
         int | Literal["rest"],
         BeforeValidator(size_or_rest, json_schema_input_type=SizeText | Literal["rest"]),
-    ] = Field("rest", description="Such as 2TiB, or rest for all of the volume group")
-    mount: MountPoint = Field(
-        DATASTORES, description="Where it is mounted: OpenNebula's datastores"
-    )
+    ] = Field("rest", description="Such as 2TiB, or rest for the whole volume group")
+    mount: MountPoint = Field(DATASTORES, description="Mount point, for OpenNebula's datastores")
 
 
 class San(Model):
-    """Shared storage of the hypervisors."""
+    """Shared SAN storage for the hypervisors."""
 
     transport: SanTransport = Field(
-        description="iscsi; fc: Fibre Channel; attached: the disks are there without any login, as"
-        " with SAS enclosures and virtual machines"
+        description="iscsi; fc: Fibre Channel; attached: disks that need no login, as in SAS"
+        " enclosures and VMs"
     )
-    iscsi: Iscsi | None = Field(None, description="For the transport iscsi")
+    iscsi: Iscsi | None = Field(None, description="Settings for the iscsi transport")
     luns: dict[SectionName, Lun] = Field(
-        min_length=1, description="The disks, by the name that they get under /dev/mapper"
+        min_length=1, description="LUNs, by their name under /dev/mapper"
     )
     multipath: Multipath = section(
         Multipath, "Multipath settings for the disks; they outrank multipath's table of arrays"
@@ -255,15 +253,15 @@ class San(Model):
     volume_group: Annotated[
         str,
         matching(r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}$", "a name such as vg-san"),
-    ] = Field("vg-san", description="Volume group on the disks; vg-one-<datastore id> for lvm")
+    ] = Field("vg-san", description="Volume group on the LUNs; vg-one-<datastore id> for lvm")
     driver: SanDriver = Field(
         SanDriver.GFS2,
-        description="gfs2: one cluster file system (EL 8 and 9, Debian); lvm: a logical volume for"
-        " each disk of a virtual machine, through OpenNebula's LVM drivers",
+        description="gfs2: one cluster file system (EL 8 and 9, Debian); lvm: one logical volume"
+        " per VM disk, using OpenNebula's LVM drivers",
     )
-    filesystem: SanFileSystem = section(SanFileSystem, "For the driver gfs2")
+    filesystem: SanFileSystem = section(SanFileSystem, "Settings for the gfs2 driver")
     erase: Consents = Field(
         default_factory=dict,
-        description="Consent to lose what a disk holds, in the words with which the stage storage"
-        " refuses it. It is for that content only; an empty disk needs none",
+        description="Consent to erase a LUN: its content as quoted in the storage stage's"
+        " refusal. Covers only that content; empty LUNs need none",
     )

@@ -43,25 +43,26 @@ def _fingerprint(value: str) -> str:
 
 
 class Board(Model):
-    """The management board of a machine, for `b2ct install`. Its password is in the vault."""
+    """A server's BMC, for `b2ct install`. Its password is in the vault."""
 
     url: Annotated[str, AfterValidator(_url), for_editors("^https://", "a web address")] | None = (
         Field(
             None,
-            description="https://HOST[:PORT]; {node} stands for the node's name. Default: the"
-            " board among its fence devices",
+            description="https://HOST[:PORT], where {node} is the node's name;"
+            " default: the BMC among"
+            " its fence devices",
         )
     )
     user: Annotated[str, matching(r"^[!-9;-~]+$", "a user name without blank or colon")] | None = (
-        Field(None, description="Account on the board. Default: that of its fence device")
+        Field(None, description="BMC user; default: the fence device's user")
     )
     fingerprint: Annotated[str, AfterValidator(_fingerprint)] | None = Field(
-        None, description="SHA256 of the board's certificate, which may be self-signed"
+        None, description="SHA256 of the BMC's certificate, which may be self-signed"
     )
     authority: Annotated[str, matching(r"^[^\x00-\x1f]+$", "the name of a file")] | None = Field(
         None,
-        description="PEM file beside site.yml with the authority that has signed the certificate."
-        " Without this and fingerprint: the workstation's authorities",
+        description="PEM file next to site.yml with the certificate's CA. Without this or"
+        " fingerprint, the workstation's CAs apply",
     )
 
 

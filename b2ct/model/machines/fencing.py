@@ -64,17 +64,17 @@ FENCE_AGENTS: Final = (
 
 
 class FenceDevice(Model):
-    """A fence device: one way to switch a machine off."""
+    """A fence device: one way to power off a server."""
 
-    agent: FenceAgent = Field(description="The fence agent's program, such as fence_ipmilan")
+    agent: FenceAgent = Field(description="Fence agent, such as fence_ipmilan")
     options: dict[_Option, _Value] = Field(
         default_factory=dict,
-        description="The agent's own options, no secrets; {node} stands for the node's name",
+        description="Agent options, without secrets; {node} is the node's name",
     )
     with_previous: bool = Field(
         False,
-        description="Belongs to the level of the entry before it: both switch off, as with two"
-        " power supplies",
+        description="Joins the previous entry's fencing level: both power off, as for dual power"
+        " supplies",
     )
 
 

@@ -24,7 +24,7 @@ from b2ct.model.types import (
 
 
 class Admin(Model):
-    """A person who administers the site: an account with sudo on every machine."""
+    """A site administrator, with a sudo account on every node."""
 
     name: UserName = Field(description="Login name")
     full_name: Annotated[
@@ -33,7 +33,7 @@ class Admin(Model):
             rf"^[^:\"\\$`{NOT_IN_INSTALL_FILES}]*$",
             "a name on one line, without tab, colon, double quotes, braces, $, ` and backslash",
         ),
-    ] = Field("", description="Name and contact, for the account's comment")
+    ] = Field("", description="Name and contact, for the account's comment field")
     ssh_keys: tuple[SshKey, ...] = Field(
         min_length=1, description="ssh public keys, as in an id_*.pub or authorized_keys file"
     )
@@ -42,23 +42,21 @@ class Admin(Model):
 class Dns(Model):
     """Name servers and search domains."""
 
-    servers: tuple[AnyAddress, ...] = Field(
-        min_length=1, description="Addresses of the name servers"
-    )
+    servers: tuple[AnyAddress, ...] = Field(min_length=1, description="Name server addresses")
     search: tuple[DomainName, ...] = Field(
-        (), description="Search domains; the site's own if empty"
+        (), description="Search domains; default: the site's domain"
     )
 
 
 class General(Model):
-    """Settings for every machine of the site."""
+    """Settings for all nodes."""
 
     name: HostName = Field(description="Short name of the site; also names its media")
     domain: DomainName = Field(description="DNS domain of all nodes")
     label: FatLabel = Field(
         "B2CT", description="Volume label of the site's USB keys and ISOs, 11 characters at most"
     )
-    timezone: str = Field("Etc/UTC", description="Zone of the IANA database, such as Europe/Rome")
+    timezone: str = Field("Etc/UTC", description="IANA time zone, such as Europe/Rome")
     keyboard: Annotated[
         str,
         matching(
@@ -72,17 +70,17 @@ class General(Model):
             "a locale such as en_US.UTF-8 or it_IT.UTF-8",
         ),
     ] = Field("en_US.UTF-8", description="System locale")
-    playbooks: Playbooks = section(Playbooks, "Playbooks of the site's own")
-    admins: tuple[Admin, ...] = Field(min_length=1, description="Who administers the site")
+    playbooks: Playbooks = section(Playbooks, "Custom playbooks")
+    admins: tuple[Admin, ...] = Field(min_length=1, description="Site administrators")
     dns: Dns = Field(description="Name servers and search domains")
     time_servers: tuple[HostOrAddress, ...] = Field(
         min_length=1, description="NTP servers, names or addresses"
     )
     proxy: AnyProxy | None = Field(
-        None, description="HTTP proxy for all that comes from outside, or only its address"
+        None, description="HTTP proxy for all external downloads: a section, or just its URL"
     )
     trust: tuple[Authorities, ...] = Field(
-        (), description="Further certificate authorities: PEM files beside this one, or their text"
+        (), description="Additional CAs: PEM files next to site.yml, or PEM text"
     )
 
     @property

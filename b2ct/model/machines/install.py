@@ -60,29 +60,27 @@ class UrlType(StrEnum):
 
 
 class Repository(Model):
-    """A package repository that is configured on installed machines, always verified.
+    """A package repository for installed nodes. Signatures are always verified.
 
-    ``{major}`` and ``{arch}`` in the addresses stand for the release's major number and
-    its architecture.
+    In URLs, ``{major}`` and ``{arch}`` expand to the major release and the architecture.
     """
 
-    name: SectionName = Field(description="Name of the repository's file on the machines")
-    url: RepositoryUrl = Field(description="Address of the repository; TLS only")
+    name: SectionName = Field(description="Name of the repository file on the nodes")
+    url: RepositoryUrl = Field(description="Repository URL; TLS only")
     url_type: UrlType | None = Field(
         None,
-        description="EL only: what url is; if absent, a metalink or mirrorlist if its path says"
-        " so, else the folder with repodata (baseurl)",
+        description="EL only: the type of url; default: metalink or mirrorlist if the path"
+        " suggests it, else baseurl",
     )
-    gpg_key: RepositoryUrl = Field(description="Address of its signing key; TLS only")
-    family: Family | None = Field(
-        None, description="The family of releases that it is for; both if absent"
-    )
+    gpg_key: RepositoryUrl = Field(description="URL of its signing key; TLS only")
+    family: Family | None = Field(None, description="OS family that it applies to; default: both")
     login: VaultName | None = Field(
-        None, description="Variable of vault.yml with its user:password, if it needs one"
+        None, description="Vault variable with user:password, if required"
     )
     signed_metadata: bool = Field(
         False,
-        description="EL only: its metadata are signed too (repo_gpgcheck); packages always are",
+        description="EL only: also verify metadata signatures (repo_gpgcheck); packages are"
+        " always verified",
     )
     suite: _Suite = Field("stable", description="Debian only: the suite")
     components: tuple[_Component, ...] = Field(("main",), description="Debian only: the components")
@@ -102,14 +100,13 @@ _PackageName = Annotated[
 
 
 class Package(Model):
-    """A further package. An entry may also be only its name."""
+    """An additional package. A plain name also works as an entry."""
 
-    name: _PackageName = Field(description="Its name; with @ before it, the ID of a group of EL")
-    family: Family | None = Field(
-        None, description="The family of releases that it is for; both if absent"
-    )
+    name: _PackageName = Field(description="Package name, or @ and an EL group ID")
+    family: Family | None = Field(None, description="OS family that it applies to; default: both")
     repository: SectionName | None = Field(
-        None, description="Which of install.repositories has it, if not the distribution"
+        None,
+        description="Entry of install.repositories that provides it; default: the distribution",
     )
 
     @property
@@ -123,52 +120,52 @@ def _package(value: Any) -> Any:  # noqa: ANN401 - raw YAML
 
 
 class Mirror(Model):
-    """Where the installer and the nodes take a release from, if not from its vendor."""
+    """A distribution mirror, for the installer and the nodes."""
 
     url: Url = Field(
-        description="Base address; https:// for EL 8 to 10: Anaconda checks no signature"
+        description="Base URL; https:// for EL 8 to 10, because Anaconda checks no signatures"
     )
     security: Url | None = Field(
-        None, description="Base address of Debian's security updates; debian.org's if absent"
+        None, description="Base URL for Debian security updates; default: debian.org"
     )
 
 
 class Install(Model):
-    """How machines are installed."""
+    """OS installation."""
 
-    release: ReleaseId = Field(description="Release of every node that names no other")
+    release: ReleaseId = Field(description="Default OS release for all nodes")
     allow_legacy: bool = Field(
         False, description="Consent to releases without security updates (CentOS 6 and 7)"
     )
     mirrors: dict[ReleaseId, Mirror] = Field(
-        default_factory=dict, description="Mirror by release, in place of the vendor's address"
+        default_factory=dict, description="Distribution mirrors, by release"
     )
-    repositories: tuple[Repository, ...] = Field((), description="Further package repositories")
+    repositories: tuple[Repository, ...] = Field((), description="Additional package repositories")
     packages: tuple[
         Annotated[
             Package, BeforeValidator(_package, json_schema_input_type=_PackageName | Package)
         ],
         ...,
-    ] = Field((), description="Further packages and package groups on the nodes")
+    ] = Field((), description="Additional packages and package groups")
     image_keys: dict[SectionName, MinisignKey] = Field(
         default_factory=dict,
-        description="Who may publish system images for this site: public keys of minisign, by name",
+        description="minisign public keys of trusted system image publishers, by name",
     )
     ask: tuple[Question, ...] = Field(
         (Question.ROLE, Question.HOSTNAME, Question.NETWORK, Question.DISK),
-        description="Questions on a machine that the site file does not know; empty: refuse it",
+        description="Prompts on a server that is not in site.yml; empty refuses such servers",
     )
     ask_timeout: Annotated[int, Field(ge=10, le=3600), NOT_A_BOOLEAN, SECONDS] = Field(
-        120, description="Seconds until an unanswered question takes its default"
+        120, description="Seconds until an unanswered prompt takes its default"
     )
     menu_timeout: Annotated[int, Field(ge=1, le=600), NOT_A_BOOLEAN, SECONDS] = Field(
         10, description="Seconds until the boot menu starts its first entry"
     )
     serial_console: SerialConsole | None = Field(
-        None, description="Serial console of every node that names no other, such as ttyS0,115200n8"
+        None, description="Default serial console for all nodes, such as ttyS0,115200n8"
     )
     script: OwnFile | None = Field(
-        None, description="File of a script that runs in each new system when it is installed"
+        None, description="Script file to run in each new system during installation"
     )
 
     def address(self, release: Release) -> str:

@@ -88,16 +88,16 @@ class KernelKeys(Model):
         BeforeValidator(_words, json_schema_input_type=tuple[str, ...] | str),
         AfterValidator(_short),
         _COMMA,
-    ] = Field((), description="Further arguments of the installed kernel, as a list or one line")
+    ] = Field((), description="Additional arguments for the installed kernel, as a list or string")
     serial_console: (
         Annotated[
             str,
             matching(f"^(?:none|{_SERIAL})$", "a serial console such as ttyS1,115200n8, or none"),
         ]
         | None
-    ) = Field(None, description="Serial console in place of install.serial_console, or none")
+    ) = Field(None, description="Serial console that overrides install.serial_console, or none")
     passthrough: tuple[Annotated[str, AfterValidator(_device)], ...] = Field(
-        (), description="PCI devices that a hypervisor gives to virtual machines, as vendor:device"
+        (), description="PCI devices to pass through to VMs, as vendor:device"
     )
 
 

@@ -33,27 +33,25 @@ _Building = Annotated[
 
 
 class Bond(Model):
-    """Several network cards as one device."""
+    """A bond of several NICs."""
 
-    members: tuple[DeviceName, ...] = Field(min_length=1, description="Network cards by name")
+    members: tuple[DeviceName, ...] = Field(min_length=1, description="NIC names")
     mode: BondMode = Field(
-        BondMode.ACTIVE_BACKUP, description="Bonding mode; 802.3ad needs a switch that takes part"
+        BondMode.ACTIVE_BACKUP, description="Bonding mode; 802.3ad needs LACP on the switch"
     )
     options: dict[str, _OptionValue] = Field(
         default_factory=dict,
-        description="Options of the kernel's bonding driver, such as lacp_rate: slow",
+        description="Kernel bonding options, such as lacp_rate: slow",
     )
 
 
 class Attachment(Model):
     """How a node is connected to one network."""
 
-    device: DeviceName = Field(description="Network card or bond")
-    bridge: DeviceName | None = Field(
-        None, description="Bridge above it, for virtual machines on this network"
-    )
+    device: DeviceName = Field(description="NIC or bond")
+    bridge: DeviceName | None = Field(None, description="Bridge to create for VMs on this network")
     tagged: bool | None = Field(
-        None, description="Whether frames carry the network's VLAN tag; yes if it has one"
+        None, description="Whether traffic is VLAN-tagged; default: true if the network has a VLAN"
     )
 
 
@@ -102,25 +100,26 @@ def _disk_left_out(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
 class _Machine(KernelKeys):
     """What ``hardware`` and ``nodes`` have in common."""
 
-    nics: tuple[DeviceName, ...] = Field((), description="Network cards without known MAC address")
+    nics: tuple[DeviceName, ...] = Field((), description="NICs whose MAC address is unknown")
     bonds: dict[DeviceName, Bond] = Field(
-        default_factory=dict, description="Several network cards as one, by a device name"
+        default_factory=dict, description="NIC bonds, by device name"
     )
     attach: dict[SectionName, Attachment] = Field(
-        default_factory=dict, description="How each network is reached, by network name"
+        default_factory=dict, description="The device for each network, by network name"
     )
-    disk: Disk | None = Field(None, description="The disk or mirror to install on")
+    disk: Disk | None = Field(None, description="The install disk or RAID 1")
     fence: tuple[FenceDevice, ...] = Field(
-        (), description="How others switch the machine off: levels, tried in order"
+        (), description="Fence devices, as levels that are tried in order"
     )
-    board: Board | None = Field(None, description="Its management board, for b2ct install")
+    board: Board | None = Field(None, description="The server's BMC, for b2ct install")
 
 
 class Hardware(_Machine):
-    """What identical machines share; a node can override any of it."""
+    """A hardware profile for identical servers. Nodes can override any setting."""
 
     disks: dict[DiskName, Disk] = Field(
-        default_factory=dict, description="Further disks or RAIDs, by name; each is a volume group"
+        default_factory=dict,
+        description="Additional disks or RAIDs, by name; each becomes a volume group",
     )
     volumes: dict[VolumeName, Volume] = Field(
         default_factory=dict, description="Logical volumes on the disks, by name"
@@ -133,14 +132,16 @@ class Hardware(_Machine):
 
 
 class NodeDefaults(Model):
-    """What a node is if its entry does not say so."""
+    """Defaults for node entries."""
 
-    roles: tuple[Role, ...] = Field((), description="Roles of the nodes without this key")
-    hardware: SectionName | None = Field(None, description="Hardware of the nodes without this key")
+    roles: tuple[Role, ...] = Field((), description="Roles of nodes that set none")
+    hardware: SectionName | None = Field(
+        None, description="Hardware profile of nodes that set none"
+    )
 
 
 class Node(_Machine):
-    """One machine."""
+    """One server."""
 
     disks: dict[
         DiskName,
@@ -150,8 +151,8 @@ class Node(_Machine):
         ],
     ] = Field(
         default_factory=dict,
-        description="Further disks besides those of its hardware, by name; one of the same name"
-        " changes the hardware's, and none removes it",
+        description="Disks added to its hardware profile's, by name; the same name modifies the"
+        " profile's disk, and none removes it",
     )
     volumes: dict[
         VolumeName,
@@ -161,17 +162,17 @@ class Node(_Machine):
         ],
     ] = Field(
         default_factory=dict,
-        description="Logical volumes besides those of its hardware, by name; one of the same name"
-        " replaces the hardware's, and none removes it",
+        description="Logical volumes added to its hardware profile's, by name; the same name"
+        " replaces the profile's volume, and none removes it",
     )
     roles: tuple[Role, ...] = Field(
-        min_length=1, description="What the node does in the site, unless node_defaults says it"
+        min_length=1, description="The node's roles; required unless set in node_defaults"
     )
-    hardware: SectionName | None = Field(None, description="Name of a hardware description")
+    hardware: SectionName | None = Field(None, description="Name of a hardware profile")
     building: _Building | None = Field(
-        None, description="Its building or room: what one fire or power cut can take down"
+        None, description="Its building or room: the failure domain of a fire or power cut"
     )
-    release: ReleaseId | None = Field(None, description="Release, if not the site's")
+    release: ReleaseId | None = Field(None, description="OS release; default: install.release")
     serial: (
         Annotated[
             str,
@@ -184,7 +185,7 @@ class Node(_Machine):
         | None
     ) = Field(None, description="DMI serial number (dmidecode -s system-serial-number)")
     macs: dict[DeviceName, Mac] = Field(
-        default_factory=dict, description="MAC address of each network card, by card name"
+        default_factory=dict, description="MAC addresses, by NIC name"
     )
     addresses: dict[
         SectionName,
@@ -194,4 +195,6 @@ class Node(_Machine):
                 _spelt_out, json_schema_input_type=Addresses | AnyAddress | Literal["dhcp"]
             ),
         ],
-    ] = Field(default_factory=dict, description="Addresses by network name; a bare one is enough")
+    ] = Field(
+        default_factory=dict, description="Addresses by network name; a plain address also works"
+    )

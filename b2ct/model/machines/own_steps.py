@@ -34,12 +34,12 @@ OwnFile = Annotated[
 
 
 class Playbooks(Model):
-    """Playbooks of the site's own, which `b2ct deploy` runs as the stages before and after."""
+    """Custom playbooks, which `b2ct deploy` runs as the stages before and after."""
 
     before: tuple[OwnFile, ...] = Field(
-        (), description="Files to run after the precheck, before all other stages"
+        (), description="Playbooks to run after the precheck, before all other stages"
     )
-    after: tuple[OwnFile, ...] = Field((), description="Files to run after all other stages")
+    after: tuple[OwnFile, ...] = Field((), description="Playbooks to run after all other stages")
 
     @property
     def stages(self) -> dict[str, tuple[Path, ...]]:

@@ -50,15 +50,14 @@ def _destination(value: str) -> str:
 
 
 class Proxy(Model):
-    """The HTTP proxy through which the site reaches servers outside."""
+    """The HTTP proxy for reaching external servers."""
 
     url: Annotated[str, AfterValidator(_proxy_url)] = Field(
-        description=f"Its address, such as {_EXAMPLE}; without a login"
+        description=f"Proxy URL without credentials, such as {_EXAMPLE}"
     )
     direct: tuple[Annotated[str, AfterValidator(_destination)], ...] = Field(
         (),
-        description="Domains, hosts and subnets that are reached without it, besides the site's"
-        " own domain and networks",
+        description="Domains, hosts and subnets that bypass the proxy, besides the site's own",
     )
 
 

@@ -73,21 +73,21 @@ class DiskType(StrEnum):
 
 
 class DiskRule(Model):
-    """A rule that must match exactly one fixed disk, or as many as ``count`` says."""
+    """A rule that must match exactly one internal disk, or ``count`` disks."""
 
-    type: DiskType = Field(DiskType.ANY, description="What kind of drive matches")
-    min_size: _DriveSize | None = Field(None, description="Smallest size that matches")
-    max_size: _DriveSize | None = Field(None, description="Largest size that matches")
+    type: DiskType = Field(DiskType.ANY, description="Drive type to match")
+    min_size: _DriveSize | None = Field(None, description="Minimum size")
+    max_size: _DriveSize | None = Field(None, description="Maximum size")
 
 
 class Drive(Model):
     """One disk, chosen by exactly one stable selector."""
 
     by_id: Annotated[str, _UDEV_NAME, _ONE_DISK] | None = Field(
-        None, description="Name below /dev/disk/by-id, such as wwn-0x5000c500a1b2c3d4"
+        None, description="Name under /dev/disk/by-id, such as wwn-0x5000c500a1b2c3d4"
     )
     by_path: Annotated[str, _UDEV_NAME, _ONE_DISK] | None = Field(
-        None, description="Name below /dev/disk/by-path, such as pci-0000:3b:00.0-scsi-0:2:0:0"
+        None, description="Name under /dev/disk/by-path, such as pci-0000:3b:00.0-scsi-0:2:0:0"
     )
     serial: (
         Annotated[
@@ -101,7 +101,7 @@ class Drive(Model):
         ]
         | None
     ) = Field(None, description="Serial number of the drive")
-    rule: DiskRule | None = Field(None, description="Type and size that only one disk has")
+    rule: DiskRule | None = Field(None, description="Type and size that match only one disk")
     device: (
         Annotated[
             str,
@@ -120,25 +120,24 @@ class Disk(Drive):
         BeforeValidator(_level, json_schema_input_type=Literal[0, 1, 5, 6, 10] | Literal["none"]),
     ] = Field(
         None,
-        description="Level of the software RAID; the system can be on 1, a mirror. At a node, none"
-        " replaces the hardware's level",
+        description="Software RAID level; only 1 for the system disk. On a node, none removes the"
+        " hardware profile's level",
     )
-    members: tuple[Drive, ...] = Field((), description="The disks of the RAID, a selector for each")
+    members: tuple[Drive, ...] = Field((), description="RAID member disks, with one selector each")
     count: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] | None = Field(
-        None, description="Instead of members: how many disks the rule must match"
+        None, description="Instead of members: the number of disks that the rule must match"
     )
     consent_to_unstable_name: bool = Field(
-        False, description="Kernel names change between boots; true accepts the risk"
+        False, description="Accept the risk that kernel names change between boots"
     )
     size: _DriveSize | None = Field(
         None,
-        description="Size of the disk, or of the smallest member, to check the volumes against",
+        description="Size of the disk or smallest member, to check that the volumes fit",
     )
     erase: Erase = Field(
         Erase.BLANK,
-        description="What may be erased without asking: blank: nothing, the disk must carry no"
-        " partition table and no signature; b2ct: an installation of this very site; anything:"
-        " whatever is found",
+        description="What may be erased without asking. blank: nothing, so no partition table or"
+        " signature is allowed; b2ct: an installation of this site; anything: any content",
     )
 
     @property
@@ -198,25 +197,25 @@ class Volume(Model):
 
     purpose: VolumePurpose = Field(
         VolumePurpose.SYSTEM,
-        description="datastore holds images and disks of virtual machines; drbd is created without"
-        " a file system, as a backing device",
+        description="datastore holds VM images and disks; drbd is a backing device without a file"
+        " system",
     )
     size: Annotated[
         int | Literal["rest"],
         BeforeValidator(size_or_rest, json_schema_input_type=SizeText | Literal["rest"]),
-    ] = Field(description="Such as 40GiB, or rest for what is left")
+    ] = Field(description="Such as 40GiB, or rest for the remaining space")
     mount: MountPoint | None = Field(None, description="Mount point; none for swap and drbd")
-    filesystem: FileSystem | None = Field(None, description="The release's own default if empty")
+    filesystem: FileSystem | None = Field(None, description="File system; default: the release's")
     options: tuple[_MountOption, ...] = Field(
         (), description="Mount options, such as noatime or nodev"
     )
     disk: Annotated[DiskName, BeforeValidator(_disk_name)] | None = Field(
-        None, description="The entry of disks that it lies on; the system's disk if empty"
+        None, description="Entry of disks that holds it; default: the system disk"
     )
     keep: bool = Field(
         False,
-        description="Keeps its data when the server is installed again. Keys with a system image"
-        " can keep any volume, Enterprise Linux only all volumes of a further disk",
+        description="Preserve its data across a reinstall. System images can preserve any volume,"
+        " Enterprise Linux only whole additional disks",
     )
 
 

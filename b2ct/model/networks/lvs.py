@@ -42,62 +42,63 @@ UrlPath = Annotated[
 
 
 class LvsCheck(Model):
-    """The health check over HTTP, where it differs from that of the kind."""
+    """Overrides for the kind's HTTP health check."""
 
-    path: UrlPath | None = Field(None, description="Path of the request; the kind's own if absent")
+    path: UrlPath | None = Field(None, description="Request path; the default depends on kind")
     status: Annotated[int, Field(ge=100, le=599), NOT_A_BOOLEAN] | None = Field(
-        None, description="HTTP status of a healthy server; the kind's own, or any of 200 to 299"
+        None, description="Healthy HTTP status; default: the kind's, else 200 to 299"
     )
 
 
 class LvsService(Model):
-    """A service address and port, and the servers behind it."""
+    """A virtual IP and port, and the real servers behind it."""
 
     kind: LvsKind = Field(
-        description="squid, fireedge and rocci have servers, port and health check by default;"
-        " tcp, http and https are for services of your own"
+        description="squid, fireedge and rocci have default servers, port and health check; tcp,"
+        " http and https are for custom services"
     )
-    address: SectionName = Field(
-        description="Name of its address under service_addresses of a network"
-    )
+    address: SectionName = Field(description="The VIP: a name in a network's service_addresses")
     port: Annotated[int, Field(ge=1, le=65535), NOT_A_BOOLEAN] | None = Field(
-        None, description="TCP port, the same on every server; that of the kind if none"
+        None, description="TCP port, the same on every server; the default depends on kind"
     )
     servers: tuple[HostName, ...] = Field(
-        (), description="Nodes, or roles for every node of that role; those of the kind if empty"
+        (), description="Real servers, as node names or roles; the default depends on kind"
     )
     weights: dict[HostName, Weight] = Field(
         default_factory=dict,
-        description="Share of a server, 1 if it is not named; one with 0 gets no new connections",
+        description="Weights by server, 1 by default; 0 stops new connections",
     )
     scheduler: LvsScheduler = Field(
-        LvsScheduler.WLC, description="wlc gives a connection to the server with the fewest"
+        LvsScheduler.WLC,
+        description="IPVS scheduler; wlc picks the server with the fewest connections",
     )
     persistence: Annotated[int, Field(ge=0, le=86400), NOT_A_BOOLEAN, SECONDS] = Field(
-        0, description="Seconds for which a client stays with its server; 0 for none"
+        0, description="Seconds that a client sticks to its server; 0 disables this"
     )
     clients: tuple[AnySubnet, ...] = Field(
         (),
-        description="Who may use a tcp, http or https service; the site's networks if empty."
-        " The other kinds have clients in their own sections",
+        description="Allowed clients of a tcp, http or https service; default: the site's"
+        " networks. Other kinds set clients in their own sections",
     )
-    check: LvsCheck = section(LvsCheck, "Health check, if not the kind's own")
+    check: LvsCheck = section(LvsCheck, "Health check overrides")
 
 
 class Lvs(Model):
-    """Two directors, of which one holds the service addresses and passes connections on."""
+    """Two LVS directors. The active one holds the VIPs and balances connections."""
 
     directors: tuple[HostName, ...] = Field(
-        description="The two directors, the preferred one first; they may be servers as well"
+        description="The two directors, the preferred one first; they may also be real servers"
     )
-    services: dict[SectionName, LvsService] = Field(min_length=1, description="By name")
-    interval: Seconds = Field(2, description="Seconds between two health checks of a server")
+    services: dict[SectionName, LvsService] = Field(
+        min_length=1, description="Load-balanced services, by name"
+    )
+    interval: Seconds = Field(2, description="Seconds between health checks")
     timeout: Seconds = Field(2, description="Seconds within which a server must answer")
     retries: Annotated[int, Field(ge=0, le=10), NOT_A_BOOLEAN] = Field(
-        1, description="Repeated checks, a second apart, before a failed server is taken out"
+        1, description="Retries, one second apart, before a failed server is removed"
     )
     advertise: Annotated[int, Field(ge=1, le=40), NOT_A_BOOLEAN, SECONDS] = Field(
         1,
-        description="Seconds between two signs of life of the active director;"
-        " after three without one the other one takes over",
+        description="Seconds between VRRP advertisements; the standby director takes over after"
+        " missing three",
     )

@@ -32,14 +32,14 @@ class Purpose(StrEnum):
 
 
 class Range4(Model):
-    """A range of IPv4 addresses, both ends included."""
+    """An inclusive range of IPv4 addresses."""
 
     first: Address4 = Field(description="First address")
     last: Address4 = Field(description="Last address")
 
 
 class Range6(Model):
-    """A range of IPv6 addresses, both ends included."""
+    """An inclusive range of IPv6 addresses."""
 
     first: Address6 = Field(description="First address")
     last: Address6 = Field(description="Last address")
@@ -55,7 +55,7 @@ _Range6 = Annotated[
 
 
 class Route(Model):
-    """A static route of the nodes on a network."""
+    """A static route for the nodes on a network."""
 
     to: AnySubnet = Field(description="Destination: a subnet, or one address")
     via: AnyAddress = Field(description="The router's address on this network")
@@ -69,27 +69,27 @@ class Route(Model):
         return self.to[0] in subnet and self.to[-1] in subnet
 
 
-_ROUTES = "Static routes of the nodes, to what the gateway does not reach"
+_ROUTES = "The nodes' static routes, for destinations that the gateway cannot reach"
 
 
 class IPv4(Model):
-    """The IPv4 side of a network."""
+    """A network's IPv4 settings."""
 
     subnet: Subnet4 = Field(description="Such as 10.20.0.0/24, without host bits")
-    gateway: Address4 | None = Field(None, description="The router, if the network has one")
+    gateway: Address4 | None = Field(None, description="The network's router, if any")
     routes: tuple[Route, ...] = Field((), description=_ROUTES)
-    vm_ranges: tuple[_Range4, ...] = Field((), description="Addresses that virtual machines get")
+    vm_ranges: tuple[_Range4, ...] = Field((), description="Address ranges for VMs")
 
 
 class IPv6(Model):
-    """The IPv6 side of a network."""
+    """A network's IPv6 settings."""
 
     subnet: Subnet6 = Field(description="Such as 2001:db8:20::/64, without host bits")
     gateway: Address6 | None = Field(
         None, description="The router; without one, router advertisements are accepted"
     )
     routes: tuple[Route, ...] = Field((), description=_ROUTES)
-    vm_ranges: tuple[_Range6, ...] = Field((), description="Addresses that virtual machines get")
+    vm_ranges: tuple[_Range6, ...] = Field((), description="Address ranges for VMs")
 
 
 def _ports(value: Any) -> str:  # noqa: ANN401 - raw YAML value
@@ -103,11 +103,11 @@ _Ports = Annotated[str, BeforeValidator(_ports, json_schema_input_type=int | str
 
 
 class Allowed(Model):
-    """Something closed that the virtual machines behind NAT may reach."""
+    """A firewall exception for VMs behind NAT."""
 
     to: AnySubnet = Field(description="IPv4 address or subnet")
     ports: Annotated[tuple[_Ports, ...], Field(min_length=1)] | None = Field(
-        None, description="Such as [443, 8000-8080]; all ports and protocols if absent"
+        None, description="Such as [443, 8000-8080]; default: all ports and protocols"
     )
     protocol: Literal["tcp", "udp"] = Field("tcp", description="Protocol of the ports")
 
@@ -124,7 +124,8 @@ class Infiniband(Model):
 
     mode: InfinibandMode = Field(
         InfinibandMode.DATAGRAM,
-        description="connected allows an MTU of 65520, on Enterprise Linux with cards that have it",
+        description="IPoIB mode; connected allows an MTU of 65520, on Enterprise Linux with"
+        " adapters that support it",
     )
 
 
@@ -136,29 +137,29 @@ class Network(Model):
         " or public"
     )
     vlan: Annotated[int, Field(ge=1, le=4094), NOT_A_BOOLEAN] | None = Field(
-        None, description="VLAN tag on the wire; none means untagged"
+        None, description="VLAN ID; omit for an untagged network"
     )
     nat: bool = Field(
         False,
-        description="For virtual machines only, which reach the internet through a control node."
-        " It needs no VLAN, and no addresses of yours",
+        description="A VM-only network that reaches the internet by NAT on a control node. It"
+        " needs no VLAN and none of your addresses",
     )
     allow: tuple[Allowed, ...] = Field(
         (),
-        description="With nat: what its machines may reach of the site and of private addresses,"
-        " besides what b2ct opens for them",
+        description="With nat: site or private addresses that its VMs may reach, besides those"
+        " that b2ct opens",
     )
     mtu: Annotated[int, Field(ge=1280, le=65520), NOT_A_BOOLEAN, BYTES] = Field(
-        1500, description="MTU in bytes: 9216 at most on Ethernet; 2044 by default on InfiniBand"
+        1500, description="MTU in bytes: at most 9216 on Ethernet; 2044 by default on InfiniBand"
     )
     infiniband: Infiniband | None = Field(
-        None, description="Makes it IP over InfiniBand; Ethernet if absent"
+        None, description="Use IP over InfiniBand instead of Ethernet"
     )
     ipv4: IPv4 | None = Field(None, description="Its IPv4 subnet")
     ipv6: IPv6 | None = Field(None, description="Its IPv6 subnet")
     service_addresses: dict[SectionName, AnyAddress] = Field(
         default_factory=dict,
-        description="Virtual addresses (VIPs) that move between nodes, by name",
+        description="Virtual IPs (VIPs) that move between nodes, by name",
     )
 
     @model_validator(mode="before")

@@ -19,43 +19,45 @@ _Port = Annotated[int, Field(ge=1, le=65535), NOT_A_BOOLEAN]
 
 
 class OtherSite(Model):
-    """Another site, as its `b2ct vpn handover` describes it, and what it may reach here."""
+    """A VPN peer site, from its `b2ct vpn handover`, and what it may reach here."""
 
     endpoint: HostOrAddress = Field(description="Name or address of its gateway")
     port: _Port = Field(SITES_TUNNEL_PORT, description="UDP port of its gateway")
     public_key: Annotated[
         str, matching(f"^{KEY}$", "a public key of WireGuard: 44 characters that end with =")
     ] = Field(description="Public key of its gateway")
-    subnets: tuple[Subnet4, ...] = Field(min_length=1, description="Of its virtual machines")
+    subnets: tuple[Subnet4, ...] = Field(min_length=1, description="Its VM subnets")
     gateway: Address4 | None = Field(
-        None, description="Address in them at which a site of b2ct answers b2ct verify"
+        None, description="Address in those subnets at which a b2ct peer answers b2ct verify"
     )
     allow: tuple[Allowed, ...] = Field(
-        (), description="What its machines may reach in the network with nat; nothing if absent"
+        (), description="What its VMs may reach in the NAT network; default: nothing"
     )
 
 
 class WorkersTunnel(Model):
-    """The tunnel of the workers in other clouds. It ends on the controller of the batch queue."""
+    """The VPN for remote workers, which ends on the Slurm controller."""
 
     endpoint: HostOrAddress | None = Field(
-        None, description="Name or address at which they reach the controller; else vpn.endpoint"
+        None,
+        description="The controller's name or address for remote workers; default: vpn.endpoint",
     )
     port: _Port = Field(WORKERS_TUNNEL_PORT, description="Its UDP port")
     subnet: Subnet4 = Field(
-        IPv4Network("10.99.0.0/22"), description="Their addresses; the first is the controller's"
+        IPv4Network("10.99.0.0/22"),
+        description="Subnet for remote workers; the controller takes the first address",
     )
 
 
 class Vpn(Model):
-    """Tunnels to other sites end on the gateway of the network with ``nat``."""
+    """WireGuard site-to-site VPN, which ends on the NAT network's gateway."""
 
-    endpoint: HostOrAddress = Field(description="Name or address at which others reach the gateway")
-    port: _Port = Field(SITES_TUNNEL_PORT, description="UDP port for other sites")
+    endpoint: HostOrAddress = Field(description="Name or address at which peers reach the gateway")
+    port: _Port = Field(SITES_TUNNEL_PORT, description="UDP port for peer sites")
     mtu: Annotated[int, Field(ge=1280, le=8920), NOT_A_BOOLEAN, BYTES] = Field(
-        1370, description="MTU in the tunnels: at least 80 less than that of their paths"
+        1370, description="MTU inside the VPN: at least 80 below the path MTU"
     )
     sites: dict[SectionName, OtherSite] = Field(
-        default_factory=dict, description="Other sites, by name"
+        default_factory=dict, description="Peer sites, by name"
     )
-    workers: WorkersTunnel = section(WorkersTunnel, "The tunnel of the workers in clouds")
+    workers: WorkersTunnel = section(WorkersTunnel, "The VPN for remote workers")

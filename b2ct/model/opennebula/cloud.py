@@ -86,21 +86,21 @@ def is_published(cloud_image: str) -> bool:
 class _Object(Model):
     attributes: Attributes = Field(
         default_factory=dict,
-        description="Further attributes, as OpenNebula names them; others stay as they are. The"
-        ' value "{{ vault_name }}" comes from the vault',
+        description='Additional OpenNebula attributes; unlisted ones stay unchanged. A value "{{'
+        ' vault_name }}" comes from the vault',
     )
 
 
 class _Owned(_Object):
-    owner: CloudUser | None = Field(None, description="User it belongs to; oneadmin's if new")
-    group: CloudName | None = Field(None, description="Group it belongs to; oneadmin's if new")
+    owner: CloudUser | None = Field(None, description="Owner; default for new objects: oneadmin")
+    group: CloudName | None = Field(None, description="Group; default for new objects: oneadmin")
     mode: Mode | None = Field(
-        None, description="Rights of owner, group and others in octal; OpenNebula's own if new"
+        None, description="Octal permissions; default for new objects: OpenNebula's"
     )
 
 
 class CloudCluster(_Object):
-    """A cluster: hosts with the datastores and networks that they reach."""
+    """A cluster: hosts, and the datastores and networks that they use."""
 
 
 class HostStatus(StrEnum):
@@ -112,12 +112,12 @@ class HostStatus(StrEnum):
 
 
 class CloudHost(_Object):
-    """A hypervisor as a host of OpenNebula."""
+    """A hypervisor as an OpenNebula host."""
 
-    cluster: CloudName | None = Field(None, description="Cluster; left where it is if absent")
-    status: HostStatus | None = Field(None, description="Left as it is if absent")
+    cluster: CloudName | None = Field(None, description="Cluster; unchanged if omitted")
+    status: HostStatus | None = Field(None, description="Host status; unchanged if omitted")
     drivers: Literal["kvm", "lxc", "qemu", "dummy"] = Field(
-        "kvm", description="How it is monitored and runs virtual machines; dummy is for trials"
+        "kvm", description="Monitoring and virtualization driver; dummy is for tests"
     )
 
 
@@ -131,35 +131,35 @@ class DatastoreType(StrEnum):
 
 
 class CloudDatastore(_Owned):
-    """A datastore. ``system``, ``default`` and ``files`` exist already, and need no key."""
+    """A datastore. ``system``, ``default`` and ``files`` are built in, and need no entry."""
 
     type: DatastoreType | None = Field(
         None,
-        description="What it holds; if absent, a built-in one keeps its type, one with restic or"
-        " rsync holds backups, and any other images",
+        description="Datastore type; default: unchanged for built-in ones, backup with restic or"
+        " rsync, otherwise image",
     )
     ds_mad: str | None = Field(None, description="Datastore driver, such as fs; none for system")
     tm_mad: str | None = Field(
         None,
-        description="Transfer driver; if absent that of ds_mad, such as ceph. With fs and for"
-        " system it is left as it is, and a new one has ssh with 6.10 and local with 7.x",
+        description="Transfer driver; the default follows ds_mad, such as ceph. For fs and"
+        " system: unchanged, or if new, ssh (6.10) or local (7.x)",
     )
     clusters: tuple[CloudName, ...] | None = Field(
-        None, description="All clusters that use it; left as they are if absent"
+        None, description="All clusters that use it; unchanged if omitted"
     )
 
 
 class CloudRange(Model):
-    """Addresses, as OpenNebula describes a range."""
+    """An OpenNebula address range."""
 
     type: Literal["IP4", "IP6", "IP4_6", "IP6_STATIC", "IP4_6_STATIC", "ETHER"] = Field(
-        description="Kind of addresses"
+        description="Address type"
     )
     size: Annotated[int, Field(ge=1), NOT_A_BOOLEAN] = Field(description="Number of addresses")
     ip: str | None = Field(None, description="First IPv4 address")
     ip6: str | None = Field(None, description="First IPv6 address")
     prefix_length: Annotated[int, Field(ge=1, le=128), NOT_A_BOOLEAN] | None = Field(
-        None, description="Prefix length of the IPv6 addresses"
+        None, description="IPv6 prefix length"
     )
     mac: str | None = Field(None, description="First MAC address")
 
@@ -167,26 +167,28 @@ class CloudRange(Model):
 class CloudNetwork(_Owned):
     """A virtual network.
 
-    If it belongs to a network of the site, it takes bridge, addresses, gateway and name servers
-    from there. Each network with ``vm_ranges`` gets a virtual network automatically.
+    It inherits bridge, addresses, gateway and name servers from its entry in ``networks``, if any.
+    Each network with ``vm_ranges`` gets a virtual network automatically.
     """
 
     network: SectionName | None = Field(
-        None, description="Network of the site; the one of the same name if absent"
+        None, description="Entry of networks; default: the one with the same name"
     )
     vn_mad: str = Field(
         "fw",
         description="Network driver: fw, 802.1Q and vxlan apply security groups, bridge does not",
     )
-    bridge: str | None = Field(None, description="Bridge on the hypervisors; from nodes if absent")
+    bridge: str | None = Field(
+        None, description="Bridge on the hypervisors; default: derived from nodes"
+    )
     clusters: tuple[CloudName, ...] | None = Field(
-        None, description="All clusters that use it; left as they are if absent"
+        None, description="All clusters that use it; unchanged if omitted"
     )
     security_groups: tuple[CloudName, ...] | None = Field(
-        None, description="All its security groups; left as they are if absent"
+        None, description="All its security groups; unchanged if omitted"
     )
     ranges: tuple[CloudRange, ...] | None = Field(
-        None, description="Address ranges; the site network's vm_ranges if absent"
+        None, description="Address ranges; default: the network's vm_ranges"
     )
 
     def text(self, key: str) -> str | None:
@@ -204,10 +206,10 @@ class CloudNetwork(_Owned):
 
 
 class CloudPublisher(Model):
-    """Somebody who publishes images of virtual machines that the site trusts."""
+    """A trusted publisher of VM images."""
 
-    address: Url = Field(description="Web address of the folder with the images")
-    key: MinisignKey = Field(description="Their public key of minisign")
+    address: Url = Field(description="URL of the image directory")
+    key: MinisignKey = Field(description="The publisher's minisign public key")
 
 
 class CloudImage(_Owned):
@@ -215,26 +217,26 @@ class CloudImage(_Owned):
 
     datastore: CloudName = Field("default", description="Datastore that holds it")
     type: Literal["os", "cdrom", "datablock", "kernel", "ramdisk", "context"] = Field(
-        "os", description="Type of the image"
+        "os", description="Image type"
     )
     cloud_image: (
         Annotated[str, matching(r"^[a-z0-9][a-z0-9.-]*$", "an ID that `b2ct base list` shows")]
         | None
     ) = Field(
         None,
-        description="Vendor's cloud image with its data, such as debian-13-cloud: b2ct base list;"
-        " worker, which b2ct image build --worker makes; or a published one: b2ct image list URL",
+        description="Source: a distribution's cloud image such as debian-13-cloud (b2ct base"
+        " list), worker (b2ct image build --worker), or a published image (b2ct image list URL)",
     )
-    path: str | None = Field(None, description="File on the front-end or web address of its data")
+    path: str | None = Field(None, description="Source file on the front-end, or URL")
     size: Size | None = Field(None, description="Size of a new, empty image")
     format: str | None = Field(None, description="Format of a new, empty image, such as qcow2")
     persistent: bool | None = Field(
-        None, description="Whether changes of a virtual machine are kept"
+        None, description="Whether a VM's changes are saved to the image"
     )
     existing: bool = Field(
         False,
-        description="The image was made by hand in OpenNebula: b2ct only checks that it is there."
-        " owner, datastore, type and persistent then describe it",
+        description="The image was created manually, and b2ct only checks that it exists. owner,"
+        " datastore, type and persistent then describe it",
     )
 
     @property
@@ -244,18 +246,18 @@ class CloudImage(_Owned):
 
 
 class CloudTemplate(_Owned):
-    """A template of virtual machines."""
+    """A VM template."""
 
 
 class Quota(Model):
-    """Limits: a number, unlimited, or default. A limit that is not named stays as it is."""
+    """Each limit is a number, unlimited, or default. Unlisted limits stay unchanged."""
 
     vm: _Limits = Field(
         default_factory=dict, description="Such as VMS, CPU, MEMORY (in MB), SYSTEM_DISK_SIZE"
     )
     clusters: dict[CloudName, _Limits] = Field(
         default_factory=dict,
-        description="Those of vm by cluster, for the machines that run there; since OpenNebula 7.0",
+        description="The vm limits per cluster; since OpenNebula 7.0",
     )
     datastores: dict[CloudName, _Limits] = Field(
         default_factory=dict, description="SIZE (in MB) and IMAGES by datastore"
@@ -270,11 +272,11 @@ class CloudGroup(_Object):
     """A group of users."""
 
     admins: tuple[CloudUser, ...] | None = Field(None, description="All its administrators")
-    quota: Quota | None = Field(None, description="Limits of all its users together")
+    quota: Quota | None = Field(None, description="Combined limits for all its users")
 
 
 class CloudAccount(_Object):
-    """A user of OpenNebula; the password is in vault.yml, vault_opennebula_user_passwords."""
+    """An OpenNebula user. The password is in vault_opennebula_user_passwords."""
 
     groups: tuple[CloudName, ...] = Field(
         ("users",), min_length=1, description="All groups, the primary one first"
@@ -284,10 +286,11 @@ class CloudAccount(_Object):
         Annotated[str, matching(r"^/[\w.]+=[^\x00-\x1f]+$", "a subject such as /O=Lab/CN=Ada King")]
         | None
     ) = Field(
-        None, description="Subject of the certificate that replaces the password; see identity.x509"
+        None,
+        description="Subject DN of the certificate that replaces the password; see identity.x509",
     )
     enabled: bool | None = Field(None, description="Whether the user may log in, unless banned")
-    quota: Quota | None = Field(None, description="Limits of this user")
+    quota: Quota | None = Field(None, description="Limits for this user")
 
 
 class Right(StrEnum):
@@ -312,11 +315,11 @@ class CloudAcl(Model):
     users: Annotated[str, matching(r"^(\*|[@#].+)$", "'*', '@group' or '#user', in quotes")] = (
         Field(description="Who: '*', '@group' or '#user', in quotes")
     )
-    resources: tuple[_Resource, ...] = Field(min_length=1, description="Kinds of resources")
+    resources: tuple[_Resource, ...] = Field(min_length=1, description="Resource types")
     which: Annotated[
         str, matching(r"^(\*|[@#%].+)$", "'*', '@group', '%cluster' or '#name', in quotes")
-    ] = Field("*", description="Which: '*', '@group', '%cluster' or '#name', in quotes")
-    rights: tuple[Right, ...] = Field(min_length=1, description="What they may do")
+    ] = Field("*", description="Which resources: '*', '@group', '%cluster' or '#name', in quotes")
+    rights: tuple[Right, ...] = Field(min_length=1, description="Permitted operations")
 
 
 class SecurityRule(Model):
@@ -325,7 +328,7 @@ class SecurityRule(Model):
     protocol: Literal["tcp", "udp", "icmp", "icmpv6", "ipsec", "all"] = Field(
         description="Protocol"
     )
-    direction: Literal["inbound", "outbound"] = Field(description="Direction of the traffic")
+    direction: Literal["inbound", "outbound"] = Field(description="Traffic direction")
     ports: (
         Annotated[
             str,
@@ -333,10 +336,10 @@ class SecurityRule(Model):
             AfterValidator(lambda ports: ports.replace("-", ":").replace(" ", "")),
         ]
         | None
-    ) = Field(None, description="Ports of tcp and udp, such as '22,8000:8080'; all if absent")
+    ) = Field(None, description="TCP or UDP ports, such as '22,8000:8080'; default: all")
     first: str | None = Field(None, description="First remote address")
     size: Annotated[int, Field(ge=1), NOT_A_BOOLEAN] | None = Field(
-        None, description="How many addresses from the first one on"
+        None, description="Number of addresses, starting at first"
     )
 
     def opens(self, direction: str, port: int) -> bool:
@@ -350,7 +353,7 @@ class SecurityRule(Model):
 class CloudSecurityGroup(_Owned):
     """A security group."""
 
-    description: str | None = Field(None, description="What it is for")
+    description: str | None = Field(None, description="The group's purpose")
     rules: tuple[SecurityRule, ...] = Field(min_length=1, description="All its rules")
 
 
@@ -358,40 +361,40 @@ class CloudHook(_Object):
     """A command that OpenNebula runs on an event."""
 
     type: Literal["state", "api"] = Field(
-        "state", description="Triggered by the state of a resource, or by an API call"
+        "state", description="Trigger: a resource state, or an API call"
     )
     resource: Literal["VM", "HOST", "IMAGE", "NET"] | None = Field(
-        None, description="Kind of resource whose state triggers it"
+        None, description="Resource type whose state triggers it"
     )
     event: Literal["PROLOG", "RUNNING", "SHUTDOWN", "STOP", "DONE", "UNKNOWN", "CUSTOM"] | None = (
-        Field(None, description="Event of a VM that triggers it")
+        Field(None, description="VM event that triggers it")
     )
     state: str | None = Field(None, description="State that triggers it, such as ERROR of a HOST")
     lcm_state: str | None = Field(None, description="LCM state of a VM, with event CUSTOM")
     call: str | None = Field(None, description="API call that triggers it, such as one.vm.allocate")
     command: str = Field(
-        min_length=1, description="Program, relative to the hooks folder of the front-end"
+        min_length=1, description="Command, relative to the front-end's hooks directory"
     )
     arguments: str | None = Field(None, description="Arguments, such as $TEMPLATE -m -p 5")
-    arguments_stdin: bool | None = Field(None, description="Whether arguments come by stdin")
+    arguments_stdin: bool | None = Field(None, description="Whether to pass the arguments on stdin")
     remote: bool | None = Field(None, description="Whether it runs on the host")
 
 
 class CloudBackupJob(_Owned):
-    """Regular backups of virtual machines."""
+    """Scheduled VM backups."""
 
-    datastore: CloudName = Field(description="A datastore of the type backup")
+    datastore: CloudName = Field(description="A backup datastore")
     machines: tuple[Annotated[int, Field(ge=0), NOT_A_BOOLEAN], ...] | None = Field(
-        None, description="IDs of all its machines, in order; left as they are if absent"
+        None, description="IDs of all its VMs, in order; unchanged if omitted"
     )
     time: Annotated[str, matching(r"^([01][0-9]|2[0-3]):[0-5][0-9]$", "a time such as 02:30")] = (
-        Field("03:00", description="When it starts, in the time zone of the control nodes")
+        Field("03:00", description="Start time, in the control nodes' time zone")
     )
     days: tuple[Literal["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"], ...] | None = Field(
-        None, min_length=1, description="On which days; every day if absent"
+        None, min_length=1, description="Days of the week; default: every day"
     )
     keep: Annotated[int, Field(ge=1, le=10000), NOT_A_BOOLEAN] = Field(
-        7, description="How many backups of each machine are kept"
+        7, description="Number of backups to keep per VM"
     )
 
 
@@ -403,7 +406,7 @@ class CloudObjects(Model):
     )
     hosts: dict[HostName, CloudHost] = Field(
         default_factory=dict,
-        description="Hosts by node name; hypervisors that are not listed are added, too",
+        description="Hosts by node name; unlisted hypervisors are added too",
     )
     datastores: dict[CloudName, CloudDatastore] = Field(
         default_factory=dict, description="Datastores by name"
@@ -416,16 +419,16 @@ class CloudObjects(Model):
     )
     publishers: dict[SectionName, CloudPublisher] = Field(
         default_factory=dict,
-        description="Who may publish images of virtual machines for this site, by name",
+        description="Trusted publishers of VM images, by name",
     )
     images: dict[CloudName, CloudImage] = Field(default_factory=dict, description="Images by name")
     templates: dict[CloudName, CloudTemplate] = Field(
-        default_factory=dict, description="Templates of virtual machines by name"
+        default_factory=dict, description="VM templates by name"
     )
     test_template: CloudName | None = Field(
         None,
-        description="Template of the machine that `b2ct verify` and `b2ct vm try` start, measure"
-        " and remove; `b2ct verify` starts none without it",
+        description="Template for the test VM of `b2ct verify` and `b2ct vm try`; without it,"
+        " `b2ct verify` starts none",
     )
     groups: dict[CloudName, CloudGroup] = Field(default_factory=dict, description="Groups by name")
     users: dict[CloudUser, CloudAccount] = Field(default_factory=dict, description="Users by name")

@@ -39,51 +39,53 @@ _Setting = _Value | dict[_Attribute, _Value]
 
 
 class OpenNebula(CloudObjects):
-    """The cloud's own software and what is kept inside it."""
+    """The OpenNebula installation and its objects."""
 
     version: Annotated[str, matching(r"^(6\.10|7\.\d{1,2})$", "6.10 or 7.x")] = Field(
         "7.0", description="Release line: 6.10, 7.0, 7.2 or 7.4; `b2ct new` writes 7.4"
     )
-    repository: HttpsUrl = Field(_PUBLIC_REPOSITORY, description="Base address of the repository")
+    repository: HttpsUrl = Field(
+        _PUBLIC_REPOSITORY, description="Base URL of the package repository"
+    )
     repository_login: VaultName | None = Field(
         None,
-        description="Variable of vault.yml with the repository's user:password, such as the token"
-        " of a subscription",
+        description="Vault variable with the repository's user:password, such as a subscription"
+        " token",
     )
     gpg_key: HttpsUrl = Field(
         "https://downloads.opennebula.io/repo/repo2.key",
-        description="Address of the repository's signing key",
+        description="URL of the repository's signing key",
     )
     gpg_fingerprint: Fingerprint = Field(
         "0B2D385C7C9304B11A0367B905A05927906DC27C",
-        description="Fingerprint of that key; another key is refused",
+        description="Fingerprint of that key; any other key is refused",
     )
     database: OpenNebulaDatabase = Field(
         OpenNebulaDatabase.MARIADB,
-        description="mariadb, or sqlite for small trials; chosen before the first start",
+        description="mariadb, or sqlite for small tests; choose before the first start",
     )
     names: tuple[DomainName, ...] = Field(
-        (), description="Further DNS names of the web interface, the one that users know first"
+        (), description="Additional DNS names of the web interface, the main one first"
     )
     settings: dict[_Attribute, _Setting | tuple[_Setting, ...]] = Field(
         default_factory=dict,
-        description="Attributes of oned.conf over the package's, such as LOG: {SYSTEM: file};"
-        " a list for an attribute that occurs several times",
+        description="Overrides for oned.conf, such as LOG: {SYSTEM: file}; use a list for a"
+        " repeatable attribute",
     )
     starts_per_host: Annotated[int, Field(ge=1, le=64), NOT_A_BOOLEAN] | None = Field(
         None,
-        description="How many machines the scheduler starts on a hypervisor at a time; by default 8"
-        " with up to 16 hypervisors, 4 up to 32, 2 up to 64, and else 1",
+        description="Concurrent VM starts per hypervisor; default: 8 for up to 16 hypervisors, 4"
+        " up to 32, 2 up to 64, otherwise 1",
     )
     image_cache_percent: Annotated[int, Field(ge=0, le=50), NOT_A_BOOLEAN, PERCENT] | None = Field(
         None,
-        description="Share of a hypervisor's disk for copies of images, so that each crosses the"
-        " network once; by default 10 if the site has workers, and else 0",
+        description="Share of a hypervisor's disk for caching images; default: 10 if the site has"
+        " workers, otherwise 0",
     )
     server_accounts: dict[CloudUser, Literal["server_cipher", "server_x509"]] = Field(
         default_factory=dict,
-        description="Accounts that act for any user past the guard, such as a portal's, each with"
-        " its driver; then every administrator of a group can act as oneadmin",
+        description="Accounts that bypass the guard to act for any user, such as a portal's, each"
+        " with its driver. Every group administrator can then act as oneadmin",
     )
 
     @property

@@ -15,18 +15,18 @@ _Count = Annotated[int, Field(ge=0, le=10000), NOT_A_BOOLEAN]
 
 
 class Retention(Model):
-    """For how many days, weeks and months the last backup of each is kept."""
+    """How many daily, weekly and monthly backups to keep."""
 
     last: Annotated[int, Field(ge=2, le=10000), NOT_A_BOOLEAN] = Field(
-        5, description="So many of the last backups are kept, even if they are of one day"
+        5, description="Number of most recent backups to keep, even from one day"
     )
-    daily: Annotated[_Count, DAYS] = Field(14, description="Days")
-    weekly: Annotated[_Count, WEEKS] = Field(8, description="Weeks")
-    monthly: Annotated[_Count, MONTHS] = Field(12, description="Months")
+    daily: Annotated[_Count, DAYS] = Field(14, description="Days whose last backup is kept")
+    weekly: Annotated[_Count, WEEKS] = Field(8, description="Weeks whose last backup is kept")
+    monthly: Annotated[_Count, MONTHS] = Field(12, description="Months whose last backup is kept")
 
 
 class Backup(Model):
-    """A repository of restic, outside of the site. Its password is vault_backup_password."""
+    """An off-site restic repository. Its password is vault_backup_password."""
 
     repository: Annotated[
         str,
@@ -34,16 +34,16 @@ class Backup(Model):
             r"^(/|(sftp|rest|s3|swift|b2|azure|gs|rclone):)[^\x00-\x1f]+$",
             "a folder of the workstation from /, or an address such as sftp:HOST:/FOLDER",
         ),
-    ] = Field(description="A folder of the workstation, or an address such as sftp:HOST:/FOLDER")
-    keep: Retention = section(Retention, "Which backups are kept")
+    ] = Field(description="A directory on the workstation, or a location such as sftp:HOST:/FOLDER")
+    keep: Retention = section(Retention, "Retention policy")
     prune: bool = Field(
-        True, description="Whether to remove old backups; false for a repository that only appends"
+        True, description="Whether to delete old backups; false for an append-only repository"
     )
     images: bool = Field(
-        True, description="Whether to save images and undeployed machines on the front-end, too"
+        True, description="Whether to include the front-end's images and undeployed VMs"
     )
     hours: Annotated[int, Field(ge=1, le=8760), NOT_A_BOOLEAN, HOURS] = Field(
-        26, description="The last backup is too old after so many hours"
+        26, description="Hours after which the latest backup is overdue"
     )
 
 

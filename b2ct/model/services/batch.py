@@ -15,26 +15,26 @@ BATCH_HOMES: Final = "/srv/batch"
 
 
 class BatchUser(Admin):
-    """A person who submits jobs: an account on the controller, without sudo."""
+    """A job submitter, with an account on the Slurm controller but no sudo."""
 
     group: SectionName | None = Field(None, description="The person's group in batch.shares")
 
 
 class Batch(Model):
-    """The queue of the workers with ``started_by: slurm``. Without such workers there is none."""
+    """The Slurm queue, which exists only if there are workers with ``started_by: slurm``."""
 
     node: HostName | None = Field(
-        None, description="The control node that runs it; the first one if not named"
+        None, description="Control node for the Slurm controller; default: the first"
     )
-    users: tuple[BatchUser, ...] = Field((), description="Who may submit jobs")
+    users: tuple[BatchUser, ...] = Field((), description="Users who may submit jobs")
     shares: dict[SectionName, Annotated[int, Field(ge=1, le=1_000_000), NOT_A_BOOLEAN]] = Field(
         default_factory=dict,
-        description="Groups and their shares of the workers, such as {belle: 3, theory: 1};"
-        " without any, jobs start in the order of their submission",
+        description="Fair shares by group, such as {belle: 3, theory: 1}; without any, jobs start"
+        " in submission order",
     )
     idle_minutes: Annotated[int, Field(ge=1, le=1440), NOT_A_BOOLEAN, MINUTES] = Field(
-        10, description="Minutes without a job after which a worker is removed"
+        10, description="Minutes without a job before a worker is removed"
     )
     settings: dict[str, str | int] = Field(
-        default_factory=dict, description="Further settings of slurm.conf, as Slurm names them"
+        default_factory=dict, description="Additional slurm.conf settings"
     )

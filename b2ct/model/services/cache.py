@@ -65,46 +65,43 @@ class SquidFlavour(StrEnum):
 
 
 class Squid(Model):
-    """The cache nodes' squid. Its clients are the site's networks and those named here."""
+    """squid on the cache nodes. It serves the site's networks and those listed here."""
 
     flavour: SquidFlavour = Field(
         SquidFlavour.DISTRIBUTION,
-        description="The distribution's squid, or frontier-squid (EL only) from a repository that"
-        " install.repositories names",
+        description="The distribution's squid, or frontier-squid (EL only) from a repository in"
+        " install.repositories",
     )
     size: Size | None = Field(
         None,
-        description="Disk cache; without it 50 GB, or what the partition allows if that is less",
+        description="Disk cache size; default: 50 GB, or less if the partition is smaller",
     )
     memory: Size = Field(
-        128 << 20, description="Memory for frequently used objects, besides what squid itself needs"
+        128 << 20, description="Memory cache size, in addition to squid's own needs"
     )
-    maximum_object: Size = Field(1 << 30, description="The largest object that is kept")
+    maximum_object: Size = Field(1 << 30, description="Maximum size of a cached object")
     clients: tuple[AnySubnet, ...] = Field(
-        (), description="Further networks that may use the cache; those of the site always may"
+        (), description="Networks that may use the cache, besides the site's"
     )
     monitors: tuple[AnySubnet, ...] = Field(
-        (), description="Who may read SNMP besides the cache node itself"
+        (), description="Hosts that may query SNMP, besides the node itself"
     )
-    images: tuple[Destination, ...] = Field(
-        (), description="Hosts that offer images of virtual machines"
-    )
+    images: tuple[Destination, ...] = Field((), description="Hosts that serve VM images")
     packages: tuple[Destination, ...] = Field((), description="Package mirrors")
     destinations: tuple[Destination, ...] = Field(
-        (), description="Further hosts that clients may reach"
+        (), description="Additional hosts that clients may reach"
     )
     tunnels: bool = Field(
         False,
-        description="Let clients tunnel TLS (port 443) to images, packages and destinations;"
-        " nothing of that is cached",
+        description="Allow uncached TLS tunnels (port 443) to images, packages and destinations",
     )
     wpad: bool = Field(
-        True, description="The control nodes serve wpad.dat, through which clients find the cache"
+        True, description="Serve wpad.dat from the control nodes, for proxy auto-discovery"
     )
 
 
 class CvmfsDomain(Model):
-    """A domain of repositories that the vendor's configuration lacks or describes differently."""
+    """A repository domain that adds to or overrides upstream's configuration."""
 
     servers: tuple[CvmfsServer, ...] = Field(
         min_length=1, description="Stratum-1 servers, in order"
@@ -118,44 +115,43 @@ class CvmfsDomain(Model):
             ),
         ],
         ...,
-    ] = Field((), description="Public keys of the repositories; the vendor's ones if empty")
+    ] = Field((), description="The repositories' public keys; default: upstream's")
 
 
 class Cvmfs(Model):
-    """CernVM-FS: the repositories, where they are fetched from, and who mounts them."""
+    """CernVM-FS repositories, servers and clients."""
 
     clients: tuple[Role, ...] = Field(
         (),
-        description="Roles of the nodes that mount the repositories themselves;"
-        " virtual machines bring their own client",
+        description="Roles of the nodes that mount the repositories; VMs need their own client",
     )
     repositories: tuple[CvmfsRepository, ...] = Field(
         BELLE_REPOSITORIES, description="Full names of the repositories that the clients mount"
     )
     stratum_ones: tuple[Destination, ...] | None = Field(
         None,
-        description="Hosts that the cache fetches repositories from, in place of those that b2ct"
-        " knows for them; squid.destinations adds hosts",
+        description="Stratum-1 hosts that the cache allows, replacing b2ct's built-in list;"
+        " squid.destinations adds hosts instead",
     )
     domains: dict[DomainName, CvmfsDomain] = Field(
         default_factory=dict, description="Servers and keys by domain, such as kek.jp"
     )
-    quota: Size = Field(20 << 30, description="Each client's cache on its own disk")
-    cache: MountPoint = Field("/var/lib/cvmfs", description="Folder of that cache")
+    quota: Size = Field(20 << 30, description="Size of each client's local cache")
+    cache: MountPoint = Field("/var/lib/cvmfs", description="Directory of that cache")
     package_repository: HttpsUrl | None = Field(
-        None, description="A mirror of the vendor's packages; TLS only"
+        None, description="A mirror of the upstream packages; TLS only"
     )
     gpg_key: HttpsUrl | None = Field(
-        None, description="Address of the key that signs the packages; the vendor's if absent"
+        None, description="URL of the package signing key; default: upstream's"
     )
     gpg_fingerprint: Fingerprint | None = Field(
-        None, description="Fingerprint of that key, if it is not the vendor's"
+        None, description="Fingerprint of that key; default: upstream's"
     )
 
 
 class Belle2(Model):
-    """What only the Belle II experiment needs."""
+    """Settings for the Belle II experiment."""
 
     conditions_servers: tuple[Destination, ...] = Field(
-        ("belle2db.sdcc.bnl.gov",), description="Hosts of the conditions database"
+        ("belle2db.sdcc.bnl.gov",), description="Conditions database hosts"
     )

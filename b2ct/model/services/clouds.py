@@ -24,10 +24,10 @@ class CloudKind(StrEnum):
 
 
 class OtherCloud(Model):
-    """An account in another cloud. Its workers are a partition of Slurm with the same name."""
+    """A remote cloud account. Its workers form a Slurm partition of the same name."""
 
-    kind: CloudKind = Field(description="Its interface")
-    endpoint: Url = Field(description="HTTPS address of that interface")
+    kind: CloudKind = Field(description="The cloud's API")
+    endpoint: Url = Field(description="HTTPS URL of that API")
     authority: (
         Annotated[
             str,
@@ -37,31 +37,31 @@ class OtherCloud(Model):
             ),
         ]
         | None
-    ) = Field(None, description="Certificate of its own authority; else the public ones count")
+    ) = Field(None, description="Certificate of its private CA; default: the public CAs")
     region: Annotated[
         str, matching(r"^[a-z0-9]+(?:-[a-z0-9]+)*$", "a region such as eu-west-1")
     ] = Field("one", description="For EC2: its region")
-    user: CloudName = Field(description="The user there; for EC2, the ID of the access key")
-    type: CloudName = Field(description="Template of the workers there; for EC2, the instance type")
+    user: CloudName = Field(description="User in that cloud; for EC2, the access key ID")
+    type: CloudName = Field(description="Worker template in that cloud; for EC2, the instance type")
     image: CloudName | None = Field(
         None,
-        description="Name of their image there, by default the last of b2ct workers send-image;"
-        " for EC2, its ID",
+        description="Worker image name, by default the latest from b2ct workers send-image; for"
+        " EC2, the image ID",
     )
     parameters: dict[str, _Value | _Structure | list[_Value | _Structure]] = Field(
         default_factory=dict,
-        description="For EC2: further parameters of RunInstances as boto3 names them, such as"
+        description="For EC2: additional RunInstances parameters in boto3's spelling, such as"
         " SubnetId",
     )
-    overflow_of: SectionName = Field(description="The workers of Slurm whose jobs it takes")
-    cpu: _Count | None = Field(None, description="Processors of one; else as those workers have")
-    memory: Size | None = Field(None, description="Memory of one; else as those workers have")
-    number: _Count = Field(description="How many may exist at a time")
+    overflow_of: SectionName = Field(description="The Slurm worker type whose jobs it takes")
+    cpu: _Count | None = Field(None, description="CPUs per VM; default: as for overflow_of")
+    memory: Size | None = Field(None, description="Memory per VM; default: as for overflow_of")
+    number: _Count = Field(description="Maximum number of VMs at once")
     hours_per_month: Annotated[int, Field(ge=1), NOT_A_BOOLEAN, HOURS] = Field(
-        description="Hours of all its machines in a month (UTC), after which they are removed"
+        description="Hours that its VMs may run in total per month (UTC) before they are removed"
     )
     operator_can_read_all_jobs_and_homes: bool = Field(
         False,
-        description="Your consent: its operator can read the key of the queue, and so act as each"
-        " of its users, and as Slurm on the controller",
+        description="Your consent: its operator can read the munge key, and so act as any queue"
+        " user, and as Slurm on the controller",
     )

@@ -9,9 +9,9 @@ from b2ct.model.types import Model
 
 
 class Ec2(Model):
-    """Who may use the EC2 interface, besides the workers with ``started_by: ec2``."""
+    """Who may use the EC2 API, besides workers with ``started_by: ec2``."""
 
     users: tuple[CloudUser, ...] = Field(
         min_length=1,
-        description="Users of opennebula.users; their secret keys are in vault_ec2_secrets",
+        description="Names from opennebula.users; their secret keys are in vault_ec2_secrets",
     )

@@ -61,46 +61,51 @@ _Dn = Annotated[
 
 
 class Ldap(Model):
-    """A directory whose people log in to the web interface and the API."""
+    """LDAP authentication for the web interface and the API."""
 
     servers: tuple[_Server, ...] = Field(
-        min_length=1, description="Replicas; the first that answers decides. ldap:// uses StartTLS"
+        min_length=1,
+        description="LDAP replicas; the first to respond decides. ldap:// uses StartTLS",
     )
     authority: Pem | None = Field(
-        None, description="Root CA of the servers, as PEM text; those of the system if absent"
+        None, description="The servers' root CA as PEM text; default: the system's CAs"
     )
-    base: _Dn = Field(description="The entry below which people and groups are searched")
+    base: _Dn = Field(description="Search base for users and groups")
     bind_dn: _Dn | None = Field(
-        None, description="Account that searches, with vault_ldap_password; anonymous if absent"
+        None, description="Bind DN for searches, with vault_ldap_password; default: anonymous"
     )
     login_attribute: Annotated[str, matching(r"^[A-Za-z][A-Za-z0-9-]*$", "an LDAP attribute")] = (
-        Field("uid", description="Has the login name; sAMAccountName in Active Directory")
+        Field(
+            "uid", description="Attribute with the login name; sAMAccountName in Active Directory"
+        )
     )
     membership: Literal["member", "uniqueMember", "memberUid", "memberOf"] = Field(
-        "member", description="The attribute that says who is in a group"
+        "member", description="Attribute that defines group membership"
     )
     groups: dict[_Dn, CloudName] = Field(
         min_length=1,
-        description="OpenNebula's group for each group of the directory; nobody else gets in",
+        description="The OpenNebula group for each LDAP group; other users cannot log in",
     )
 
 
 class Authority(Model):
-    """A certificate authority of your own that signs the certificates of users."""
+    """Your own CA for user certificates."""
 
     certificate: Pem = Field(description="Its certificate as PEM text")
-    revocation_list: Url = Field(description="Web address of its revocation list, in PEM or DER")
+    revocation_list: Url = Field(description="URL of its CRL, in PEM or DER")
     max_age_days: Annotated[int, Field(ge=1, le=36500), NOT_A_BOOLEAN, DAYS] = Field(
-        30, description="With a list that is older, or has expired, its users cannot log in"
+        30,
+        description="Days after which the CRL is stale; a stale or expired CRL blocks its users'"
+        " logins",
     )
 
 
 class Identity(Model):
-    """Logins to OpenNebula without a password in the vault."""
+    """OpenNebula logins that need no password in the vault."""
 
-    ldap: Ldap | None = Field(None, description="The institute's directory; none if absent")
+    ldap: Ldap | None = Field(None, description="LDAP authentication; off by default")
     x509: dict[SectionName, Authority] = Field(
-        default_factory=dict, description="Authorities for the users that have a subject, by name"
+        default_factory=dict, description="CAs for users with a subject, by name"
     )
 
     def oned_settings(self, own: dict[str, Any]) -> dict[str, Any]:

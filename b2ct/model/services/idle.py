@@ -23,27 +23,25 @@ class IdleAction(StrEnum):
 
 
 class OwnerMail(MailServer):
-    """How owners are told. A user's address is the attribute EMAIL in OpenNebula."""
+    """Mail to VM owners, at their EMAIL attribute in OpenNebula."""
 
-    domain: DomainName | None = Field(
-        None, description="Users without EMAIL get their mail at their name in this domain"
-    )
+    domain: DomainName | None = Field(None, description="Mail domain for users without EMAIL")
 
 
 class Wake(Model):
-    """Machines that were off for long run for a while, so that they can update themselves."""
+    """Wake VMs that have long been off, so that they can update themselves."""
 
     window: Annotated[str, matching(rf"^{_TIME} ?- ?{_TIME}$", "two times such as 22:00-05:00")] = (
-        Field(description="When they may run, each day, in the site's time zone")
+        Field(description="Daily window for waking, in the site's time zone")
     )
     after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] = Field(
-        30, description="Days for which a machine must have been off"
+        30, description="Days that a VM must have been off"
     )
     minutes: Annotated[int, Field(ge=5, le=720), NOT_A_BOOLEAN, MINUTES] = Field(
-        90, description="For how long each runs"
+        90, description="Minutes that each VM runs"
     )
     at_once: Annotated[int, Field(ge=1, le=1000), NOT_A_BOOLEAN] = Field(
-        3, description="How many are awake at a time"
+        3, description="Maximum number of VMs awake at once"
     )
 
     @property
@@ -55,28 +53,28 @@ class Wake(Model):
 
 
 class Idle(Model):
-    """Finds idle machines in the measurements of the section ``usage``."""
+    """Detects idle VMs from the measurements of the ``usage`` section."""
 
     action: IdleAction = Field(
         IdleAction.REPORT,
-        description="report: b2ct idle lists them; tell: their owners also get a mail; undeploy:"
-        " they are also undeployed after grace_days",
+        description="report: b2ct idle lists them; tell: also mail their owners; undeploy: also"
+        " undeploy them after grace_days",
     )
     # Together they stay below the 100 days for which the measurements are kept.
     days: Annotated[int, Field(ge=1, le=60), NOT_A_BOOLEAN, DAYS] = Field(
-        14, description="Days without a busy hour after which a machine is idle"
+        14, description="Days without a busy hour before a VM counts as idle"
     )
     grace_days: Annotated[int, Field(ge=1, le=30), NOT_A_BOOLEAN, DAYS] = Field(
         7, description="Days between the mail and undeploying"
     )
     cpu_percent: Annotated[int, Field(ge=1, le=50), NOT_A_BOOLEAN, PERCENT] = Field(
-        5, description="An hour is busy with more than this share of one processor"
+        5, description="An hour is busy above this percentage of one CPU"
     )
     network_per_hour: Annotated[Size, PER_HOUR, BITS] = Field(
-        20 << 20, description="An hour is also busy with more traffic than this"
+        20 << 20, description="An hour is also busy above this amount of traffic"
     )
     keep_free_percent: Annotated[int, Field(ge=1, le=99), NOT_A_BOOLEAN, PERCENT] = Field(
-        20, description="Share of the front-end's file system that undeployed disks leave free"
+        20, description="Share of the front-end's file system that undeploying must leave free"
     )
-    mail: OwnerMail | None = Field(None, description="The mail server; tell and undeploy need it")
-    wake: Wake | None = Field(None, description="Wake machines that were off; not if absent")
+    mail: OwnerMail | None = Field(None, description="Mail server; required for tell and undeploy")
+    wake: Wake | None = Field(None, description="Wake VMs for updates; off by default")

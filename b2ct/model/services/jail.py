@@ -15,26 +15,26 @@ _Package = Annotated[str, matching(r"^[A-Za-z0-9][A-Za-z0-9._+-]*$", "the name o
 
 
 class Jail(Model):
-    """On these networks, a new machine reaches only mirrors, and only the scanner reaches it."""
+    """Quarantine: a new VM on these networks reaches only mirrors, and only scanners reach it."""
 
     networks: tuple[CloudName, ...] = Field(min_length=1, description="Virtual networks")
     check: Annotated[str, matching(r"^\s*[^\s\x00][^\x00]*$", "a shell script")] = Field(
-        description="Shell script that the front-end runs for each $ADDRESS of a jailed machine;"
-        " exit code 0 frees the machine"
+        description="Shell script that the front-end runs for each $ADDRESS of a quarantined VM;"
+        " exit code 0 releases the VM"
     )
     packages: tuple[_Package, ...] = Field(
         (), description="Packages that the check needs on the front-end, such as nmap"
     )
     check_minutes: Annotated[int, Field(ge=1, le=240), NOT_A_BOOLEAN, MINUTES] = Field(
-        10, description="After this time, a check has failed"
+        10, description="Minutes until a check times out and fails"
     )
     mirrors: tuple[Url, ...] | None = Field(
         None,
-        description="Servers that a jailed machine reaches; those of install.mirrors if absent",
+        description="Servers that a quarantined VM may reach; default: those in install.mirrors",
     )
     scanners: tuple[IPv4Address, ...] = Field(
-        (), description="Addresses besides the front-end's that reach a jailed machine"
+        (), description="Addresses that may reach a quarantined VM, besides the front-end's"
     )
     off_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] = Field(
-        30, description="A machine that was off for so long returns to the jail"
+        30, description="Days powered off after which a VM is quarantined again"
     )

@@ -15,13 +15,14 @@ _FileName = Annotated[
 
 
 class MachineSecrets(Model):
-    """What the virtual machine of this name gets in /run/secrets."""
+    """Files that the VM with this name gets in /run/secrets."""
 
-    owner: CloudUser = Field(description="The machine's owner, of opennebula.users")
+    owner: CloudUser = Field(description="The VM's owner, from opennebula.users")
     files: dict[_FileName, VaultName] = Field(
-        default_factory=dict, description="By file: the variable of the vault that has its text"
+        default_factory=dict,
+        description="The vault variable with each file's content, by file name",
     )
     base64_files: dict[_FileName, VaultName] = Field(
         default_factory=dict,
-        description="The same for binary files such as keytabs, which the vault has as base64",
+        description="The same for binary files such as keytabs, base64-encoded in the vault",
     )

@@ -20,13 +20,13 @@ class MailServer(Model):
     server: Annotated[
         str, matching(r"^([A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\]):[0-9]{1,5}$", "a host and its port")
     ] = Field(description="The mail server, such as smtp.example.org:587")
-    sender: _MailAddress | None = Field(None, description="The sender; b2ct@ and the site's domain")
+    sender: _MailAddress | None = Field(
+        None, description="Sender address; default: b2ct@ the site's domain"
+    )
     user: Annotated[str, matching(r"^[!-~]+$", "a name without blanks")] | None = Field(
-        None, description="The login, if the server wants one; its password is vault_mail_password"
+        None, description="SMTP user, if required; the password is vault_mail_password"
     )
-    tls: bool = Field(
-        True, description="Whether the server must offer STARTTLS; port 465 always has TLS"
-    )
+    tls: bool = Field(True, description="Whether STARTTLS is required; port 465 always uses TLS")
 
     @property
     def encrypted(self) -> bool:
@@ -35,24 +35,25 @@ class MailServer(Model):
 
 
 class Mail(MailServer):
-    """Who gets the alerts by mail, and through which server."""
+    """Recipients and mail server for alerts."""
 
     to: tuple[_MailAddress, ...] = Field(min_length=1, description="The recipients")
 
 
 class Monitoring(Model):
-    """Exporters on every node; Prometheus, alerts and one plain page on the control nodes."""
+    """Exporters on every node; Prometheus, alerts and a status page on the control nodes."""
 
     enabled: bool = Field(
-        False, description="Whether it is set up. On EL the packages come from EPEL"
+        False, description="Whether to set up monitoring. On EL the packages come from EPEL"
     )
     readers: tuple[AnySubnet, ...] = Field(
         (), description="Networks that may read the status page, besides the service network"
     )
     nagios: tuple[AnyAddress, ...] = Field(
-        (), description="Nagios servers that may ask every node by NRPE; without any, NRPE is off"
+        (),
+        description="Nagios servers that may query the nodes over NRPE; without any, NRPE is off",
     )
-    mail: Mail | None = Field(None, description="Send the alerts by mail; not if absent")
+    mail: Mail | None = Field(None, description="Send alerts by mail; off by default")
     webhook: (
         Annotated[
             str,
@@ -64,15 +65,14 @@ class Monitoring(Model):
         | None
     ) = Field(
         None,
-        description="Address that gets the alerts in Alertmanager's JSON; if it is secret, the name"
-        " of a variable of vault.yml",
+        description="URL that receives Alertmanager's JSON, or a vault variable that holds it",
     )
     retention_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] = Field(
-        90, description="For how many days measurements are kept"
+        90, description="Days to keep metrics"
     )
     disk_percent: _Percent = Field(90, description="Alert when a file system is fuller than this")
     squid_hit_percent: _Percent = Field(
-        20, description="Alert when the hit rate of a cache is lower than this"
+        20, description="Alert when a cache's hit rate is below this"
     )
     certificate_days: Annotated[int, Field(ge=1, le=365), NOT_A_BOOLEAN, DAYS] = Field(
         21, description="Alert this many days before a certificate expires"

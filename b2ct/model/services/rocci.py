@@ -16,15 +16,11 @@ class Rocci(Model):
     Most sites should not use it: see docs/explanation/rocci.md.
     """
 
-    enabled: bool = Field(False, description="Whether it is set up")
-    node: HostName | None = Field(
-        None, description="The control node that runs it; the first one if not named"
-    )
-    keystone: HttpsUrl | None = Field(
-        None, description="Address of the token service Keystorm, if there is one"
-    )
+    enabled: bool = Field(False, description="Whether to set up rOCCI-server")
+    node: HostName | None = Field(None, description="Control node that runs it; default: the first")
+    keystone: HttpsUrl | None = Field(None, description="URL of the Keystorm token service, if any")
     port: Annotated[int, Field(ge=1024, le=65535), NOT_A_BOOLEAN] = Field(
-        11443, description="TCP port on which it is served over TLS"
+        11443, description="TCP port, served over TLS"
     )
     clients: tuple[AnySubnet, ...] = Field(
         (), description="Networks that may use it, besides the service network"

@@ -28,7 +28,7 @@ class KeyType(StrEnum):
 
 
 class GivenCertificate(Model):
-    """A certificate that the admin brings. Its key is in vault.yml: vault_tls_key_<service>."""
+    """Your own certificate. Its private key is in vault.yml: vault_tls_key_<service>."""
 
     certificate: Pem = Field(
         description="The certificate as PEM text, followed by its intermediate certificates"
@@ -36,16 +36,16 @@ class GivenCertificate(Model):
 
 
 class Tls(Model):
-    """Who signs the certificates of the site's services: its own authority, or the admin's."""
+    """TLS certificates for the site's services: from the site's CA, or your own."""
 
     key_type: KeyType = Field(KeyType.EC, description="Type of new keys: ec (P-256) or rsa (3072)")
     days: Annotated[int, Field(ge=60, le=825), NOT_A_BOOLEAN, DAYS] = Field(
-        397, description="Days that a certificate of the site's authority is valid"
+        397, description="Days that a certificate from the site's CA is valid"
     )
     renew_days: Annotated[int, Field(ge=7, le=365), NOT_A_BOOLEAN, DAYS] = Field(
         30, description="Days before expiry at which it is renewed automatically"
     )
     certificates: dict[SectionName, GivenCertificate] = Field(
         default_factory=dict,
-        description="The admin's own certificates by service (opennebula); others are made",
+        description="Your own certificates by service (opennebula); the rest are generated",
     )

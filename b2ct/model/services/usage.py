@@ -21,34 +21,34 @@ _File = Annotated[str, matching(r"^(/[A-Za-z0-9_.+-]+)+$", "a path from /, witho
 
 
 class Apel(Model):
-    """Cloud records for EGI's accounting, which APEL's ssmsend sends each night."""
+    """Cloud accounting records for EGI, sent nightly by APEL's ssmsend."""
 
     site: _Name = Field(description="The site's name in EGI's configuration database")
-    server: DomainName = Field(description="The message service, as EGI names it")
+    server: DomainName = Field(description="EGI's message service")
     since: Annotated[str, matching(MONTH, "a month such as 2027-01")] = Field(
-        description="The first month to report; no other program may have reported it"
+        description="First month to report; it must not have been reported by another program"
     )
     organisations: dict[CloudName, _Name] = Field(
-        min_length=1, description="The groups of OpenNebula to report, each with its VO's name"
+        min_length=1, description="OpenNebula groups to report, each with its VO name"
     )
     hepscore: Annotated[float, Field(gt=0, lt=10000, strict=True)] | None = Field(
-        None, description="HEPscore23 of one virtual processor"
+        None, description="HEPscore23 per virtual CPU"
     )
     certificate: _File = Field(
         "/etc/grid-security/hostcert-ssm.pem",
-        description="The certificate that EGI knows, as a file on the control nodes",
+        description="File on the control nodes with the certificate registered at EGI",
     )
     key: _File = Field(
-        "/etc/grid-security/hostkey-ssm.pem", description="Its key, which oneadmin can read"
+        "/etc/grid-security/hostkey-ssm.pem", description="Its private key, readable by oneadmin"
     )
 
 
 class Usage(Model):
-    """The front-end counts the wall time, CPU time and memory of all virtual machines."""
+    """Accounting of wall time, CPU time and memory for all VMs, on the front-end."""
 
     purge_after_days: Annotated[int, Field(ge=1, le=3650), NOT_A_BOOLEAN, DAYS] | None = Field(
         None,
-        description="Days after their end at which counted machines are erased from OpenNebula's"
-        " database; never if absent",
+        description="Days until terminated, accounted VMs are purged from OpenNebula's database;"
+        " default: never",
     )
-    apel: Apel | None = Field(None, description="Reports to EGI; none if absent")
+    apel: Apel | None = Field(None, description="APEL reporting to EGI; off by default")

@@ -29,37 +29,39 @@ class StartedBy(StrEnum):
 class WorkerSize(Model):
     """Size of one worker."""
 
-    cpu: _Count = Field(description="Processors; DIRAC can read whole numbers only")
+    cpu: _Count = Field(description="CPUs; DIRAC accepts only whole numbers")
     memory: Size = Field(description="Memory, such as 16GiB")
     disk: Size = Field(description="Disk, at least as large as the image")
 
 
 class Workers(Model):
-    """Workers of one kind. In OpenNebula, their template and their user have this name, too."""
+    """A worker type. Its OpenNebula template and user get the same name."""
 
-    organisation: CloudName = Field(description="Whose jobs they run; OpenNebula's group")
+    organisation: CloudName = Field(
+        description="Organisation whose jobs they run; becomes an OpenNebula group"
+    )
     repositories: tuple[CvmfsRepository, ...] | None = Field(
-        None, description="CVMFS repositories of its jobs; b2ct knows those of belle"
+        None, description="CVMFS repositories for its jobs; those of belle are built in"
     )
-    image: CloudName = Field(description="Image that they boot from, of opennebula.images")
+    image: CloudName = Field(description="Boot image, from opennebula.images")
     size: WorkerSize = Field(description="Size of one worker")
-    number: _Count = Field(description="How many may exist at a time")
+    number: _Count = Field(description="Maximum number of workers at once")
     lifetime_hours: Annotated[int, Field(ge=1, le=8760), NOT_A_BOOLEAN, HOURS] = Field(
-        96, description="Hours after which a worker is removed, whatever it does"
+        96, description="Hours after which a worker is removed, even if busy"
     )
-    started_by: StartedBy = Field(StartedBy.DIRAC, description="What starts them")
+    started_by: StartedBy = Field(StartedBy.DIRAC, description="What starts the workers")
     opportunistic: bool = Field(
         False,
-        description="Whether they only fill free room, and are removed with their jobs when another"
-        " machine waits for it",
+        description="Whether they only backfill free capacity, and are preempted with their jobs"
+        " when another VM needs it",
     )
-    network: CloudName = Field(description="Virtual network that they are connected to")
+    network: CloudName = Field(description="The workers' virtual network")
     own_network: bool = Field(
-        False, description="Whether no other user of OpenNebula gets an address in that network"
+        False, description="Whether to keep other OpenNebula users off that network"
     )
     attributes: Attributes = Field(
         default_factory=dict,
-        description="Further attributes of the template, as OpenNebula names them",
+        description="Additional OpenNebula template attributes",
     )
 
     @property
