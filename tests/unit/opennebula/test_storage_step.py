@@ -172,6 +172,13 @@ def test_without_a_member_the_deletion_fails_instead_of_leaving_the_disks(site):
     assert site.calls() == []
 
 
+def test_a_vm_whose_host_lacks_the_mount_is_deleted_on_another_member(site):
+    folder = site.vm("qcow2", "off")
+    (site.hosts / "node1.unmounted").touch()
+    assert site.run("tm/qcow2/delete", f"node1:{folder}", 0, 0).returncode == 0
+    assert site.calls() == ["front delete node2:DS/0/0 0 0"]
+
+
 @pytest.mark.parametrize(("host", "bridges"), [("node1", "node2"), ("front", "")])
 def test_other_steps_keep_their_host(site, host, bridges):
     folder = site.vm("qcow2", bridges=bridges)

@@ -42,16 +42,22 @@ def choose(datastore: Element, names: "list[str]") -> str:
         if name in states and states[name] not in (*_UP, *_NEW):
             reasons.append(f"{name}: disabled, offline or in error")
             continue
-        try:
-            if _has_storage(name, datastore):
-                return name
-            reasons.append(f"{name}: the storage is not available")
-        except StepError as error:
-            reasons.append(str(error))
+        reason = obstacle(name, datastore)
+        if not reason:
+            return name
+        reasons.append(reason)
     raise StepError(
         f"no host can reach the datastore {text_of(datastore, 'NAME')} ({'; '.join(reasons[:5])})."
         " Enable or repair one of them, and try again"
     )
+
+
+def obstacle(host: str, datastore: Element) -> str:
+    """Return why a host cannot reach a datastore's storage, or an empty string."""
+    try:
+        return "" if _has_storage(host, datastore) else f"{host}: the storage is not available"
+    except StepError as error:
+        return str(error)
 
 
 def _has_storage(host: str, datastore: Element) -> bool:

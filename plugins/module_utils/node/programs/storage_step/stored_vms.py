@@ -10,7 +10,7 @@ from pathlib import Path
 from ...machines import read_machine
 from ...storage_drivers import LVM, SHARED_FOLDER
 from ...user_text import number_of, text_of
-from .bridges import bridges_of, choose, hosts_of
+from .bridges import bridges_of, choose, hosts_of, obstacle
 from .step import Step, location, oned, run_on
 from .volumes import activated
 
@@ -22,15 +22,17 @@ def run(step: Step) -> int:
     """Run ``delete``, ``mvds`` or ``cpds``."""
     host, path = location(step.arguments[0])
     vm = read_machine(oned(), int(step.arguments[_VM_ARGUMENT[step.action]]))
-    if host in (text_of(record, "HOSTNAME") for record in vm.records):
-        return step.run(bridge=host)
     system = oned().info("one.datastore.info", number_of(vm.last, "DS_ID"), False)
     driver = text_of(system, "TM_MAD")
+    is_front_end = host not in (text_of(record, "HOSTNAME") for record in vm.records)
     if driver in SHARED_FOLDER and bridges_of(system):
-        return step.run(host=choose(system, bridges_of(system)))
-    if driver in LVM and step.driver in LVM:
+        # A host that is dead or lacks its mount would leave the disks behind, too.
+        if is_front_end or (step.action == "delete" and obstacle(host, system)):
+            host = choose(system, bridges_of(system))
+        return step.run(host=host)
+    if is_front_end and driver in LVM and step.driver in LVM:
         return _with_volumes(step, choose(system, bridges_of(system) or hosts_of(system)), path)
-    return step.run()
+    return step.run(bridge="" if is_front_end else host)
 
 
 def _with_volumes(step: Step, member: str, path: Path) -> int:
@@ -47,8 +49,12 @@ def _with_volumes(step: Step, member: str, path: Path) -> int:
         run_on(member, "mkdir", "-p", path.parent)
         run_on(member, "ln", "-sfn", os.readlink(path), path)
     code = step.run(host=member, bridge=member)
-    if code == 0 and is_link and path.is_symlink():
+    if code:
+        return code
+    if is_link:
+        run_on(member, "rmdir", "--ignore-fail-on-non-empty", path.parent)
+    if path.is_symlink():
         path.unlink()
-    elif code == 0 and path.is_dir():
+    elif path.is_dir():
         shutil.rmtree(path)
-    return code
+    return 0
