@@ -15,7 +15,7 @@ from pathlib import Path
 
 from tests.containers import apt, el
 from tests.containers.places import CACHE, IMAGES, RECIPES
-from tests.containers.session import locked
+from tests.containers.session import locked, podman_environment
 
 
 @dataclass(frozen=True)
@@ -108,7 +108,7 @@ def _podman(*arguments: str) -> subprocess.CompletedProcess[str]:
     )
     return subprocess.run(
         ["podman", *arguments],
-        env=os.environ
+        env=podman_environment()
         | {"CONTAINERS_STORAGE_CONF": str(storage), "CONTAINERS_CONF": str(configuration)},
         check=False, capture_output=True, text=True,
     )  # fmt: skip

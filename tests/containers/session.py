@@ -11,6 +11,7 @@ import contextlib
 import fcntl
 import hashlib
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -30,6 +31,10 @@ ADMIN = "ada"
 #: Made anew from this wherever it is needed: it opens containers of the tests only, which nothing
 #: outside their session can reach. Its public half is in the scenarios' site.yml.
 _KEY_SEED = b"b2ct: the key of the admin in the test containers"
+#: These would send podman's commands to another store than the session's.
+_OTHER_PODMAN = ("CONTAINER_HOST", "CONTAINER_CONNECTION", "CONTAINERS_CONF_OVERRIDE")
+#: This file marks a folder as a session's.
+_MARKER = "b2ct-session"
 
 _CONTAINERS_CONF = """\
 [containers]
@@ -40,6 +45,8 @@ pids_limit = 0
 cgroup_manager = "cgroupfs"
 events_logger = "file"
 events_logfile_path = "{folder}/events.log"
+# Never rotate it: it lists the containers whose control groups the session removes.
+events_logfile_max_size = "0"
 static_dir = "{folder}/libpod"
 volume_path = "{folder}/volumes"
 tmp_dir = "/run/b2ct-libpod"
@@ -55,6 +62,11 @@ runroot = "/run/b2ct-containers"
 [storage.options]
 additionalimagestores = ["{images}"]
 """
+
+
+def podman_environment() -> dict[str, str]:
+    """Return this process's environment without the variables that choose another podman."""
+    return {name: value for name, value in os.environ.items() if name not in _OTHER_PODMAN}
 
 
 class SessionError(RuntimeError):
@@ -81,6 +93,8 @@ class Session:
     def __init__(self, name: str) -> None:
         self.name = name
         self.folder = SESSIONS / name
+        #: Each container and network has it; nothing without it is removed.
+        self.label = f"b2ct.session={name}"
 
     @property
     def init(self) -> int | None:
@@ -101,6 +115,7 @@ class Session:
             raise SessionError(f"session {self.name} runs already; end it with: down {self.name}")
         remove_folder(self.folder)
         self.folder.mkdir(parents=True)
+        (self.folder / _MARKER).touch()
         self._write_files()
         gate, held = os.pipe()
         ready, told = os.pipe()
@@ -167,7 +182,7 @@ class Session:
     def environment(self) -> dict[str, str]:
         """Give the environment of commands inside."""
         path = os.pathsep.join((str(Path(sys.executable).parent), os.environ.get("PATH", "")))
-        return os.environ | {
+        return podman_environment() | {
             "PATH": path,
             "CONTAINERS_CONF": str(self.folder / "containers.conf"),
             "CONTAINERS_STORAGE_CONF": str(self.folder / "storage.conf"),
@@ -208,20 +223,25 @@ class Session:
         if (init := self.init) is not None:
             # Containers first: their cgroups are outside of all namespaces.
             self.run(
-                ["podman", "rm", "--all", "--force", "--time=0", "--volumes"],
+                ["podman", "rm", "--force", "--time=0", "--volumes",
+                 f"--filter=label={self.label}"],
                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=600,
             )  # fmt: skip
             with contextlib.suppress(ProcessLookupError):
                 os.kill(init, signal.SIGKILL)
         for child in getattr(self, "_children", ()):
             child.wait(600)
+        _remove_empty_groups(self.folder)
         remove_folder(self.folder)
-        _remove_empty_groups()
 
 
-def _remove_empty_groups() -> None:
-    """Remove the control groups that ended containers made for themselves (shared/create.yml)."""
-    for group in Path("/sys/fs/cgroup/unified/libpod_parent").glob("libpod-*"):
+def _remove_empty_groups(session_folder: Path) -> None:
+    """Remove the control groups that the session's containers made (shared/create.yml)."""
+    events = session_folder / "events.log"
+    if not events.exists():
+        return
+    for container in set(re.findall(r'"ID":"([0-9a-f]{64})"', events.read_text())):
+        group = Path(f"/sys/fs/cgroup/unified/libpod_parent/libpod-{container}")
         with contextlib.suppress(OSError):
             if "populated 0" in (group / "cgroup.events").read_text():
                 for folder, _, _ in os.walk(group, topdown=False):
@@ -243,9 +263,11 @@ def remove_dead() -> None:
     if not SESSIONS.is_dir():
         return
     with locked("sessions"):
-        for folder in SESSIONS.iterdir():
+        for marker in SESSIONS.glob(f"*/{_MARKER}"):
+            folder = marker.parent
             young = time.time() - folder.stat().st_mtime < 120
             if not young and Session(folder.name).init is None:
+                _remove_empty_groups(folder)
                 remove_folder(folder)
 
 

@@ -196,7 +196,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         made.podman(
             "run", "--detach", "--name=node1", "--systemd=always", "--pull=never", "--network=host",
             "--cap-add=SYS_ADMIN", f"--volume={repository}:/srv/el-repository:ro",
-            images.reference(images.ALL["el9"]), "/sbin/init",
+            f"--label={session.label}", images.reference(images.ALL["el9"]), "/sbin/init",
         )  # fmt: skip
         key = subprocess.run(
             ["ssh-keygen", "-y", "-f", str(session.folder / "id_ed25519")],

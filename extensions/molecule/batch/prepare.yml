@@ -16,7 +16,17 @@
   tasks:
     - name: Install the packages in a container
       ansible.builtin.command:
-        argv: [podman, run, --interactive, --pull=never, --name=worker, --network=service, --env=DEBIAN_FRONTEND=noninteractive, "{{ image }}", sh]
+        argv:
+          - podman
+          - run
+          - --interactive
+          - --label=b2ct.session={{ lookup('ansible.builtin.env', 'B2CT_SESSION') }}
+          - --pull=never
+          - --name=worker
+          - --network=service
+          - --env=DEBIAN_FRONTEND=noninteractive
+          - "{{ image }}"
+          - sh
         stdin: "{{ script }}"
       changed_when: true
 

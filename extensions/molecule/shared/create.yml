@@ -1,6 +1,9 @@
 ---
 # One container for each host of the scenario's inventory, as the installer leaves a machine:
 # on the service network with its address, with the admins' accounts, keys and sudo.
+- name: Require a session
+  ansible.builtin.import_playbook: session.yml
+
 - name: Create the network
   hosts: localhost
   gather_facts: false
@@ -14,6 +17,7 @@
           - podman
           - network
           - create
+          - --label=b2ct.session={{ lookup('ansible.builtin.env', 'B2CT_SESSION') }}
           - --subnet={{ subnet.subnet }}
           - --gateway={{ subnet.gateway }}
           - service
@@ -56,6 +60,7 @@
           - podman
           - run
           - --detach
+          - --label=b2ct.session={{ lookup('ansible.builtin.env', 'B2CT_SESSION') }}
           - --name={{ inventory_hostname }}
           - --hostname={{ base_hostname | default(inventory_hostname) }}
           - --systemd=always
