@@ -1,0 +1,183 @@
+"""List each slow test file with its CPU time and the product lines that only it covers.
+
+Usage: python -m tests.coverage_report [--no-run] [FILE ...]
+
+It measures the named files, or else all slow test files and then the quick tests, one after the
+other. Results are kept in build/coverage, so an interrupted run resumes. Only Python is measured:
+not roles, templates, shell scripts, or the copies of modules that Ansible runs.
+"""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import json
+import resource
+import subprocess
+import sys
+import tempfile
+from collections import Counter
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+import pytest
+
+from iso_builder.atomic import write_atomically
+
+ROOT = Path(__file__).resolve().parents[1]
+RESULTS = ROOT / "build/coverage"
+PRODUCT = ("b2ct", "iso_builder", "plugins")
+QUICK = "not boot and not slow and not fuzz and not install and not lab"
+SLOW = "slow and not boot and not install"
+CONFIGURATION = """\
+[run]
+data_file = {folder}/data
+include = {patterns}
+patch = subprocess, _exit
+disable_warnings = no-data-collected
+"""
+
+
+@dataclass(frozen=True)
+class Job:
+    """One run of pytest: the slow tests of a file, or the quick tests of a folder."""
+
+    name: str
+    markers: str
+    files: tuple[str, ...]
+
+    @property
+    def result_file(self) -> Path:
+        return RESULTS / f"{self.name.replace('/', '.')}.json"
+
+
+@dataclass(frozen=True)
+class Result:
+    """What a job cost, and the lines that it ran, each as FILE:NUMBER."""
+
+    cpu_s: float
+    passed: bool
+    lines: list[str]
+    fingerprint: str = ""
+
+
+def jobs() -> list[Job]:
+    files = sorted(path.relative_to(ROOT) for path in ROOT.glob("tests/**/test_*.py"))
+    slow_files = [str(file) for file in files if "mark.slow" in (ROOT / file).read_text()]
+    found = [Job(file, SLOW, (file,)) for file in slow_files]
+    for folder in sorted({file.parent for file in files}):
+        members = tuple(str(file) for file in files if file.parent == folder)
+        found.append(Job(str(folder), QUICK, members))
+    return found
+
+
+def fingerprint(job: Job) -> str:
+    """Hash the product and the job's tests: after a change, stored line numbers are wrong."""
+    sources = sorted(file for folder in PRODUCT for file in (ROOT / folder).rglob("*.py"))
+    digest = hashlib.sha256()
+    for file in (*sources, *job.files):
+        digest.update((ROOT / file).read_bytes())
+    return digest.hexdigest()
+
+
+def stored(job: Job) -> Result | None:
+    if not job.result_file.exists():
+        return None
+    result = Result(**json.loads(job.result_file.read_text()))
+    return result if result.fingerprint == fingerprint(job) else None
+
+
+def children_cpu_s() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def covered_lines(folder: Path) -> list[str]:
+    from coverage import CoverageData
+
+    lines = set()
+    for file in folder.glob("data*"):
+        data = CoverageData(str(file))
+        data.read()
+        for source in data.measured_files():
+            name = Path(source).resolve().relative_to(ROOT)
+            lines.update(f"{name}:{number}" for number in data.lines(source) or ())
+    return sorted(lines)
+
+
+def measure(job: Job) -> Result:
+    measured_code = fingerprint(job)
+    patterns = ", ".join(f"{ROOT / name}/**/*.py" for name in PRODUCT)
+    with tempfile.TemporaryDirectory() as folder:
+        configuration = Path(folder, "coveragerc")
+        configuration.write_text(CONFIGURATION.format(folder=folder, patterns=patterns))
+        argv = [sys.executable, "-m", "coverage", "run", f"--rcfile={configuration}"]
+        argv += ["-m", "pytest", "-q", "-m", job.markers, *job.files]
+        before = children_cpu_s()
+        with job.result_file.with_suffix(".log").open("w") as log:
+            done = subprocess.run(argv, cwd=ROOT, stdout=log, stderr=log, check=False)
+        cpu_s = children_cpu_s() - before
+        passed = done.returncode in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED)
+        return Result(cpu_s, passed, covered_lines(Path(folder)), measured_code)
+
+
+def own_lines(results: dict[str, Result]) -> dict[str, list[str]]:
+    """Return, for each job, the lines that no other job ran."""
+    counts = Counter(line for result in results.values() for line in result.lines)
+    return {
+        name: [line for line in result.lines if counts[line] == 1]
+        for name, result in results.items()
+    }
+
+
+def report(all_jobs: list[Job], results: dict[str, Result]) -> str:
+    """Return a table of the slow files, those with the most own lines per second first."""
+    own = own_lines(results)
+    slow = [job.name for job in all_jobs if job.markers == SLOW and job.name in results]
+    slow.sort(key=lambda name: len(own[name]) / results[name].cpu_s, reverse=True)
+    rows = ["CPU s  own lines  test file"]
+    for name in slow:
+        warning = "" if results[name].passed else "  (FAILED: see its log in build/coverage)"
+        rows.append(f"{results[name].cpu_s:5.0f}  {len(own[name]):9}  {name}{warning}")
+        numbers: dict[str, list[int]] = {}
+        for line in own[name]:
+            source, _, number = line.rpartition(":")
+            numbers.setdefault(source, []).append(int(number))
+        rows += [f"{'':20}{source}: {ranges(found)}" for source, found in numbers.items()]
+    if failed := [name for name in results if name not in slow and not results[name].passed]:
+        rows.append(f"Quick tests failed in: {', '.join(failed)}")
+    if missing := [job.name for job in all_jobs if job.name not in results]:
+        rows.append(f"Not measured, so the own lines are upper bounds: {', '.join(missing)}")
+    return "\n".join(rows)
+
+
+def ranges(numbers: list[int]) -> str:
+    """Return line numbers in the form ``3-5, 9``."""
+    members = set(numbers)
+    starts = sorted(number for number in members if number - 1 not in members)
+    ends = sorted(number for number in members if number + 1 not in members)
+    pairs = zip(starts, ends, strict=True)
+    return ", ".join(str(start) if start == end else f"{start}-{end}" for start, end in pairs)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--no-run", action="store_true", help="only report the stored results")
+    parser.add_argument("names", nargs="*", metavar="FILE", help="a slow test file, or a folder")
+    options = parser.parse_args()
+    by_name = {job.name: job for job in jobs()}
+    if unknown := [name for name in options.names if name not in by_name]:
+        parser.error(f"neither a slow test file nor a folder of tests: {', '.join(unknown)}")
+    RESULTS.mkdir(parents=True, exist_ok=True)
+    results = {name: result for name, job in by_name.items() if (result := stored(job))}
+    for name in () if options.no_run else options.names or by_name:
+        if name in results and results[name].passed:
+            continue
+        print(f"measuring {name}", file=sys.stderr, flush=True)
+        results[name] = measure(by_name[name])
+        write_atomically(by_name[name].result_file, json.dumps(asdict(results[name])))
+    print(report(list(by_name.values()), results))
+
+
+if __name__ == "__main__":
+    main()
