@@ -1,4 +1,4 @@
-# `make demo` installs b2ct and makes the example site's media; `make test` installs it and runs the tests of CI.
+# `make demo` installs b2ct and makes the example site's media; `make test` installs it and runs the quick gate.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 # The distribution's Python is built with optimisations; one that pyenv has built is often a third slower.
@@ -20,22 +20,23 @@ PYTEST := $(QUICK_PYTHON) $(BIN)/python -m pytest -q
 QUICK_TESTS := $(PYTEST) -n $(PYTEST_WORKERS) -m "not boot and not slow and not fuzz and not install and not lab"
 LONG_TESTS := $(PYTEST) -n $(PYTEST_WORKERS) --dist worksteal --durations=25 --durations-min=20
 SLOW_TESTS := $(LONG_TESTS) -m "slow and not boot and not install"
+# Each target prints its results when it ends. JOBS=1 runs them one after the other.
+JOBS ?= 2
+SIDE_BY_SIDE := --jobs=$(JOBS) --output-sync=target
 MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 
-# Only this scenario is in `make test`, which must take less than an hour on a slow machine.
+# `make test` must take at most 25 minutes on a slow machine: it has one scenario, one boot, and few slow tests.
 QUICK_SCENARIOS := base
-
-# `make test` leaves out these slow tests. Most start Ansible many times; the rehearsal and the pair run it for real.
-NOT_IN_TEST := tests/unit/deploy tests/unit/vendor/test_netboot.py tests/containers/test_image_capture.py \
-	$(patsubst %,tests/unit/test_%.py,config_file database_restore fair_share home_first nfs_role rocci) \
-	$(patsubst %,tests/unit/opennebula/test_%.py,front front_role front_ssh hosts image_files node role)
+QUICK_BOOT := tests/boot/test_site_boot.py::test_key_of_the_example_site
+# Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
+CHOSEN_SLOW := tests/contract/test_ansible_lint.py tests/contract/test_targets.py
 
 # The tests of the failover pair that are in `make lab-quick-test`.
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 
-.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test test-all real-test real-year-test real-services-test real-sites-test real-starts-test real-cvmfs-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-sites-test real-starts-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -112,10 +113,14 @@ slow-test: setup-test ## Run the tests that are too slow for make check: Ansible
 	$(SLOW_TESTS)
 
 chosen-slow-test: setup-test
-	$(SLOW_TESTS) $(addprefix --ignore=,$(NOT_IN_TEST))
+	$(SLOW_TESTS) $(CHOSEN_SLOW)
 
+one-boot-test: setup-test
+	$(PYTEST) $(QUICK_BOOT)
+
+# It has a lower priority, so that it does not delay the heartbeats of a failover test beside it.
 rehearsal-test: setup-test ## Take a server that is control node and hypervisor from the install key to b2ct verify
-	$(PYTEST) -s tests/boot/test_rehearse.py::test_one_server_becomes_a_cloud
+	$(QUICK_PYTHON) nice -n 5 $(BIN)/python -m pytest -q -s tests/boot/test_rehearse.py::test_one_server_becomes_a_cloud
 
 role-test: setup-test ## Test the role base in containers, with plain ssh
 	ANSIBLE_STRATEGY=linear $(MOLECULE) $(QUICK_SCENARIOS)
@@ -124,19 +129,21 @@ role-test: setup-test ## Test the role base in containers, with plain ssh
 lab-own-test: setup-test ## Test the lab
 	$(LAB_TEST) tests/lab/test_lab.py -k 'not fences and not reboot'
 
-# These can run at the same time, because none of their results depends on how long something takes. The rehearsal
-# takes longest, and often needs only one processor: the others run beside it, one after the other. Many short
-# tests come last, so that no processor is idle at the end.
 side-by-side-test: setup-test
-	@echo 'The next tests run side by side, and take long. Each group prints its results when it ends.'
-	$(MAKE) --jobs=2 --output-sync=target rehearsal-test check role-test boot-test chosen-slow-test
+	$(MAKE) $(SIDE_BY_SIDE) rehearsal-test check role-test boot-test chosen-slow-test
 
-# It must run alone, because a busy host would delay heartbeats.
 lab-quick-test: setup-test ## Test the failover pair on virtual machines
 	$(LAB_TEST) $(QUICK_LAB)
 
-test: side-by-side-test ## Run the tests of CI: the quick ones, and a choice of the long ones
-	$(MAKE) lab-quick-test
+test: setup-test ## Run the quick gate: lint, types, unit tests, one boot of a USB key, one molecule scenario
+	$(MAKE) $(SIDE_BY_SIDE) check role-test one-boot-test chosen-slow-test
+
+# The rehearsal takes twice as long as the failover, and mostly needs one processor.
+integration-test: setup-test ## Run the second half of CI: the rehearsal and the failover, in QEMU
+	$(MAKE) $(SIDE_BY_SIDE) rehearsal-test lab-quick-test
+
+coverage: setup-test ## List the CPU time of each slow test file, and the lines that only it covers
+	$(QUICK_PYTHON) $(BIN)/python -m tests.coverage_report $(FILES)
 
 test-all: check slow-test boot-test install-test lab-test molecule ## Run all tests that need nothing from you
 
@@ -161,6 +168,11 @@ real-starts-test: setup-test ## Let workers give way, and fill a cache of images
 real-cvmfs-test: setup-test ## Read software through the cache with the real CVMFS client, also on workers in QEMU
 	@tools/setup-system tools/apt-cvmfs.txt
 	$(PYTEST) -s tests/cvmfs/real_client.py tests/cvmfs/real_worker.py
+
+# tests/occi/README.md describes its variables.
+real-rocci-test: setup-test ## Build the real rOCCI-server from its sources, and use it as a client
+	@: "$${B2CT_TEST_ROCCI_SOURCES:?see tests/occi/README.md}"
+	$(PYTEST) tests/occi/test_rocci_server.py
 
 install-test: setup-test ## Run the long tests in QEMU: all media, Debian's own installer, images, rehearsals
 	$(PYTEST) -s -m install

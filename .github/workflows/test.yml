@@ -20,14 +20,15 @@ jobs:
   check:
     name: ${{ matrix.target }}, Python ${{ matrix.python }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
         # The oldest ansible-core does not run on Python 3.13.
         include:
           - {debian: 12, python: "3.11", target: check-oldest}
-          - {debian: 12, python: "3.11", target: check}
+          - {debian: 12, python: "3.11", target: test}
+          - {debian: 12, python: "3.11", target: integration-test}
           - {debian: 13, python: "3.13", target: check}
           - {debian: 12, python: "3.11", target: slow-test}
     container:

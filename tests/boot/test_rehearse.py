@@ -393,7 +393,7 @@ def write_variables(file: Path, **variables: object) -> None:
 
 @pytest.mark.install
 def test_one_server_becomes_a_cloud(tmp_path: Path) -> None:
-    """`make test` runs this one, beside its other tests."""
+    """`make integration-test` runs this one."""
     with installed_cloud(tmp_path, ALONE, "server1") as admin:
         if which.is_real():
             as_root(admin, "server1", patience.script())

@@ -29,7 +29,7 @@ def test_ci_runs_the_command_of_the_readme() -> None:
     commands = [
         line for line in (ROOT / ".ci/run").read_text().splitlines() if line.startswith("make")
     ]
-    assert commands == ["make test"]
+    assert commands == ["make test", "make integration-test"]
     readme = (ROOT / "README.md").read_text()
     assert "make test" in readme
     assert "make demo" in readme

@@ -44,6 +44,13 @@ def test_every_scenario_and_the_lab_have_a_job() -> None:
     assert set(targets) <= set(re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(), re.M))
 
 
+def test_each_target_of_the_ci_script_has_a_job() -> None:
+    targets = re.findall(r"^make (.+)", (ROOT / ".ci/run").read_text(), re.M)
+    rows = jobs("test.yml")["check"]["strategy"]["matrix"]["include"]
+    assert targets
+    assert set(targets) <= {row["target"] for row in rows}
+
+
 def test_only_the_workflow_and_its_own_target_need_actionlint() -> None:
     """Debian lacks it, and the other tests need nothing but apt and the lock."""
 

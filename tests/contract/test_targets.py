@@ -1,0 +1,106 @@
+"""What the test targets of the Makefile run."""
+
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests import coverage_report
+from tests.containers import runner
+from tests.containers.places import ROOT
+
+MAKEFILE = (ROOT / "Makefile").read_text()
+
+
+def commands(*targets):
+    argv = ["make", "--dry-run", "--old-file=setup-test", *targets]
+    # A surrounding make would pass on its variables, such as SCENARIO.
+    argv = ["env", "--unset=MAKEFLAGS", "--unset=SCENARIO", *argv]
+    return subprocess.check_output(argv, cwd=ROOT, text=True).replace("\\\n", " ")
+
+
+def marker_expressions(script):
+    """Return the expressions of the pytest commands that name no files."""
+    lines = [line.partition("-m pytest")[2] for line in script.splitlines()]
+    calls = [shlex.split(line) for line in lines if line and "tests/" not in line]
+    return [words[words.index("-m") + 1] for words in calls]
+
+
+def collected_files(script):
+    expression = " or ".join(f"({part})" for part in marker_expressions(script))
+    argv = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", expression]
+    output = subprocess.check_output(argv, cwd=ROOT, text=True)
+    return set(re.findall(r"^(tests/\S+?\.py)::", output, re.M))
+
+
+def named_files(script):
+    modules = re.findall(r"-m (tests\.[\w.]+)", script)
+    files = re.findall(r"\btests/\S+?\.py", script)
+    return {*files, *(f"{module.replace('.', '/')}.py" for module in modules)}
+
+
+def scenario_files(script):
+    default = [name for name in runner.scenarios() if name not in runner.REAL]
+    return {
+        str(file.relative_to(ROOT))
+        for names in re.findall(r"tools/molecule test(.*)", script)
+        for name in names.split() or default
+        for file in ROOT.glob(f"extensions/molecule/{name}/tests/test_*.py")
+    }
+
+
+@pytest.mark.slow
+def test_every_test_file_is_in_test_all_or_a_real_target():
+    real_targets = re.findall(r"^(real-[\w-]+):", MAKEFILE, re.M)
+    # The check of the workflows has its own target, because Debian lacks actionlint.
+    script = commands("test-all", "workflow-test", *real_targets)
+    reached = collected_files(script) | named_files(script) | scenario_files(script)
+    search = ["git", "grep", "--untracked", "-lE", "^ *def test_", "tests/*.py", "extensions/*.py"]
+    files = subprocess.check_output(search, cwd=ROOT, text=True).splitlines()
+    assert str(Path(__file__).relative_to(ROOT)) in files
+    assert sorted(set(files) - reached) == []
+
+
+def test_the_quick_gate_has_the_linters_one_boot_and_one_scenario():
+    script = commands("test")
+    for linter in ("ruff check", "mypy", "test_ansible_lint.py"):
+        assert linter in script
+    assert marker_expressions(script) == [coverage_report.QUICK]
+    assert len(re.findall(r"tests/(?:boot|lab)/", script)) == 1
+    assert re.findall(r"tools/molecule test (.*)", script) == ["base"]
+
+
+def test_the_second_target_has_the_rehearsal_and_the_failover():
+    files = named_files(commands("integration-test"))
+    assert files == {"tests/boot/test_rehearse.py", "tests/lab/test_ha.py"}
+
+
+def test_the_tests_that_ci_names_exist():
+    script = commands("test", "integration-test")
+    assert [file for file in named_files(script) if not (ROOT / file).exists()] == []
+    for file, name in re.findall(r"(tests/\S+\.py)::(\w+)", script):
+        assert f"def {name}(" in (ROOT / file).read_text()
+
+
+def test_the_coverage_report_measures_the_tests_of_slow_test():
+    assert marker_expressions(commands("slow-test")) == [coverage_report.SLOW]
+
+
+def test_the_coverage_report_lists_only_lines_that_no_other_test_runs():
+    jobs = [coverage_report.Job(name, coverage_report.SLOW, ()) for name in ("a", "b", "c")]
+    jobs.append(coverage_report.Job("quick", coverage_report.QUICK, ()))
+    results = {
+        "a": coverage_report.Result(20, False, ["x.py:1", "x.py:2"]),
+        "b": coverage_report.Result(10, True, ["x.py:2", "x.py:3", "x.py:4", "x.py:9"]),
+        "quick": coverage_report.Result(5, True, ["x.py:1"]),
+    }
+    lines = coverage_report.report(jobs, results).splitlines()
+    assert [" ".join(line.split()) for line in lines[1:]] == [
+        "10 3 b",
+        "x.py: 3-4, 9",
+        "20 0 a (FAILED: see its log in build/coverage)",
+        "Not measured, so the own lines are upper bounds: c",
+    ]
