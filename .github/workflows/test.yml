@@ -77,6 +77,7 @@ jobs:
           - companions
           - cvmfs_client
           - galera
+          - galera_conversion
           - kills
           - mariadb
           - monitoring

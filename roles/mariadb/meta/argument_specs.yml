@@ -68,7 +68,7 @@ argument_specs:
         type: str
         description: >-
           Host from which to bootstrap the cluster after all servers were down. The other servers copy its data and lose
-          their own.
+          their own. Also the consent to make this host the single server although it may lack commits.
       mariadb_backup_folder:
         type: path
         description: Directory for dumps, readable only by root.

@@ -70,6 +70,7 @@
   when:
     - __mariadb_up | length == 0
     - mariadb_galera_bootstrap_from == inventory_hostname
+    - __mariadb_grastate.rc == 0
 
 - name: Bootstrap the cluster
   ansible.builtin.command:

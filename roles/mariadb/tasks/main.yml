@@ -6,6 +6,9 @@
   ansible.builtin.include_tasks: validate.yml
   when: mariadb_member == 'server'
 
+- name: Refuse changes that would lose data
+  ansible.builtin.include_tasks: protect_data.yml
+
 - name: Set up TLS between the members
   ansible.builtin.include_tasks: certificate.yml
   when: mariadb_galera

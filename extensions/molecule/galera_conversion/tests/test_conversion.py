@@ -1,0 +1,156 @@
+"""No edit of ``mariadb:`` replaces a database. The tests run in order, on one set of nodes."""
+
+import shutil
+import subprocess
+
+import pytest
+
+from tests.containers.galera import await_size, node, sql
+from tests.containers.kills import B2CT
+from tests.containers.places import SCENARIOS
+
+SCENARIO = SCENARIOS / "galera_conversion"
+NODES = ("control1", "node1", "node2")
+DATA_FIRST = "{mode: galera, nodes: [control1, node1, node2]}"
+EMPTY_FIRST = "{mode: galera, nodes: [node1, control1, node2]}"
+SINGLE = "{mode: single}"
+OWN_DATA = "control1 holds data that are not part of the Galera cluster"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _table():
+    sql("control1", "CREATE OR REPLACE TABLE opennebula.precious (a INT PRIMARY KEY)")
+    sql("control1", "INSERT INTO opennebula.precious VALUES (42)")
+
+
+@pytest.fixture
+def site(tmp_path):
+    """Return a function that writes the site with a section ``mariadb``."""
+
+    def write(section):
+        folder = shutil.copytree(SCENARIO / "inventory", tmp_path / "site", dirs_exist_ok=True)
+        with (folder / "site.yml").open("a") as file:
+            file.write(f"mariadb: {section}\n")
+        return folder
+
+    return write
+
+
+def run(*argv):
+    done = subprocess.run(argv, capture_output=True, text=True, check=False)
+    return done.returncode, " ".join((done.stdout + done.stderr).split())
+
+
+def deploy(folder, *options):
+    code, output = run("ansible-playbook", "-i", folder, SCENARIO / "converge.yml", *options)
+    assert code == 0, output
+
+
+def servers():
+    """Return each node's MariaDB configuration and process."""
+    script = "cat /etc/mysql/mariadb.conf.d/60-b2ct.cnf; pidof mariadbd"
+    return {name: node(name).run(script).stdout for name in NODES}
+
+
+def assert_refused(message, folder, *options):
+    before = servers()
+    code, output = run("ansible-playbook", "-i", folder, "b2ct.cloud.database", *options)
+    assert code != 0
+    assert message in output
+    assert servers() == before
+
+
+def precious(name):
+    return sql(name, "SELECT a FROM opennebula.precious")
+
+
+def test_plan_shows_the_refusal(site):
+    code, output = run(B2CT, "plan", site(EMPTY_FIRST), "--stage", "database")
+    assert OWN_DATA in output
+    assert code == 1
+
+
+def test_an_empty_first_server_is_refused(site):
+    assert_refused(OWN_DATA, site(EMPTY_FIRST))
+    assert precious("control1") == "42"
+
+
+def test_bootstrapping_from_an_empty_server_is_refused(site):
+    assert_refused(OWN_DATA, site(DATA_FIRST), "-e", "mariadb_galera_bootstrap_from=node1")
+
+
+def test_the_server_with_the_data_cannot_become_the_arbitrator(site):
+    folder = site("{mode: galera, nodes: [node1, node2], arbitrator: control1}")
+    assert_refused(OWN_DATA, folder)
+
+
+@pytest.mark.parametrize(("limit", "absent"), [("!control1", "control1"), ("!node2", "node2")])
+def test_a_new_cluster_needs_all_servers_in_the_run(site, limit, absent):
+    assert_refused(f"{absent} is not part of this run", site(EMPTY_FIRST), f"--limit=all:{limit}")
+
+
+def test_an_unreachable_server_is_not_taken_for_empty(site):
+    node("control1").check_output("systemctl stop ssh.socket ssh.service")
+    try:
+        no_shared_connection = "--ssh-common-args=-S none"
+        assert_refused("control1 is not part of this run", site(EMPTY_FIRST), no_shared_connection)
+    finally:
+        node("control1").check_output("systemctl start ssh.service")
+
+
+def test_a_stopped_server_is_not_taken_for_empty(site):
+    node("control1").check_output("systemctl stop mariadb")
+    try:
+        assert_refused(OWN_DATA, site(EMPTY_FIRST))
+    finally:
+        node("control1").check_output("systemctl start mariadb")
+
+
+def test_the_cluster_starts_from_the_first_server_with_its_data(site):
+    deploy(site(DATA_FIRST))
+    for name in NODES:
+        await_size(name, 3)
+        assert precious(name) == "42"
+
+
+def test_a_member_without_its_state_file_joins_again_in_any_order(site):
+    node("node2").check_output("systemctl stop mariadb && rm /var/lib/mysql/grastate.dat")
+    deploy(site(EMPTY_FIRST))
+    for name in NODES:
+        await_size(name, 3)
+        assert precious(name) == "42"
+
+
+def test_a_member_that_missed_commits_does_not_become_the_single_server(site):
+    node("control1").check_output("systemctl stop mariadb")
+    sql("node1", "UPDATE opennebula.precious SET a = 43")
+    try:
+        assert_refused("control1 may lack the latest commits", site(SINGLE))
+    finally:
+        node("control1").check_output("systemctl start mariadb")
+    await_size("control1", 3)
+
+
+def test_a_synchronized_member_becomes_the_single_server(site):
+    deploy(site(SINGLE))
+    assert sql("control1", "SELECT @@wsrep_on") == "0"
+    assert precious("control1") == "43"
+
+
+def test_a_server_with_its_own_data_does_not_join_a_running_cluster(site):
+    """Its grastate.dat still names this cluster, and it is listed first."""
+    sql("control1", "UPDATE opennebula.precious SET a = 44")
+    await_size("node1", 2)
+    assert_refused(OWN_DATA, site(DATA_FIRST))
+    assert precious("control1") == "44"
+
+
+def test_it_joins_after_its_data_were_moved_away(site):
+    """The commands are those of docs/reference/database.md."""
+    node("control1").check_output(
+        "systemctl stop mariadb && mv /var/lib/mysql /var/lib/mysql.old"
+        " && mariadb-install-db --user=mysql"
+    )
+    deploy(site(DATA_FIRST))
+    await_size("control1", 3)
+    assert precious("control1") == "43"

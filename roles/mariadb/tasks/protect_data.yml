@@ -1,0 +1,70 @@
+---
+# A server that joins a Galera cluster loses its data to the state transfer. These checks come before any node is configured,
+# because a server with Galera in its configuration would join at its next start.
+- name: Find out which data this node has
+  ansible.builtin.command:
+    argv: [sh, -s, "{{ __mariadb_program }}", "{{ __mariadb_data }}", "{{ mariadb_database }}"]
+    stdin: "{{ lookup('ansible.builtin.file', 'data.sh') }}"
+  register: __mariadb_probe
+  changed_when: false  # it only reads
+  check_mode: false
+
+- name: Set a fact about this node's data
+  ansible.builtin.set_fact:
+    __mariadb_held: "{{ __mariadb_probe.stdout | from_json | combine({'host': inventory_hostname}) }}"
+
+- name: Refuse to continue alone with outdated data
+  ansible.builtin.fail:
+    msg: >-
+      {{ inventory_hostname }} may lack the latest commits: it is a member of a Galera cluster, but is neither synchronized nor
+      the last one that stopped. Let it join the cluster again before you make it the single server. If it does have the newest
+      data, add -e mariadb_galera_bootstrap_from={{ inventory_hostname }}; see docs/reference/database.md, Change the mode
+  when:
+    - not mariadb_galera
+    - not mariadb_failover  # the data are on the replicated volume
+    - __mariadb_held.kind == 'member'
+    - not __mariadb_held.current
+    - mariadb_galera_bootstrap_from != inventory_hostname
+
+- name: Compare the data of all nodes
+  when: mariadb_galera
+  vars:
+    __mariadb_nodes: "{{ ansible_play_batch | map('extract', hostvars) | selectattr('__mariadb_held', 'defined') | map(attribute='__mariadb_held') | list }}"
+    __mariadb_servers: "{{ __mariadb_nodes | selectattr('host', 'in', mariadb_galera_servers) | list }}"
+    __mariadb_members: "{{ __mariadb_servers | selectattr('kind', 'eq', 'member') | list }}"
+    __mariadb_filled: "{{ __mariadb_servers | rejectattr('kind', 'eq', 'empty') | map(attribute='host') | list }}"
+    __mariadb_seed: "{{ mariadb_galera_bootstrap_from or (mariadb_galera_servers.keys() | first) }}"
+  block:
+    - name: Refuse a new cluster while the data of a server are unknown
+      ansible.builtin.fail:
+        msg: >-
+          {{ __mariadb_unseen | join(', ') }} is not part of this run or is unreachable, and may hold the database. A new Galera
+          cluster would replace it. Run the play for all servers
+      vars:
+        __mariadb_unseen: "{{ mariadb_galera_servers | reject('in', __mariadb_servers | map(attribute='host') | list) | list }}"
+      when:
+        - mariadb_member == 'server'
+        - __mariadb_members | length == 0
+        - __mariadb_unseen | length > 0
+
+    - name: Refuse to replace a database
+      ansible.builtin.fail:
+        msg: >-
+          {{ __mariadb_at_risk | join(', ') }} holds data that are not part of the Galera cluster, and the cluster would replace
+          them. No database was changed. To keep them, that node must be the first server (mariadb.nodes in site.yml,
+          mariadb_galera_servers in the role) and the only one with data.
+          Servers with data: {{ __mariadb_filled | join(', ') or 'none' }}; see docs/reference/database.md, Change the mode
+      vars:
+        # An unsynced server has only an old or partial copy, if the others are members.
+        __mariadb_kinds: "{{ ['standalone'] if __mariadb_members else ['standalone', 'unsynced'] }}"
+        __mariadb_outsiders: "{{ __mariadb_servers | selectattr('kind', 'in', __mariadb_kinds) | map(attribute='host') | list }}"
+        __mariadb_running: "{{ __mariadb_members | selectattr('primary') | map(attribute='cluster') | list }}"
+        __mariadb_foreign: >-
+          {{ __mariadb_members | rejectattr('cluster', 'eq', __mariadb_running | first) | map(attribute='host') | list
+             if __mariadb_running else [] }}
+        # An arbitrator keeps its files, but OpenNebula would get an empty database.
+        __mariadb_left_behind: >-
+          {{ __mariadb_nodes | selectattr('cloud') | map(attribute='host') | list if not __mariadb_filled else [] }}
+        __mariadb_at_risk: >-
+          {{ [] if __mariadb_filled == [__mariadb_seed] else __mariadb_outsiders + __mariadb_foreign + __mariadb_left_behind }}
+      when: __mariadb_at_risk | length > 0
