@@ -29,7 +29,7 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 QUICK_SCENARIOS := base
 QUICK_BOOT := tests/boot/test_site_boot.py::test_key_of_the_example_site
 # Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
-CHOSEN_SLOW := tests/contract/test_ansible_lint.py tests/contract/test_targets.py
+CHOSEN_SLOW := tests/contract/test_ansible_lint.py tests/contract/test_targets.py tests/unit/test_galera_guard.py
 
 # The tests of the failover pair that are in `make lab-quick-test`.
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold

@@ -81,6 +81,9 @@ def test_bootstrapping_from_an_empty_server_is_refused(site):
 
 def test_the_server_with_the_data_cannot_become_the_arbitrator(site):
     folder = site("{mode: galera, nodes: [node1, node2], arbitrator: control1}")
+    file = folder / "site.yml"
+    text = file.read_text().replace("[hypervisor]", "[control, hypervisor]", 1)
+    file.write_text(text.replace("[control]", "[hypervisor]"))
     assert_refused(OWN_DATA, folder)
 
 
