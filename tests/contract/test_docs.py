@@ -52,6 +52,11 @@ def test_the_index_pages_link_to_every_page() -> None:
     assert set(DOCS.rglob("*.md")) - linked == {DOCS / "index.md"}
 
 
+def test_the_evidence_fits_in_30_kb() -> None:
+    """It states each current result once: replace an old result instead of adding to it."""
+    assert sum(page.stat().st_size for page in (DOCS / "evidence").rglob("*.md")) <= 30_000
+
+
 def test_the_tutorials_promise_no_address_to_a_machine() -> None:
     """OpenNebula gives addresses in turn, and each run of `b2ct verify` takes one."""
     text = "".join(page.read_text() for page in sorted((DOCS / "tutorial").glob("*.md")))
