@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Interface
 from typing import Final
 
+from b2ct.derived.rocci import rocci_nodes
 from b2ct.model.networks.lvs import LvsKind, LvsService
 from b2ct.model.ports import HTTPS_PORT, SQUID_PORT
 from b2ct.model.resolved import ResolvedNode
@@ -17,11 +18,12 @@ from b2ct.model.types import Role
 #: 2**31: ipvsadm writes larger ones as negative numbers.
 FIRST_MARK: Final = 0x0B2C7001
 #: Path and status of a healthy server. squid answers 400 (Bad Request) to a request without a
-#: server name, rOCCI-server 401 (Unauthorized) to one without a login.
+#: server name, rOCCI-server 401 (Unauthorized) to one without a login; for this path, nginx asks
+#: it only if oned runs on the same node.
 _HEALTH_CHECKS: Final[dict[LvsKind, tuple[str, int | None]]] = {
     LvsKind.SQUID: ("/", 400),
     LvsKind.FIREEDGE: ("/fireedge/sunstone", None),
-    LvsKind.ROCCI: ("/", 401),
+    LvsKind.ROCCI: ("/health", 401),
 }
 _PROTOCOLS: Final = {
     LvsKind.SQUID: "http",
@@ -75,9 +77,7 @@ def default_servers(site: Site, kind: LvsKind) -> tuple[str, ...]:
         return site.with_role(Role.CACHE)
     if kind is LvsKind.FIREEDGE:
         return site.with_role(Role.CONTROL)
-    if kind is not LvsKind.ROCCI or not site.rocci.enabled:
-        return ()
-    return (site.rocci.node,) if site.rocci.node else site.with_role(Role.CONTROL)[:1]
+    return rocci_nodes(site) if kind is LvsKind.ROCCI else ()
 
 
 def server_names(site: Site, service: LvsService) -> tuple[str, ...]:

@@ -24,9 +24,16 @@ from b2ct_node.ours import Ours
 from b2ct_node.pools import RECORD_TYPE, read_pool, read_pools
 from b2ct_node.user_text import *
 """
+
+
+def client_with(*modules: str) -> str:
+    """Return :data:`CLIENT` with further modules of ``b2ct_node``."""
+    return inline("ours", *modules) + _NAMES
+
+
 #: The client of oned and the reader of its answers. b2ct sends them with its programs, so they need
 #: nothing on a node.
-CLIENT: Final = inline("ours") + _NAMES
+CLIENT: Final = client_with()
 
 
 def with_oned(*modules: str) -> str:
@@ -39,7 +46,7 @@ def with_oned(*modules: str) -> str:
 
     :param modules: further modules of ``b2ct_node`` that it imports.
     """
-    return f"""{inline("ours", *modules)}{_NAMES}
+    return f"""{client_with(*modules)}
 import json, sys
 from xml.etree import ElementTree
 sys.excepthook = lambda _, error, __: print(getattr(error, "reason", repr(error)), file=sys.stderr)

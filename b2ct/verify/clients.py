@@ -10,13 +10,11 @@ from typing import Final
 
 from testinfra.host import Host
 
-from b2ct.opennebula.frontend import CLIENT
+from b2ct.opennebula.frontend import CLIENT, client_with
 
 #: The beginning of a client of the front-end. Its arguments: a URL, the address to connect to
 #: instead of the URL's host, and oneadmin's home.
-_START: Final = (
-    CLIENT
-    + r"""
+_HELPERS: Final = r"""
 import base64, http.client, json, os, re, socket, ssl, sys, time
 url, address, home = urlsplit(sys.argv[1]), sys.argv[2], sys.argv[3]
 with open(home + "/.one/one_auth") as file:
@@ -24,6 +22,7 @@ with open(home + "/.one/one_auth") as file:
 basic = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()}
 context = ssl.create_default_context()
 cookies = {}
+PlainConnection = http.client.HTTPConnection
 
 def ask(method, path, expected=(200,), body=None, headers={}):
     scheme, port = url.scheme, url.port
@@ -31,7 +30,7 @@ def ask(method, path, expected=(200,), body=None, headers={}):
         if scheme == "https":
             line = http.client.HTTPSConnection(url.hostname, port or 443, context=context)
         else:
-            line = http.client.HTTPConnection(url.hostname, port or 80)
+            line = PlainConnection(url.hostname, port or 80)
         line._create_connection = lambda to, *rest: socket.create_connection((address, to[1]), 40)
         sent = dict(headers, Cookie="; ".join(cookies.values())) if cookies else headers
         try:
@@ -88,7 +87,7 @@ def unless_second_factor(answer):
         print("oneadmin needs a second factor to log in")
         sys.exit()
 """
-)
+_START: Final = CLIENT + _HELPERS
 
 #: The command line tools, from another machine.
 XMLRPC: Final = (
@@ -230,26 +229,38 @@ with concurrent.futures.ThreadPoolExecutor(len(sys.argv)) as pool:
     print("\n".join(pool.map(ask, sys.argv[3:])))
 """
 
-#: A client of rOCCI-server; the fourth argument is its socket, or empty to go through nginx.
+#: An ordinary user of rOCCI-server, which refuses anyone who sees several groups, as oneadmin does.
+#: The fourth argument is its socket, or empty to go through nginx; the fifth is oned's address.
 OCCI: Final = (
-    _START
+    client_with("temporary_user")
+    + _HELPERS
     + r"""
-if login.count(":") > 1:
-    print("rOCCI-server takes no password with a colon, which oneadmin has")
-    sys.exit()
-headers = dict(basic, Accept="text/plain")
+from b2ct_node.temporary_user import temporary_user
 if sys.argv[4]:
-    def local(*_):
-        line = socket.socket(socket.AF_UNIX)
-        line.settimeout(40)
-        line.connect(sys.argv[4])
-        return line
-    http.client.HTTPConnection.connect = lambda line: setattr(line, "sock", local())
+    class PlainConnection(http.client.HTTPConnection):
+        def connect(self):
+            self.sock = socket.socket(socket.AF_UNIX)
+            self.sock.settimeout(40)
+            self.sock.connect(sys.argv[4])
     url = url._replace(scheme="http")
-    headers.update({"X-Auth-Token": headers.pop("Authorization")[6:], "X-Forwarded-Proto": "https"})
-answer = ask("GET", "/-/", headers=headers)
-if "Category: compute" not in answer.text:
-    refuse(answer)
+
+def get(path, credentials, *expected):
+    token = base64.b64encode(credentials.encode()).decode()
+    headers = {"Authorization": "Basic " + token}
+    if sys.argv[4]:
+        headers = {"X-Auth-Token": token, "X-Forwarded-Proto": "https"}
+    return ask("GET", path, expected, headers=dict(headers, Accept="text/plain"))
+
+try:
+    with temporary_user(Client(sys.argv[5], home + "/.one/one_auth")) as credentials:
+        answer = get("/-/", credentials, 200)
+        if "Category: compute" not in answer.text:
+            refuse(answer)
+        get("/compute/", credentials, 200, 204)
+        if get("/-/", credentials.partition(":")[0] + ":wrong", 200, 401).status == 200:
+            sys.exit("rOCCI-server accepts a wrong password")
+except OneError as error:
+    sys.exit("cannot create or delete the temporary user: %s" % error.reason)
 """
 )
 

@@ -14,7 +14,7 @@ class Cloud:
 
     def __init__(self, endpoint: str, login: str) -> None:
         self.endpoint = endpoint
-        self._login = login
+        self.login = login
         self._server = ServerProxy(endpoint)
         self._made: list[tuple[str, int]] = []
         self.user = name = f"occi-{uuid.uuid4().hex[:8]}"
@@ -27,17 +27,20 @@ class Cloud:
         card = 'VN_MAD="dummy"\nBRIDGE="br0"\nAR=[TYPE="IP4",IP="10.1.0.10",SIZE="9"]'
         network = self._make("vn", f'NAME="{name}"\n{card}', cluster)
         self._make("user", name, "secret", "", [1])
+        self.user_in_two_groups = f"{name}-2"
+        self._make("user", self.user_in_two_groups, "secret", "", [1, self._make("group", name)])
         while not int(re.findall("<FREE_MB>(.*?)<", self.call("datastore.info", images))[0]):
             time.sleep(1)
         image = self._make("image", f'NAME="{name}"\nPATH="/etc/passwd"\nTYPE=OS\nSIZE=100', images)
         parts = f"DISK=[IMAGE_ID={image}]\nNIC=[NETWORK_ID={network}]"
+        parts += '\nCONTEXT=[NETWORK="YES", SSH_PUBLIC_KEY="$USER[SSH_PUBLIC_KEY]"]'
         self.template = self._make("template", f'NAME="{name}"\nCPU=1\nMEMORY=512\n{parts}')
         self.call("template.chown", self.template, -1, 1)
         for kind, number in (("vn", network), ("image", image), ("template", self.template)):
             self.call(f"{kind}.chmod", number, -1, -1, -1, 1, 0, 0, 1, 0, 0)
 
     def call(self, method: str, *arguments: Any, login: str | None = None) -> Any:
-        done, answer, *_ = getattr(self._server, f"one.{method}")(login or self._login, *arguments)
+        done, answer, *_ = getattr(self._server, f"one.{method}")(login or self.login, *arguments)
         assert done, f"{method}: {answer}"
         return answer
 
@@ -50,7 +53,7 @@ class Cloud:
         """Remove everything, the newest first; images go a while after they are told to."""
         for kind, number in reversed(self._made):
             for _ in range(60):
-                done, *_ = getattr(self._server, f"one.{kind}.delete")(self._login, number)
+                done, *_ = getattr(self._server, f"one.{kind}.delete")(self.login, number)
                 if done:
                     break
                 time.sleep(1)

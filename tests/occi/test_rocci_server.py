@@ -4,20 +4,27 @@ from __future__ import annotations
 
 import base64
 import os
+import re
 import subprocess
-import tarfile
 import time
-import uuid
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from socket import socket as Socket  # noqa: N812
+from xml.etree import ElementTree
 
 import pytest
+import testinfra
+from jinja2 import Template
 
 from b2ct.image import rocci
+from b2ct.verify import clients
 from tests.occi.cloud import Cloud
 from tests.oned import Oned
 
+ROOT = Path(__file__).parents[2]
 SOURCES = Path(os.environ["B2CT_TEST_ROCCI_SOURCES"])
+LIBRARIES = sorted(SOURCES.glob("ruby*"))
 ONED = os.environ.get("B2CT_TEST_ROCCI_ONED")
 SCHEMA = "http://schemas.ogf.org/occi/infrastructure"
 Ask = Callable[..., tuple[int, str]]
@@ -46,40 +53,75 @@ def cloud(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cloud]:
         yield Cloud(oned.endpoint, "oneadmin:opennebula")
 
 
+def unit_environment(endpoint: str) -> dict[str, str]:
+    """Return the environment that the role's unit sets."""
+    unit = (ROOT / "roles/rocci/templates/etc/systemd/system/rocci.service.j2").read_text()
+    text = Template(unit.partition("\n")[2]).render(
+        rocci_workers=1,
+        rocci_names=["cloud.example.org"],
+        rocci_port=11443,
+        rocci_endpoint=endpoint,
+    )
+    lines = re.findall("^Environment=(.*)", text, re.MULTILINE)
+    return dict(word.split("=", 1) for line in lines for word in line.split())
+
+
 @pytest.fixture(scope="module")
-def ask(cloud: Cloud, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ask]:
-    """Build and start rOCCI-server; return a function that sends a request to it."""
-    folder = tmp_path_factory.mktemp("rocci")
+def root(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Build rOCCI-server's system, and unpack it."""
+    folder = tmp_path_factory.mktemp("system")
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("B2CT_BASE_DIR", os.environ.get("B2CT_TEST_CACHE", str(folder / "store")))
         patch.setattr(rocci, "Client", Sources)
         system = rocci.rocci_system() or rocci.build_rocci()[0]
     (folder / "root").mkdir()
-    with tarfile.open(system) as archive:
-        members = [one for one in archive if not one.name.startswith("./dev/")]
-        archive.extractall(folder / "root", members, filter="tar")
+    subprocess.run(["tar", "-xf", system, "--exclude=./dev/*", "-C", folder / "root"], check=True)
+    return folder / "root"
+
+
+@contextmanager
+def running(root: Path, library: Path, endpoint: str, folder: Path) -> Iterator[Path]:
+    """Start rOCCI-server with one of OpenNebula's Ruby libraries, and yield its socket."""
     (folder / "run").mkdir()
     socket = folder / "run/puma.sock"
-    settings = {
-        "HOME": "/tmp", "LANG": "C.UTF-8", "WEB_CONCURRENCY": "2",
-        "ROCCI_SERVER_LOG_LEVEL": "warn", "ROCCI_SERVER_HOSTNAME": "cloud.example.org",
-        "ROCCI_SERVER_PORT": "11443", "ROCCI_SERVER_BACKEND": "opennebula",
-        "ROCCI_SERVER_OPENNEBULA_ENDPOINT": cloud.endpoint,
-    }  # fmt: skip
-    log = (folder / "log").open("w+")
-    server = subprocess.Popen(
-        ["bwrap", "--unshare-pid", "--die-with-parent", "--ro-bind", folder / "root", "/",
-         "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/tmp", "--tmpfs", "/run",
-         "--tmpfs", "/opt/rocci/server/tmp", "--tmpfs", "/opt/rocci/server/log",
-         "--bind", folder / "run", "/run/rocci",
-         "--ro-bind", SOURCES / "ruby", "/usr/lib/one/ruby", "--clearenv",
-         *(word for pair in settings.items() for word in ("--setenv", *pair)),
-         "--", "/usr/bin/puma", "--config", "/opt/rocci/puma.rb"],
-        stdout=log, stderr=log,
-    )  # fmt: skip
+    settings = unit_environment(endpoint)
+    with (folder / "log").open("w") as log:
+        server = subprocess.Popen(
+            ["bwrap", "--unshare-pid", "--die-with-parent", "--ro-bind", root, "/",
+             "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/tmp", "--tmpfs", "/run",
+             "--tmpfs", "/opt/rocci/server/tmp", "--tmpfs", "/opt/rocci/server/log",
+             "--bind", folder / "run", "/run/rocci",
+             "--ro-bind", library, "/usr/lib/one/ruby", "--clearenv",
+             *(word for pair in settings.items() for word in ("--setenv", *pair)),
+             "--", "/usr/bin/puma", "--config", "/opt/rocci/puma.rb"],
+            stdout=log, stderr=log,
+        )  # fmt: skip
+    try:
+        while not socket.exists():
+            assert server.poll() is None, Path(log.name).read_text()
+            time.sleep(0.5)
+        yield socket
+        # Neither the user's password nor that of verify's temporary user is logged.
+        assert not re.search("secret|[0-9a-f]{64}", Path(log.name).read_text())
+    finally:
+        server.terminate()
+        server.wait()
 
-    def function(path: str, *options: str, secret: str | None = "secret") -> tuple[int, str]:
-        token = base64.b64encode(f"{cloud.user}:{secret}".encode()).decode()
+
+@pytest.fixture(scope="module", params=LIBRARIES, ids=lambda library: library.name)
+def socket(request, root, cloud, tmp_path_factory):
+    with running(root, request.param, cloud.endpoint, tmp_path_factory.mktemp("rocci")) as path:
+        yield path
+
+
+@pytest.fixture
+def ask(socket: Path, cloud: Cloud) -> Ask:
+    """Return a function that sends a request to rOCCI-server."""
+
+    def function(
+        path: str, *options: str, user: str = cloud.user, secret: str | None = "secret"
+    ) -> tuple[int, str]:
+        token = base64.b64encode(f"{user}:{secret}".encode()).decode()
         login = ["--header", f"X-Auth-Token: {token}"] if secret else []
         done = subprocess.run(
             ["curl", "--silent", "--unix-socket", socket, "--write-out", "\n%{http_code}", *login,
@@ -90,17 +132,18 @@ def ask(cloud: Cloud, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ask]
         text, _, status = done.stdout.rpartition("\n")
         return int(status), text
 
+    return function
+
+
+def verify(socket: Path, cloud: Cloud, home: Path) -> None:
+    """Run the client of ``b2ct verify``."""
+    (home / ".one").mkdir()
+    (home / ".one/one_auth").write_text(cloud.login)
+    arguments = ("https://localhost", "", str(home), str(socket), cloud.endpoint)
     try:
-        while not socket.exists():
-            assert server.poll() is None, Path(log.name).read_text()
-            time.sleep(0.5)
-        yield function
-        # No password is in the log.
-        assert "secret" not in Path(log.name).read_text()
+        clients.run(testinfra.get_host("local://"), clients.OCCI, *arguments)
     finally:
-        server.terminate()
-        server.wait()
-        log.close()
+        assert "b2ct-verify-" not in cloud.call("userpool.info")
 
 
 def wait(ask: Ask, path: str, state: str) -> None:
@@ -119,24 +162,43 @@ def test_only_users_of_opennebula_get_in(ask: Ask, cloud: Cloud) -> None:
     assert ask("/-/")[0] == 200
 
 
-def test_a_machine_from_a_template(ask: Ask, cloud: Cloud) -> None:
+def test_users_who_see_several_groups_are_refused(ask: Ask, cloud: Cloud) -> None:
+    assert ask("/-/", user=cloud.user_in_two_groups)[0] == 401
+    name, _, password = cloud.login.partition(":")
+    assert ask("/-/", user=name, secret=password)[0] == 401
+
+
+def test_verify_passes(socket: Path, cloud: Cloud, tmp_path: Path) -> None:
+    verify(socket, cloud, tmp_path)
+
+
+def test_verify_fails_if_it_cannot_reach_oned(root: Path, cloud: Cloud, tmp_path: Path) -> None:
+    with Socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        endpoint = f"http://127.0.0.1:{closed.getsockname()[1]}/RPC2"
+        with (
+            running(root, LIBRARIES[-1], endpoint, tmp_path) as socket,
+            pytest.raises(AssertionError, match="GET /-/ answers 500"),
+        ):
+            verify(socket, cloud, tmp_path)
+
+
+def test_the_vm_of_the_how_to(ask: Ask, cloud: Cloud) -> None:
     status, offered = ask("/-/")
     assert status == 200
     assert f'title="{cloud.user}"' in offered
     assert 'title="CRTP/1.1 Resource Template - Small"' in offered
     assert ask("/compute/")[0] == 204
-    wanted = "\n".join([
-        f'Category: compute; scheme="{SCHEMA}#"; class="kind"',
-        f'Category: {cloud.template}; scheme="http://schemas.localhost/occi/infrastructure/os_tpl#";'
-        ' class="mixin"',
-        f'Category: small; scheme="{SCHEMA}/compute/template/1.1#"; class="mixin"',
-        f'X-OCCI-Attribute: occi.core.id="{uuid.uuid4()}"',
-        'X-OCCI-Attribute: occi.core.title="first"',
-    ])  # fmt: skip
+    page = (ROOT / "docs/how-to/set-up-rocci-server.md").read_text()
+    wanted = page.split("```text\n")[1].partition("```")[0]
+    wanted = wanted.replace("Category: 6;", f"Category: {cloud.template};")
     status, place = ask("/compute/", "--data-binary", wanted)
     assert status == 201, place
     path = "/" + place.partition("11443/")[2]
     wait(ask, path, "active")
+    assert 'occi.networkinterface.address="10.1.0.' in ask(path)[1]
+    vm = ElementTree.fromstring(cloud.call("vm.info", int(path.rpartition("/")[2])))
+    assert vm.findtext("TEMPLATE/CONTEXT/SSH_PUBLIC_KEY") == "ssh-ed25519 AAAA… alice@example.org"
     stop = f'Category: stop; scheme="{SCHEMA}/compute/action#"; class="action"'
     assert ask(f"{path}?action=stop", "--data-binary", stop)[0] == 204
     wait(ask, path, "inactive")

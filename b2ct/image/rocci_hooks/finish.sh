@@ -15,6 +15,7 @@ cp "$hooks/puma.rb" "$rocci/puma.rb"
 cp "$hooks/boot.rb" "$rocci/server/config/boot.rb"
 cp "$hooks/production.rb" "$rocci/server/config/environments/production.rb"
 cp "$hooks/sizes.rb" "$rocci/server/lib/open_nebula/resource_document_pool.rb"
+install -D -m 0644 "$hooks/disk_size.rb" "$rocci/server/config/initializers/disk_size.rb"
 rm "$rocci/server/lib/open_nebula/resource_document.rb" "$rocci"/server/Gemfile*
 # The library loads OneFlow's classes, which need further gems, and which rOCCI-server does not use.
 mkdir "$rocci/lib/opennebula"

@@ -126,6 +126,8 @@ def _service(service: BalancedService) -> dict[str, Any]:
             for server in service.servers
         ],
     }
+    if service.section.kind in (LvsKind.FIREEDGE, LvsKind.ROCCI):
+        variables["active_standby"] = True
     if service.health_check.protocol != "tcp":
         variables["path"] = service.health_check.path
     if service.health_check.status is not None:

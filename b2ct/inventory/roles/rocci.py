@@ -1,19 +1,24 @@
-"""The role ``rocci``: the OCCI interface on one control node, if the site uses it."""
+"""The role ``rocci``: the OCCI interface on the front-end, if the site uses it."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived.pair import front_end_pair
+from b2ct.derived.rocci import rocci_nodes
 from b2ct.inventory.roles.opennebula import CERTIFICATE, front_names
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.model.service import Ports
 
 
-def _serves(site: Site, node: ResolvedNode) -> bool:
-    """Whether a node runs rOCCI-server: it is the configured one, else the first control node."""
-    named = (site.rocci.node,) if site.rocci.node else site.with_role(Role.CONTROL)[:1]
-    return site.rocci.enabled and node.name in named
+def _names(site: Site, node: ResolvedNode) -> list[str]:
+    """Return the server's names. The first is in the URLs it returns, so it survives a failover."""
+    names = front_names(site, node)
+    pair = front_end_pair(site)
+    if pair is None or site.opennebula.names:
+        return names
+    return list(dict.fromkeys([str(pair.address.ip), *names]))
 
 
 def clients(site: Site) -> tuple[str, ...]:
@@ -23,18 +28,20 @@ def clients(site: Site) -> tuple[str, ...]:
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     """Return the port of rOCCI-server, open for its clients."""
-    return (Ports("rOCCI", (site.rocci.port,), clients(site)),) if _serves(site, node) else ()
+    if node.name not in rocci_nodes(site):
+        return ()
+    return (Ports("rOCCI", (site.rocci.port,), clients(site)),)
 
 
 def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
-    """Return the variables that enable the role on its node, and disable it on the others."""
+    """Return the variables that enable the role on its nodes, and disable it on the others."""
     if Role.CONTROL not in node.roles:
         return {}
-    if not _serves(site, node):
+    if node.name not in rocci_nodes(site):
         return {"rocci_enabled": False}
     return {
         "rocci_enabled": True,
-        "rocci_names": front_names(site, node),
+        "rocci_names": _names(site, node),
         "rocci_port": site.rocci.port,
         "rocci_clients": list(clients(site)),
         "rocci_certificate": f"{TLS_FOLDER}/{CERTIFICATE}",

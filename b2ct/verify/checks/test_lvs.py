@@ -102,7 +102,7 @@ def _is_me(host: Host, address: str) -> bool:
 
 
 def test_servers_are_well(host: Host, services: Sequence[Mapping[str, Any]]) -> None:
-    """Every server of every service answers, and is in the kernel's table for direct routing."""
+    """Every server but a standby answers, and is in the kernel's table for direct routing."""
     table = host.check_output("ipvsadm --save --numeric")
     for service in services:
         mark = service["mark"]
@@ -111,9 +111,11 @@ def test_servers_are_well(host: Host, services: Sequence[Mapping[str, Any]]) -> 
             f"{service['name']} is not in the kernel's table as it should be: {line or 'missing'}"
         )
         found = dict(re.findall(rf"^-a -f {mark} -r ([\d.]+):\d+ -g -w (\d+)", table, re.M))
-        for server in service["servers"]:
-            if server.get("weight", 1) == 0:
-                continue
+        expected = [server for server in service["servers"] if server.get("weight", 1) != 0]
+        answering = [server for server in expected if found.get(server["address"], "0") != "0"]
+        if service.get("active_standby") and answering:
+            expected = answering
+        for server in expected:
             assert found.get(server["address"], "0") != "0", (
                 f"{server['name']} is left out of {service['name']}: its service does not answer"
             )

@@ -38,15 +38,20 @@ def test_asks_for_a_login(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def test_user_logs_in(host: Host, variables: Mapping[str, Any]) -> None:
-    """oneadmin logs in to rOCCI-server, and gets the list of what it offers."""
+    """An ordinary user logs in to rOCCI-server and lists VMs; in an HA pair, on the virtual IP."""
     if not variables["rocci_enabled"]:
         pytest.skip("the site has no rOCCI-server here")
-    has_login = host.file(f"{ONEADMIN_HOME}/.one/one_auth").exists
-    if not has_login or not is_active(host.check_output, variables):
-        pytest.skip("OpenNebula does not run on this node")
+    if not is_active(host.check_output, variables):
+        assert variables["opennebula_frontend_failover_address"], (
+            "rOCCI-server can reach only the oned of its own node, and this front-end is a standby:"
+            " set rocci.node to the active one"
+        )
+        pytest.skip("this front-end is the standby; the login is checked on the active one")
+    if not host.file(f"{ONEADMIN_HOME}/.one/one_auth").exists:
+        pytest.skip("OpenNebula is not set up on this node")
     url = f"https://{variables['rocci_names'][0]}:{variables['rocci_port']}"
     address = variables["rocci_address"] or variables["opennebula_frontend_address"]
     # With client authorities nginx demands a user's certificate, which the node does not have.
     socket = SOCKET if variables["rocci_client_authorities"] else ""
-    if reason := clients.run(host, clients.OCCI, url, address, ONEADMIN_HOME, socket):
-        pytest.skip(reason)
+    oned = variables["rocci_endpoint"]
+    clients.run(host, clients.OCCI, url, address, ONEADMIN_HOME, socket, oned)

@@ -91,6 +91,10 @@ argument_specs:
           status:
             type: int
             description: Expected HTTP status of the health check; 200 to 299 by default.
+          active_standby:
+            type: bool
+            default: false
+            description: Whether only the active front-end passes the health check. C(b2ct verify) then needs one healthy server, not all.
           servers:
             type: list
             elements: dict

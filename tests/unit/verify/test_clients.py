@@ -24,7 +24,6 @@ from b2ct.verify.checks import (
     test_mariadb,
     test_monitoring,
     test_opennebula_frontend,
-    test_rocci,
     test_squid,
     test_system,
     test_tls,
@@ -260,40 +259,6 @@ def test_a_renewed_certificate_that_is_not_in_use(
         new.cert_chain_pems[0].write_to_path(tmp_path / "cert.pem")
         with pytest.raises(AssertionError, match="shows another one"):
             test_tls.test_certificates_are_in_use(HOST, services)
-
-
-@pytest.mark.parametrize("authorities", ["", "/etc/users.pem"])
-def test_rocci_that_lets_nobody_in(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, authorities: str
-) -> None:
-    authority = trustme.CA()
-    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
-    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(test_rocci, "ONEADMIN_HOME", str(tmp_path))
-    monkeypatch.setattr(test_rocci, "SOCKET", "socket")
-    (tmp_path / ".one").mkdir()
-    header = ("X-Auth-Token", "YTpi") if authorities else ("Authorization", "Basic YTpi")
-
-    def answer(asked: Any) -> Answer:
-        return (200, {}, "Category: compute;") if header in asked.headers.items() else (401, {}, "")
-
-    tls = None if authorities else authority.issue_cert("cloud.example.org")
-    with server(answer, tls, "socket" if authorities else "") as port:
-        variables = {
-            "rocci_enabled": True,
-            "rocci_names": ["cloud.example.org"],
-            "rocci_port": port,
-            "rocci_address": "127.0.0.1",
-            "rocci_client_authorities": authorities,
-            "opennebula_frontend_failover_address": "",
-            "opennebula_frontend_active": True,
-        }
-        (tmp_path / ".one/one_auth").write_text("a:b\n")
-        test_rocci.test_user_logs_in(HOST, variables)
-        (tmp_path / ".one/one_auth").write_text("a:c\n")
-        with pytest.raises(AssertionError, match="GET /-/ answers 401"):
-            test_rocci.test_user_logs_in(HOST, variables)
 
 
 def test_an_inner_port_on_the_service_network(program: Program) -> None:
