@@ -229,6 +229,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     cloud.metrics,
     cloud.acls,
     cloud.hooks,
+    cloud.host_fencing,
     cloud.backup_jobs,
     workers.organisations,
     workers.names,

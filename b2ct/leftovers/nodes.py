@@ -37,6 +37,8 @@ VARIABLES: Final = (
     *("base_admins", "batch_users", "vm_network_gateway", "rocci_enabled", "base_packages"),
     *("monitoring_enabled", "monitoring_server", "monitoring_nrpe_hosts"),
     *("opennebula_frontend_fenced_hosts", "opennebula_frontend_workers"),
+    *("opennebula_frontend_cluster_hosts", "opennebula_frontend_lvm_hosts"),
+    *("opennebula_node_fence_history", "opennebula_node_hold_volumes"),
     *("opennebula_frontend_paced_workers", "opennebula_frontend_image_cache_percent"),
     *("usage_apel", "usage_purge_after_days", "batch_shares"),
 )

@@ -75,7 +75,9 @@ class Cloud:
             " vault with b2ct check"
         )
         found = [(one, self.find(kind, one["name"], one.get("owner"))) for one in listed]
-        missing = [one["name"] for one, there in found if there is None]
+        missing = [
+            one["name"] for one, there in found if there is None and "consent_hint" not in one
+        ]
         assert not missing, (
             f"{kind.replace('_', ' ')} missing in OpenNebula: {', '.join(missing)}; {AGAIN}"
         )

@@ -54,6 +54,14 @@ options:
   remote:
     description: Whether to run the command on the host instead of the front-end.
     type: bool
+  consent_hint:
+    description:
+      - Marks a hook that the admin has not asked for. It is created only while OpenNebula has no
+        hosts, and never changed.
+      - If a cloud with hosts has no hook for this resource and state, the module warns with this
+        text, which should say how to consent.
+    type: str
+    version_added: "0.5.0"
 """
 
 EXAMPLES = r"""
@@ -85,10 +93,11 @@ id:
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import text_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, manage, run
 
 #: oned does not store ON, only the states that it stands for.
 _ON = {
@@ -144,6 +153,25 @@ class Hook(Kind):
         return (texts.compose({**self.requested_template(), **text}),)
 
 
+def _with_consent(module: AnsibleModule, hook: Kind, done: list[str]) -> dict[str, Any]:
+    """Manage the hook, unless it would change an existing cloud without the admin's consent."""
+    params = hook.params
+    if not params["consent_hint"] or params["state"] == "absent":
+        return manage(module, hook, done)
+    existing = hook.find()
+    trigger = [params["resource"], params["resource_state"]]
+    is_handled = any(
+        [text_of(other, "TEMPLATE/RESOURCE"), text_of(other, "TEMPLATE/STATE")] == trigger
+        for other in hook.directory.every("hook")
+    )
+    if not is_handled:
+        if existing is None and not hook.directory.every("host"):
+            return manage(module, hook, done)
+        module.warn(f"{hook.label} is left out of this existing cloud: {params['consent_hint']}")
+    number = None if existing is None else number_of(existing, "ID")
+    return {"changed": False, "changes": [], "id": number}
+
+
 def main() -> None:
     """Run the module."""
     run(
@@ -159,7 +187,9 @@ def main() -> None:
             "arguments": {"type": "str"},
             "arguments_stdin": {"type": "bool"},
             "remote": {"type": "bool"},
+            "consent_hint": {"type": "str"},
         },
+        _with_consent,
     )
 
 

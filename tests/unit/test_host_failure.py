@@ -27,7 +27,7 @@ ROLE = Path(__file__).resolve().parents[2] / "roles" / "opennebula_frontend"
 HOST = "<HOST><ID>7</ID><NAME>node1</NAME><STATE>3</STATE><VMS><ID>11</ID><ID>12</ID></VMS></HOST>"
 TAGGED = (
     "<VM><ID>11</ID><STATE>3</STATE><LCM_STATE>{}</LCM_STATE>"
-    "<HISTORY_RECORDS><HISTORY><DS_ID>100</DS_ID></HISTORY></HISTORY_RECORDS>"
+    "<HISTORY_RECORDS><HISTORY><HID>7</HID><DS_ID>100</DS_ID></HISTORY></HISTORY_RECORDS>"
     "<USER_TEMPLATE><B2CT_RELAUNCH>yes</B2CT_RELAUNCH></USER_TEMPLATE></VM>"
 )
 PLAIN = "<VM><ID>12</ID><STATE>3</STATE><LCM_STATE>16</LCM_STATE><USER_TEMPLATE/></VM>"
@@ -55,6 +55,7 @@ class Fake:
         monkeypatch.setattr(hook.Client, "__init__", lambda _self: None)
         monkeypatch.setattr(hook.Client, "call", lambda _self, *words: self.call(*words))
         monkeypatch.setattr(hook.subprocess, "run", self.run)
+        monkeypatch.setattr(hook, "survey", lambda _name: None)
         monkeypatch.setattr(hook.time, "sleep", lambda _s: None)
 
     def call(self, method: str, *arguments: Any) -> str:
@@ -73,7 +74,8 @@ class Fake:
                 for name, state in self.hosts.items()
             )
             return f"<HOST_POOL>{''.join(listed)}</HOST_POOL>"
-        self.did.append(f"{method} {arguments[0]} {arguments[1]}")
+        if method != "one.host.update":
+            self.did.append(f"{method} {arguments[0]} {arguments[1]}")
         return ""
 
     def ping(self, argv: list[str], **_: Any) -> types.SimpleNamespace:
@@ -116,7 +118,8 @@ def test_oneadmin_can_switch_off_the_hypervisors_only(tmp_path: Path) -> None:
 
 
 @pytest.fixture
-def hook() -> Any:
+def hook(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
+    monkeypatch.setattr(host_failure, "LOCK", str(tmp_path))
     return host_failure
 
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 from b2ct.check.named import report_missing
 from b2ct.check.opennebula.readers import places
 from b2ct.check.report import Report
+from b2ct.derived import host_failure
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.datastores import BUILT_IN, DEFAULT_CLUSTER
 from b2ct.derived.datastores import datastores as all_datastores
@@ -322,6 +323,35 @@ def backup_jobs(report: Report) -> None:
                     f"machine {number} is in {jobs[number]!r} already",
                     "OpenNebula allows one job for each machine; remove it from one",
                 )
+
+
+def host_fencing(report: Report) -> None:
+    """``fence_failed_hosts`` can take effect, and a SAN that gets no hook is told why."""
+    site = report.site
+    path: YamlPath = (_CLOUD, "fence_failed_hosts")
+    setting = site.opennebula.fence_failed_hosts
+    if host_failure.has_explicit_hook(site):
+        if setting is False:
+            message = "this has no effect beside the hook for failed hosts under hooks"
+            report.problem(path, message, "remove one of the two")
+        return
+    running_on = [
+        name for name in site.with_role(Role.HYPERVISOR)
+        if name in site.resolved and not host_failure.cuts_power(site, name)
+    ]  # fmt: skip
+    depends_on: list[YamlPath] = [("nodes",), ("hardware",), ("cluster",)]
+    if setting is False or host_failure.derived_hook(site) is not None:
+        return
+    if running_on and (setting or site.san):
+        (report.problem if setting else report.note)(
+            path if setting else ("san",),
+            f"VMs are not relaunched after a host failure: fencing leaves {running_on[0]} running",
+            "use a fence agent that cuts the power, such as fence_ipmilan",
+            depends_on=depends_on,
+        )
+    elif setting:
+        hint = "add fence: with its BMC to each hypervisor"
+        report.problem(path, "no hypervisor can be fenced", hint, depends_on=depends_on)
 
 
 def hooks(report: Report) -> None:

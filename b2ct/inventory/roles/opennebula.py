@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from b2ct.derived import starts
+from b2ct.derived import host_failure, starts
 from b2ct.derived.datastore_folders import folders, linked_volume, location, nfs_mounts
 from b2ct.derived.once import once
 from b2ct.derived.pair import front_end_pair, front_url
@@ -101,6 +101,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             variables["opennebula_node_datastore_volume"] = volume
         if site.san and site.san.driver is SanDriver.LVM and node.name in site.cluster_nodes:
             variables["opennebula_node_lvm"] = True
+        if node.name in host_failure.lvm_hosts(site):
+            variables["opennebula_node_hold_volumes"] = True
+        if node.name in host_failure.cluster_hosts(site):
+            variables["opennebula_node_fence_history"] = True
         if starts.cache_percent(site):
             variables["opennebula_node_image_cache"] = True
         if nfs_mounts(site)[node.name] or any(
@@ -133,13 +137,12 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "opennebula_frontend_node_networks": list(site.service_subnets),
         "opennebula_frontend_peers": _peers(site),
     }
-    fenced = [
-        one.name
-        for one in site.resolved.values()
-        if Role.HYPERVISOR in one.roles and one.fence_from_outside
-    ]
-    if fenced:
-        variables["opennebula_frontend_fenced_hosts"] = fenced
+    recovered = {
+        "opennebula_frontend_fenced_hosts": host_failure.fenced_hosts(site),
+        "opennebula_frontend_cluster_hosts": host_failure.cluster_hosts(site),
+        "opennebula_frontend_lvm_hosts": host_failure.lvm_hosts(site),
+    }
+    variables |= {name: hosts for name, hosts in recovered.items() if hosts}
     if cloud.server_accounts:
         variables["opennebula_frontend_server_accounts"] = dict(cloud.server_accounts)
     if secret_keys(cloud.settings):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from b2ct.derived import host_failure
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.datastores import BUILT_IN, datastores
 from b2ct.derived.pair import front_end_pair
@@ -63,7 +64,7 @@ def site_variables(site: Site) -> dict[str, Any]:
         "opennebula_objects_users": [_user(site, *named) for named in cloud.users.items()],
         "opennebula_objects_quotas": _quotas(cloud) + _default_quotas(site),
         "opennebula_objects_acls": [rule.model_dump(mode="json") for rule in cloud.acls],
-        "opennebula_objects_hooks": _named(cloud.hooks.items()),
+        "opennebula_objects_hooks": _named(cloud.hooks.items()) + _host_failure_hook(site),
         "opennebula_objects_backup_jobs": _named(cloud.backup_jobs.items()),
     }
     found = {
@@ -113,6 +114,17 @@ def _plain(name: str, one: Any, only: set[str] | None = None) -> dict[str, Any]:
     """Return an object as the role expects it: its settings in site.yml, and its name."""
     settings = one.model_dump(mode="json", exclude_none=True, include=only)
     return {"name": name, **{key: value for key, value in settings.items() if value != {}}}
+
+
+def _host_failure_hook(site: Site) -> list[dict[str, Any]]:
+    """Return the derived hook, if any. Without consent, the role adds it only to a new cloud."""
+    hook = host_failure.derived_hook(site)
+    if hook is None:
+        return []
+    entry = _plain(host_failure.HOOK, hook)
+    if not site.opennebula.fence_failed_hosts:
+        entry["consent_hint"] = host_failure.CONSENT_HINT
+    return [entry]
 
 
 def _with_secrets(one: dict[str, Any]) -> dict[str, Any]:

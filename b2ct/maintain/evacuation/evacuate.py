@@ -12,9 +12,9 @@ from b2ct.clusters import pair, switch
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.errors import B2ctError
 from b2ct.maintain.evacuation import drain
-from b2ct.maintain.site import RunningSite
+from b2ct.maintain.site import RunningSite, step_of
 from b2ct.maintain.work import Step, Work
-from b2ct.model import Role, Site
+from b2ct.model import Role, SanDriver, Site
 from b2ct.opennebula.machines.drain import away_from
 from b2ct.opennebula.machines.placement import Consents, Goal
 from b2ct.opennebula.machines.state import AT_REST, Cloud
@@ -86,6 +86,12 @@ def after_loss(running: RunningSite, building: str, moving: drain.Moving, *, is_
         Step(f"Disable {short_list(names)}", partial(drain.disable, running, names)),
         moves,
     ]
+    members = running.site.cluster_nodes if running.site.cluster else ()
+    lost_members = [name for name in members if name in names]
+    survivors = [name for name in members if name not in names]
+    if lost_members and survivors:
+        title = f"Confirm the fencing of {short_list(lost_members)} to Pacemaker"
+        work.steps.insert(1, Step(title, partial(confirm, running, lost_members, survivors)))
     others = sorted(away_from(names, cloud).keys() - _tagged(names, cloud).keys())
     work.notes = [f"it stays: {line}" for line in stuck]
     work.notes += [f"it stays: {cloud.machines[one]}: it lacks B2CT_RELAUNCH" for one in others]
@@ -113,4 +119,29 @@ def fence(running: RunningSite, names: Sequence[str], *, is_off: bool) -> list[s
     return [
         *(f"{name} cannot be fenced: {why}" for name, why in failed.items()),
         *(alive or [seen]),
+    ]
+
+
+def confirm(running: RunningSite, names: Sequence[str], survivors: Sequence[str]) -> list[str]:
+    """Tell Pacemaker that members are off: until it knows, GFS2 stays frozen on the others."""
+    # The admin's word may be old by now, if an earlier run did the fencing.
+    if alive := life.against_off(running.hosts, names, power=False):
+        return alive
+    for member in survivors:
+        quorum = running.hosts.run(member, "crm_node --quorum")
+        if quorum.code == 0:
+            break
+    else:
+        return [
+            f"Pacemaker answers on none of {short_list(survivors)}; start it, and run this again"
+        ]
+    for name in names:
+        script = step_of("cluster", "member.sh", "is-off", name)
+        running.run(member, f"confirm the fencing of {name}", script)
+    san = running.site.san
+    if quorum.text.strip() == "1" or san is None or san.driver is not SanDriver.GFS2:
+        return []
+    return [
+        f"the remaining members have no quorum, so GFS2 stays frozen; on {member}, run"
+        f" corosync-quorumtool -e {len(survivors)}, and then run this again"
     ]

@@ -82,6 +82,11 @@ class OpenNebula(CloudObjects):
         description="Share of a hypervisor's disk for caching images; default: 10 if the site has"
         " workers, otherwise 0",
     )
+    fence_failed_hosts: bool | None = Field(
+        None,
+        description="Whether the front-end fences failed hypervisors and relaunches their VMs that"
+        " have B2CT_RELAUNCH; if absent, only a cloud that is first deployed with a SAN does",
+    )
     server_accounts: dict[CloudUser, Literal["server_cipher", "server_x509"]] = Field(
         default_factory=dict,
         description="Accounts that bypass the guard to act for any user, such as a portal's, each"

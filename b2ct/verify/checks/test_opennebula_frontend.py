@@ -107,6 +107,15 @@ def test_finished_workers(host: Host, variables: Mapping[str, Any], active: None
     assert not failed, "they could not be removed; see journalctl -t b2ct-finished-workers"
 
 
+def test_host_recovery(host: Host, variables: Mapping[str, Any], active: None) -> None:
+    """The front-end looks for failed and rebooted hosts"""
+    kinds = ("fenced", "cluster", "lvm")
+    if not any(variables[f"opennebula_frontend_{kind}_hosts"] for kind in kinds):
+        pytest.skip("no hypervisor has fencing")
+    timer = "b2ct-host-recovery.timer"
+    assert host.service(timer).is_running, f"{timer} is stopped; run b2ct deploy"
+
+
 def test_dispatcher(host: Host, variables: Mapping[str, Any], active: None) -> None:
     """Workers on hold are handed to the scheduler"""
     if not variables["opennebula_frontend_paced_workers"]:

@@ -351,6 +351,8 @@ def test_people_are_there(cloud: Cloud) -> None:
             present["groups"] = cloud.names("groups", _ids(there, "GROUPS"))
         wrong += _differences(one, there, **present)
     for one, there in cloud.wanted("hooks"):
+        if "consent_hint" in one:  # a deployment does not change it
+            continue
         command = there.findtext("TEMPLATE/COMMAND")
         wrong += _differences(one, there, type=there.findtext("TYPE"), command=command)
     assert not wrong, f"{'; '.join(wrong)}; {AGAIN}"

@@ -53,6 +53,8 @@ class Service(NamedTuple):
     busy: tuple[tuple[str, str, str], ...] = ()
     #: Of ``groups``, it belongs only on the nodes that are in this one, too.
     within: str = "all"
+    #: One of the ``switches`` is enough.
+    any_switch: bool = False
 
 
 class Named(NamedTuple):
@@ -167,8 +169,17 @@ SERVICES = {
         files=("/usr/local/sbin/b2ct-directory", "/usr/local/sbin/b2ct-x509", "/var/lib/b2ct-x509",
                "/var/lib/one/remotes/auth/b2ct_x509", "/var/lib/one/remotes/auth/b2ct_ldap")),
     "fence-hook": Service(
-        "control", f"{_HOOKS}/host_failure", switches=("opennebula_frontend_fenced_hosts",),
-        doors=("/etc/sudoers.d/b2ct_fence",)),
+        "control", f"{_HOOKS}/host_failure", any_switch=True,
+        switches=("opennebula_frontend_fenced_hosts", "opennebula_frontend_cluster_hosts",
+                  "opennebula_frontend_lvm_hosts"),
+        units=("b2ct-host-recovery.timer",), files=("/usr/local/sbin/b2ct-host-recovery",),
+        doors=("/etc/sudoers.d/b2ct_fence", "/etc/b2ct/host-failure.json")),
+    "fence-history": Service(
+        "hypervisor", "/etc/sudoers.d/b2ct_fence_history", by_base=True,
+        switches=("opennebula_node_fence_history",), doors=("/etc/sudoers.d/b2ct_fence_history",)),
+    "hold-volumes": Service(
+        "hypervisor", "/usr/local/sbin/b2ct-volumes", by_base=True,
+        switches=("opennebula_node_hold_volumes",), units=("b2ct-hold-volumes.service",)),
     "workers-hook": Service(
         "control", f"{_HOOKS}/finished_workers", switches=("opennebula_frontend_workers",),
         units=("b2ct-finished-workers.timer",), files=("/usr/local/sbin/b2ct-finished-workers",)),
@@ -300,7 +311,8 @@ def _service(name: str, site: dict[str, Any], held: set[str]) -> Iterator[Item]:
     one = SERVICES[name]
     groups = {"all", *site["group_names"]}
     member = one.within in groups and not groups.isdisjoint(one.groups.split())
-    if member and all(site.get(switch, True) for switch in one.switches):
+    is_wanted = any if one.any_switch else all
+    if member and is_wanted(site.get(switch, True) for switch in one.switches):
         return
     there = any(one.text in read(mark) for mark in matching(one.mark))
     if not there and not at(f"{FORMER}/{name}").exists():

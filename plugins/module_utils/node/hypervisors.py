@@ -1,13 +1,14 @@
-"""Commands that root on the front-end runs on a hypervisor, with oneadmin's login."""
+"""Commands that root or oneadmin on the front-end runs on a hypervisor, with oneadmin's login."""
 
+import os
 import subprocess
 
 from .user_text import printable
 
+_AS_ONEADMIN = ("setpriv", "--reuid=oneadmin", "--regid=oneadmin", "--init-groups")
 #: A shared connection would end with this program, and cut off the drivers that use it.
 _SSH = (
-    *("setpriv", "--reuid=oneadmin", "--regid=oneadmin", "--init-groups", "ssh"),
-    *("-oControlMaster=no", "-oControlPath=none"),
+    *("ssh", "-oControlMaster=no", "-oControlPath=none"),
     *("-oForwardAgent=no", "-oBatchMode=yes", "-oConnectTimeout=10", "--"),
 )
 #: So many hypervisors are asked at a time.
@@ -20,8 +21,9 @@ class HostError(Exception):
 
 def run_on(host: str, command: str, feed: str, limit_s: int = 30) -> str:
     """Return the output of a command. Only ``feed`` is hidden from the process list."""
+    ssh = (*_AS_ONEADMIN, *_SSH) if os.geteuid() == 0 else _SSH
     done = subprocess.run(
-        ["timeout", "--kill-after=5", str(limit_s), *_SSH, host, command],
+        ["timeout", "--kill-after=5", str(limit_s), *ssh, host, command],
         input=feed,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

@@ -9,6 +9,8 @@ opennebula_frontend_active: true
 opennebula_frontend_failover_address: ""
 opennebula_frontend_failover_hosts: []
 opennebula_frontend_fenced_hosts: []
+opennebula_frontend_cluster_hosts: []
+opennebula_frontend_lvm_hosts: []
 opennebula_frontend_workers: false
 opennebula_frontend_paced_workers: []
 opennebula_frontend_opportunistic_workers: []

@@ -44,8 +44,20 @@ argument_specs:
         elements: str
         description: >-
           Failed hosts that the C(b2ct/host_failure) hook may fence with C(b2ct-fence) (C(fence) role). It then
-          reschedules their VMs that have C(B2CT_RELAUNCH = "YES"). oneadmin cannot fence any other host. If empty, the
-          hook is not installed.
+          reschedules their VMs that have C(B2CT_RELAUNCH = "YES"). oneadmin cannot fence any other host. If this list
+          and the next two are empty, the hook is not installed.
+      opennebula_frontend_cluster_hosts:
+        type: list
+        elements: str
+        description: >-
+          Hosts that their Pacemaker cluster fences by cutting the power. The hook asks the other members whether that
+          has happened; they need C(opennebula_node_fence_history).
+      opennebula_frontend_lvm_hosts:
+        type: list
+        elements: str
+        description: >-
+          Hosts with C(opennebula_node_hold_volumes). After a reboot, the front-end activates the volumes of the VMs
+          that are still assigned to them.
       opennebula_frontend_pci_devices:
         type: list
         elements: str

@@ -6,3 +6,10 @@
     regexp: "^oneadmin .* /usr/local/sbin/b2ct-fence "
     state: absent
   loop: "{{ ['b2ct-fence'] + ([] if opennebula_frontend_fenced_hosts else ['b2ct_fence']) }}"
+
+# Without this file, the recovery timer does nothing.
+- name: Remove the list of hosts that the front-end no longer recovers
+  ansible.builtin.file:
+    path: /etc/b2ct/host-failure.json
+    state: absent
+  when: __opennebula_frontend_recovered_hosts | length == 0

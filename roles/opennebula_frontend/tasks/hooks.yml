@@ -10,7 +10,7 @@
 
 - name: Set up the hook for failed hosts
   ansible.builtin.include_tasks: host_failure.yml
-  when: opennebula_frontend_fenced_hosts | length > 0
+  when: __opennebula_frontend_recovered_hosts | length > 0
 
 - name: Set up the removal of finished workers
   ansible.builtin.include_tasks: finished_workers.yml

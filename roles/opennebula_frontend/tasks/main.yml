@@ -47,7 +47,7 @@
 - name: Set up the site's hooks
   ansible.builtin.include_tasks: hooks.yml
   when:
-    - opennebula_frontend_fenced_hosts | length > 0 or opennebula_frontend_workers
+    - __opennebula_frontend_recovered_hosts | length > 0 or opennebula_frontend_workers
     - __opennebula_frontend_installed.stat.exists
 
 - name: Set up the dispatcher of workers, or stop a former one

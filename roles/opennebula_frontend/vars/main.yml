@@ -67,3 +67,4 @@ __opennebula_frontend_dummy_of_line:
 __opennebula_frontend_pci:
   any: '^:filter:.*(?:\n(?:[ \t]*(?:#.*)?\n)*[ \t]*- .*)*'
   own: "^:filter: .* # b2ct: passthrough$"
+__opennebula_frontend_recovered_hosts: "{{ opennebula_frontend_fenced_hosts + opennebula_frontend_cluster_hosts + opennebula_frontend_lvm_hosts }}"

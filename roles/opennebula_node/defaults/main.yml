@@ -14,6 +14,8 @@ opennebula_node_datastore_volume: ""
 opennebula_node_image_cache: false
 opennebula_node_nfs: false
 opennebula_node_lvm: false
+opennebula_node_hold_volumes: false
+opennebula_node_fence_history: false
 opennebula_node_apparmor: true
 
 opennebula_node_emulation: false

@@ -49,6 +49,14 @@ argument_specs:
         description: >-
           Whether VM disks are logical volumes. Installs the requirements of OpenNebula's LVM drivers, and lets oneadmin
           write to disks.
+      opennebula_node_hold_volumes:
+        type: bool
+        description: >-
+          Whether the logical volumes of VMs stay inactive after a boot, until the front-end confirms that the VM was
+          not relaunched elsewhere. The host must be in C(opennebula_frontend_lvm_hosts).
+      opennebula_node_fence_history:
+        type: bool
+        description: Whether oneadmin may read Pacemaker's fencing history, for the host-failure hook.
       opennebula_node_image_cache:
         type: bool
         description: >-

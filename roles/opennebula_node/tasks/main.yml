@@ -14,6 +14,10 @@
   ansible.builtin.include_tasks: libvirt.yml
   when: __opennebula_node_installed.stat.exists
 
+- name: Prepare the recovery from host failures
+  ansible.builtin.include_tasks: recovery.yml
+  when: __opennebula_node_installed.stat.exists and (opennebula_node_hold_volumes or opennebula_node_fence_history)
+
 - name: Reserve huge pages
   ansible.builtin.import_tasks: hugepages.yml
 

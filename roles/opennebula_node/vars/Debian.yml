@@ -8,3 +8,4 @@ __opennebula_node_apparmor_file: /etc/apparmor.d/local/abstractions/libvirt-qemu
 __opennebula_node_arguments_file: ""
 # What OpenNebula's network drivers apply security groups with.
 __opennebula_node_filter: [ipset, iptables]
+__opennebula_node_cron_unit: cron.service

@@ -16,3 +16,4 @@ __opennebula_node_filter_packages:
 # EL 10 has br_netfilter, ip_set and the matches of iptables in this package. It must be that of the running kernel.
 __opennebula_node_kernel_packages: >-
   {{ [['kernel-modules-extra', ansible_facts.kernel] | join("-")] if ".el10" in ansible_facts.kernel else [] }}
+__opennebula_node_cron_unit: crond.service

@@ -114,7 +114,9 @@ argument_specs:
       opennebula_objects_hooks:
         type: list
         elements: dict
-        description: Hooks, each with name, type, resource, event, state, lcm_state, call, command, arguments, arguments_stdin, remote and attributes.
+        description: >-
+          Hooks, each with name, type, resource, event, state, lcm_state, call, command, arguments, arguments_stdin, remote and attributes.
+          A host hook with consent_hint is created only in a cloud without hosts; see the module C(opennebula_hook).
       opennebula_objects_backup_jobs:
         type: list
         elements: dict

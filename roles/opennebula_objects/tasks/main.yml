@@ -61,6 +61,10 @@
         - name: Manage clusters
           ansible.builtin.include_tasks: clusters.yml
 
+        # Before the hosts, so that an interrupted first deployment does not make the cloud look like an existing one.
+        - name: Manage the default hooks
+          ansible.builtin.import_tasks: default_hooks.yml
+
         - name: Manage hosts
           ansible.builtin.include_tasks: hosts.yml
 
@@ -71,7 +75,7 @@
 
             - name: Manage datastores, networks, images and templates
               ansible.builtin.include_tasks: resources.yml
-          # The next run would not know which hosts are new. The hook that fences a host comes after this.
+          # The next run would not know which hosts are new.
           always:
             - name: Wait for the hosts
               ansible.builtin.import_tasks: hosts_monitored.yml

@@ -40,6 +40,7 @@
     remote: "{{ item.remote | default(omit) }}"
     template: "{{ opennebula_objects_hooks[__opennebula_objects_index].attributes | default(omit) }}"
     secret_attributes: "{{ item.secret_attributes | default(omit) }}"
+  when: item.consent_hint is not defined
   loop: "{{ opennebula_objects_hooks | map('combine', __opennebula_objects_no_attributes) }}"
   loop_control:
     index_var: __opennebula_objects_index

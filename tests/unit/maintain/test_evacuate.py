@@ -10,7 +10,8 @@ import pytest
 
 from b2ct.check.machines.buildings import lost_with
 from b2ct.maintain.evacuation import drain, evacuate
-from b2ct.model import DatabaseMode
+from b2ct.maintain.site import step_of
+from b2ct.model import DatabaseMode, SanDriver
 from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.unit.check.clusters.test_check_ha import SITE as PAIR
@@ -152,3 +153,37 @@ def test_majorities(members, gone, galera, cluster, monkeypatch):
     )
     found = [section for section, *_ in lost_with(site, [*gone])]
     assert found == ["mariadb"] * galera + ["cluster"] * cluster
+
+
+@pytest.mark.parametrize(
+    ("driver", "quorum", "frozen"), [("gfs2", "1", False), ("gfs2", "0", True), ("lvm", "0", False)]
+)
+def test_pacemaker_is_told_which_members_are_off(monkeypatch, driver, quorum, frozen):
+    told = []
+    answers = {"node3": CommandResult(102, ""), "node4": CommandResult(0, f"{quorum}\n")}
+    running = SimpleNamespace(
+        site=SimpleNamespace(san=SimpleNamespace(driver=SanDriver(driver))),
+        hosts=SimpleNamespace(run=lambda member, _command: answers[member]),
+        run=lambda member, _what, script: told.append((member, script)),
+    )
+    monkeypatch.setattr(evacuate.life, "against_off", lambda *_, **__: ["node1 answers"])
+    assert evacuate.confirm(running, ["node1"], [*answers]) == ["node1 answers"]
+    monkeypatch.setattr(evacuate.life, "against_off", lambda *_, **__: [])
+    assert "answers on none of node3" in evacuate.confirm(running, ["node1"], ["node3"])[0]
+    assert not told
+    problems = evacuate.confirm(running, ["node1", "node2"], [*answers])
+    scripts = [step_of("cluster", "member.sh", "is-off", name) for name in ("node1", "node2")]
+    assert told == [("node4", script) for script in scripts]
+    assert ["corosync-quorumtool -e 2" in problem for problem in problems] == [True] * frozen
+
+
+def test_pacemaker_is_told_after_the_fencing_and_before_any_vm_starts(halls):
+    halls.data["cluster"] = {"name": "unit"}
+    for name in ("node1", "node2", "node3"):
+        options = {"ip": f"bmc-{name}.example.org"}
+        halls.data["nodes"][name]["fence"] = [{"agent": "fence_ipmilan", "options": options}]
+    halls.save()
+    lose(halls)
+    with halls.running() as running:
+        steps = evacuate.after_loss(running, "hall-a", MOVING, is_off=True).steps
+    assert [step.title.split()[0] for step in steps] == ["Fence", "Confirm", "Disable", "Move"]
