@@ -30,7 +30,7 @@ class Store(Model):
     what: str
     group: str
     when: dict[str, str] = Field(default_factory=dict)
-    node: Literal["active", "first", "each"] = "active"
+    node: Literal["active", "first", "each", "member"] = "active"
     alike: bool = False
     files: str
     busy: bool = False

@@ -148,7 +148,7 @@ def image_xml(world: World, one: Any, extended: bool = True) -> str:
     state = image_state(one)
     users = image_users(world, one)
     if users and state == 1:
-        state = 2
+        state = 8 if one["persistent"] else 2
     template = list(one["template"])
     if state == 5:
         at.put(

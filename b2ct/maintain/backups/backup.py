@@ -20,11 +20,12 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.backups import saved
 from b2ct.maintain.backups.archive import TarError, from_node
 from b2ct.maintain.backups.backup_cloud import cloud_now, described, strangeness
-from b2ct.maintain.backups.backup_images import ChangedError, Images, listing
+from b2ct.maintain.backups.backup_images import ChangedError, Images, held_key
+from b2ct.maintain.backups.backup_listing import listing
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.retention import tidy
 from b2ct.maintain.backups.saved import DATABASE, About, Saved, whole_backups
-from b2ct.maintain.backups.stores import IMAGES, site_stores
+from b2ct.maintain.backups.stores import IMAGES, LISTED, member_with_san, site_stores
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
@@ -53,23 +54,27 @@ class Part:
     busy: bool = False
     others: Sequence[str] = ()
     user: str = "root"
+    #: What it would lack at the time of the plan.
+    left_out: Sequence[str] = ()
 
 
 def parts(running: RunningSite, notes: list[str]) -> Iterator[Part]:
     """Iterate over what a site must save, each from the node that has it now."""
     assert running.site.backup is not None
     for one in site_stores(running):
-        if one.name == IMAGES:
+        left_out: list[str] = []
+        if one.name in LISTED:
             if not running.site.backup.images:
                 continue
             with contextlib.suppress(B2ctError):  # its step asks again, and tells
-                listed = listing(running)
-                notes += listed.left_out()
+                listed = listing(running, one.name)
+                left_out = listed.left_out()
+                notes += left_out
                 if not listed.owners:
                     continue
         node, *others = one.sources(running) or [""]
         store, script = one.store, one.command(one.store.files)
-        yield Part(one.name, node, store.what, script, store.busy, others, store.user)
+        yield Part(one.name, node, store.what, script, store.busy, others, store.user, left_out)
 
 
 def backup(
@@ -142,7 +147,7 @@ class Saving:
     _snapshots: dict[str, str] = field(default_factory=dict)
     #: Why some parts are not saved.
     _failed: dict[str, str] = field(default_factory=dict)
-    _held: dict[str, str] | None = None
+    _held: dict[str, dict[str, str]] = field(default_factory=dict)
     _is_marked: bool = False
 
     def create(self) -> None:
@@ -158,8 +163,8 @@ class Saving:
             try:
                 if not node:
                     raise B2ctError(f"cannot read {part.what}: no control node is active")
-                if part.name == IMAGES:
-                    self._save_images(part)
+                if part.name in LISTED:
+                    self._save_images(replace(part, node=node))
                 else:
                     self._save(part.name, self._archive(replace(part, node=node)))
             except B2ctError as error:
@@ -171,27 +176,41 @@ class Saving:
         return problems
 
     def _images(self, part: Part) -> Images:
+        return Images(self.running, self.restic, self.before, part.name, partial(self._read, part))
+
+    def _read(self, part: Part, paths: Sequence[str]) -> Iterator[bytes]:
         hosts = self.running.hosts
-        read = partial(from_node, hosts, part.node, part.what, part.script, user=part.user)
-        return Images(self.running, self.restic, self.before, read)
+        try:
+            yield from from_node(hosts, part.node, part.what, part.script, paths, user=part.user)
+        except TarError:
+            self._require_san(part)
+            raise
+        self._require_san(part)
+
+    def _require_san(self, part: Part) -> None:
+        """Fail if a member lacks the SAN, because all files would then count as missing."""
+        if part.name != IMAGES:
+            member_with_san(self.running, [part.node])
 
     def _save_images(self, part: Part) -> None:
+        self._require_san(part)
         images = self._images(part)
         for tries_left in reversed(range(_TRIES)):
             try:
                 # Listed after the dump of the database, so that it has all which that names.
-                self._save(IMAGES, images.archive(listing(self.running)))
+                self._save(part.name, images.archive(listing(self.running, part.name)))
                 break
             except ChangedError:
                 if not tries_left:
                     raise
-        self.notes[:] = [one for one in self.notes if one not in self.missing]
+        self.notes[:] = [one for one in self.notes if one not in part.left_out]
         self.notes += [*images.notes, *images.missing]
-        self.missing, self._held = images.missing, images.held
+        self.missing = [line for line in self.missing if line not in part.left_out] + images.missing
+        self._held[held_key(part.name)] = images.held
 
     def _archive(self, part: Part) -> Iterator[bytes]:
-        if part.name == IMAGES:
-            yield from self._images(part).archive(listing(self.running))
+        if part.name in LISTED:
+            yield from self._images(part).archive(listing(self.running, part.name))
             return
         try:
             yield from from_node(self.running.hosts, part.node, part.what, part.script)
@@ -265,7 +284,7 @@ class Saving:
         if DATABASE in self._failed and DATABASE not in self._snapshots:
             return ["no backup was made: it would have no database"]
         about = replace(self.about, missing=(*gaps, *self.missing))
-        text = json.dumps(asdict(about) | {"held": self._held}, indent=1)
+        text = json.dumps(asdict(about) | {"held": None} | self._held, indent=1)
         every = saved.site_snapshots(self.restic, self.running.site.site.name)
         tags = saved.mark_tags(about, self._snapshots, every, anew=self.anew)
         self._store(saved.MARK, [text.encode()], tags)

@@ -1,9 +1,8 @@
-"""The part with images and the folders of stored machines, which users change while it is read."""
+"""A part with images and the disks of stored VMs, which users change while it is read."""
 
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
@@ -11,80 +10,19 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.archive import END, TarError, members
+from b2ct.maintain.backups.backup_listing import Listing, is_still_stored, listing
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.saved import MARK, Saved
 from b2ct.maintain.backups.stores import IMAGES
 from b2ct.maintain.site import RunningSite
-from b2ct.node.machines import Machine
-from b2ct.opennebula.machines.state import STORED
 
-#: States of an image whose file is whole, and does not change (include/Image.h).
-_RESTING: Final = {"1", "2", "3", "6"}
-_DELETED, _USED_PERSISTENT = "7", "8"
-#: With these transfer drivers, the disks of a machine are in its folder.
-_OF_FILES: Final = {"local", "ssh", "shared", "qcow2"}
 _LAST_LINE: Final = "Exiting with failure status"
+_STARTED: Final = "the VM was started during the backup"
 
 
-@dataclass
-class Listing:
-    """What oned has on the front-end. Paths are written as in an archive."""
-
-    #: The image or machine of each path.
-    owners: dict[str, str] = field(default_factory=dict)
-    #: Why some of the paths cannot be read now.
-    unfit: dict[str, str] = field(default_factory=dict)
-    #: A sentence for each thing that has no path there.
-    elsewhere: list[str] = field(default_factory=list)
-
-    def add(self, path: str, owner: str, unfit: str = "") -> None:
-        """Add a path as oned writes it, with double slashes."""
-        path = re.sub("/+", "/", path).strip("/")
-        self.owners[path] = owner
-        if unfit:
-            self.unfit[path] = unfit
-
-    def left_out(self) -> list[str]:
-        """Return a sentence for each thing that will not be read."""
-        unfit = (f"{self.owners[path]} is not saved: {why}" for path, why in self.unfit.items())
-        return [*unfit, *self.elsewhere]
-
-
-def listing(running: RunningSite) -> Listing:
-    """Ask oned for the files of images and stored machines."""
-    found = Listing()
-
-    def leave_out(_number: int, why: str) -> None:
-        found.elsewhere.append(why)
-
-    with running.oned() as oned:
-        images = oned.pool("one.imagepool.info", leave_out)
-        stored = [it for one in STORED for it in oned.pool("one.vmpool.info", leave_out, state=one)]
-        stores = {one.findtext("ID"): one for one in oned.info("one.datastorepool.info")}
-    for image in images:
-        store, state = stores.get(image.findtext("DATASTORE_ID")), image.findtext("STATE")
-        if store is None or state == _DELETED:
-            continue
-        if store.findtext("DS_MAD") != "fs" or store.findtext("TEMPLATE/BRIDGE_LIST"):
-            name = store.findtext("NAME")
-            found.elsewhere.append(f"the datastore {name} is not saved: it is elsewhere")
-        elif source := image.findtext("SOURCE"):
-            why = "a machine writes to it" if state == _USED_PERSISTENT else "it is not ready"
-            found.add(source, f"the image {image.findtext('ID')}", why * (state not in _RESTING))
-    for machine in map(Machine, stored):
-        store = stores.get(machine.last.findtext("DS_ID"))
-        if store is None:
-            found.elsewhere.append(f"{machine} is not saved: its datastore does not exist")
-            continue
-        # Ceph's and LVM's drivers move the folder to the front-end, too (src/tm_mad/*/mv).
-        found.add(f"{store.findtext('BASE_PATH')}/{machine.number}", f"machine {machine.number}")
-        if store.findtext("TM_MAD") not in _OF_FILES:
-            found.elsewhere.append(
-                f"of the machines in the datastore {store.findtext('NAME')}, only the folders are"
-                " saved: their disks are elsewhere"
-            )
-    found.elsewhere = list(dict.fromkeys(found.elsewhere))
-    return found
+def held_key(part: str) -> str:
+    """Return the key under which a backup's mark lists the paths of a part."""
+    return "held" if part == IMAGES else f"held.{part}"
 
 
 class ChangedError(B2ctError):
@@ -98,6 +36,7 @@ class Images:
     running: RunningSite
     restic: Restic
     before: Saved | None
+    part: str
     #: Returns the node's archive of some paths.
     read: Callable[[Sequence[str]], Iterator[bytes]]
     #: The paths in the archive; with a date, if the copy is of an earlier backup.
@@ -109,10 +48,13 @@ class Images:
     def archive(self, listed: Listing) -> Iterator[bytes]:
         """Iterate over the bytes of the archive."""
         self.held, unfit = {}, listed.unfit | self._spoiled
-        yield from self._fresh([path for path in listed.owners if path not in unfit], unfit)
+        wanted = [path for path in listed.owners if path not in unfit]
+        yield from self._guarded(listed, unfit)
+        if others := [path for path in wanted if path not in listed.writers]:
+            yield from self._fresh(others, unfit)
         lost = {path: who for path, who in listed.owners.items() if path not in self.held}
         try:
-            still = listing(self.running).owners if lost else {}
+            still = listing(self.running, self.part).owners if lost else {}
         except B2ctError:
             still = lost
         gone = [lost.pop(path) for path in list(lost) if path not in still]
@@ -124,6 +66,21 @@ class Images:
             + (f"; the backup has the copy of {self.held[path]}" if path in self.held else "")
             for path, who in lost.items()
         ] + listed.elsewhere
+
+    def _guarded(self, listed: Listing, unfit: dict[str, str]) -> Iterator[bytes]:
+        """Read the disks that stay in place when their VM starts, one VM at a time."""
+        for vm in dict.fromkeys(listed.writers.values()):
+            paths = [path for path, writer in listed.writers.items() if writer is vm]
+            paths = [path for path in paths if path not in unfit]
+            if not paths:
+                continue
+            if not is_still_stored(self.running, vm):
+                unfit |= dict.fromkeys(paths, _STARTED)
+                continue
+            yield from self._fresh(paths, unfit)
+            if not is_still_stored(self.running, vm):
+                self._spoiled |= dict.fromkeys(paths, _STARTED)
+                raise ChangedError(f"{vm} was started while its disks were read")
 
     def _fresh(self, paths: list[str], unfit: dict[str, str]) -> Iterator[bytes]:
         wanted = set(paths)
@@ -146,15 +103,16 @@ class Images:
 
     def _earlier(self, lost: Collection[str]) -> Iterator[bytes]:
         before = self.before
-        if not lost or not before or IMAGES not in before.snapshots:
+        if not lost or not before or self.part not in before.snapshots:
             return
         try:
             mark = json.loads(b"".join(self.restic.read(before.mark, MARK))) if before.mark else {}
-            dates = mark.get("held")
+            dates = mark.get(held_key(self.part))
             # A file that was lost long ago must not cost the reading of all images each night.
             if dates is not None and dates.keys().isdisjoint(lost):
                 return
-            for name, data in members(self.restic.read(before.snapshots[IMAGES], f"/{IMAGES}.tar")):
+            archive = self.restic.read(before.snapshots[self.part], f"/{self.part}.tar")
+            for name, data in members(archive):
                 if path := _among(name, lost):
                     self.held[path] = (dates or {}).get(path) or before.date
                     yield from data

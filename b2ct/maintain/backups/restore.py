@@ -153,7 +153,8 @@ class _Restoring(Plan):
 
     def _without_room(self) -> Iterator[str]:
         for one in self._of("stopped"):
-            names = [name for name in one.nodes_now(self.running) if not self._is_mounted(name)]
+            nodes = one.nodes_now(self.running)
+            names = [name for name in nodes if not self._is_mounted(one, name)]
             yield from self.archives.without_room(one, names) if names else ()
 
     def _begin(self) -> None:

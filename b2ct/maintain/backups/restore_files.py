@@ -108,7 +108,7 @@ class Archives:
         size = sum(json.loads(line).get("size", 0) for line in listed.splitlines())
         # A dump needs its room a second time when it is loaded; a survivor needs none.
         size *= 2 if one.store.load else 1
-        counting = (_as(one) or "env") if one.store.keep else ""
+        counting = (_as(one) or "env") if one.store.keep or one.is_on_san else ""
         script = shlex.join(["sh", "-c", _ROOM, folder, counting])
         for name in names:
             said = self.running.run(name, f"measure the room in {folder}", script, ASK_S)
@@ -152,10 +152,12 @@ class Archives:
                 self.notes.extend(f"{name}: {line}" for line in said.splitlines())
                 continue
             replaced |= bool(done["replaced"])
+            stale = done.get("stale", [])
             for words, paths in {
                 "what was replaced is kept in": sorted({*done["replaced"].values()}),
                 "these files have survived and stay, but differ from the backup's": done["differ"],
                 "these were not restored, because a link or a file is in the way": done["blocked"],
+                "these memory images were not restored, because the disks are newer": stale,
             }.items():
                 more = f", and {len(paths) - _NAMED} more" if paths[_NAMED:] else ""
                 if named := ", ".join(map(printable, paths[:_NAMED])):
@@ -164,7 +166,8 @@ class Archives:
 
 
 def _survivors(one: SiteStore) -> str:
-    return f"{RESTORE_NOTES}/{one.name}.kept"
+    # No deployment writes to the SAN's datastores, and the next run may use another member.
+    return "all" if one.is_on_san else f"{RESTORE_NOTES}/{one.name}.kept"
 
 
 def _as(one: SiteStore) -> str:

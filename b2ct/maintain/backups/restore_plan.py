@@ -113,10 +113,13 @@ class Plan:
         self.older = release if numbers(release) < numbers(running.site.opennebula.version) else ""
         self._judge_keys()
         for one in () if work.obstacles else left:
-            work.obstacles += self.archives.without_room(one, filter(self._is_mounted, one.nodes))
+            mounted = [name for name in one.nodes if self._is_mounted(one, name)]
+            work.obstacles += self.archives.without_room(one, mounted)
 
-    def _is_mounted(self, name: str) -> bool:
+    def _is_mounted(self, store: SiteStore, name: str) -> bool:
         """Whether a node has its room already; a deployment may bring it further volumes."""
+        if store.is_on_san:
+            return False
         site, own = self.running.site, self.running.targets[name].variables
         more = site.ha or site.nfs or own.get("opennebula_frontend_datastore_volume")
         return not more or bool(not site.ha and self.said.get(name, {}).get(OPENNEBULA))

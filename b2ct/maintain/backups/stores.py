@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -14,8 +14,10 @@ from b2ct.maintain.site import RunningSite, step_of
 from b2ct.model import Site
 from b2ct.model.paths import DATASTORES
 
-#: The part whose files oned names.
+#: The parts whose contents oned names: files of the front-end, and files on GFS2.
 IMAGES: Final = "images"
+SAN: Final = "san"
+LISTED: Final = (IMAGES, SAN)
 
 
 @dataclass(frozen=True)
@@ -27,12 +29,19 @@ class SiteStore:
     store: Store
     nodes: tuple[str, ...]
 
+    @property
+    def is_on_san(self) -> bool:
+        """Whether any member of the SAN can read and restore it."""
+        return self.store.node == "member"
+
     def without(self, lost: Collection[str]) -> SiteStore:
         """Return it without some nodes, unless it has no others."""
         return replace(self, nodes=tuple(it for it in self.nodes if it not in lost) or self.nodes)
 
     def nodes_now(self, running: RunningSite) -> list[str]:
         """Return the node to save it from, and then the others that get it back, too."""
+        if self.is_on_san:
+            return [member_with_san(running, self.nodes)]
         if self.store.node == "first" or len(self.nodes) == 1:
             return [self.nodes[0]]
         active = running.frontend().name
@@ -41,6 +50,8 @@ class SiteStore:
 
     def sources(self, running: RunningSite) -> list[str]:
         """Return the nodes that it can be saved from, the best first."""
+        if self.is_on_san:
+            return list(self.nodes)
         try:
             best = self.nodes_now(running)[:1]
         except B2ctError:  # no control node is active
@@ -56,10 +67,27 @@ class SiteStore:
         return shlex.join(["sh", "-c", text, self.name, *words])
 
 
+def member_with_san(running: RunningSite, members: Iterable[str]) -> str:
+    """Return the first member that answers and has the SAN. A bare mount point looks empty."""
+    san = running.site.san
+    assert san is not None
+    mount = shlex.quote(san.filesystem.mount)
+    probe = f"mountpoint {mount} >&2 && ls {mount} >/dev/null"
+    reasons = []
+    for name in members:
+        answer = running.hosts.run(name, probe)
+        if answer.code == 0:
+            return name
+        reasons.append(f"{name} cannot reach the SAN: {' '.join(answer.reason.split())}")
+    raise B2ctError("; ".join(reasons), f"see: {running.command('status')}")
+
+
 def _moved(store: Store, site: Site) -> Store:
     """Return a store with the site's folder of datastores in place of OpenNebula's default."""
     if store.room != DATASTORES:
         return store
+    if store.node == "member" and site.san:
+        return store.model_copy(update={"room": site.san.filesystem.mount})
     keep = store.keep.replace(DATASTORES, shlex.quote(location(site)))
     return store.model_copy(update={"keep": keep, "room": location(site)})
 

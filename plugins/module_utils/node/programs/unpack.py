@@ -6,6 +6,8 @@ Each file is written under another name, and then renamed. The file SURVIVORS li
 there before, and stay; but not if the file WRITTEN says that a restore has made them, and they have
 not changed since. What is replaced is kept in ASIDE/replaced, or beside its place. What the archive
 has below a PATH goes to ASIDE/not-restored. The program prints what it has done as JSON.
+
+If SURVIVORS is the word "all", every file that is in place counts as listed.
 """
 
 import contextlib
@@ -14,6 +16,7 @@ import io
 import json
 import os
 import pwd
+import re
 import shutil
 import stat
 import sys
@@ -24,6 +27,7 @@ from typing import IO, Any
 
 CHUNK = 1 << 20
 PART = ".b2ct-restore.part"
+VM_FOLDER = re.compile(r"(.*/[0-9]+/[0-9]+)/disk\.")
 
 
 class BlockedError(Exception):
@@ -96,9 +100,11 @@ class Unpacker:
     """Puts the members of one archive in their places."""
 
     def __init__(
-        self, tar: tarfile.TarFile, survivors: bytes, written: "IO[bytes]", aside: str
+        self, tar: tarfile.TarFile, survivors: "bytes | None", written: "IO[bytes]", aside: str
     ) -> None:
         self.tar, self.written, self.aside = tar, written, aside
+        self.all_survive = survivors is None
+        survivors = survivors or b""
         # Earlier releases have listed them in lines.
         names = survivors.split(b"\0" if b"\0" in survivors else b"\n")
         self.survivors = {os.path.normpath("/" + os.fsdecode(one).lstrip("/")) for one in names}
@@ -131,7 +137,8 @@ class Unpacker:
             old = None
         if old and stat.S_ISDIR(old.st_mode):
             raise BlockedError
-        if old and path in self.survivors and identity(path, old) not in self.ours:
+        is_listed = self.all_survive or path in self.survivors
+        if old and is_listed and identity(path, old) not in self.ours:
             if not member.islnk() and not is_same(self._content(member), content(place, name)):
                 self.done["differ"].append(path)
             return
@@ -150,6 +157,20 @@ class Unpacker:
         finally:
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(PART, dir_fd=place)
+
+    def drop_stale_checkpoints(self) -> None:
+        """Remove the restored memory image of each stopped VM whose disks have changed since.
+
+        A guest that resumed from it would corrupt its file systems.
+        """
+        self.written.seek(0)
+        ours = set(self.written.read().split(b"\0"))
+        for found in filter(None, map(VM_FOLDER.match, self.done["differ"])):
+            path = f"{found.group(1)}/checkpoint"
+            with contextlib.suppress(FileNotFoundError), folder(found.group(1)) as place:
+                if identity(path, os.lstat("checkpoint", dir_fd=place)) in ours:
+                    os.unlink("checkpoint", dir_fd=place)
+                    self.done.setdefault("stale", []).append(path)
 
     def _content(self, member: tarfile.TarInfo) -> "IO[bytes]":
         source = self.tar.extractfile(member) if member.isreg() else None
@@ -216,13 +237,14 @@ def unpack(user: str, listed: str, record: str, aside: str, *left: str) -> "dict
     with Path(record).open("a+b") as written, tarfile.open(fileobj=stream, mode="r|") as tar:
         if user != "root":
             become(user)
-        it = Unpacker(tar, survivors, written, aside)
+        it = Unpacker(tar, None if listed == "all" else survivors, written, aside)
         for member in iter(tar.next, None):
             del tar.members[:]  # type: ignore[attr-defined]  # the homes may have millions
             path = os.path.normpath("/" + member.name.lstrip("/"))
             it.done.setdefault("first", path)
             is_left = any(path == one or path.startswith(f"{one}/") for one in left)
             it.put(member, f"{aside}/not-restored{path}" if is_left else path)
+        it.drop_stale_checkpoints()
     while stream.read(CHUNK):
         pass
     with contextlib.suppress(OSError):

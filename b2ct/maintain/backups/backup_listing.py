@@ -1,0 +1,145 @@
+"""Which images and stored VMs oned has, and in which part of a backup each belongs."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from b2ct.derived.datastore_folders import gfs2_mounts, inside
+from b2ct.derived.storage import placements
+from b2ct.maintain.backups.stores import IMAGES, SAN
+from b2ct.maintain.site import RunningSite
+from b2ct.model import Role, Site
+from b2ct.node.machines import ALL, Machine
+from b2ct.node.storage_drivers import SHARED_FOLDER, system_driver
+from b2ct.node.user_text import number_of, text_of
+from b2ct.opennebula.machines.state import STORED
+
+#: States of an image whose file is whole, and does not change (include/Image.h).
+_RESTING: Final = {"1", "2", "3", "6"}
+_DELETED, _USED_PERSISTENT = "7", "8"
+#: With these transfer drivers, the disks of a machine are in its folder.
+_OF_FILES: Final = {"local", "ssh", *SHARED_FOLDER}
+
+
+@dataclass
+class Listing:
+    """What oned has for one part. Paths are written as in an archive."""
+
+    #: The image or machine of each path.
+    owners: dict[str, str] = field(default_factory=dict)
+    #: Why some of the paths cannot be read now.
+    unfit: dict[str, str] = field(default_factory=dict)
+    #: The stored VM that would write to a path in place if it were resumed.
+    writers: dict[str, Machine] = field(default_factory=dict)
+    #: A sentence for each thing that has no path there.
+    elsewhere: list[str] = field(default_factory=list)
+
+    def add(self, path: str, owner: str, unfit: str = "", writer: Machine | None = None) -> None:
+        """Add a path as oned writes it, with double slashes."""
+        path = re.sub("/+", "/", path).strip("/")
+        self.owners[path] = owner
+        if unfit:
+            self.unfit[path] = unfit
+        if writer:
+            self.writers[path] = writer
+
+    def left_out(self) -> list[str]:
+        """Return a sentence for each thing that will not be read."""
+        unfit = (f"{self.owners[path]} is not saved: {why}" for path, why in self.unfit.items())
+        return [*unfit, *self.elsewhere]
+
+
+def listing(running: RunningSite, part: str) -> Listing:
+    """Ask oned for the images and stored VMs of a part."""
+    parts: dict[str, Listing] = defaultdict(Listing)
+    elsewhere = parts[IMAGES].elsewhere
+
+    def leave_out(_number: int, why: str) -> None:
+        elsewhere.append(why)
+
+    with running.oned() as oned:
+        images = oned.pool("one.imagepool.info", leave_out)
+        pools = [oned.pool("one.vmpool.info", leave_out, state=state) for state in STORED]
+        stores = {store.findtext("ID"): store for store in oned.info("one.datastorepool.info")}
+    stored = {vm.number: vm for pool in pools for vm in map(Machine, pool)}
+    for image in images:
+        store = stores.get(image.findtext("DATASTORE_ID"))
+        if store is not None and image.findtext("STATE") != _DELETED:
+            _add_image(parts, running.site, store, image, stored)
+    for vm in stored.values():
+        store = stores.get(vm.last.findtext("DS_ID"))
+        if store is None:
+            elsewhere.append(f"{vm} is not saved: its datastore does not exist")
+        else:
+            _add_vm(parts, running.site, store, vm)
+    elsewhere[:] = dict.fromkeys(elsewhere)
+    return parts[part]
+
+
+def is_still_stored(running: RunningSite, vm: Machine) -> bool:
+    """Return whether a stored VM has not run since it was listed; each start adds a record."""
+    with running.oned() as oned:
+        pool = oned.info("one.vmpool.info", ALL, vm.number, vm.number, vm.state)
+    sequence = number_of(vm.last, "SEQ")
+    return any(number_of(Machine(now).last, "SEQ") == sequence for now in pool)
+
+
+def _add_image(
+    parts: dict[str, Listing],
+    site: Site,
+    store: Element,
+    image: Element,
+    stored: dict[int, Machine],
+) -> None:
+    part = SAN if _has_san_bridge(site, store) else IMAGES
+    if text_of(store, "DS_MAD") != "fs" or (part == IMAGES and _bridges(store)):
+        name = text_of(store, "NAME")
+        parts[IMAGES].elsewhere.append(f"the datastore {name} is not saved: it is elsewhere")
+        return
+    state = text_of(image, "STATE")
+    unfit = "" if state in _RESTING else "it is not ready"
+    writer = None
+    if state == _USED_PERSISTENT:
+        users = image.findall("VMS/ID")
+        writer = stored.get(number_of(users[0], ".")) if len(users) == 1 else None
+        unfit = "" if writer else "a machine writes to it"
+    if source := text_of(image, "SOURCE"):
+        parts[part].add(source, f"the image {text_of(image, 'ID')}", unfit, writer)
+
+
+def _add_vm(parts: dict[str, Listing], site: Site, store: Element, vm: Machine) -> None:
+    folder = f"{text_of(store, 'BASE_PATH')}/{vm.number}"
+    # A VM keeps its driver when that of its datastore changes.
+    driver = system_driver(vm) or text_of(store, "TM_MAD")
+    if driver in SHARED_FOLDER:
+        part = SAN if _has_san_bridge(site, store) or _ran_on_san(site, store, vm) else IMAGES
+        parts[part].add(folder, f"machine {vm.number}", writer=vm)
+        return
+    # Ceph's and LVM's drivers move the folder to the front-end, too (src/tm_mad/*/mv).
+    parts[IMAGES].add(folder, f"machine {vm.number}")
+    if driver not in _OF_FILES:
+        parts[IMAGES].elsewhere.append(
+            f"of the machines in the datastore {text_of(store, 'NAME')}, only the folders are"
+            " saved: their disks are elsewhere"
+        )
+
+
+def _bridges(store: Element) -> list[str]:
+    return text_of(store, "TEMPLATE/BRIDGE_LIST").split()
+
+
+def _has_san_bridge(site: Site, store: Element) -> bool:
+    mounts = (mount for bridge in _bridges(store) for mount in gfs2_mounts(site, bridge))
+    return any(inside(text_of(store, "BASE_PATH"), mount) for mount in mounts)
+
+
+def _ran_on_san(site: Site, store: Element, vm: Machine) -> bool:
+    """Return whether only the members have a VM's folder. Earlier releases set no bridges."""
+    placement = placements(site).get(text_of(store, "NAME"))
+    if placement is None or set(site.with_role(Role.CONTROL)) <= set(placement.sharing):
+        return False
+    return text_of(vm.last, "HOSTNAME") in placement.on_gfs2

@@ -1,0 +1,199 @@
+"""Backup and restore of GFS2 datastores. A folder that only the members mount replaces GFS2."""
+
+from __future__ import annotations
+
+import shutil
+
+import pytest
+
+from b2ct.maintain.backups import backup
+from tests.oned import attributes as at
+from tests.oned import images
+from tests.unit.maintain.test_backup import restic  # noqa: F401 - a fixture
+from tests.unit.maintain.test_backup_days import STORES, nights  # noqa: F401 - a fixture
+from tests.unit.maintain.test_restore import day  # noqa: F401 - a fixture
+from tests.unit.maintain.test_restore_days import run, take  # noqa: F401 - a fixture
+
+# ruff: noqa: F811 - the fixtures are imported
+
+pytestmark = pytest.mark.slow
+MEMBERS = ("node1", "node2", "node3")
+MOUNT = f"{{ [ ! -e mounts-san ] || mount -n --bind $NODES/san /{STORES}; }} && PATH="
+
+
+def add_san(bench, driver, **settings):
+    """Declare a SAN, and give oned's datastores the driver and the bridges."""
+    bench.data["hardware"]["box"]["fence"] = [{"agent": "fence_b2ctlab"}]
+    del bench.data["hardware"]["box"]["volumes"]["images"]
+    bench.data["cluster"] = {"name": "test"}
+    luns = {"disk1": {"wwid": "3600508b400105e210000900000490000"}}
+    bench.data["san"] = {"transport": "attached", "luns": luns, **settings}
+    bench.save()
+    for number in (0, 1):
+        template = bench.oned.world.get("datastore", number)["template"]
+        at.put(template, "TM_MAD", driver)
+        if driver == "qcow2" or number == 0:
+            at.put(template, "BRIDGE_LIST", " ".join(MEMBERS))
+    bench.stage.share_disks()
+
+
+def stored_vm(bench, driver, template="", state="undeployed"):
+    number = bench.stage.machine("node1", 0.1, template, state)
+    bench.oned.world.get("vm", number)["history"][-1]["TM_MAD"] = driver
+    return number
+
+
+def start_and_undeploy(bench, number):
+    history = bench.oned.world.get("vm", number)["history"]
+    history.append(history[-1] | {"SEQ": len(history)})
+
+
+class Gfs2:
+    def __init__(self, bench):
+        self.bench = bench
+        self.folder = bench.nodes / "san"
+        self.folder.mkdir()
+        add_san(bench, "qcow2")
+        ssh = bench.nodes.parent / "bin/ssh"
+        ssh.write_text(ssh.read_text().replace("PATH=", MOUNT))
+        for name in MEMBERS:
+            (bench.nodes / name / STORES).mkdir(parents=True)
+            bench.put(name, "mounts-san")
+
+    def put(self, path, text):
+        return self.bench.write(self.folder / path, text)
+
+    def image(self, name, more=""):
+        self.put(f"1/{name}", f"data of {name}")
+        text = f"NAME={name}\nTYPE=DATABLOCK\nSIZE=1\nFORMAT=raw\nSOURCE=/{STORES}//1/{name}"
+        return images.image_allocate(self.bench.oned, self.bench.stage.admin, f"{text}\n{more}", 1)
+
+    def vm(self, *image_ids, state="undeployed"):
+        disks = "\n".join(f"DISK=[IMAGE_ID={number}]" for number in image_ids)
+        number = stored_vm(self.bench, "qcow2", disks, state)
+        self.put(f"0/{number}/disk.0", f"disk of {number}")
+        return number
+
+    def unmount(self, *names):
+        for name in names:
+            (self.bench.nodes / name / "mounts-san").unlink()
+
+    def files(self):
+        files = (file for file in self.folder.rglob("*") if file.is_file())
+        return {str(file.relative_to(self.folder)): file.read_text() for file in files}
+
+
+@pytest.fixture
+def gfs2(nights, bench):
+    return Gfs2(bench)
+
+
+@pytest.fixture
+def gfs2_day(day):
+    return Gfs2(day.bench)
+
+
+def test_a_stored_vm_is_saved_with_its_backing_and_persistent_images(nights, gfs2):
+    stored = gfs2.vm(gfs2.image("base"), gfs2.image("data", "PERSISTENT=YES"))
+    busy = gfs2.image("busy", "PERSISTENT=YES")
+    gfs2.vm(busy, state="running")
+    nights.backup()
+    assert nights.files("san") == {
+        f"0/{stored}/disk.0": f"disk of {stored}",
+        "1/base": "data of base",
+        "1/data": "data of data",
+    }
+    (saved,) = nights.listed()
+    assert saved.about.missing == (f"the image {busy} is not saved: a machine writes to it",)
+    nights.configure(images=False)
+    nights.backup()
+    assert "san" not in nights.listed()[-1].snapshots
+
+
+def test_a_system_datastore_without_bridges_is_read_from_a_member(nights, gfs2, bench):
+    at.take(bench.oned.world.get("datastore", 0)["template"], "BRIDGE_LIST")
+    stored = gfs2.vm()
+    assert "not saved" not in nights.backup()
+    assert nights.files("san") == {f"0/{stored}/disk.0": f"disk of {stored}"}
+
+
+def test_an_unreachable_or_unmounted_member_is_never_taken_for_empty(nights, gfs2, bench):
+    gfs2.image("base")
+    bench.put("node1", "down")
+    gfs2.unmount("node2")
+    output = nights.backup()
+    assert "node2 cannot reach the SAN" in output and "it is saved from node3" in output
+    assert nights.files("san") == {"1/base": "data of base"}
+    gfs2.unmount("node3")
+    assert "it is taken from the backup" in nights.backup(code=1)
+    assert nights.files("san") == {"1/base": "data of base"}
+
+
+def test_a_member_that_loses_its_mount_during_the_backup_is_replaced(nights, gfs2, bench):
+    gfs2.image("base")
+    script = f'[ "$(cat $NODE/name)" != node1 ] || {{ rm $NODE/mounts-san; umount /{STORES}; }}'
+    bench.program(bench.nodes / "bin/xargs", f'#!/bin/sh\n{script}\nexec /usr/bin/xargs "$@"\n')
+    assert "it is saved from node2" in nights.backup()
+    assert nights.files("san") == {"1/base": "data of base"}
+
+
+def test_a_vm_that_runs_while_it_is_read_keeps_its_earlier_copy(nights, gfs2, bench):
+    woken = gfs2.vm()
+    gfs2.image("lost")
+    nights.backup()
+    before = nights.files("san")
+    gfs2.put(f"0/{woken}/disk.0", "torn")
+    (gfs2.folder / "1/lost").unlink()
+
+    def progress(what, *_):
+        if what == "saving san":
+            start_and_undeploy(bench, woken)
+
+    with bench.running() as running:
+        work = backup.backup(running, nights.restic, progress, create=False)
+        work.perform()
+    assert work.good and nights.files("san") == before
+    missing = nights.listed()[-1].about.missing
+    assert len(missing) == 2 and all("has the copy of" in line for line in missing)
+
+
+def test_a_lost_front_end_is_restored_with_a_dead_member_and_the_san_stays(day, gfs2_day, take):
+    stored = gfs2_day.vm(gfs2_day.image("base"))
+    take()
+    day.lose()
+    gfs2_day.put(f"0/{stored}/disk.0", "newer")
+    survivors = gfs2_day.files()
+    day.bench.put("node1", "down")
+    gfs2_day.unmount("node2")
+    said = run(day, "--is-off", "node1")
+    assert f"differ from the backup's: /{STORES}/0/{stored}/disk.0" in said
+    assert gfs2_day.files() == survivors and not day.locked()
+    assert not list((day.bench.nodes / "node2" / STORES).iterdir())
+
+
+def test_a_lost_san_is_restored_alone_and_only_onto_a_mount(day, gfs2_day, take):
+    stored = gfs2_day.vm(gfs2_day.image("base"))
+    link = gfs2_day.folder / f"0/{stored}/disk.1"
+    link.symlink_to("disk.0")
+    files = gfs2_day.files()
+    take()
+    for folder in gfs2_day.folder.iterdir():
+        shutil.rmtree(folder)
+    gfs2_day.unmount(*MEMBERS)
+    assert "node3 cannot reach the SAN" in run(day, "--only", "san", code=1)
+    assert "stop" not in day.events
+    day.bench.put("node2", "mounts-san")
+    run(day, "--only", "san")
+    assert gfs2_day.files() == files and link.is_symlink()
+
+
+def test_an_old_memory_image_is_not_restored_beside_newer_disks(day, gfs2_day, take):
+    resumed = gfs2_day.vm()
+    unchanged = gfs2_day.vm()
+    checkpoints = [gfs2_day.put(f"0/{vm}/checkpoint", "memory") for vm in (resumed, unchanged)]
+    take()
+    for file in checkpoints:
+        file.unlink()
+    gfs2_day.put(f"0/{resumed}/disk.0", "newer")
+    assert "the disks are newer" in run(day, "--only", "san")
+    assert [file.exists() for file in checkpoints] == [False, True]
