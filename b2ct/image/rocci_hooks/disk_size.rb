@@ -5,7 +5,7 @@ module RestrictedDiskSize
     @size_restricted = false
     super
   rescue Errors::Backend::AuthorizationError => e
-    raise unless e.message.end_with?('restricted attribute SIZE')
+    raise unless e.message.match?(/restricted attribute SIZE\b/)
 
     @size_restricted = true
     super

@@ -88,6 +88,7 @@ def test_the_archive_has_the_sources_as_adapted() -> None:
     assert files[f"{server}/app/models/backend_proxy.rb"] == b"class BackendProxy; end"
     assert b"Rails 6.0" in files[f"{server}/config/environments/production.rb"]
     assert f"{server}/lib/open_nebula/resource_document.rb" not in files
+    assert b"restricted attribute SIZE" in files[f"{server}/config/initializers/disk_size.rb"]
     assert files["opt/rocci/lib/occi/core.rb"] == b"module Occi; end"
     assert files["opt/rocci/lib/opennebula/flow.rb"] == b""
     # The same input gives the same bytes, and an older archive goes.
