@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from b2ct.inventory import inventory
+from b2ct.inventory.restricted import with_restrictions
 from b2ct.load import load_site
 from b2ct.verify.checks import test_lvs
 from tests.unit.site_texts import notes
@@ -100,3 +101,29 @@ def test_xmlrpc_is_loaded_at_startup_also_in_systems_of_earlier_releases():
     assert "Environment=RUBYOPT=-rxmlrpc/client" in unit.splitlines()
     boot = (ROOT / "b2ct/image/rocci_hooks/boot.rb").read_text()
     assert "require 'xmlrpc/client'" in boot.splitlines()
+
+
+def test_check_says_that_the_batch_queue_does_not_fail_over(tmp_path):
+    site = example()
+    site["nodes"]["control1"]["release"] = "debian-13"
+    site["nodes"]["control2"]["release"] = "debian-13"
+    next(iter(site["workers"].values()))["started_by"] = "slurm"
+    expected = "stay on control1 in a failover"
+    assert expected in str(notes(tmp_path, yaml.safe_dump(site, sort_keys=False)))
+    site["batch"] = {"node": "control1"}
+    assert expected not in str(notes(tmp_path, yaml.safe_dump(site, sort_keys=False)))
+
+
+def test_the_how_to_sends_an_ssh_key():
+    """rOCCI-server blanks the template's key, and accepts the attribute only with its mixin."""
+    page = (ROOT / "docs/how-to/set-up-rocci-server.md").read_text()
+    request = page.split("```text\n")[1].partition("```")[0]
+    assert 'ssh_key; scheme="http://schemas.ogf.org/occi/infrastructure/credentials#"' in request
+    assert 'X-OCCI-Attribute: occi.credentials.ssh.publickey="ssh-' in request
+
+
+def test_the_how_to_says_who_can_import_from_a_marketplace():
+    settings = with_restrictions(load_site(ROOT / "inventories/example"), {})
+    page = (ROOT / "docs/how-to/share-images-of-virtual-machines.md").read_text()
+    restricted = "FORMAT" in settings["IMAGE_RESTRICTED_ATTR"]
+    assert restricted == ("Ordinary users cannot" in " ".join(page.split()))

@@ -7,6 +7,7 @@ from typing import Final
 from b2ct.check.report import Report
 from b2ct.derived.batch_resolved import batch_node, batch_workers
 from b2ct.derived.cloud_resolved import virtual_networks
+from b2ct.derived.pair import front_end_pair
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Network, Role, Site
 from b2ct.model.opennebula.cloud import WORKER_IMAGE, CloudNetwork, is_published
@@ -45,6 +46,14 @@ def controller(report: Report) -> None:
             f"the Slurm controller needs Debian; {name} has {release.title}",
             "name a control node with Debian: batch: {node: …}",
             depends_on=[("install", "release"), ("nodes",)],
+        )
+    if site.batch.node is None and front_end_pair(site) is not None:
+        report.note(
+            (_WORKERS, next(iter(workers)), "started_by"),
+            f"the Slurm controller and the home directories stay on {name} in a failover, so the"
+            " batch queue stops while that node is down",
+            f"to confirm the node, write batch: {{node: {name}}}",
+            depends_on=[("ha",), ("nodes",)],
         )
     if site.batch.users and not any(
         volume.mount == BATCH_HOMES for volume in site.resolved[name].volumes.values()
