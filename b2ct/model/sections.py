@@ -68,7 +68,7 @@ class Sections(Model):
         None, description="VPNs to peer sites and remote workers; off by default"
     )
     mariadb: MariaDb = section(MariaDb, "OpenNebula's database")
-    squid: Squid = section(Squid, "The squid caching proxy")
+    squid: Squid = section(Squid, "The Squid caching proxy")
     cvmfs: Cvmfs = section(Cvmfs, "CernVM-FS repositories")
     belle2: Belle2 = section(Belle2, "Settings for the Belle II experiment")
     tls: Tls = section(Tls, "TLS certificates for the site's services")

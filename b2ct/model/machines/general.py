@@ -35,7 +35,7 @@ class Admin(Model):
         ),
     ] = Field("", description="Name and contact, for the account's comment field")
     ssh_keys: tuple[SshKey, ...] = Field(
-        min_length=1, description="ssh public keys, as in an id_*.pub or authorized_keys file"
+        min_length=1, description="SSH public keys, as in an id_*.pub or authorized_keys file"
     )
 
 

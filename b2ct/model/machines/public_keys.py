@@ -141,5 +141,5 @@ def _line(text: str) -> str:
 SshKey = Annotated[
     str,
     AfterValidator(_line),
-    for_editors(r"(ssh|ecdsa|sk)-\S+\s+[A-Za-z0-9+/]+=*|SSH2 PUBLIC KEY", "an ssh public key"),
+    for_editors(r"(ssh|ecdsa|sk)-\S+\s+[A-Za-z0-9+/]+=*|SSH2 PUBLIC KEY", "an SSH public key"),
 ]

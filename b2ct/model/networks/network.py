@@ -133,7 +133,7 @@ class Network(Model):
     """One layer-2 network with its subnets."""
 
     purpose: Purpose = Field(
-        description="service (installation, ssh and storage; each node is on exactly one), private"
+        description="service (installation, SSH and storage; each node is on exactly one), private"
         " or public"
     )
     vlan: Annotated[int, Field(ge=1, le=4094), NOT_A_BOOLEAN] | None = Field(

@@ -65,11 +65,11 @@ class SquidFlavour(StrEnum):
 
 
 class Squid(Model):
-    """squid on the cache nodes. It serves the site's networks and those listed here."""
+    """Squid on the cache nodes. It serves the site's networks and those listed here."""
 
     flavour: SquidFlavour = Field(
         SquidFlavour.DISTRIBUTION,
-        description="The distribution's squid, or frontier-squid (EL only) from a repository in"
+        description="The distribution's Squid, or frontier-squid (EL only) from a repository in"
         " install.repositories",
     )
     size: Size | None = Field(
@@ -77,7 +77,7 @@ class Squid(Model):
         description="Disk cache size; default: 50 GB, or less if the partition is smaller",
     )
     memory: Size = Field(
-        128 << 20, description="Memory cache size, in addition to squid's own needs"
+        128 << 20, description="Memory cache size, in addition to Squid's own needs"
     )
     maximum_object: Size = Field(1 << 30, description="Maximum size of a cached object")
     clients: tuple[AnySubnet, ...] = Field(
