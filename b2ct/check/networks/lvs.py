@@ -22,7 +22,7 @@ from b2ct.text.suggest import did_you_mean
 _ABLE: Final = {
     LvsKind.SQUID: ("runs no squid", "name cache nodes"),
     LvsKind.FIREEDGE: ("runs no FireEdge", "name control nodes"),
-    LvsKind.ROCCI: ("runs no rOCCI-server", "name the node of the section rocci"),
+    LvsKind.ROCCI: ("runs no rOCCI-server", "remove servers, to use those that run it"),
 }
 _NONE: Final = {
     LvsKind.SQUID: "give nodes roles: [cache]",

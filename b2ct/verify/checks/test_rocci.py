@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import pytest
@@ -16,6 +16,7 @@ GROUPS = ("control",)
 UNITS = ("rocci", "nginx")
 OF_OTHERS = ("test_user_logs_in",)
 SOCKET = "/run/rocci/puma.sock"
+DISK_SIZE_PATCH = "/opt/rocci/server/config/initializers/disk_size.rb"
 
 #: Asks at the socket that nginx uses, and prints the status.
 ASK = r"""
@@ -55,3 +56,22 @@ def test_user_logs_in(host: Host, variables: Mapping[str, Any]) -> None:
     socket = SOCKET if variables["rocci_client_authorities"] else ""
     oned = variables["rocci_endpoint"]
     clients.run(host, clients.OCCI, url, address, ONEADMIN_HOME, socket, oned)
+
+
+def test_handles_restricted_disk_sizes(
+    host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]
+) -> None:
+    """rOCCI-server can create VMs although users may not set the size of a disk."""
+    if not variables["rocci_enabled"]:
+        pytest.skip("the site has no rOCCI-server here")
+    settings = {
+        name.upper(): value for name, value in variables["opennebula_frontend_settings"].items()
+    }
+    if "DISK/SIZE" not in settings.get("VM_RESTRICTED_ATTR", ()):
+        pytest.skip("users may set the size of a disk")
+    root = host.check_output("systemctl show --property=RootDirectory --value rocci")
+    if not host.file(root + DISK_SIZE_PATCH).exists:
+        warn(
+            "it cannot, because an earlier b2ct built its system:"
+            " run b2ct image build SITE --rocci, then deploy"
+        )

@@ -160,3 +160,17 @@ def test_concurrent_runs_keep_their_users(oned):
 
     with ThreadPoolExecutor(4) as pool:
         assert all(pool.map(run, range(8)))
+
+
+def test_an_old_system_is_reported_where_disk_sizes_are_restricted(tmp_path):
+    host = SimpleNamespace(check_output=lambda _: str(tmp_path), file=HOST.file)
+    settings = {"VM_RESTRICTED_ATTR": ["DISK/SIZE"]}
+    variables = {"rocci_enabled": True, "opennebula_frontend_settings": settings}
+    warnings = []
+    test_rocci.test_handles_restricted_disk_sizes(host, variables, warnings.append)
+    assert "b2ct image build SITE --rocci" in warnings.pop()
+    patch = tmp_path / test_rocci.DISK_SIZE_PATCH.lstrip("/")
+    patch.parent.mkdir(parents=True)
+    patch.touch()
+    test_rocci.test_handles_restricted_disk_sizes(host, variables, warnings.append)
+    assert warnings == []
