@@ -197,3 +197,20 @@ def test_an_old_memory_image_is_not_restored_beside_newer_disks(day, gfs2_day, t
     gfs2_day.put(f"0/{resumed}/disk.0", "newer")
     assert "the disks are newer" in run(day, "--only", "san")
     assert [file.exists() for file in checkpoints] == [False, True]
+
+
+def test_the_reconciliation_does_not_take_a_bare_mount_point_for_an_empty_san(day, gfs2_day):
+    vms = {gfs2_day.vm(), gfs2_day.vm(state="off")}
+    lost = gfs2_day.image("b" * 32)
+    (gfs2_day.folder / "1" / ("b" * 32)).unlink()
+    for name in MEMBERS:
+        (day.bench.nodes / name / STORES).chmod(0o500)
+        users = "root:x:0:0::/:/bin/sh\noneadmin:x:9869:9869::/:/bin/sh\n"
+        day.bench.put(name, "etc/passwd", users)
+    day.save()
+    gfs2_day.unmount("node1")
+    assert f"these images are missing: {lost}\n" in day.reconcile() and not day.locked()
+    gfs2_day.unmount("node2", "node3")
+    said = day.reconcile()
+    assert "recover --delete" not in said and "are missing" not in said
+    assert day.locked() == vms

@@ -112,6 +112,8 @@ def survey(user: str = "", *pools: str, folder: Path = DATASTORES) -> "dict[str,
             max((int(one.name) for one in MACHINES.glob("*") if one.name.isdigit()), default=-1)
         ],
         "location": str(folder),
+        # The bare mount point of the SAN's file system is closed to oneadmin.
+        "is_unmounted": folder.exists() and not os.access(folder, os.R_OK | os.X_OK),
         "guests": guests,
         "folders": folders,
         "files": files,

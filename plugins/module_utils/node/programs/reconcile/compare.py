@@ -55,6 +55,7 @@ class Reconciler:
         self.unasked = [name for name, node in nodes.items() if node is None]
         nodes = {name: node for name, node in nodes.items() if node is not None}
         self.database, self.nodes = database, nodes
+        self.unmounted = {name for name, node in nodes.items() if node.get("is_unmounted")}
         places = (node["location"] for node in nodes.values() if "location" in node)
         self.location = next(places, "/var/lib/one/datastores")
         #: Lines about the objects that could not be compared.
@@ -170,7 +171,9 @@ class Reconciler:
             is_missing &= number not in self.runs and number not in self.folders
             if is_missing and number in with_volumes:
                 yield self._without_folder(number, machine)
-            if not why and is_missing and self.unasked:
+            if not why and is_missing and self.unmounted:
+                why = f"{listed(self.unmounted)} has not mounted the SAN; look for its files there"
+            elif not why and is_missing and self.unasked:
                 why = (
                     f"it may have moved to {listed(self.unasked)}, which was not asked;"
                     " make sure that it does not run there"
@@ -207,6 +210,7 @@ class Reconciler:
         store = self.stores.get(store_id, Element("DATASTORE"))
         shared = store.findtext("TEMPLATE/SHARED", "").upper() == "YES"
         folder = f"{self.location}/{'*' if store_id < 0 else store_id}/{number}"
+        is_on_host = shared and host in folders | self.unmounted
         elsewhere = self.runs.get(number, set()) - {host}
         if elsewhere:
             target = host or ("the control node" if state in STORED else "a safe place")
@@ -223,7 +227,7 @@ class Reconciler:
             newer = [name for name in folders if not self.nodes[name]["is_frontend"]]
             if newer and not shared:
                 return f"it has run on {listed(newer)} since; move {folder} to the control node"
-        elif number not in self.runs and folders - {host} and not (shared and host in folders):
+        elif number not in self.runs and folders - {host} and not is_on_host:
             return (
                 f"it has files on {listed(folders)}, and OpenNebula has it on {host or 'no host'};"
                 f" move the newest {folder} to {host or 'a safe place'}"
@@ -265,9 +269,9 @@ class Reconciler:
                     f" when that is gone: oneimage unlock {number}"
                 )
             store = self.stores.get(number_of(image, "DATASTORE_ID"), Element("DATASTORE"))
-            is_here = store.findtext("DS_MAD") == "fs" and not store.findtext(
-                "TEMPLATE/BRIDGE_LIST"
-            )
+            bridges = set(text_of(store, "TEMPLATE/BRIDGE_LIST").split())
+            is_seen = not bridges or any(name in self.nodes for name in bridges - self.unmounted)
+            is_here = store.findtext("DS_MAD") == "fs" and is_seen
             if is_here and re.search(r"/[0-9a-f]{32}$", source) and source not in files:
                 lost.append(number)
         if lost:
