@@ -56,6 +56,11 @@ class Staged:
 
 def targets(site: Site, image: str, nodes: Sequence[str]) -> list[str]:
     """Return the named hypervisors, or all; refuse what site.yml shows to be wrong."""
+    if not cached_datastores(site):
+        raise B2ctError(
+            "no datastore of this site can use b2ct's image cache",
+            "it is for the transfer driver local; images on shared storage need no staging",
+        )
     if not cache_percent(site):
         raise B2ctError(
             "the hypervisors have no cache of images",

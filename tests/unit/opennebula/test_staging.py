@@ -11,6 +11,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template imp
 from b2ct.derived.starts import THROUGH_CACHE
 from b2ct.errors import B2ctError
 from b2ct.load import load_site
+from b2ct.model.opennebula.cloud import CloudDatastore
 from b2ct.opennebula import staging
 from tests.ssh_machines import EXAMPLE, small_cloud
 
@@ -44,6 +45,14 @@ def test_a_site_without_a_cache_is_told_the_key() -> None:
     with pytest.raises(B2ctError) as caught:
         staging.targets(SITE.model_copy(update={"workers": {}}), "worker", ())
     assert "opennebula.image_cache_percent" in caught.value.hint
+
+
+def test_a_site_with_only_shared_datastores_is_not_told_to_enable_the_cache() -> None:
+    shared = {"default": CloudDatastore(tm_mad="qcow2")}
+    opennebula = SITE.opennebula.model_copy(update={"datastores": shared})
+    with pytest.raises(B2ctError) as caught:
+        staging.targets(SITE.model_copy(update={"opennebula": opennebula}), "worker", ())
+    assert "need no staging" in caught.value.hint
 
 
 def test_each_hypervisor_is_reported(cloud, tmp_path) -> None:
