@@ -55,15 +55,23 @@ def from_node(
     :param user: who reads them; a file server may refuse root.
     """
     paths = f"files=$({script}) || exit 2; printf '%s\\n' \"$files\" | tr '\\n' '\\0'"
-    given = b""
     if names is not None:
-        skip = f'while read -r line && [ "$line" != "{_NAMES}" ]; do :; done'
-        paths = f"{skip}; xargs --null --no-run-if-empty {script}"
-        given = "".join([f"{_NAMES}\n", *(f"{name}\0" for name in names)]).encode()
+        paths = f"xargs --null --no-run-if-empty {script}"
     # A restore compares the names.
     script = f"{paths} | tr -s / | sed -z s,^/,, | {_TAR}"
     if user != "root":
         script = f"cd / && runuser -u {user} -- sh -c {shlex.quote(script)}"
+    return from_script(hosts, node, what, script, names)
+
+
+def from_script(
+    hosts: RemoteHosts, node: str, what: str, script: str, names: Sequence[str] | None
+) -> Iterator[bytes]:
+    """Iterate over the archive that a script writes. It reads the names, each before a NUL."""
+    given = b""
+    if names is not None:
+        script = f'while read -r line && [ "$line" != "{_NAMES}" ]; do :; done; {script}'
+        given = "".join([f"{_NAMES}\n", *(f"{name}\0" for name in names)]).encode()
     argv, typed = NodeBackend(hosts.connections[node], hosts.sockets, 0).call(script)
     pipe = subprocess.PIPE
     with tempfile.TemporaryFile() as errors:

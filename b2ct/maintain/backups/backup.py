@@ -18,14 +18,15 @@ from typing import Final
 from b2ct.deploy.unfinished import in_the_way
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import saved
-from b2ct.maintain.backups.archive import TarError, from_node
+from b2ct.maintain.backups.archive import TarError, from_node, from_script
 from b2ct.maintain.backups.backup_cloud import cloud_now, described, strangeness
 from b2ct.maintain.backups.backup_images import ChangedError, Images, held_key
 from b2ct.maintain.backups.backup_listing import listing
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.retention import tidy
 from b2ct.maintain.backups.saved import DATABASE, About, Saved, whole_backups
-from b2ct.maintain.backups.stores import IMAGES, LISTED, member_with_san, site_stores
+from b2ct.maintain.backups.stores import IMAGES, LISTED, VOLUMES, member_with_san, site_stores
+from b2ct.maintain.backups.volumes import volumes_command
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
@@ -73,7 +74,10 @@ def parts(running: RunningSite, notes: list[str]) -> Iterator[Part]:
                 if not listed.owners:
                     continue
         node, *others = one.sources(running) or [""]
-        store, script = one.store, one.command(one.store.files)
+        store = one.store
+        script = (
+            volumes_command(running, "save") if one.name == VOLUMES else one.command(store.files)
+        )
         yield Part(one.name, node, store.what, script, store.busy, others, store.user, left_out)
 
 
@@ -179,9 +183,9 @@ class Saving:
         return Images(self.running, self.restic, self.before, part.name, partial(self._read, part))
 
     def _read(self, part: Part, paths: Sequence[str]) -> Iterator[bytes]:
-        hosts = self.running.hosts
+        read = from_script if part.name == VOLUMES else partial(from_node, user=part.user)
         try:
-            yield from from_node(hosts, part.node, part.what, part.script, paths, user=part.user)
+            yield from read(self.running.hosts, part.node, part.what, part.script, paths)
         except TarError:
             self._require_san(part)
             raise

@@ -10,11 +10,11 @@ from xml.etree.ElementTree import Element
 
 from b2ct.derived.datastore_folders import gfs2_mounts, inside
 from b2ct.derived.storage import placements
-from b2ct.maintain.backups.stores import IMAGES, SAN
+from b2ct.maintain.backups.stores import IMAGES, SAN, VOLUMES
 from b2ct.maintain.site import RunningSite
-from b2ct.model import Role, Site
+from b2ct.model import Role, SanDriver, Site
 from b2ct.node.machines import ALL, Machine
-from b2ct.node.storage_drivers import SHARED_FOLDER, system_driver
+from b2ct.node.storage_drivers import LVM, SHARED_FOLDER, is_thin, system_driver
 from b2ct.node.user_text import number_of, text_of
 from b2ct.opennebula.machines.state import STORED
 
@@ -23,6 +23,8 @@ _RESTING: Final = {"1", "2", "3", "6"}
 _DELETED, _USED_PERSISTENT = "7", "8"
 #: With these transfer drivers, the disks of a machine are in its folder.
 _OF_FILES: Final = {"local", "ssh", *SHARED_FOLDER}
+#: Reading one would activate its pool, and OpenNebula may do that on another host at any time.
+_THIN: Final = "it is a thin volume; use a backup job while its VM is running or powered off"
 
 
 @dataclass
@@ -56,14 +58,16 @@ class Listing:
 def listing(running: RunningSite, part: str) -> Listing:
     """Ask oned for the images and stored VMs of a part."""
     parts: dict[str, Listing] = defaultdict(Listing)
-    elsewhere = parts[IMAGES].elsewhere
+    elsewhere = parts[VOLUMES if part == VOLUMES else IMAGES].elsewhere
+    # The short description of a VM lacks the drivers of its disks.
+    method = "one.vmpool.infoextended" if part == VOLUMES else "one.vmpool.info"
 
     def leave_out(_number: int, why: str) -> None:
         elsewhere.append(why)
 
     with running.oned() as oned:
         images = oned.pool("one.imagepool.info", leave_out)
-        pools = [oned.pool("one.vmpool.info", leave_out, state=state) for state in STORED]
+        pools = [oned.pool(method, leave_out, state=state) for state in STORED]
         stores = {store.findtext("ID"): store for store in oned.info("one.datastorepool.info")}
     stored = {vm.number: vm for pool in pools for vm in map(Machine, pool)}
     for image in images:
@@ -95,20 +99,28 @@ def _add_image(
     image: Element,
     stored: dict[int, Machine],
 ) -> None:
+    state = text_of(image, "STATE")
+    unfit = "" if state in _RESTING else "it is not ready"
+    owner = f"the image {text_of(image, 'ID')}"
+    source = text_of(image, "SOURCE")
+    if text_of(store, "DS_MAD") == "lvm" and _group(store) == _san_group(site):
+        if text_of(image, "PERSISTENT") == "1":
+            parts[VOLUMES].elsewhere.append(f"{owner} is not saved: {_THIN}")
+        elif source:
+            parts[VOLUMES].add(f"dev/{_group(store)}/img-one-{text_of(image, 'ID')}", owner, unfit)
+        return
     part = SAN if _has_san_bridge(site, store) else IMAGES
     if text_of(store, "DS_MAD") != "fs" or (part == IMAGES and _bridges(store)):
         name = text_of(store, "NAME")
         parts[IMAGES].elsewhere.append(f"the datastore {name} is not saved: it is elsewhere")
         return
-    state = text_of(image, "STATE")
-    unfit = "" if state in _RESTING else "it is not ready"
     writer = None
     if state == _USED_PERSISTENT:
         users = image.findall("VMS/ID")
         writer = stored.get(number_of(users[0], ".")) if len(users) == 1 else None
         unfit = "" if writer else "a machine writes to it"
-    if source := text_of(image, "SOURCE"):
-        parts[part].add(source, f"the image {text_of(image, 'ID')}", unfit, writer)
+    if source:
+        parts[part].add(source, owner, unfit, writer)
 
 
 def _add_vm(parts: dict[str, Listing], site: Site, store: Element, vm: Machine) -> None:
@@ -121,11 +133,38 @@ def _add_vm(parts: dict[str, Listing], site: Site, store: Element, vm: Machine) 
         return
     # Ceph's and LVM's drivers move the folder to the front-end, too (src/tm_mad/*/mv).
     parts[IMAGES].add(folder, f"machine {vm.number}")
-    if driver not in _OF_FILES:
+    if (
+        driver in LVM
+        and _san_group(site)
+        and (driver == "lvm" or _group(store) == _san_group(site))
+    ):
+        _add_volumes(parts[VOLUMES], _group(store), vm)
+    elif driver not in _OF_FILES:
         parts[IMAGES].elsewhere.append(
             f"of the machines in the datastore {text_of(store, 'NAME')}, only the folders are"
             " saved: their disks are elsewhere"
         )
+
+
+def _add_volumes(volumes: Listing, group: str, vm: Machine) -> None:
+    for disk in vm.element.findall("TEMPLATE/DISK"):
+        number = number_of(disk, "DISK_ID")
+        owner = f"disk {number} of machine {vm.number}"
+        driver = text_of(disk, "TM_MAD") or system_driver(vm)
+        if driver == "lvm" or (driver in LVM and is_thin(disk)):
+            volumes.elsewhere.append(f"{owner} is not saved: {_THIN}")
+        elif driver in LVM:
+            volumes.add(f"dev/{group}/lv-one-{vm.number}-{number}", owner, writer=vm)
+        elif driver not in _OF_FILES:
+            volumes.elsewhere.append(f"{owner} is not saved: it is elsewhere")
+
+
+def _group(store: Element) -> str:
+    return f"vg-one-{text_of(store, 'ID')}"
+
+
+def _san_group(site: Site) -> str:
+    return site.san.volume_group if site.san and site.san.driver is SanDriver.LVM else ""
 
 
 def _bridges(store: Element) -> list[str]:

@@ -18,7 +18,8 @@ from typing import Final
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.backup import Saved
 from b2ct.maintain.backups.restic import Restic
-from b2ct.maintain.backups.stores import SiteStore
+from b2ct.maintain.backups.stores import VOLUMES, SiteStore
+from b2ct.maintain.backups.volumes import drivers_lock, volumes_command
 from b2ct.maintain.site import RunningSite
 from b2ct.model.paths import RESTORE_NOTES
 from b2ct.node import packing
@@ -143,8 +144,12 @@ class Archives:
         store, what, replaced = one.store, f"restore {one.store.what}", False
         lists = _survivors(one), f"{_WRITTEN}/{one.name}"
         script = program("unpack", store.user, *lists, self.aside, *left)
+        has_volumes = one.name == VOLUMES
+        if has_volumes:
+            script = volumes_command(self.running, "restore")
         for name in one.nodes_now(self.running):
-            done = json.loads(feed(self.running, name, what, script, self._read(one.name)))
+            with drivers_lock(self.running) if has_volumes else contextlib.nullcontext():
+                done = json.loads(feed(self.running, name, what, script, self._read(one.name)))
             if store.load:
                 before_load()
                 load = f"{settings} {one.command(store.load, done['first'])}"

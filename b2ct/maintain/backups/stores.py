@@ -11,13 +11,14 @@ from b2ct.collection.roles import Store, arguments, declaration
 from b2ct.derived.datastore_folders import location
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, step_of
-from b2ct.model import Site
+from b2ct.model import SanDriver, Site
 from b2ct.model.paths import DATASTORES
 
-#: The parts whose contents oned names: files of the front-end, and files on GFS2.
+#: The parts whose contents oned names: files of the front-end, files on GFS2, and logical volumes.
 IMAGES: Final = "images"
 SAN: Final = "san"
-LISTED: Final = (IMAGES, SAN)
+VOLUMES: Final = "volumes"
+LISTED: Final = (IMAGES, SAN, VOLUMES)
 
 
 @dataclass(frozen=True)
@@ -73,6 +74,8 @@ def member_with_san(running: RunningSite, members: Iterable[str]) -> str:
     assert san is not None
     mount = shlex.quote(san.filesystem.mount)
     probe = f"mountpoint {mount} >&2 && ls {mount} >/dev/null"
+    if san.driver is SanDriver.LVM:
+        probe = shlex.join(["lvm", "vgs", "--readonly", san.volume_group])
     reasons = []
     for name in members:
         answer = running.hosts.run(name, probe)

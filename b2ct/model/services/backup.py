@@ -40,7 +40,7 @@ class Backup(Model):
         True, description="Whether to delete old backups; false for an append-only repository"
     )
     images: bool = Field(
-        True, description="Whether to include the front-end's images and undeployed VMs"
+        True, description="Whether to include images and undeployed VMs, also on the SAN"
     )
     hours: Annotated[int, Field(ge=1, le=8760), NOT_A_BOOLEAN, HOURS] = Field(
         26, description="Hours after which the latest backup is overdue"

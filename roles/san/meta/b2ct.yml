@@ -14,3 +14,10 @@ backup:
     files: for one; do test -e "$one" || continue; printf '%s\0' "$one"; test ! -e "$one.snap" || printf '%s\0' "$one.snap"; done
     user: oneadmin
     room: /var/lib/one/datastores
+  volumes:
+    what: the logical volumes of images and undeployed VMs
+    group: san
+    when: {san_driver: lvm}
+    node: member
+    # They are not files: the program volumes copies those that b2ct names.
+    files: ""

@@ -21,7 +21,7 @@ MEMBERS = ("node1", "node2", "node3")
 MOUNT = f"{{ [ ! -e mounts-san ] || mount -n --bind $NODES/san /{STORES}; }} && PATH="
 
 
-def add_san(bench, driver, **settings):
+def add_san(bench, tm_mad, **settings):
     """Declare a SAN, and give oned's datastores the driver and the bridges."""
     bench.data["hardware"]["box"]["fence"] = [{"agent": "fence_b2ctlab"}]
     del bench.data["hardware"]["box"]["volumes"]["images"]
@@ -31,8 +31,8 @@ def add_san(bench, driver, **settings):
     bench.save()
     for number in (0, 1):
         template = bench.oned.world.get("datastore", number)["template"]
-        at.put(template, "TM_MAD", driver)
-        if driver == "qcow2" or number == 0:
+        at.put(template, "TM_MAD", tm_mad)
+        if tm_mad == "qcow2" or number == 0:
             at.put(template, "BRIDGE_LIST", " ".join(MEMBERS))
     bench.stage.share_disks()
 

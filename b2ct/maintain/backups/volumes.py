@@ -1,0 +1,45 @@
+"""The part with logical volumes, which the nodes' program ``volumes`` copies."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+from collections.abc import Iterator
+from typing import Final
+
+from b2ct.errors import B2ctError
+from b2ct.maintain.site import RunningSite
+from b2ct.node import packing
+from b2ct.remote.connection import LineProgram, NodeBackend
+
+#: The drivers wait as long for each other.
+LOCK_S: Final = 120.0
+
+
+def volumes_command(running: RunningSite, verb: str) -> str:
+    """Return the command that saves or restores volumes on a member."""
+    return shlex.join(["python3", "-Ic", packing.script("volumes"), verb, _group(running)])
+
+
+@contextlib.contextmanager
+def drivers_lock(running: RunningSite) -> Iterator[None]:
+    """Hold the lock on the front-end that is all that guards the volume group's metadata."""
+    front_end = running.frontend().name
+    backend = NodeBackend(running.hosts.connections[front_end], running.hosts.sockets, 0)
+    holder = LineProgram(backend, packing.script("volumes"), "lock", _group(running))
+    with contextlib.closing(holder):
+        try:
+            reason = "" if holder.read(LOCK_S) else holder.error or "the connection has ended"
+        except TimeoutError:
+            reason = "a storage driver of OpenNebula holds the lock"
+        if reason:
+            raise B2ctError(
+                f"{front_end}: cannot lock the volume group {_group(running)}: {reason}",
+                "run the command again when no driver's script is running",
+            )
+        yield
+
+
+def _group(running: RunningSite) -> str:
+    assert running.site.san is not None
+    return running.site.san.volume_group

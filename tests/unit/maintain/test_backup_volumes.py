@@ -1,0 +1,181 @@
+"""Backup and restore of logical volumes, with the real LVM on two loop devices."""
+
+from __future__ import annotations
+
+import fcntl
+import io
+import json
+import os
+import subprocess
+import sys
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from b2ct.maintain.backups import backup
+from b2ct.node.packing import script
+from tests.oned import attributes as at
+from tests.oned import images
+from tests.unit.maintain.test_backup import restic  # noqa: F401 - a fixture
+from tests.unit.maintain.test_backup_days import nights  # noqa: F401 - a fixture
+from tests.unit.maintain.test_backup_san import add_san, start_and_undeploy, stored_vm
+from tests.unit.maintain.test_restore import day  # noqa: F401 - a fixture
+from tests.unit.maintain.test_restore_days import run, take  # noqa: F401 - a fixture
+from tests.unit.test_san_consent import san  # noqa: F401 - a fixture
+
+# ruff: noqa: F811 - the fixtures are imported
+
+pytestmark = pytest.mark.slow
+MIB = 1 << 20
+GROUP = "vg-one-0"
+
+
+class Group:
+    """A volume group with extents of 1 MiB, on LUNs that are full of old data."""
+
+    def __init__(self, san, name=GROUP):
+        self.name = name
+        self.luns = list(san.disks.values())
+        with (san.folder / "lvm.conf").open("a") as file:
+            file.write("global { activation = 0 }\n")
+        for lun in self.luns:
+            Path(lun).write_bytes(b"old!" * (8 * MIB))
+        self.lvm("vgcreate", "--physicalextentsize=1m", name, *self.luns)
+
+    def lvm(self, *words):
+        return subprocess.run(words, check=True, capture_output=True, text=True).stdout
+
+    def create(self, name, *pieces):
+        """Create a volume of (LUN, extent, byte) pieces, and return its content."""
+        for place, (lun, extent, byte) in enumerate(pieces):
+            where = f"{self.luns[lun]}:{extent}"
+            if place:
+                self.lvm("lvextend", "-l+1", f"{self.name}/{name}", where)
+            else:
+                self.lvm("lvcreate", "-an", "-Zn", "-l1", "-n", name, self.name, where)
+            with Path(self.luns[lun]).open("r+b") as file:
+                file.seek((1 + extent) * MIB)
+                file.write(byte * MIB)
+                os.fsync(file.fileno())
+        return b"".join(byte * MIB for _, _, byte in pieces)
+
+    def remove(self, name):
+        self.lvm("lvremove", "-y", f"{self.name}/{name}")
+
+    def volumes(self):
+        """Return the content of each volume, by the map of the physical volumes."""
+        columns = "lv_name,seg_start_pe,pv_name,pvseg_start,pvseg_size"
+        report = self.lvm("pvs", "--segments", "--reportformat=json", "-o", columns)
+        (rows,) = json.loads(report)["report"][0].values()
+        found = {}
+        for row in sorted(rows, key=lambda row: int(row["seg_start_pe"])):
+            if name := row["lv_name"]:
+                data = Path(row["pv_name"]).read_bytes()[(1 + int(row["pvseg_start"])) * MIB :]
+                found[name] = found.get(name, b"") + data[: int(row["pvseg_size"]) * MIB]
+        return found
+
+    def program(self, verb, given):
+        argv = [sys.executable, "-ISc", script("volumes"), verb, self.name]
+        return subprocess.run(argv, input=given, capture_output=True, check=False)
+
+
+def archive(volumes, group=GROUP):
+    data = io.BytesIO()
+    with tarfile.open(fileobj=data, mode="w") as tar:
+        for name, content in volumes.items():
+            member = tarfile.TarInfo(f"dev/{group}/{name}")
+            member.size = len(content)
+            tar.addfile(member, io.BytesIO(content))
+    return data.getvalue()
+
+
+@pytest.fixture
+def group(san):
+    return Group(san)
+
+
+def test_a_restore_that_fails_leaves_no_volume_and_touches_no_other(group):
+    before = {"lv-one-1-0": group.create("lv-one-1-0", (0, 1, b"a"))}
+    whole = archive({"lv-one-2-0": b"b" * 6 * MIB})
+    for given, reason in (
+        (whole[: 5 * MIB], "unexpected end of data"),
+        (archive({"lv-one-2-0": bytes(64 * MIB)}), "insufficient free space"),
+        (archive({"lv-one-2-0": bytes(MIB)}, "vg-one-7"), "the SAN has the group vg-one-0"),
+    ):
+        done = group.program("restore", given)
+        assert done.returncode and reason in done.stderr.decode()
+        assert group.volumes() == before
+
+
+def test_a_restore_keeps_survivors_shows_no_old_data_and_cleans_up_after_a_kill(group):
+    newer = group.create("lv-one-1-0", (0, 1, b"n"), (1, 3, b"w"))
+    same = group.create("lv-one-1-1", (0, 4, b"s"))
+    group.create("b2ct-restoring", (0, 2, b"k"))
+    lost = bytes(2 * MIB) + os.urandom(38 * MIB + 512)
+    saved = {"lv-one-1-0": b"o" * 2 * MIB, "lv-one-1-1": same, "lv-one-2-0": lost}
+    done = group.program("restore", archive(saved))
+    assert json.loads(done.stdout)["differ"] == [f"/dev/{GROUP}/lv-one-1-0"]
+    padded = lost.ljust(41 * MIB, b"\0")
+    assert group.volumes() == {"lv-one-1-0": newer, "lv-one-1-1": same, "lv-one-2-0": padded}
+
+
+def test_a_volume_that_is_removed_while_it_is_read_is_reported(group):
+    group.create("img-one-1", (0, 0, b"a"))
+    argv = [sys.executable, "-ISc", script("volumes"), "save", GROUP]
+    pipe = subprocess.PIPE
+    with subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe) as saving:
+        saving.stdin.write(f"/dev/{GROUP}/img-one-1\0".encode())
+        saving.stdin.close()
+        saving.stdout.read(1)
+        group.remove("img-one-1")
+        saving.stdout.read()
+        assert b"img-one-1: the volume changed" in saving.stderr.read()
+    assert saving.returncode == 1
+
+
+def test_thick_disks_are_saved_and_the_others_are_named(nights, bench, group):
+    add_san(bench, "fs_lvm_ssh", driver="lvm", volume_group=GROUP)
+    disk = f"DISK=[IMAGE_ID={nights.image('os')}]"
+    thick, woken, lost = (stored_vm(bench, "fs_lvm_ssh", disk) for _ in range(3))
+    thin = stored_vm(bench, "fs_lvm_ssh", disk.replace("]", ",LVM_THIN_ENABLE=YES]"))
+    content = group.create(f"lv-one-{thick}-0", (1, 9, b"a"), (0, 7, b"b"), (0, 2, b"c"))
+    group.create(f"lv-one-{woken}-0", (0, 0, b"w"))
+    bench.program(bench.nodes / "node1/bin/lvm", "#!/bin/sh\necho no such group >&2; exit 5\n")
+
+    def progress(what, *_):
+        if what == "saving volumes":
+            start_and_undeploy(bench, woken)
+
+    with bench.running() as running:
+        work = backup.backup(running, nights.restic, progress, create=False)
+        work.perform()
+    assert work.good and "node1 cannot reach the SAN: no such group" in "".join(work.notes)
+    assert nights.files("volumes") == {f"dev/{GROUP}/lv-one-{thick}-0": content.decode()}
+    missing = "\n".join(nights.listed()[-1].about.missing)
+    assert f"disk 0 of machine {thin} is not saved: it is a thin volume; use a backup" in missing
+    assert f"disk 0 of machine {woken} is not saved: the VM was started" in missing
+    assert f"/dev/{GROUP}/lv-one-{lost}-0 is missing" in missing
+
+
+def test_images_of_the_driver_lvm_come_back_under_its_lock(day, take, san, monkeypatch):
+    bench = day.bench
+    group = Group(san, "vg-one-1")
+    add_san(bench, "lvm", driver="lvm", volume_group=group.name)
+    at.put(bench.oned.world.get("datastore", 1)["template"], "DS_MAD", "lvm")
+    text = "NAME=os\nTYPE=DATABLOCK\nSIZE=1\nFORMAT=raw\nSOURCE=vg-one-1/img-one-1"
+    name = f"img-one-{images.image_allocate(bench.oned, bench.stage.admin, text, 1)}"
+    content = group.create(name, (1, 5, b"i"))
+    take()
+    group.remove(name)
+    lock = bench.put("control1", "var/lock/one/tm-onelvm-vg-one-1.lock")
+    lock.parent.chmod(0o777)
+    lock.chmod(0o666)
+    with lock.open() as held, monkeypatch.context() as patch:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        patch.setattr("b2ct.maintain.backups.volumes.LOCK_S", 2)
+        assert "cannot lock the volume group" in run(day, "--only", "volumes", code=1)
+    assert group.volumes() == {}
+    run(day, "--only", "volumes")
+    assert group.volumes() == {name: content}
+    assert "skip" in group.lvm("lvs", "--noheadings", "-o", "lv_skip_activation")
