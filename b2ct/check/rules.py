@@ -191,6 +191,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     ha.times,
     ha.volumes,
     ha.services,
+    ha.datastores,
     namesakes.letter_case,
     buildings.names,
     buildings.majorities,

@@ -99,13 +99,8 @@ opennebula:
       path: https://repo.almalinux.org/almalinux/9/cloud/x86_64/images/AlmaLinux-9-GenericCloud-latest.x86_64.qcow2
   acls:
     - {users: "@belle", resources: [NET], which: "%production", rights: [USE]}
-  hooks:
-    host_error:
-      resource: HOST
-      state: ERROR
-      command: b2ct/host_failure
-      arguments: $TEMPLATE --cycles 2
-      arguments_stdin: true
+  # A SAN implies this for a new cloud. VMs with B2CT_RELAUNCH = "YES" then survive the loss of their host.
+  fence_failed_hosts: true
 
 # Belle II's DIRAC starts these virtual machines when it has jobs. From this section come their
 # template, user, group and quota. The user's password is in vault.yml, in
@@ -128,6 +123,7 @@ ha:
   links: [service, public]
   volumes:
     database: {mount: /var/lib/mysql}
+    images: {mount: /var/lib/one}
 
 # The public address of the web interface. The directors forward connections to the active control
 # node, where FireEdge runs.
@@ -170,7 +166,7 @@ hardware:
       var: {size: 60GiB, mount: /var}
       swap: {purpose: swap, size: 8GiB}
       database: {purpose: drbd, size: 100GiB}
-      images: {purpose: datastore, size: rest, mount: /var/lib/one}
+      images: {purpose: drbd, size: 150GiB}
     # Each node of the failover pair must be able to fence the other one.
     fence:
       - agent: fence_ipmilan

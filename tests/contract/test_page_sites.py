@@ -65,7 +65,6 @@ NAT = "--vm-range none"
 EL = "--release almalinux-9"
 ONE_LINK = "watch each other over one network"
 READINGS = {
-    "explanation/failover-pair.md": Reading(PAIR, notes={ONE_LINK: "With only one link"}),
     "explanation/service-addresses.md": Reading(PAIR, CACHE + TWO_OF_EACH),
     "explanation/shared-storage.md": Reading(
         notes={
@@ -112,7 +111,7 @@ READINGS = {
     "how-to/run-a-batch-queue.md": Reading(
         notes={"the homes of the users are in": "a note until you give them a volume"}
     ),
-    "how-to/run-a-failover-pair.md": Reading(f"{PAIR} {EL}", notes={ONE_LINK: "With only one,"}),
+    "how-to/run-a-failover-pair.md": Reading(f"{PAIR} {EL}", notes={ONE_LINK: "With one link,"}),
     "how-to/set-bond-options.md": Reading(notes={"(LACP)": "groups these ports with LACP"}),
     "how-to/share-images-of-virtual-machines.md": Reading(given=CACHE),
     "how-to/use-a-second-subnet.md": Reading(

@@ -41,6 +41,7 @@ def without_ipv4(**changes: Any) -> dict[str, Any]:
                 node["addresses"][name] = {"ipv6": f"{prefix}::{host:x}"}
     raw["site"]["dns"]["servers"] = ["2001:db8::53"]
     del raw["ha"], raw["lvs"], raw["hardware"]["control"]["volumes"]["database"]
+    del raw["hardware"]["control"]["volumes"]["images"]
     return raw | changes
 
 

@@ -63,8 +63,6 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for old, more in {
         "      rule: {type: nvme": "      raid: 1\n      count: 2\n",
         "    roles: [hypervisor]": "    building: hall\n",
-        "    database: {mount:": "    usage: {mount: /var/lib/one/b2ct}\n",
-        "      database: {purpose": "      usage: {purpose: drbd, size: 1GiB}\n",
         "backup: {repository": "usage: {}\nidle: {}\n",
     }.items():
         text = text.replace(f"\n{old}", f"\n{more}{old}", 1)

@@ -7,8 +7,10 @@ from typing import Final
 
 from b2ct.check.machines.fencing import fence_device_path
 from b2ct.check.named import check_names, with_paths
-from b2ct.check.report import Report
-from b2ct.derived.pair import pair
+from b2ct.check.report import Report, short_list
+from b2ct.derived.datastore_folders import inside, location
+from b2ct.derived.pair import front_end_pair, pair
+from b2ct.derived.storage import placements
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import (
     AGENTS_WITHOUT_POWER_OFF,
@@ -23,6 +25,7 @@ from b2ct.model import (
     format_size,
     merged_hardware,
 )
+from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.paths import MARIADB_DATA, ONEADMIN_HOME
 from b2ct.text.suggest import did_you_mean
 
@@ -304,6 +307,37 @@ def services(report: Report) -> None:
         _data(report, HaService.MARIADB, MARIADB_DATA)
     if HaService.OPENNEBULA in site.ha.services and not mariadb:
         _data(report, HaService.OPENNEBULA, ONEADMIN_HOME)
+
+
+def datastores(report: Report) -> None:
+    """The files that the front-end keeps for a datastore are on a replicated volume."""
+    site = report.site
+    failover = front_end_pair(site)
+    if failover is None:
+        return
+    local = {
+        name: placement
+        for name, placement in placements(site).items()
+        if placement.on_front_end and not failover.mounts(placement.folder)
+    }
+    if not local:
+        return
+    # A built-in datastore may be unused: that for files, or one with a replacement of its type.
+    optional = {DatastoreType.FILE}
+    optional |= {other.store.type for name, other in placements(site).items() if name not in local}
+    is_used = any(
+        name in site.opennebula.datastores or placement.store.type not in optional
+        for name, placement in local.items()
+    )
+    mount = ONEADMIN_HOME if inside(location(site), ONEADMIN_HOME) else location(site)
+    (report.fault if is_used else report.note)(
+        ("ha", "volumes"),
+        f"the front-end's files of {short_list([repr(name) for name in local])} in {location(site)}"
+        " are not replicated: after a failover, those images and undeployed VMs are unavailable",
+        f"add a volume of purpose drbd with mount: {mount}; on a deployed site, see"
+        " docs/how-to/run-a-failover-pair.md, Replicate the datastores of a deployed site",
+        depends_on=[("opennebula",), ("nfs",), ("san",), ("nodes",)],
+    )
 
 
 def _database_of_opennebula(report: Report) -> None:

@@ -12,6 +12,7 @@ from typing import Final
 
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
+from b2ct.node import packing
 from b2ct.opennebula.frontend import with_oned
 
 #: With the word "new" it changes the password in oned, and prints it; else it reads it. A site that
@@ -43,7 +44,10 @@ def _replace(running: RunningSite, work: Work) -> None:
     # The units allow three starts in a minute; reset-failed clears that count.
     # A restart gives the guard a new secret; a site that an earlier release has deployed has none.
     guard = "systemctl try-restart b2ct-guard.service 2>/dev/null"
-    restart = f"{guard}; systemctl reset-failed {units}; systemctl try-restart {units}"
+    restarter = "systemctl try-restart"
+    if running.site.ha:
+        restarter = shlex.join(["python3", "-I", "-c", packing.script("restart")])
+    restart = f"{guard}; systemctl reset-failed {units}; {restarter} {units}"
     try:
         password = running.run(front.name, "change serveradmin", f"{change} new", _LIMIT_S)
         standby = {name: change for name in running.site.ha_nodes if name != front.name}

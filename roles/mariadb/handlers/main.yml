@@ -6,9 +6,21 @@
     state: restarted
   throttle: 1
   when:
-    - __mariadb_here
+    - not mariadb_failover
     - not mariadb_galera or (__mariadb_was_primary | default(false))
   notify: Wait until this server is synchronized
+
+# Pacemaker must not count the restart as a failure.
+- name: Restart MariaDB in an HA pair
+  ansible.builtin.command:
+    argv: [python3, -I, "-", "{{ __mariadb_service }}"]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
+  listen: Restart MariaDB
+  when:
+    - mariadb_failover
+    - __mariadb_here
 
 - name: Wait until this server is synchronized
   ansible.builtin.command:

@@ -5,21 +5,22 @@
     argv: [systemctl, try-restart, b2ct-guard.service]
   changed_when: true
 
+# The program "restart" keeps Pacemaker from counting a restart as a failure, and starts nothing on a standby node.
+# On a busy machine, oned can end at its start with "Driver initialization time out".
 - name: Restart oned
-  ansible.builtin.systemd_service:
-    name: opennebula
-    state: restarted
-  # On a busy machine, oned can end at its start with "Driver initialization time out". Its unit allows three starts in a minute.
-  register: __opennebula_frontend_start
-  until: __opennebula_frontend_start is succeeded
-  retries: 3
-  delay: 30
+  ansible.builtin.command:
+    argv: [python3, -I, "-", --attempts=4, opennebula]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula' in __opennebula_frontend_running
 
 - name: Restart opennebula-scheduler
-  ansible.builtin.systemd_service:
-    name: opennebula-scheduler
-    state: restarted
+  ansible.builtin.command:
+    argv: [python3, -I, "-", opennebula-scheduler]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-scheduler' in __opennebula_frontend_running
 
 - name: Restart the dispatcher
@@ -30,21 +31,27 @@
   when: opennebula_frontend_active and not ansible_check_mode
 
 - name: Restart opennebula-flow
-  ansible.builtin.systemd_service:
-    name: opennebula-flow
-    state: restarted
+  ansible.builtin.command:
+    argv: [python3, -I, "-", opennebula-flow]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-flow' in __opennebula_frontend_running
 
 - name: Restart opennebula-gate
-  ansible.builtin.systemd_service:
-    name: opennebula-gate
-    state: restarted
+  ansible.builtin.command:
+    argv: [python3, -I, "-", opennebula-gate]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-gate' in __opennebula_frontend_running
 
 - name: Restart opennebula-fireedge
-  ansible.builtin.systemd_service:
-    name: opennebula-fireedge
-    state: restarted
+  ansible.builtin.command:
+    argv: [python3, -I, "-", opennebula-fireedge]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-fireedge' in __opennebula_frontend_running
 
 - name: Restart opennebula-guacd
@@ -54,9 +61,11 @@
   when: not ansible_check_mode and 'opennebula-guacd' in __opennebula_frontend_running
 
 - name: Restart opennebula-sunstone
-  ansible.builtin.systemd_service:
-    name: opennebula-sunstone
-    state: restarted
+  ansible.builtin.command:
+    argv: [python3, -I, "-", opennebula-sunstone]
+    stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
+  changed_when: true
+  tags: [risk_restart]
   when: opennebula_frontend_active and not ansible_check_mode and 'opennebula-sunstone' in __opennebula_frontend_running
 
 - name: Let the service that executes the hooks read the new password

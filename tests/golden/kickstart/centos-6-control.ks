@@ -107,7 +107,7 @@ node_facts() {
         NODE_MACS='52:54:00:20:00:11 52:54:00:20:00:12'
         NODE_CARDS='eno1=52:54:00:20:00:11 eno2=52:54:00:20:00:12'
         DISK_KIND=rule DISK_VALUE='' DISK_TYPE=ssd
-        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=214780
+        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=367356
         ;;
     esac
 }
@@ -125,11 +125,10 @@ node_files() {
         '@efi part /boot/efi --fstype=efi --size=200 --ondisk=@{disk}' \
         'part /boot --fstype=ext4 --size=500 --ondisk=@{disk}' \
         'part pv.01 --size=1024 --grow --ondisk=@{disk}' \
-        'volgroup b2ct pv.01 --reserved-space=102400' \
+        'volgroup b2ct pv.01 --reserved-space=256000' \
         'logvol / --vgname=b2ct --name=root --size=40960 --fstype=ext4' \
         'logvol /var --vgname=b2ct --name=var --size=61440 --fstype=ext4' \
         'logvol swap --vgname=b2ct --name=swap --size=8192 --fstype=swap' \
-        'logvol /var/lib/one --vgname=b2ct --name=images --size=1024 --grow --fstype=ext4' \
         'bootloader --location=mbr --driveorder=@{disk} --timeout=5 --append="console=tty0 console=ttyS0,115200n8"'
         put_file 0644 '/etc/sysconfig/network-scripts/ifcfg-@{nic:eno1}' \
         'DEVICE=@{nic:eno1}' \
@@ -201,7 +200,8 @@ node_files() {
         '  "scrubbed": false' \
         '}'
         put_file 0644 /etc/b2ct/volumes \
-        'database 102400'
+        'database 102400' \
+        'images 153600'
         ;;
     esac
 }
@@ -210,7 +210,7 @@ profile_facts() {
     case $1 in
     control)
         DISK_KIND=rule DISK_VALUE='' DISK_TYPE=ssd
-        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=214780
+        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=367356
         NET_NAME=service NET_SUBNET=10.20.0.0/24 NET_VLAN=0
         NET_FIRST=169082880 NET_LAST=169083135 NET_GATEWAY=10.20.0.1
         NET_DNS=192.0.2.53 NET_DEFAULT=dhcp
@@ -234,11 +234,10 @@ profile_files() {
         '@efi part /boot/efi --fstype=efi --size=200 --ondisk=@{disk}' \
         'part /boot --fstype=ext4 --size=500 --ondisk=@{disk}' \
         'part pv.01 --size=1024 --grow --ondisk=@{disk}' \
-        'volgroup b2ct pv.01 --reserved-space=102400' \
+        'volgroup b2ct pv.01 --reserved-space=256000' \
         'logvol / --vgname=b2ct --name=root --size=40960 --fstype=ext4' \
         'logvol /var --vgname=b2ct --name=var --size=61440 --fstype=ext4' \
         'logvol swap --vgname=b2ct --name=swap --size=8192 --fstype=swap' \
-        'logvol /var/lib/one --vgname=b2ct --name=images --size=1024 --grow --fstype=ext4' \
         'bootloader --location=mbr --driveorder=@{disk} --timeout=5 --append="console=tty0 console=ttyS0,115200n8"'
         put_file 0644 '/etc/sysconfig/network-scripts/ifcfg-@{card}' \
         'DEVICE=@{card}' \
@@ -268,7 +267,8 @@ profile_files() {
         '  "scrubbed": false' \
         '}'
         put_file 0644 /etc/b2ct/volumes \
-        'database 102400'
+        'database 102400' \
+        'images 153600'
         ;;
     esac
 }

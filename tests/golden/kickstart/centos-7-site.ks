@@ -96,14 +96,14 @@ node_facts() {
         NODE_MACS='52:54:00:20:00:11 52:54:00:20:00:12'
         NODE_CARDS='eno1=52:54:00:20:00:11 eno2=52:54:00:20:00:12'
         DISK_KIND=rule DISK_VALUE='' DISK_TYPE=ssd
-        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=215704
+        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=368280
         ;;
     control2)
         NODE_KIND=control NODE_SERIAL=CZ3001AAAB
         NODE_MACS='52:54:00:20:00:21 52:54:00:20:00:22'
         NODE_CARDS='eno1=52:54:00:20:00:21 eno2=52:54:00:20:00:22'
         DISK_KIND=rule DISK_VALUE='' DISK_TYPE=ssd
-        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=215704
+        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=368280
         ;;
     node1)
         NODE_KIND=hypervisor NODE_SERIAL=''
@@ -135,11 +135,10 @@ node_files() {
         reqpart \
         'part /boot --fstype=xfs --size=1024 --ondisk=@{disk}' \
         'part pv.01 --size=1024 --grow --ondisk=@{disk}' \
-        'volgroup b2ct pv.01 --reserved-space=102400' \
+        'volgroup b2ct pv.01 --reserved-space=256000' \
         'logvol / --vgname=b2ct --name=root --size=40960 --fstype=xfs' \
         'logvol /var --vgname=b2ct --name=var --size=61440 --fstype=xfs' \
         'logvol swap --vgname=b2ct --name=swap --size=8192 --fstype=swap' \
-        'logvol /var/lib/one --vgname=b2ct --name=images --size=1024 --grow --fstype=xfs' \
         'bootloader --location=mbr --boot-drive=@{disk} --timeout=5 --append="console=tty0 console=ttyS0,115200n8" --iscrypted --password=grub.pbkdf2.sha512.10000.5A17.F00D'
         put packages.ks \
         '@^minimal' \
@@ -233,7 +232,8 @@ node_files() {
         '  "scrubbed": false' \
         '}'
         put_file 0644 /etc/b2ct/volumes \
-        'database 102400'
+        'database 102400' \
+        'images 153600'
         ;;
     control2)
         put network.ks \
@@ -246,11 +246,10 @@ node_files() {
         reqpart \
         'part /boot --fstype=xfs --size=1024 --ondisk=@{disk}' \
         'part pv.01 --size=1024 --grow --ondisk=@{disk}' \
-        'volgroup b2ct pv.01 --reserved-space=102400' \
+        'volgroup b2ct pv.01 --reserved-space=256000' \
         'logvol / --vgname=b2ct --name=root --size=40960 --fstype=xfs' \
         'logvol /var --vgname=b2ct --name=var --size=61440 --fstype=xfs' \
         'logvol swap --vgname=b2ct --name=swap --size=8192 --fstype=swap' \
-        'logvol /var/lib/one --vgname=b2ct --name=images --size=1024 --grow --fstype=xfs' \
         'bootloader --location=mbr --boot-drive=@{disk} --timeout=5 --append="console=tty0 console=ttyS0,115200n8" --iscrypted --password=grub.pbkdf2.sha512.10000.5A17.F00D'
         put packages.ks \
         '@^minimal' \
@@ -344,7 +343,8 @@ node_files() {
         '  "scrubbed": false' \
         '}'
         put_file 0644 /etc/b2ct/volumes \
-        'database 102400'
+        'database 102400' \
+        'images 153600'
         ;;
     node1)
         put network.ks \
@@ -647,7 +647,7 @@ profile_facts() {
     case $1 in
     control)
         DISK_KIND=rule DISK_VALUE='' DISK_TYPE=ssd
-        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=215704
+        DISK_MIN=400000000000 DISK_MAX=500000000000 DISK_ERASE=blank DISK_NEED_MIB=368280
         NET_NAME=service NET_SUBNET=10.20.0.0/24 NET_VLAN=0
         NET_FIRST=169082880 NET_LAST=169083135 NET_GATEWAY=10.20.0.1
         NET_DNS=192.0.2.53 NET_DEFAULT=dhcp
@@ -679,11 +679,10 @@ profile_files() {
         reqpart \
         'part /boot --fstype=xfs --size=1024 --ondisk=@{disk}' \
         'part pv.01 --size=1024 --grow --ondisk=@{disk}' \
-        'volgroup b2ct pv.01 --reserved-space=102400' \
+        'volgroup b2ct pv.01 --reserved-space=256000' \
         'logvol / --vgname=b2ct --name=root --size=40960 --fstype=xfs' \
         'logvol /var --vgname=b2ct --name=var --size=61440 --fstype=xfs' \
         'logvol swap --vgname=b2ct --name=swap --size=8192 --fstype=swap' \
-        'logvol /var/lib/one --vgname=b2ct --name=images --size=1024 --grow --fstype=xfs' \
         'bootloader --location=mbr --boot-drive=@{disk} --timeout=5 --append="console=tty0 console=ttyS0,115200n8" --iscrypted --password=grub.pbkdf2.sha512.10000.5A17.F00D'
         put packages.ks \
         '@^minimal' \
@@ -730,7 +729,8 @@ profile_files() {
         '  "scrubbed": false' \
         '}'
         put_file 0644 /etc/b2ct/volumes \
-        'database 102400'
+        'database 102400' \
+        'images 153600'
         ;;
     hypervisor)
         put network.ks \

@@ -71,7 +71,7 @@ def test_networks_that_share_a_bond_share_a_wire() -> None:
     # control1 has service and public on one bond, so service, private and public meet.
     assert found.segments == (("private", "public", "service"),)
     assert [card.name for card in found.guests[0].cards] == ["eno1", "eno2"]
-    assert found.guests[0].volumes == {"database": 100 << 30}
+    assert found.guests[0].volumes == {"database": 100 << 30, "images": 150 << 30}
 
 
 def test_another_release_is_refused() -> None:

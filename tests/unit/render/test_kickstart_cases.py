@@ -109,7 +109,8 @@ def test_what_pre_writes_is_what_was_judged(release, whole_site, machine):
     assert handler.ignoredisk.onlyuse == [disk]
     assert handler.clearpart.drives == [disk]
     assert {volume.vgname for volume in handler.logvol.lvList} == {"b2ct"}
-    assert {volume.mountpoint for volume in handler.logvol.lvList} >= {"/", "swap", "/var/lib/one"}
+    mounts = {"/", "swap", "/var/lib/one" if whole_site else "/var"}
+    assert {volume.mountpoint for volume in handler.logvol.lvList} >= mounts
     assert [network.ip for network in handler.network.network if network.ip]
     assert "qemu-kvm" in handler.packages.packageList or not whole_site
     assert "tcpdump" in handler.packages.packageList
@@ -146,7 +147,7 @@ class TestSays:
         assert ks.text.count("ntp1.example.org") == 1 and ks.text.count("ntp2.example.org") == 1
 
     def test_drbd_volume_has_room_and_no_file_system(self, ks):
-        assert "'volgroup b2ct pv.01 --reserved-space=102400'" in ks.text
+        assert "'volgroup b2ct pv.01 --reserved-space=256000'" in ks.text
         assert "database" not in re.findall(r"logvol.*", ks.text)
         assert "'database 102400'" in ks.text
 

@@ -166,6 +166,7 @@ class TestPlace:
         calls = [line for line in node.machine.calls().splitlines() if line.startswith("lvm ")]
         volumes = [
             "lvm lvcreate --yes --wipesignatures y --size 102400m --name database b2ct",
+            "lvm lvcreate --yes --wipesignatures y --size 153600m --name images b2ct",
         ]
         assert calls == [
             *(volumes if drbd else []),

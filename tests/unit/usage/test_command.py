@@ -111,6 +111,7 @@ def test_bad_sections(tmp_path, text, error):
 
 def test_a_pair_needs_a_replicated_store(tmp_path):
     text = (ROOT / "inventories/example/site.yml").read_text() + "usage: {}\n"
+    text = text.replace("    images: {mount: /var/lib/one}\n", "")
     assert "a failover would lose the sums" in str(told(tmp_path, text))
     text = text.replace("{mount: /var/lib/mysql}", "{mount: /var/lib/one/b2ct}")
     assert "a failover would lose the sums" not in str(told(tmp_path, text))

@@ -115,7 +115,7 @@ def refuse_if_isolated(oned: Client, name: str) -> None:
         return
     raise OneError(
         f"{name} was not fenced: {sign}, so this machine's own network may be the cause; see"
-        ' "Hypervisors that fail" in docs/explanation/failover-pair.md'
+        ' "Hypervisor failures" in docs/explanation/failover-pair.md'
     )
 
 

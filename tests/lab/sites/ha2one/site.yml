@@ -33,7 +33,7 @@ ha:
   deadtime: 60
   volumes:
     database: {mount: /var/lib/mysql}
-    images: {mount: /var/lib/one/datastores}
+    images: {mount: /var/lib/one}
 
 opennebula:
   version: "7.4"
@@ -49,7 +49,7 @@ hardware:
     volumes:
       root: {size: 20GiB, mount: /}
       database: {purpose: drbd, size: 768MiB}
-      images: {purpose: drbd, size: 256MiB}
+      images: {purpose: drbd, size: 512MiB}
 
 nodes:
   control1:

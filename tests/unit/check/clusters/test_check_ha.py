@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.errors import Fault, Note
+from b2ct.load import read_site
 from tests.unit.site_texts import BASE, HEAD, Apple, altered, notes, told
 
 #: A pair of Debian machines that differ in nothing but name and addresses.
@@ -58,6 +60,10 @@ nodes:
     macs: {{eno1: "52:54:00:20:00:21"}}
     addresses: {{service: 10.20.0.21}}
 """
+#: The same with replicated datastores, as `b2ct new` writes it.
+REPLICATED = SITE.replace("hardware:\n", "    images: {mount: /var/lib/one}\nhardware:\n").replace(
+    "nodes:\n", "      images: {purpose: drbd, size: 100GiB}\nnodes:\n"
+)
 HERE = "  address: control\n"
 
 PROBLEMS = [
@@ -264,3 +270,26 @@ def test_one_link_is_worth_a_note(tmp_path: Path) -> None:
 
 def test_a_site_without_a_pair_has_none(tmp_path: Path) -> None:
     assert not any(": ha" in note for note in notes(tmp_path, BASE))
+
+
+@pytest.mark.parametrize(
+    ("mount", "is_enough"),
+    [("/var/lib/one", True), ("/var/lib/one/datastores", True), ("/var/lib/one/b2ct", False),
+     ("/var/lib/one/datastores/1", False)],
+)  # fmt: skip
+def test_the_front_ends_datastores_are_replicated(tmp_path, mount, is_enough):
+    """It is a fault and no problem, so that a deployed site can still be backed up and repaired."""
+    (tmp_path / "site.yml").write_text(REPLICATED.replace("/var/lib/one}", f"{mount}}}"))
+    found = [
+        note for note in read_site(tmp_path / "site.yml").notes if "ha.volumes" in note.message
+    ]
+    assert [type(note) for note in found] == ([] if is_enough else [Fault])
+    assert all("'system'" in note.message and "not replicated" in note.message for note in found)
+
+
+def test_a_built_in_datastore_that_may_be_unused_gets_a_note(tmp_path):
+    example = Path(__file__).parents[4] / "inventories/example/site.yml"
+    text = example.read_text().replace("    images: {mount: /var/lib/one}\n", "")
+    (tmp_path / "site.yml").write_text(text)
+    found = read_site(tmp_path / "site.yml").notes
+    assert [type(note) for note in found if "are not replicated" in note.message] == [Note]
