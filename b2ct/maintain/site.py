@@ -36,6 +36,8 @@ PAUSE_S: float = 10.0
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 #: These start a VM, are about site.yml, would find the work itself, or are about users' disks.
 _NOT_CHECKED = frozenset({"vm", "leftovers", "unfinished", "storage_contents"})
+#: This check says nothing about the running site, and must not block its remedy, `b2ct update`.
+_REPAIRED_BY_UPDATE = "test_next_kernel"
 
 
 @dataclass(frozen=True)
@@ -123,7 +125,8 @@ class RunningSite:
             verify.Limits(narrow=True, old_checks=False),
             shared=self.hosts.sockets,
         )
-        return [f"{one.host}: {one.title}: {' '.join(one.detail.split())}" for one in report.failed]
+        failed = [check for check in report.failed if check.name != _REPAIRED_BY_UPDATE]
+        return [f"{one.host}: {one.title}: {' '.join(one.detail.split())}" for one in failed]
 
     def deploy(
         self, stages: Collection[str] = (), nodes: Collection[str] = (), *, full: bool = False

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import base64
+import json
 import os
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+
+import yaml
 
 from b2ct.clusters.pair import PairStatus, status
 from b2ct.clusters.pair_nodes import PairNodes, open_pair
@@ -40,10 +44,12 @@ class LabPair:
     lab: Lab
     nodes: PairNodes
     inventory: Path
+    #: Further arguments of each play.
+    options: tuple[str, ...] = ()
 
     def play(self, *arguments: str) -> str:
         """Run the stage ha; give Ansible's words."""
-        return played(self.inventory, ROOT / "playbooks" / "ha.yml", *arguments)
+        return played(self.inventory, ROOT / "playbooks" / "ha.yml", *self.options, *arguments)
 
     def active(self) -> str:
         """Give the name of the active node."""
@@ -104,11 +110,11 @@ class LabPair:
 
 
 @contextmanager
-def open_lab_pair(lab: Lab) -> Iterator[LabPair]:
+def open_lab_pair(lab: Lab, *options: str) -> Iterator[LabPair]:
     """Give the pair of a lab that is up; its roles may not have run."""
     inventory = write_inventory(lab.folder, lab.running)
     with open_pair(read_site(inventory / "site.yml"), VaultOptions(), Login()) as nodes:
-        yield LabPair(lab, nodes, inventory)
+        yield LabPair(lab, nodes, inventory, options)
 
 
 def install_unit(lab: Lab) -> None:
@@ -120,3 +126,21 @@ def install_unit(lab: Lab) -> None:
             stdin=UNIT,
         )
         assert done.returncode == 0, done.stderr
+
+
+def install_drbd9(lab: Lab, modules: Path) -> tuple[str, ...]:
+    """Put ready-built modules in front of the kernel's DRBD 8.4.
+
+    Return the arguments with which the role configures DRBD as on Enterprise Linux.
+    """
+    for guest in lab.running.guests:
+        for module in modules.glob("*.ko"):
+            target = f"/lib/modules/$(uname -r)/updates/{module.name}"
+            content = base64.b64encode(module.read_bytes()).decode()
+            done = lab.run(guest.name, f"base64 -d | install -D /dev/stdin {target}", stdin=content)
+            assert done.returncode == 0, done.stderr
+        done = lab.run(guest.name, "depmod && modprobe drbd && sync", limit_s=PATIENCE_S)
+        assert done.returncode == 0, done.stderr
+    variables = yaml.safe_load((ROOT / "roles/drbd/vars/RedHat.yml").read_text())
+    del variables["__drbd_packages"]
+    return ("--extra-vars", json.dumps(variables))

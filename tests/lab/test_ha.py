@@ -2,7 +2,8 @@
 
 The tests build on each other and run in their order: each leaves a whole pair to the next one.
 ``-k heartbeat`` and ``-k pacemaker`` choose an engine; ``B2CT_LAB_DRILLS`` says how many drills
-are done in a row.
+are done in a row. ``B2CT_LAB_DRBD9`` names a folder with modules of DRBD 9 that were built for the
+guests' kernel; the Pacemaker pair then uses them, as on Enterprise Linux.
 """
 
 from __future__ import annotations
@@ -24,13 +25,14 @@ from b2ct.clusters.switch import switch
 from b2ct.errors import B2ctError
 from b2ct.model import HaEngine
 from tests.lab.life import life_of
-from tests.lab.pairs import MOUNT, PATIENCE_S, LabPair, install_unit, open_lab_pair
+from tests.lab.pairs import MOUNT, PATIENCE_S, LabPair, install_drbd9, install_unit, open_lab_pair
 from tests.lab.runs import SITES, b2ct, lab_of, unplugged
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-ha")]
 
 DEADTIME_S = 20.0
 DRILLS = int(os.environ.get("B2CT_LAB_DRILLS", "3"))
+DRBD9 = os.environ.get("B2CT_LAB_DRBD9")
 
 
 def _progress(*_: object) -> None:
@@ -46,7 +48,8 @@ def pair(
 ) -> Iterator[LabPair]:
     with lab_of(SITES / request.param, tmp_path_factory.mktemp("pair")) as lab:
         install_unit(lab)
-        with open_lab_pair(lab) as found:
+        options = install_drbd9(lab, Path(DRBD9)) if DRBD9 and request.param == "ha2p" else ()
+        with open_lab_pair(lab, *options) as found:
             yield found
 
 
@@ -56,6 +59,16 @@ def test_the_roles_make_a_pair(pair: LabPair) -> None:
     assert pair.active() == "control1"
     assert pair.nodes.run("control1", f"echo one > {MOUNT}/name").code == 0
     assert pair.answer() == "one"
+
+
+def has_drbd9(pair: LabPair) -> bool:
+    return bool(DRBD9) and pair.nodes.pair.engine is HaEngine.PACEMAKER
+
+
+def test_the_expected_drbd_version_is_loaded(pair: LabPair) -> None:
+    for name in pair.nodes.names:
+        version = pair.nodes.run(name, "cat /sys/module/drbd/version").text
+        assert version.startswith("9." if has_drbd9(pair) else "8.4."), version
 
 
 def test_a_second_run_changes_nothing_in_check_mode_or_for_real(pair: LabPair) -> None:
@@ -210,6 +223,42 @@ def test_a_full_volume_refuses_writes_and_moves_nothing(pair: LabPair) -> None:
     assert pair.active() == active
     assert {name: pair.starts(name) for name in pair.nodes.names} == starts
     assert {number for number, _ in recorder.acknowledged} <= pair.kept("full")
+
+
+def test_the_weekly_verification_waits_and_differing_blocks_are_repaired(pair: LabPair) -> None:
+    """The repair is the one that docs/how-to/repair-the-failover-pair.md gives for this version."""
+    active = pair.active()
+    standby = pair.nodes.other(active)
+
+    def run(name: str, command: str) -> str:
+        done = pair.nodes.run(name, command, timeout_s=PATIENCE_S)
+        assert done.code == 0, done.reason
+        return done.text
+
+    # A block near the end, which the verification reaches last.
+    block = int(run(active, "blockdev --getsize64 /dev/drbd0")) // 4096 - 2
+    disk = "$(drbdadm sh-ll-dev database)"
+    checksum = f"dd if={disk} bs=4k skip={block} count=1 iflag=direct status=none | sha256sum"
+    run(standby, f"dd if=/dev/urandom of={disk} bs=4k seek={block} count=1 oflag=direct")
+    assert run(standby, checksum) != run(active, checksum)
+    # So that it lasts longer than the script's first pause.
+    command = "peer-device-options" if has_drbd9(pair) else "disk-options"
+    rate = block * 4 // 40
+    run(active, f"drbdadm {command} --c-plan-ahead=0 --resync-rate={rate}k database")
+    state = run(active, "b2ct-drbd-verify && drbdadm status database")
+    run(active, "drbdadm adjust database")
+    assert "database: compared" in state and "Verify" not in state
+    pair.wait(
+        "the difference is reported",
+        lambda: "the copies differ" in run(active, "journalctl --no-pager -t b2ct-drbd -o cat"),
+    )
+    if has_drbd9(pair):
+        run(standby, "drbdadm invalidate --reset-bitmap=no database")
+    else:
+        run(standby, "drbdadm disconnect database && drbdadm connect database")
+    pair.wait("the block is copied", lambda: run(standby, checksum) == run(active, checksum))
+    pair.wait_whole()
+    assert pair.active() == active
 
 
 def test_a_service_that_dies_is_started_again_where_it_was(pair: LabPair) -> None:

@@ -262,3 +262,12 @@ def test_one_hypervisor_without_packages_stops_only_check(tmp_path: Path) -> Non
     (problem,), _ = checked(file)
     assert "7.0 has no public packages for Debian 13, the release of node2" in problem
     assert "node2" in load_site(file).resolved
+
+
+@pytest.mark.parametrize(("repository", "faults"), [("elrepo", 1), ("drbd", 0)])
+def test_a_pair_on_centos_stream_needs_its_own_drbd(tmp_path, repository, faults):
+    raw = yaml.safe_load(EXAMPLE.read_text())
+    raw["install"]["release"] = "centos-stream-9"
+    raw["install"]["repositories"][0]["name"] = repository
+    found = about(notes(tmp_path, yaml.safe_dump(raw, sort_keys=False)), "ha.volumes")
+    assert ["ELRepo builds no DRBD module" in note for note in found] == [True] * faults

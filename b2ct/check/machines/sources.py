@@ -141,7 +141,19 @@ def drbd(report: Report) -> None:
         if name in site.nodes and site.release_of(site.nodes[name]).family is Family.EL
     ]
     known = " ".join(f"{one.name} {one.url}" for one in site.install.repositories).lower()
-    if names and not any(word in known for word in ("elrepo", "drbd")):
+    on_stream = [
+        name for name in names if site.release_of(site.nodes[name]).vendor == "centos-stream"
+    ]
+    if on_stream and "drbd" not in known:
+        report.fault(
+            ("ha", "volumes"),
+            f"ELRepo builds no DRBD module for the kernels of CentOS Stream, which"
+            f" {short_list(on_stream)} would run",
+            "use AlmaLinux, Rocky Linux, RHEL or Debian for the HA pair; or add a repository with"
+            " your own build, and drbd in its name",
+            depends_on=[_REPOSITORIES, *RELEASE_PATHS],
+        )
+    elif names and not any(word in known for word in ("elrepo", "drbd")):
         report.note(
             ("ha", "volumes"),
             f"{short_list(names)} will look for DRBD in ELRepo, which install.repositories does"

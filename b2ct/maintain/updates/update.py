@@ -246,6 +246,11 @@ class _Update:
         failed = f"{{ {said}; exit 1; }}"
         script = f"begun=$(date +%s); {unit} flock /run/b2ct-updates {install} || {failed}"
         self.running.run(self.node.name, "install the updates", script, _PACKAGES_S)
+        question = step_of("base", "updates.sh", "skipped-kernel")
+        if skipped := self.running.run(self.node.name, "be asked", question):
+            self.work.notes.append(
+                f"{self.node.name} boots an older kernel, because {', '.join(skipped.splitlines())}"
+            )
 
     def _restart(self) -> list[str]:
         name = self.node.name

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Callable, Mapping
 from typing import Any
 
 import pytest
 from testinfra.host import Host
 
+from b2ct.data import role_program
 from b2ct.render.package_access import library
 from b2ct.verify.denials import ASK_DENIALS, read_denials
 from b2ct.verify.openings import Rule, beyond
@@ -352,6 +354,16 @@ def test_security_updates(host: Host, variables: Variables, warn: Callable[[str]
     assert f" {start}:00" in calendars[0], f"{timer} starts at {calendars[0].strip()}"
     if _is_el(host) and "CentOS Stream" in host.file("/etc/redhat-release").content_string:
         warn("CentOS Stream marks no update as one for security: run b2ct update regularly")
+
+
+def test_next_kernel(host: Host, warn: Callable[[str], None]) -> None:
+    """The kernel of the next boot has each module that the node needs"""
+    script = shlex.join(["sh", "-c", role_program("base", "updates.sh"), "updates.sh"])
+    page = "see docs/how-to/update.md, A new kernel lacks a module"
+    if skipped := host.check_output(f"{script} skipped-kernel"):
+        warn(f"an older kernel boots, because {', '.join(skipped.splitlines())}; {page}")
+    missing = host.check_output(f"{script} missing-modules")
+    assert not missing, f"{', '.join(missing.splitlines())}: run b2ct update; {page}"
 
 
 def test_selinux(host: Host) -> None:

@@ -51,3 +51,4 @@ base_updates_turn: 0
 base_updates_days: "*-*-*"
 base_updates_reboot: false
 base_updates_exclude: []
+base_updates_kernel: true

@@ -1,9 +1,11 @@
 #!/bin/sh
 # The updates of the system. OpenNebula's packages are left out: they need a migration of its database.
-# Usage: updates.sh refresh | list | install | restart-needed
+# Usage: updates.sh refresh | list | install | restart-needed | missing-modules | skipped-kernel
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 cache=/var/cache/b2ct-updates
+# Exists while the boot loader's default is an older kernel, and says why.
+skipped=/var/lib/b2ct/skipped-kernel
 
 apt_upgrade() {
     pins=$(mktemp)
@@ -30,6 +32,50 @@ changed_since_boot() {
         awk -v boot="$(sed -n 's/^btime //p' /proc/stat)" -v now="$(date +%s)" '$1 + 0 > boot && $1 + 0 <= now { found = 1 } END { exit !found }'
 }
 
+# The installed kernels, newest first.
+kernels() {
+    find /boot -maxdepth 1 -name 'vmlinuz-[1-9]*' -printf '%f\n' | sed 's/^vmlinuz-//; s/\.el[0-9]/ &/' | sort --key=1,1Vr --key=2Vr | tr -d ' '
+}
+
+next_kernel() {
+    default=$(grubby --default-kernel 2>/dev/null) || default=
+    case $default in */vmlinuz-[1-9]*) echo "${default##*/vmlinuz-}" ;; *) kernels | sed -n 1p ;; esac
+}
+
+# Those that b2ct loads at boot; and of the loaded ones, those of b2ct's services and those that the kernel does not ship (taint O).
+needed_modules() {
+    {
+        cat /etc/modules-load.d/b2ct*.conf
+        awk '/\([A-Z]*O[A-Z]*\)$/ || $1 ~ /^(drbd|dlm|gfs2|sctp|dm_multipath|dm_thin_pool|iscsi_tcp|br_netfilter|ip_set|wireguard)$/ { print $1 }' /proc/modules
+    } 2>/dev/null | grep '^[[:alnum:]]' | sort -u
+}
+
+# Print "KERNEL lacks the module NAME" for each one.
+missing_modules() {
+    for module in $(needed_modules); do
+        modprobe --set-version "$1" --show-depends "$module" >/dev/null 2>&1 || echo "$1 lacks the module $module"
+    done
+}
+
+# A repository such as ELRepo rebuilds its modules some days after a new kernel, and dnf does not wait for that.
+choose_kernel() {
+    next=$(next_kernel)
+    [ -n "$next" ] || return 0
+    [ -e "$skipped" ] || [ -n "$(missing_modules "$next")" ] || return 0
+    reason=$(missing_modules "$(kernels | sed -n 1p)")
+    for kernel in $(kernels); do
+        if command -v grubby >/dev/null && [ -z "$(missing_modules "$kernel")" ]; then
+            mkdir -p "${skipped%/*}"
+            [ -z "$reason" ] || echo "$reason" >"$skipped"
+            grubby --set-default "/boot/vmlinuz-$kernel"
+            [ -n "$reason" ] || rm -f "$skipped"
+            return
+        fi
+    done
+    echo "the kernel $(missing_modules "$next"); install the module, or remove that kernel"
+    return 1
+}
+
 case $1 in
 refresh)
     if [ -e /etc/debian_version ]; then apt-get update --quiet --error-on=any; else dnf makecache --assumeyes --quiet --refresh; fi
@@ -53,11 +99,19 @@ install)
     else
         dnf upgrade --assumeyes --exclude='opennebula*'
     fi
+    choose_kernel
     ;;
 restart-needed)
-    newest=$(find /boot -maxdepth 1 -name 'vmlinuz-[1-9]*' -printf '%f\n' | sed 's/\.el[0-9].*//' | sort --version-sort | tail -n 1)
-    case vmlinuz-$(uname -r) in "$newest" | "$newest".el*) ;; *) [ -z "$newest" ] || echo 'a new kernel' ;; esac
+    newest=$(kernels | sed -n 1p)
+    if [ -e "$skipped" ] && [ -n "$(missing_modules "$newest")" ]; then newest=$(next_kernel); fi
+    newest=${newest%%.el[0-9]*}
+    case $(uname -r) in "$newest" | "$newest".el*) ;; *) [ -z "$newest" ] || echo 'a new kernel' ;; esac
     if [ -e /run/reboot-required ] || { [ ! -e /etc/debian_version ] && changed_since_boot; }; then echo 'updated packages'; fi
     ;;
+missing-modules)
+    next=$(next_kernel)
+    [ -z "$next" ] || missing_modules "$next"
+    ;;
+skipped-kernel) [ ! -e "$skipped" ] || cat "$skipped" ;;
 *) exit 64 ;;
 esac

@@ -227,6 +227,11 @@ argument_specs:
       base_updates_reboot:
         type: bool
         description: Whether to reboot automatically when an update requires it. This stops the host's VMs.
+      base_updates_kernel:
+        type: bool
+        description: >-
+          Whether automatic updates include the kernel and DRBD's module on Enterprise Linux. Set it to V(false) on a node that needs a module
+          from another repository, and use C(b2ct update).
       base_updates_exclude:
         type: list
         elements: str

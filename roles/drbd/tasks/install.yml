@@ -23,6 +23,23 @@
     group: root
     mode: "0644"
 
+# On an older minor release, the module's package brings a newer kernel along.
+- name: Look for the module of the running kernel
+  ansible.builtin.command:
+    argv: [modprobe, --show-depends, drbd]
+    creates: /sys/module/drbd
+  register: __drbd_module
+  changed_when: false  # it only reads
+  failed_when: false  # the next task tells why
+  when: not ansible_check_mode
+
+- name: Refuse a kernel without the module
+  ansible.builtin.fail:
+    msg: >-
+      The running kernel {{ ansible_facts['kernel'] }} has no DRBD module. If DRBD's package has installed a newer kernel, reboot this node
+      and run the stage again. Otherwise see docs/how-to/update.md, A new kernel lacks a module.
+  when: __drbd_module.rc | default(0) != 0
+
 # With Secure Boot this fails until the module's key is enrolled; the next run must try again.
 - name: Load the module now
   ansible.builtin.command:
