@@ -327,7 +327,7 @@ class Volumes:
 
     def __call__(self, *words):
         variables = {"DATASTORES": str(self.folder), "PATH": f"{self.folder}:/usr/bin:/bin"}
-        argv = [NODE_ROLE / "files/b2ct-volumes", *words]
+        argv = [NODE_ROLE / "files/volumes.sh", *words]
         return subprocess.check_output(argv, env=variables, text=True).split()
 
 

@@ -14,7 +14,7 @@
   block:
     - name: Install b2ct-volumes
       ansible.builtin.copy:
-        src: b2ct-volumes
+        src: volumes.sh
         dest: /usr/local/sbin/b2ct-volumes
         owner: root
         group: root

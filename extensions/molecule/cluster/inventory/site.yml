@@ -36,9 +36,9 @@ hardware:
       - agent: fence_test
         options: {ip: board.example.org, username: b2ct}
       - agent: fence_test
-        options: {ip: pdu1.example.org, port: "7"}
+        options: {ip: pdu1.example.org, port: "outlet-{node}"}
       - agent: fence_test
-        options: {ip: pdu2.example.org, port: "7"}
+        options: {ip: pdu2.example.org, port: "outlet-{node}"}
         with_previous: true
 nodes:
   node1:

@@ -29,6 +29,7 @@ san:
   volume_group: vg-one-100
 
 opennebula:
+  version: "7.4"
   datastores:
     san_images: {ds_mad: lvm}
     san_system: {type: system, tm_mad: lvm}
