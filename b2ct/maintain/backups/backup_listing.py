@@ -139,7 +139,7 @@ def _add_vm(parts: dict[str, Listing], site: Site, store: Element, vm: Machine) 
         and (driver == "lvm" or _group(store) == _san_group(site))
     ):
         _add_volumes(parts[VOLUMES], _group(store), vm)
-    elif driver not in _OF_FILES:
+    elif not {driver, text_of(store, "TM_MAD")} <= _OF_FILES:
         parts[IMAGES].elsewhere.append(
             f"of the machines in the datastore {text_of(store, 'NAME')}, only the folders are"
             " saved: their disks are elsewhere"
