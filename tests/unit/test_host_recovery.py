@@ -9,10 +9,12 @@ import subprocess
 import time
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 from xml.etree.ElementTree import fromstring
 
 import pytest
 
+from b2ct.maintain.switching import volumes
 from b2ct.node import outages
 from b2ct.node.client import NO_EXISTS, OneError, RefusedError
 from b2ct.node.hypervisors import HostError
@@ -286,6 +288,23 @@ def test_a_returning_host_activates_only_the_volumes_of_its_own_vms(site):
     assert site.did == ["activate 100/11", *forgotten]
 
 
+def test_a_startup_activates_volumes_before_oned_has_monitored_the_host(site, monkeypatch):
+    site.uptime, site.vms, site.held = 200, {11: vanished()}, "100/11\n"
+    monkeypatch.setattr(host_recovery, "Client", lambda: site)
+
+    def run(_node, command, **_):
+        monkeypatch.setattr("sys.argv", command.partition("|| ")[2].split())
+        return SimpleNamespace(code=host_recovery.main())
+
+    monkeypatch.setattr(volumes, "lvm_hosts", lambda _site: ["node1", "node2"])
+    front = SimpleNamespace(name="control1")
+    running = SimpleNamespace(site=None, frontend=lambda: front, hosts=SimpleNamespace(run=run))
+    assert volumes.activate_volumes(running, ["node1", "cache1"]) == []
+    assert site.did == ["activate 100/11"]
+    site.broken = "activate"
+    assert "are inactive" in volumes.activate_volumes(running, ["node1"])[0]
+
+
 def test_the_survey_command_works_in_a_real_shell(monkeypatch):
     def here(_name, command, _feed):
         return subprocess.check_output(["sh", "-c", command], text=True)
@@ -332,20 +351,20 @@ class Volumes:
 
 
 def test_after_a_boot_the_cron_job_finds_no_volume_to_activate(tmp_path):
-    volumes = Volumes(tmp_path)
-    assert volumes("hold") == volumes("held") == []
-    stays, relaunched, shared = (volumes.vm(number) for number in (1, 2, 3))
-    untouched = [volumes.vm(4, host="other"), volumes.vm(5, device="/dev/null")]
-    volumes("hold")
+    script = Volumes(tmp_path)
+    assert script("hold") == script("held") == []
+    stays, relaunched, shared = (script.vm(number) for number in (1, 2, 3))
+    untouched = [script.vm(4, host="other"), script.vm(5, device="/dev/null")]
+    script("hold")
     assert sorted(file.parent for file in tmp_path.rglob(".host")) == untouched
     (shared / ".host").write_text("other.example.org\n")
-    assert volumes("held") == ["100/1", "100/2"]
-    volumes("activate", "100/1")
-    volumes("forget", "100/2")
+    assert script("held") == ["100/1", "100/2"]
+    script("activate", "100/1")
+    script("forget", "100/2")
     for action in ("activate", "forget"):
-        volumes(action, "100/3")
-    assert volumes.calls.read_text() == "-n lvscan\n-n lvchange -K -ay /dev/vg-one-100/lv-one-1-0\n"
-    assert volumes("held") == []
+        script(action, "100/3")
+    assert script.calls.read_text() == "-n lvscan\n-n lvchange -K -ay /dev/vg-one-100/lv-one-1-0\n"
+    assert script("held") == []
     assert (stays / ".host").exists()
     assert (shared / "disk.0").is_symlink()
     assert [file.name for file in relaunched.iterdir()] == ["disk.1"]

@@ -13,6 +13,7 @@ from b2ct.load import VAULT_FILE, Secrets, load_secrets
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.switching.power import ABOVE_MACHINES, BELOW_MACHINES, Power
 from b2ct.maintain.switching.power_machines import open_zone, start_machines
+from b2ct.maintain.switching.volumes import activate_volumes
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
 from b2ct.remote.life import against_off
@@ -122,5 +123,6 @@ def _open(running: RunningSite) -> list[str]:
 
 
 def _machines(power: Power, without: Collection[str], failed: list[str]) -> None:
+    failed += activate_volumes(power.running, power.nodes)
     with power.running.oned() as oned:
         failed += start_machines(oned, without, power.limit_s, power.running.site.nodes)

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from b2ct.maintain.switching.power import Power
 from b2ct.maintain.switching.power_machines import Closer, Patience, start_machines
+from b2ct.maintain.switching.volumes import activate_volumes
 from b2ct.opennebula.machines.drain import away_from
 from b2ct.opennebula.machines.placement import Consents, plan
 from b2ct.opennebula.machines.state import AT_REST, Cloud, Machine, State, read_hosts
@@ -61,9 +62,10 @@ class Staying:
 
     def start(self, power: Power) -> list[str]:
         """Start what any run has shut down."""
+        inactive = activate_volumes(power.running, [self.name])
         with power.running.oned() as oned:
             others = [one.name for one in read_hosts(oned).values() if one.name != self.name]
-            return start_machines(oned, others, power.limit_s, [self.name])
+            return inactive + start_machines(oned, others, power.limit_s, [self.name])
 
 
 def can_restart(machine: Machine) -> bool:

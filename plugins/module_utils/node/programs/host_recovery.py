@@ -7,6 +7,8 @@ current state alone:
 - On a rebooted host, it activates the logical volumes of the VMs that are still assigned to it.
 - If oned has the hook, it resumes the marked VMs that a reboot has stopped, and does the hook's
   work for each host in ERROR.
+
+With --volumes HOST..., it only activates volumes, for a command that is about to start VMs there.
 """
 
 import argparse
@@ -136,28 +138,34 @@ def attempt(subject: str, work: "Callable[[], bool | None]") -> bool:
         return False
 
 
+def release_all(oned: Client, hosts: "list[Element]") -> "set[int]":
+    """Release the held volumes of these hosts; return the VMs for which that may have failed."""
+    lvm_names = listed_hosts("lvm")
+    lvm_hosts = [host for host in hosts if text_of(host, "NAME") in lvm_names]
+    with ThreadPoolExecutor(AT_ONCE) as threads:
+        held = list(threads.map(held_folders, lvm_hosts))
+    inactive: set[int] = set()  # novermin
+    for host, folders in zip(lvm_hosts, held):
+        if folders is None:
+            inactive.update(number_of(entry, ".") for entry in host.findall("VMS/ID"))
+        for folder in folders or ():
+            if not attempt(folder, partial(release_volumes, oned, host, folder)):
+                inactive.add(int(folder.partition("/")[2]))
+    return inactive
+
+
 def recover(oned: Client) -> bool:
     """Do all that is due, and return whether it succeeded."""
     hosts = oned.info("one.hostpool.info").findall("HOST")
     ready = {number_of(host, "ID"): host for host in hosts if text_of(host, "STATE") in _HOST_UP}
-    lvm_names = listed_hosts("lvm")
-    lvm_hosts = [host for host in ready.values() if text_of(host, "NAME") in lvm_names]
     options = hook_options(oned)
     # Listed first: a VM that stops later may not have its volumes activated in this run.
     stopped = []
     if options and not options.no_relaunch:
         pool = read_machines(oned, lambda _, why: log(why, syslog.LOG_WARNING), state=POWEROFF)
         stopped = [machine for machine in pool if machine.flag(RELAUNCH)]
-    with ThreadPoolExecutor(AT_ONCE) as threads:
-        held = list(threads.map(held_folders, lvm_hosts))
-    results = []
-    inactive = set()
-    for host, folders in zip(lvm_hosts, held):
-        if folders is None:
-            del ready[number_of(host, "ID")]
-        for folder in folders or ():
-            if not attempt(folder, partial(release_volumes, oned, host, folder)):
-                inactive.add(int(folder.partition("/")[2]))
+    inactive = release_all(oned, list(ready.values()))
+    results = [not inactive]
     for machine in stopped:
         if number_of(machine.last, "HID") in ready and machine.number not in inactive:
             resume = partial(resume_after_reboot, oned, machine.number)
@@ -166,14 +174,22 @@ def recover(oned: Client) -> bool:
         if options and text_of(host, "STATE") in HOST_ERROR:
             work = partial(handle, oned, number_of(host, "ID"), options, 0)
             results.append(attempt(text_of(host, "NAME"), work))
-    return all(results) and not inactive
+    return all(results)
 
 
 def main() -> int:
     """Run once, and return the exit code."""
+    parser = argparse.ArgumentParser(prog="b2ct-host-recovery")
+    parser.add_argument("--volumes", nargs="+", metavar="HOST")
+    names = parser.parse_args().volumes
     syslog.openlog("b2ct-host-failure", syslog.LOG_PID, syslog.LOG_DAEMON)
     try:
-        return 0 if recover(Client()) else 1
+        oned = Client()
+        if not names:
+            return 0 if recover(oned) else 1
+        hosts = oned.info("one.hostpool.info").findall("HOST")
+        named = [host for host in hosts if text_of(host, "NAME") in names]
+        return 1 if release_all(oned, named) else 0
     except (OneError, OSError, ValueError) as error:
         log(f"host recovery: {getattr(error, 'reason', error)}", syslog.LOG_ERR)
         return 1
