@@ -18,15 +18,15 @@ from b2ct.verify.model import HostResult, Opening, Reach
 AREA: Final = "reach"
 _SSH: Final = Ports("ssh", (SSH_PORT,), ())
 _SUMMARIES: Final = {
-    "nat": "Behind NAT. Its machines reach the internet. Of the site and of private addresses they"
+    "nat": "Behind NAT. Its VMs reach the internet. Of the site and of private addresses they"
     " reach only what is listed.",
-    "service": "NOT SEPARATED: its machines are on the service network, beside the nodes, and the"
+    "service": "NOT SEPARATED: its VMs are on the service network, beside the nodes, and the"
     " nodes' firewalls take them for nodes. They reach all other devices on this network, such as"
-    " management boards and storage, and whatever its router lets through. Give it only to people"
+    " BMCs and storage, and whatever its router lets through. Give it only to people"
     " whom you trust.",
-    "routed": "Your router decides what its machines reach; b2ct does not filter there. If it lets"
+    "routed": "Your router decides what its VMs reach; b2ct does not filter there. If it lets"
     " them through, the nodes accept what is listed.",
-    "bridged": "It has no router in site.yml. Its machines reach all devices on this network. Of"
+    "bridged": "It has no router in site.yml. Its VMs reach all devices on this network. Of"
     " the nodes they reach only what is listed.",
     "unknown": "It is not on a network of site.yml, so b2ct does not know where it leads.",
 }

@@ -121,7 +121,7 @@ def _reachable(job: Job, writer: _Writer) -> bool:
     begun = time.perf_counter()
     title = "The host answers, and commands can run as root"
     if job.target.connection.local:
-        title = "Commands can run as root on this machine"
+        title = "Commands can run as root on the local host"
     problem = ""
     try:
         answer = job.host.run("id -u")

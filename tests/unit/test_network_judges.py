@@ -153,5 +153,5 @@ def test_verify_reads_the_mode_of_infiniband() -> None:
     checks.test_infiniband(with_sysfs(mode="connected\n"), card)
     with pytest.raises(AssertionError, match="ib0 is in mode datagram instead of connected"):
         checks.test_infiniband(with_sysfs(mode="datagram\n"), card)
-    with pytest.raises(AssertionError, match="is not an InfiniBand card"):
+    with pytest.raises(AssertionError, match="is not an InfiniBand NIC"):
         checks.test_infiniband(with_sysfs(), card)

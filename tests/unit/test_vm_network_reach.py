@@ -354,7 +354,7 @@ def test_the_report_says_where_machines_are_beside_the_nodes(tmp_path: Path) -> 
     text = BASE.replace("      gateway: 10.20.0.1\n", f"      gateway: 10.20.0.1\n{ranges}")
     text = text.replace("{device: eno1}", "{device: eno1, bridge: br-service}")
     service, private = reaches(loaded(tmp_path, text), ())
-    assert service.summary.startswith("NOT SEPARATED: its machines are on the service network")
+    assert service.summary.startswith("NOT SEPARATED: its VMs are on the service network")
     assert service.evidence.startswith("Not tried")
     opened = {one.service: one.hosts for one in service.open}
     assert (opened["ssh"], opened["consoles"]) == (("control1", "node1"), ("node1",))

@@ -16,10 +16,10 @@ LATER = ("test_last_round_has_no_problems",)
 
 
 def test_program_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
-    """The program for the list of bans runs together with oned"""
+    """The ban list service runs together with oned"""
     companions.follows_oned(host, variables, "ban-list")
 
 
 def test_last_round_has_no_problems(host: Host, variables: Mapping[str, Any]) -> None:
-    """The list of bans can be fetched, is whole, and names no admin"""
+    """The ban list can be fetched, is complete, and contains no admin"""
     companions.has_no_problems(host, variables, "ban-list")

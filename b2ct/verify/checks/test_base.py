@@ -102,7 +102,7 @@ def test_package_access(host: Host, variables: Variables) -> None:
 
 
 def test_further_packages(host: Host, variables: Variables) -> None:
-    """The site's further packages are installed"""
+    """The site's extra packages are installed"""
     names = variables.get("base_packages") or ()
     if not names:
         pytest.skip("the site names no further packages")
@@ -380,7 +380,7 @@ def test_selinux(host: Host) -> None:
 
 
 def test_selinux_denies_nothing(host: Host, warn: Callable[[str], None]) -> None:
-    """The audit log has no denial of SELinux for a service of the site"""
+    """The audit log has no SELinux denial for a service of the site"""
     if not host.file("/sys/fs/selinux/enforce").exists:
         pytest.skip("this system has no SELinux")
     # Only warnings: a denial stays in the log after its cause is mended, and a failure would keep

@@ -75,7 +75,7 @@ def test_passwords_and_key_are_private(host: Host) -> None:
 
 
 def test_homes_are_exported(host: Host, variables: Mapping[str, Any]) -> None:
-    """The workers can mount the homes of the queue's users"""
+    """The workers can mount the home directories of the queue's users"""
     if not variables["batch_serve_homes"]:
         pytest.skip("batch_serve_homes is off")
     # exportfs lists its table also while the server is stopped.

@@ -81,5 +81,5 @@ def test_key_is_secret(host: Host) -> None:
 
 # Written by tools/old-names: change b2ct/compat/old_names.py.
 def test_starts_with_the_machine(host: Host) -> None:
-    """Pacemaker runs, and starts with the machine."""
+    """Pacemaker runs, and starts at boot."""
     test_starts_at_boot(host)

@@ -41,7 +41,7 @@ def _listed(host: Host, command: str, fields: str) -> list[list[str]]:
 
 
 def test_the_installation_has_ended(host: Host) -> None:
-    """No install key takes a disk for an unfinished installation"""
+    """No USB key can mistake a disk for an unfinished installation"""
     groups = _listed(host, "vgs", "vg_name,vg_tags")
     if not groups:
         pytest.skip(f"this node has no volume group {VOLUME_GROUP}")
@@ -77,7 +77,7 @@ def test_kept_volumes_are_protected(host: Host, variables: Variables, warn: Warn
 
 
 def test_volumes_are_as_described(host: Host, variables: Variables, warn: Warn) -> None:
-    """Volumes lie on their further disks, and have their mount options"""
+    """Volumes are on their additional disks, and have their mount options"""
     volumes = variables.get("b2ct_volumes") or {}
     further = {name: one["disk"] for name, one in volumes.items() if one.get("disk")}
     present = _listed(host, "lvs", "vg_name,lv_name") if further else []

@@ -70,7 +70,7 @@ def test_repositories(
 
 
 def test_packages_are_verified(host: Host) -> None:
-    """Packages of the vendor's repository are installed only with a valid signature."""
+    """Packages from the upstream CVMFS repository are installed only with a valid signature."""
     apt = host.file("/etc/apt/sources.list.d/cernvm.sources")
     dnf = host.file("/etc/yum.repos.d/cernvm.repo")
     if apt.exists:
@@ -78,6 +78,6 @@ def test_packages_are_verified(host: Host) -> None:
         assert not apt.contains("[Tt]rusted: *yes")
         return
     if not dnf.exists:
-        pytest.fail("the vendor's repository is not set up")
+        pytest.fail("the upstream CVMFS repository is not set up")
     assert dnf.contains("^gpgcheck=1$")
     assert dnf.contains("^sslverify=1$")

@@ -28,7 +28,7 @@ _UEFI_TESTS = {
 
 
 def test_imported_templates(oned: Oned, job: Job, warn: Callable[[str], None]) -> None:
-    """Templates of machines from desktops have their images and their firmware"""
+    """Templates of imported desktop VMs have their images and their firmware"""
     templates = [
         one
         for one in oned.pool("one.templatepool.info", lambda _, why: warn(why))
@@ -41,7 +41,7 @@ def test_imported_templates(oned: Oned, job: Job, warn: Callable[[str], None]) -
         if TEMPORARY.fullmatch(one.findtext("NAME", ""))
     ]
     if not templates and not left:
-        pytest.skip("no machine was imported")
+        pytest.skip("no VM was imported")
     # What users do to their own templates and images must not reject the site.
     if warnings := [*_lost_images(oned, templates), *left]:
         warn("\n".join(warnings))
@@ -52,7 +52,7 @@ def test_imported_templates(oned: Oned, job: Job, warn: Callable[[str], None]) -
         answers = hosts.run_each(dict.fromkeys(names, " && ".join(tests)))
     lacking = [f"{name} {one.reason}".strip() for name, one in answers.items() if one.code]
     words = (
-        f"imported machines need UEFI, which was not found on: {', '.join(lacking)}. Install the"
+        f"imported VMs need UEFI, which was not found on: {', '.join(lacking)}. Install the"
         " package ovmf (Debian) or edk2-ovmf there: see docs/how-to/install-further-packages.md"
     )
     # Users can write the mark of an import into their own templates.

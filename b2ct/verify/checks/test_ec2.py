@@ -17,17 +17,17 @@ LATER = ("test_last_round_has_no_problems",)
 
 
 def test_program_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
-    """The gateway for EC2 runs together with oned"""
+    """The EC2 API service runs together with oned"""
     companions.follows_oned(host, variables, "ec2")
 
 
 def test_last_round_has_no_problems(host: Host, variables: Mapping[str, Any]) -> None:
-    """No user of EC2 is an administrator"""
+    """No EC2 user is an administrator"""
     companions.has_no_problems(host, variables, "ec2")
 
 
 def test_signed_requests_are_answered(host: Host, variables: Mapping[str, Any]) -> None:
-    """Each user of EC2 gets an answer to a signed request, through nginx"""
+    """Each EC2 user gets an answer to a signed request, through nginx"""
     companions.on_active_front_end(host, variables)
     answer = host.run("/usr/local/sbin/b2ct-ec2 https://127.0.0.1/ec2/")
     assert answer.rc == 0 and not answer.stdout, answer.stdout + answer.stderr

@@ -29,7 +29,7 @@ def status(job: Job) -> pair.PairStatus:
 
 @pytest.mark.parametrize("name", pair.CHECKS)
 def test_pair(status: pair.PairStatus, name: str) -> None:
-    """The failover pair is healthy"""
+    """The HA pair is healthy"""
     problems = list(pair.CHECKS[name](status.nodes))
     assert problems == [], "\n".join(problems)
 
@@ -40,7 +40,7 @@ def test_copies_connect_again(host: Host) -> None:
 
 
 def test_secrets_are_root_s(host: Host, variables: Mapping[str, Any]) -> None:
-    """Only root can read the files with the pair's secrets."""
+    """Only root can read the files with the HA pair's secrets."""
     files = [f"{CONFIGURATION}/ha/drbd.secret"]
     files += [f"/etc/drbd.d/{resource['name']}.res" for resource in variables["drbd_resources"]]
     files += [f"{CONFIGURATION}/fence/{name}.json" for name in variables["fence_nodes"]]
@@ -64,16 +64,16 @@ def test_copies_are_connected(status: pair.PairStatus) -> None:
 
 
 def test_group_is_whole(status: pair.PairStatus) -> None:
-    """Address, volumes and services are on one node, all together."""
+    """The VIP, volumes and services are all on one node."""
     test_pair(status, "address and volumes are together on one node")
     test_pair(status, "the services run on the active node only")
 
 
 def test_heartbeat_sees_the_other_node(status: pair.PairStatus) -> None:
-    """Heartbeat runs, starts with the machine, and sees the other node on every link."""
+    """Heartbeat runs, starts at boot, and sees the other node on every link."""
     test_pair(status, "the engine runs, and sees the other node on every link")
 
 
 def test_the_other_node_can_be_fenced(status: pair.PairStatus) -> None:
-    """The other node's power can be asked for, so it can be switched off."""
+    """The other node's power state can be queried, so it can be fenced."""
     test_pair(status, "each node can fence the other one")

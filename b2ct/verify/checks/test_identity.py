@@ -71,12 +71,12 @@ def _as_oneadmin(host: Host, program: str, warn: Callable[[str], None]) -> None:
 
 @pytest.mark.usefixtures("ldap")
 def test_the_directory_answers(host: Host, warn: Callable[[str], None]) -> None:
-    """Each server of the directory proves its name, and shows people and the mapped groups"""
+    """Each LDAP server proves its identity, and lists users and the mapped groups"""
     _as_oneadmin(host, "b2ct-directory", warn)
 
 
 def test_only_mapped_groups_get_in(host: Host, ldap: dict[str, Any], oned: dict[str, Any]) -> None:
-    """OpenNebula asks the directory, and lets only the site's groups in"""
+    """OpenNebula authenticates with LDAP, and admits only the site's groups"""
     assert host.file(MAPPING).exists, f"no group is mapped; {AGAIN}"
     lines = [it for it in host.file(MAPPING).content_string.splitlines() if it[:1] not in "#"]
     present = {line if oned else line.rpartition(": ")[0] for line in lines}
@@ -93,7 +93,7 @@ def test_only_mapped_groups_get_in(host: Host, ldap: dict[str, Any], oned: dict[
 def test_a_person_has_one_account(
     host: Host, oned: dict[str, Any], warn: Callable[[str], None]
 ) -> None:
-    """Another spelling of a name in the directory does not get another account"""
+    """Another spelling of an LDAP user name does not get another account"""
     driver = f"/var/lib/one/remotes/auth/{FIRST_LOGIN_DRIVER}/authenticate"
     login = "<AUTHN><USERNAME>%61</USERNAME></AUTHN>"
     done = host.run("cd / && echo %s | runuser -u oneadmin -- %s", login, driver)
@@ -112,7 +112,7 @@ def test_a_person_has_one_account(
 
 @pytest.mark.usefixtures("authorities")
 def test_revocation_lists_are_current(host: Host, warn: Callable[[str], None]) -> None:
-    """The revocation lists are signed and current, and are fetched each hour"""
+    """The CRLs are signed and current, and are fetched each hour"""
     _as_oneadmin(host, "b2ct-x509 check", warn)
     assert host.service("b2ct-x509.timer").is_running, f"b2ct-x509.timer is stopped; {AGAIN}"
     if host.run("systemctl is-failed b2ct-x509.service").rc == 0:
@@ -122,12 +122,12 @@ def test_revocation_lists_are_current(host: Host, warn: Callable[[str], None]) -
 def test_certificates_are_judged(
     host: Host, variables: Mapping[str, Any], authorities: dict[str, Any], oned: dict[str, Any]
 ) -> None:
-    """OpenNebula has the driver for certificates, with the site's authorities and subjects"""
+    """OpenNebula has the X.509 driver, with the site's CAs and subject DNs"""
     driver = f"/var/lib/one/remotes/auth/{CERTIFICATE_DRIVER}/authenticate"
     done = host.run("cd / && echo '<AUTHN/>' | runuser -u oneadmin -- %s", driver)
     is_refused = done.rc == 1 and "neither a login" in done.stderr
     assert is_refused, f"the driver does not work: {done.stderr.strip()}; {AGAIN}"
     present = json.loads(host.file("/etc/b2ct/identity/x509.json").content_string)
-    assert present["authorities"] == authorities, f"it has other authorities; {AGAIN}"
+    assert present["authorities"] == authorities, f"it has other CAs; {AGAIN}"
     assert present["subjects"] == variables["identity_subjects"], f"it has other subjects; {AGAIN}"
     assert not oned or CERTIFICATE_DRIVER in oned["drivers"], f"oned does not use it; {AGAIN}"

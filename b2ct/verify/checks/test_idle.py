@@ -19,7 +19,7 @@ LATER = ("test_timer_follows_oned", "test_no_machine_is_stuck")
 
 
 def test_timer_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
-    """The active front-end looks for idle machines, and its last run has worked"""
+    """The active front-end looks for idle VMs, and its last run succeeded"""
     assert host.service("b2ct-idle.timer").is_enabled, "b2ct-idle.timer will not start with oned"
     if is_active(host.check_output, variables):
         assert host.service("b2ct-idle.timer").is_running, "b2ct-idle.timer does not run"
@@ -28,7 +28,7 @@ def test_timer_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def test_no_machine_is_stuck(host: Host, variables: Mapping[str, Any]) -> None:
-    """Idle machines have an owner with an address, and room on the front-end"""
+    """Idle VMs have an owner with a mail address, and fit on the front-end's disk"""
     if not is_active(host.check_output, variables):
         pytest.skip("this front-end is a standby")
     answer = host.run(COMMAND)
@@ -38,7 +38,7 @@ def test_no_machine_is_stuck(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def test_mail_server_accepts_the_sender(host: Host, variables: Mapping[str, Any]) -> None:
-    """The mail server accepts the login and the sender of the mails to owners"""
+    """The mail server accepts the credentials and the sender of the mails to owners"""
     if not variables["idle_mail"]:
         pytest.skip("site.yml has no idle.mail")
     answer = host.run(f"{COMMAND} --check-mail")

@@ -18,17 +18,17 @@ LATER = ("test_last_round_has_no_problems",)
 
 
 def test_program_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
-    """The jail's program runs together with oned"""
+    """The quarantine service runs together with oned"""
     companions.follows_oned(host, variables, "jail")
 
 
 def test_last_round_has_no_problems(host: Host, variables: Mapping[str, Any]) -> None:
-    """All hypervisors know which machines are free, and the check can run"""
+    """All hypervisors know which VMs have left quarantine, and the check can run"""
     companions.has_no_problems(host, variables, "jail")
 
 
 def test_hook_can_shut_cards(host: Host, variables: Mapping[str, Any]) -> None:
-    """The hook that runs before a machine starts can load the jail's rules"""
+    """The hook that runs before a VM starts can load the quarantine rules"""
     if not variables["jail_hypervisor"]:
         pytest.skip("this is not a hypervisor")
     hook = HOOK.format("fw")

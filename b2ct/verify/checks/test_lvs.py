@@ -137,21 +137,21 @@ def test_kernel_gives_up_lost_servers(host: Host, services: Sequence[Mapping[str
 
 
 def test_addresses_are_held(host: Host, held: Sequence[str]) -> None:
-    """A server has the service addresses, also after a reboot."""
+    """A server has the VIPs, also after a reboot."""
     for address in held:
         assert _has(host, address, "lo"), f"{address} is not on lo: systemctl restart b2ct-lvs-held"
     assert host.service("b2ct-lvs-held").is_enabled, "systemctl enable b2ct-lvs-held"
 
 
 def test_addresses_are_not_told(host: Host, held: Sequence[str]) -> None:
-    """A server does not announce the service addresses on the network (ARP)."""
+    """A server does not announce the VIPs on the network (ARP)."""
     for name, least in (("arp_ignore", 1), ("arp_announce", 2)):
         value = int(host.check_output(f"sysctl -n net.ipv4.conf.all.{name}"))
         assert value >= least, f"net.ipv4.conf.all.{name} is {value}: run the stage lvs again"
 
 
 def test_services_answer_here(host: Host, variables: Variables, held: Sequence[str]) -> None:
-    """A server that is also a director answers at the service addresses itself."""
+    """A server that is also a director answers at the VIPs itself."""
     services = variables["lvs_services"]
     if not services:
         pytest.skip("only a director knows the ports")

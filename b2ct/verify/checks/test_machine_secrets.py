@@ -17,12 +17,12 @@ LATER = ("test_last_round_has_no_problems",)
 
 
 def test_program_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
-    """The program that brings secrets runs together with oned, and only root reads them"""
+    """The service that delivers secrets runs together with oned, and only root reads them"""
     companions.follows_oned(host, variables, "machine-secrets")
 
 
 def test_last_round_has_no_problems(host: Host, variables: Mapping[str, Any]) -> None:
-    """Each running machine with a grant has its secrets"""
+    """Each running VM with a grant has its secrets"""
     companions.has_no_problems(host, variables, "machine-secrets")
 
 

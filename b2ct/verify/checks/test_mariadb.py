@@ -55,7 +55,7 @@ def server(request: pytest.FixtureRequest, variables: Mapping[str, Any]) -> None
 def running(host: Host, variables: Mapping[str, Any]) -> None:
     """Skip the node of a failover pair that stands by."""
     if not _is_here(host, variables):
-        pytest.skip("the other node of the pair has the database")
+        pytest.skip("the other node of the HA pair has the database")
 
 
 def _is_here(host: Host, variables: Mapping[str, Any]) -> bool:
@@ -77,7 +77,7 @@ def test_runs(host: Host, variables: Mapping[str, Any]) -> None:
         assert host.service("mariadb").is_running == here, (
             "it must run exactly where its data is mounted"
         )
-        assert not host.service("mariadb").is_enabled, "the pair starts it: systemctl disable it"
+        assert not host.service("mariadb").is_enabled, "the HA pair starts it: systemctl disable it"
         return
     assert host.service("mariadb").is_running, "start it: systemctl start mariadb"
     assert host.service("mariadb").is_enabled, "enable it: systemctl enable mariadb"
@@ -132,7 +132,7 @@ def test_account_of_opennebula(host: Host, variables: Mapping[str, Any]) -> None
 
 @pytest.mark.usefixtures("running")
 def test_oned_logs_in(host: Host) -> None:
-    """The login that oned has opens OpenNebula's database."""
+    """oned's credentials open OpenNebula's database."""
     if not host.file(ONED_CONF).exists or not clients.run(host, AS_ONED, ONED_CONF):
         pytest.skip("no oned of this node uses MariaDB")
 
@@ -192,7 +192,7 @@ def test_member_speaks_tls_only(host: Host, variables: Mapping[str, Any]) -> Non
         f"echo | {ask} -cert {folder}/cert.pem -key {folder}/key.pem 2>&1 | tr -cd '\\n -~'"
     )
     assert "Verify return code: 0 (ok)" in done.stdout, (
-        f"{place} shows no certificate of the site's authority: {done.stdout.strip()[-200:]}"
+        f"{place} shows no certificate from the site CA: {done.stdout.strip()[-200:]}"
     )
     # In TLS 1.3 the refusal comes after the handshake: wait for it.
     plain = host.run(f"{{ echo; sleep 3; }} | {ask} 2>&1 | tr -cd '\\n -~'")

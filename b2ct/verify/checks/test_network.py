@@ -85,7 +85,7 @@ def test_addresses(interfaces: Sequence[Interface], links: Mapping[str, Link]) -
 
 
 def test_no_duplicate_address(links: Mapping[str, Link]) -> None:
-    """No IPv6 address of this host is used by another machine too."""
+    """No IPv6 address of this host is also used by another host."""
     failed = [
         f"{address['local']} on {name}"
         for name, link in links.items()
@@ -106,7 +106,7 @@ def test_mtu(interfaces: Sequence[Interface], links: Mapping[str, Link]) -> None
 
 
 def test_vlans(interfaces: Sequence[Interface], links: Mapping[str, Link]) -> None:
-    """Every VLAN has its tag, and is on the right card or bond."""
+    """Every VLAN has its tag, and is on the right NIC or bond."""
     problems = []
     for each in of_type(interfaces, "vlan"):
         link = links.get(each["name"], {})
@@ -169,12 +169,12 @@ def test_bond_options(
 
 
 def test_infiniband(host: Host, interfaces: Sequence[Interface]) -> None:
-    """Every InfiniBand card is one, and has the mode of site.yml."""
+    """Every InfiniBand NIC has the right type, and the mode of site.yml."""
     problems = []
-    for each in _having(interfaces, "infiniband", "InfiniBand cards"):
+    for each in _having(interfaces, "infiniband", "InfiniBand NICs"):
         mode = host.run("cat %s", f"/sys/class/net/{each['name']}/mode").stdout.strip()
         if not mode:
-            problems.append(f"{each['name']} is missing, or is not an InfiniBand card")
+            problems.append(f"{each['name']} is missing, or is not an InfiniBand NIC")
         elif mode != each["infiniband"]:
             problems.append(f"{each['name']} is in mode {mode} instead of {each['infiniband']}")
     assert not problems, "; ".join(problems)

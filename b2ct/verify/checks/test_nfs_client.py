@@ -75,6 +75,6 @@ def test_root_gets_in(
             look = "LC_ALL=C timeout --signal=KILL %s stat %s"
             if "Permission denied" in host.run(look, limit, f"{one['path']}/.").stderr:
                 warn(
-                    f"root cannot enter {one['path']}, so no machine with a raw disk or a context"
+                    f"root cannot enter {one['path']}, so no VM with a raw disk or a context"
                     f" starts there; export {one['source']} with anongid={owner}"
                 )

@@ -178,7 +178,7 @@ def test_onegate(host: Host, variables: Mapping[str, Any], active: None) -> None
     oned = f"http://127.0.0.1:{ports.ONED_PORT}/RPC2"
     if name not in names:
         _client(host, clients.ONEGATE, f"https://localhost:{ports.HTTPS_PORT}", own, oned)
-        pytest.skip(f"OneGate answers here, but guests get {endpoint}, which is another machine")
+        pytest.skip(f"OneGate answers here, but guests get {endpoint}, which is another host")
     is_address = re.fullmatch(r"[\d.]+|.*:.*", name)
     _client(host, clients.ONEGATE, endpoint, name if is_address else own, oned)
     if not is_address and host.run("getent ahosts %s", name).rc != 0:

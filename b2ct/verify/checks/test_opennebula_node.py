@@ -146,7 +146,7 @@ def test_large_pages(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def test_virtual_functions(host: Host, variables: Mapping[str, Any]) -> None:
-    """Network cards have their configured number of virtual functions"""
+    """NICs have their configured number of virtual functions"""
     for card in variables["opennebula_node_virtual_functions"]:
         file = f"/sys/class/net/{card['device']}/device/sriov_numvfs"
         enabled = int(host.file(file).content_string)

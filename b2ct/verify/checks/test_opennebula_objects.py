@@ -180,7 +180,7 @@ def test_datastores_are_there(cloud: Cloud) -> None:
 
 
 def test_datastores_have_room(cloud: Cloud) -> None:
-    """OpenNebula reaches the storage of the site's datastores, and finds free room"""
+    """OpenNebula reaches the storage of the site's datastores, and finds free space"""
     # The hosts, not oned, measure a system datastore that they do not share.
     stores = {
         one["name"]: there
@@ -196,7 +196,7 @@ def test_datastores_have_room(cloud: Cloud) -> None:
         for name, there in stores.items()
         if name not in unknown and there.findtext("FREE_MB") == "0"
     ]
-    assert not full, f"no free room in {', '.join(full)}"
+    assert not full, f"no free space in {', '.join(full)}"
     if unknown:
         pytest.skip(f"oned has not measured {', '.join(unknown)} yet; it tries every five minutes")
 
@@ -380,7 +380,7 @@ def test_names_are_not_taken(cloud: Cloud, warn: Callable[[str], None]) -> None:
 
 
 def test_machines_are_backed_up(cloud: Cloud, warn: Callable[[str], None]) -> None:
-    """The site's backup jobs are there, and have saved their machines"""
+    """The site's backup jobs are there, and have saved their VMs"""
     wrong, notes = [], []
     for one, there in cloud.wanted("backup_jobs"):
         (store,) = cloud.names("datastores", [there.findtext("TEMPLATE/DATASTORE_ID")])
@@ -390,7 +390,7 @@ def test_machines_are_backed_up(cloud: Cloud, warn: Callable[[str], None]) -> No
         has = set(there.findtext("TEMPLATE/BACKUP_VMS", "").split(",")) - {""}
         waiting = _ids(there, "OUTDATED_VMS") + _ids(there, "BACKING_UP_VMS")
         found = [
-            f"{words} machine {', '.join(map(str, numbers))}"
+            f"{words} VM {', '.join(map(str, numbers))}"
             for words, numbers in (
                 ("could not back up", _ids(there, "ERROR_VMS")),
                 ("after a day has not reached", waiting if days > 1 else []),
@@ -399,7 +399,7 @@ def test_machines_are_backed_up(cloud: Cloud, warn: Callable[[str], None]) -> No
             if numbers
         ]
         if not has:
-            found.append("has no machines")
+            found.append("has no VMs")
         if last and days > (8 if "days" in one else 2):
             found.append(f"has not run for {days:.0f} days")
         if found:

@@ -18,23 +18,23 @@ LATER = ("test_last_round_has_no_problems", "test_large_transfer_and_closed_port
 
 
 def test_tunnel_and_program_run(host: Host) -> None:
-    """The workers' tunnel has its rules, and the program for other clouds runs"""
+    """The workers' VPN has its rules, and the cloud bursting service runs"""
     for name in UNITS:
         assert host.service(name).is_enabled, f"{name} will not start at boot"
         assert host.service(name).is_running, f"{name} does not run"
-    assert host.run("wg show b2ct-workers public-key").rc == 0, "the tunnel is missing"
+    assert host.run("wg show b2ct-workers public-key").rc == 0, "the VPN interface is missing"
     assert host.run("nft list table inet b2ct_workers").rc == 0, "its rules are missing"
     for path in ("/etc/b2ct/overflow.json", "/etc/wireguard/b2ct-workers.key"):
         assert host.file(path).mode == 0o600, f"others can read {path}"
 
 
 def test_last_round_has_no_problems(host: Host) -> None:
-    """Each other cloud takes the login, has the image and hours left, and has failed no worker"""
+    """Each other cloud accepts the credentials, has the image, hours left, and no failed worker"""
     companions.last_round_is_good(host, "overflow")
 
 
 def test_large_transfer_and_closed_port(host: Host) -> None:
-    """A large transfer crosses the tunnel of a worker in each cloud, and a closed port is closed"""
+    """A large transfer crosses the VPN of a worker in each cloud, and a closed port is closed"""
     clouds = json.loads(host.check_output(REPORT))["clouds"]
     newest = {name: one["addresses"][-1] for name, one in clouds.items() if one["addresses"]}
     if not newest:

@@ -75,7 +75,7 @@ def test_site_is_closed(
     job: Job,
     record_property: Callable[[str, object], None],
 ) -> None:
-    """A machine behind NAT reaches nothing of the site but what is listed"""
+    """A VM behind NAT reaches nothing of the site but what is listed"""
     gateway = variables["vm_network_gateway"].partition("/")[0]
     if not gateway or not (
         variables["vm_network_start_gateway"] or is_active(host.check_output, variables)

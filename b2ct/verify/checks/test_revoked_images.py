@@ -77,8 +77,8 @@ def _advice(image: Mapping[str, Any], reason: str) -> str:
     if machines:
         numbers = " ".join(sorted(machines, key=int)[:_MOST_NUMBERS])
         more = " …" if len(machines) > _MOST_NUMBERS else ""
-        told += f"{human_count(len(machines), 'machine')} run from it: {numbers}{more}. "
+        told += f"{human_count(len(machines), 'VM')} run from it: {numbers}{more}. "
     return (
-        f"{told}Name another image in site.yml, deploy, replace the machines, and remove the old"
+        f"{told}Name another image in site.yml, deploy, replace the VMs, and remove the old"
         f" image: sudo -u oneadmin oneimage delete {name!r}"
     )

@@ -30,7 +30,7 @@ print(connection.recv(12).decode().partition(" ")[2])
 
 
 def test_asks_for_a_login(host: Host, variables: Mapping[str, Any]) -> None:
-    """rOCCI-server answers, and asks clients for a login."""
+    """rOCCI-server answers, and asks clients for credentials."""
     if not variables["rocci_enabled"]:
         pytest.skip("the site has no rOCCI-server here")
     assert host.service("rocci").is_running, "start it: systemctl start rocci"

@@ -111,12 +111,12 @@ def test_mounted(member: san.MemberStatus, job: Job) -> None:
 
 
 def test_paths(member: san.MemberStatus, job: Job) -> None:
-    """Every disk of the SAN is seen on as many paths as it should be."""
+    """Every LUN is seen on as many paths as it should be."""
     test_member(member, job, "every disk is seen on all its paths")
 
 
 def test_room(member: san.MemberStatus, job: Job) -> None:
-    """The shared file system has room."""
+    """The shared file system has free space."""
     test_member(member, job, "there is free space for images")
 
 

@@ -122,7 +122,7 @@ def test_fetches(host: Host, variables: Mapping[str, Any]) -> None:
     denied = all("ERR_ACCESS_DENIED" in answer for answer in answers)
     offline = variables.get("b2ct_lab") or host.run("timeout 20 getent hosts %s", names[0]).rc != 0
     if offline and not denied:
-        pytest.skip(f"this machine does not reach {names[0]}, so it cannot be tried")
+        pytest.skip(f"this node does not reach {names[0]}, so it cannot be tried")
     pytest.fail(f"{urls[0]}: {answers[0]}; does a firewall block the cache's connections?")
 
 

@@ -31,7 +31,7 @@ def _used(host: Host, what: str) -> dict[str, int]:
 
 
 def test_no_unit_has_failed(host: Host) -> None:
-    """No unit of systemd has failed"""
+    """No systemd unit has failed"""
     output = host.check_output("systemctl list-units --state=failed --plain --no-legend --full")
     failed = [line.split()[0] for line in output.splitlines() if line.strip()]
     assert not failed, f"failed: {', '.join(failed)}; see: systemctl status {failed[0]}"

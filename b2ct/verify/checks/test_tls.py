@@ -103,12 +103,11 @@ def test_authority_is_trusted(host: Host) -> None:
         f"{TLS_FOLDER}/ca.pem",
         f"{TLS_FOLDER}/ca.pem",
     )
-    assert done.rc == 0, f"{TLS_FOLDER}/ca.pem is not a valid authority: {done.stderr.strip()}"
+    assert done.rc == 0, f"{TLS_FOLDER}/ca.pem is not a valid CA: {done.stderr.strip()}"
     trusted = host.run("openssl verify %s", f"{TLS_FOLDER}/ca.pem")
-    assert trusted.rc == 0, "the system does not trust the site's authority"
+    assert trusted.rc == 0, "the system does not trust the site CA"
     assert not _is_within(host, f"{TLS_FOLDER}/ca.pem", AUTHORITY_DAYS), (
-        "the site's authority expires within a year: plan for a new one"
-        " (docs/how-to/rotate-secrets.md)"
+        "the site CA expires within a year: plan for a new one (docs/how-to/rotate-secrets.md)"
     )
 
 
@@ -126,7 +125,7 @@ def test_authority_is_limited(host: Host, job: Job) -> None:
 def test_authority_key_is_where_it_belongs(
     host: Host, variables: Mapping[str, Any], job: Job
 ) -> None:
-    """The authority's key is on the first control node only, and only root can read it"""
+    """The CA's private key is on the first control node only, and only root can read it"""
     key = host.file(f"{CA_FOLDER}/key.pem")
     holder = variables.get("tls_authority") or job.target.name
     if holder != job.target.name:
@@ -175,7 +174,7 @@ def test_certificates_are_in_use(host: Host, services: tuple[Service, ...]) -> N
     front = [service for service in services if service["name"] == "opennebula"]
     places = _speaking(host) if front else []
     if not places:
-        pytest.skip("no front-end on this machine speaks TLS")
+        pytest.skip("no front-end on this node speaks TLS")
     present = host.check_output("openssl x509 -in %s", f"{front[0]['folder']}/cert.pem")
     for address, port in places:
         place = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
@@ -184,7 +183,7 @@ def test_certificates_are_in_use(host: Host, services: tuple[Service, ...]) -> N
 
 
 def test_keys_are_private(host: Host) -> None:
-    """No key of a certificate is readable by everyone"""
+    """No certificate's private key is readable by everyone"""
     readable = host.run(f"find {CONFIGURATION} -name '*key*.pem' -perm /0007").stdout.split()
     assert not readable, f"readable by everyone: {', '.join(readable)}"
 
@@ -198,7 +197,7 @@ def test_old_protocols_are_refused(
     """Services refuse protocols before TLS 1.2"""
     places = _speaking(host) if services else []
     if not places:
-        pytest.skip("no service of this machine speaks TLS")
+        pytest.skip("no service on this node speaks TLS")
     for address, port in places:
         old = host.run("python3 -c %s %s %s %s", PROBE, version, address, str(port))
         assert old.rc == 0, f"{address}:{port} gives no answer: {old.stderr.strip()[-200:]}"

@@ -54,14 +54,14 @@ def test_counting(host: Host, status: Mapping[str, Any], warn: Callable[[str], N
 
 
 def test_cpu_time(status: Mapping[str, Any]) -> None:
-    """The hypervisors report the CPU time of their machines."""
+    """The hypervisors report the CPU time of their VMs."""
     silent = ", ".join(status["silent"])
     assert not silent, f"none comes from {silent}; as oneadmin, run onehost sync --force"
 
 
 @pytest.mark.usefixtures("status")
 def test_purging(host: Host, variables: Mapping[str, Any]) -> None:
-    """Old machines are purged each night."""
+    """Old VMs are purged each night."""
     if not variables["usage_purge_after_days"]:
         pytest.skip("the site purges nothing")
     _timer_works(host, "b2ct-usage-purge")

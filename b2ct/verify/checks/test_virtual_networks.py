@@ -93,7 +93,7 @@ def test_networks_filter(cloud: Record, wanted: list[Record]) -> None:
 
 
 def test_machines_are_filtered(cloud: Record) -> None:
-    """No virtual machine has a card from the time when its network did not filter"""
+    """No VM has a NIC from the time when its network did not filter"""
     filtering = {
         one["ID"] for one in cloud["networks"].values() if one and one["VN_MAD"] in FILTERING
     }
@@ -103,8 +103,8 @@ def test_machines_are_filtered(cloud: Record) -> None:
         if network in filtering and driver not in FILTERING
     )
     assert not machines, (
-        f"security groups do not apply to the machines {', '.join(machines)}: a card keeps the"
-        " driver with which it was made. Replace the machines, or their cards with onevm nic-detach"
+        f"security groups do not apply to the VMs {', '.join(machines)}: a NIC keeps the"
+        " driver with which it was created. Replace the VMs, or their NICs with onevm nic-detach"
         " and onevm nic-attach --ip"
     )
     if cloud["left_out"]:

@@ -47,7 +47,7 @@ def test_closed_port(report: MachineReport) -> None:
     """Security groups drop a request for a port that they do not open"""
     assert not _only_the_filter_failed(report), report.explanation
     if not report.closed_port:
-        pytest.skip(report.filtering or "no machine answered")
+        pytest.skip(report.filtering or "no VM answered")
 
 
 def _only_the_filter_failed(report: MachineReport) -> bool:

@@ -22,7 +22,7 @@ def _on_gateway(host: Host) -> None:
 
 
 def test_tunnel_follows_the_gateway(host: Host, variables: Mapping[str, Any]) -> None:
-    """The tunnel to other sites runs together with the gateway, and has its rules"""
+    """The site-to-site VPN runs together with the gateway, and has its rules"""
     assert host.service("b2ct-tunnel-sites").is_enabled, "it will not start with the gateway"
     assert host.file("/etc/wireguard/b2ct-sites.key").mode == 0o600, "others can read its key"
     if host.service("b2ct-vm-gateway").is_running:
@@ -39,7 +39,7 @@ def test_sites_answer(host: Host) -> None:
 
 
 def test_large_transfer_and_closed_port(host: Host, variables: Mapping[str, Any]) -> None:
-    """A large transfer crosses each tunnel in both directions, and a closed port is closed"""
+    """A large transfer crosses each VPN tunnel in both directions, and a closed port is closed"""
     _on_gateway(host)
     sites = [one for one in variables["vpn_sites"] if one["gateway"]]
     if not sites:

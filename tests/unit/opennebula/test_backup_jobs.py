@@ -34,13 +34,13 @@ def test_a_job_runs_when_the_site_says_and_its_failures_are_noted(cloud, tmp_pat
 
     job |= {"ERROR_VMS": [1], "OUTDATED_VMS": [0], "last": int(time.time()) - 2 * 86400}
     said = failures(cloud, file)["warning"]
-    assert "could not back up machine 1" in said and "has not reached machine 0" in said
+    assert "could not back up VM 1" in said and "has not reached VM 0" in said
 
     file = write_site(tmp_path, STORE, JOB % "")
     assert deploy(cloud, file) == ["schedule backup job 'night'"]
     cloud.oned.world.get("vm", first)["state"] = 6
     answer = cloud.done("backup_job", name="night", machines=[1, 0])
-    assert not answer["changed"] and "leaves out machine 0" in answer["warnings"][0]
+    assert not answer["changed"] and "leaves out VM 0" in answer["warnings"][0]
 
 
 def test_schedules_that_somebody_else_has_added_stay(cloud):

@@ -45,7 +45,7 @@ def test_from_a_network_that_does_not_filter_to_one_that_does(cloud: Cloud) -> N
         "one.vn.update", 0, 'VN_MAD="fw"\nSECURITY_GROUPS="100"\nFILTER_IP_SPOOFING="YES"', 1
     )
     cloud.call("one.template.instantiate", 0, "new", True, "", False)
-    assert "security groups do not apply to the machines 0: " in said()
+    assert "security groups do not apply to the VMs 0: " in said()
     cloud.call("one.vm.action", "terminate-hard", 0)
     found = checked(cloud)
     assert [one.outcome for one in found.checks if one.area == "virtual_networks"] == [

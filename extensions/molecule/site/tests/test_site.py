@@ -168,7 +168,7 @@ def test_a_failed_unit_is_found() -> None:
     make = "systemd-run --unit=b2ct-fault --wait false || true"
     with fault("node1", make, "systemctl reset-failed b2ct-fault"):
         found = failures("node1", "--only", "system")
-    assert [failure["title"] for failure in found] == ["No unit of systemd has failed"]
+    assert [failure["title"] for failure in found] == ["No systemd unit has failed"]
     assert "b2ct-fault.service" in found[0]["detail"]
 
 
