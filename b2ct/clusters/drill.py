@@ -110,7 +110,7 @@ class DrillReport:
         if self.doubtful:
             lines.append(f"  {len(self.doubtful)} were sent and got no answer")
         if self.returned is not None:
-            lines.append(f"  the pair was healthy again after {self.returned:.0f} s")
+            lines.append(f"  the HA pair was healthy again after {self.returned:.0f} s")
         return "\n".join(lines) + "\n"
 
 
@@ -165,7 +165,7 @@ def drill(
         if not recorder.wait(_BEFORE, _START_S):
             raise B2ctError(
                 f"no record could be written through {nodes.pair.address.ip}: {recorder.error}",
-                "the pair was not touched",
+                "the HA pair was not touched",
             )
         before = len(recorder.acknowledged)
         connections = recorder.connections
@@ -230,14 +230,14 @@ def _read_back(nodes: PairNodes, target: str, name: str) -> set[int]:
 def _wait_for_return(nodes: PairNodes, begun: float, progress: Progress) -> float:
     last = ""
     while (waited := time.monotonic() - begun) < RETURN_S:
-        progress("waiting until the pair is healthy", int(waited), 0)
+        progress("waiting until the HA pair is healthy", int(waited), 0)
         pair = status(nodes)
         if pair.good:
             return time.monotonic() - begun
         last = pair.problems[0]
         time.sleep(2 * _PAUSE_S)
     raise B2ctError(
-        f"the services run, but the pair is not healthy after {RETURN_S:.0f} s: {last}",
+        f"the services run, but the HA pair is not healthy after {RETURN_S:.0f} s: {last}",
         f"see its status with: b2ct ha status {nodes.site.site.name}",
     )
 

@@ -68,7 +68,7 @@ class PairStatus:
             lines += _node_lines(node)
         lines += [f"  ! {problem}" for problem in self.problems]
         lines.append(
-            "  the other node could take over" if self.good else "  the pair is NOT healthy"
+            "  the other node could take over" if self.good else "  the HA pair is NOT healthy"
         )
         return "\n".join(lines) + "\n"
 
@@ -120,7 +120,7 @@ Nodes = Sequence[NodeStatus]
 def _check_place(nodes: Nodes) -> Iterator[str]:
     if all(node.holds_anything for node in nodes):
         yield (
-            "both nodes have the address or volumes of the pair:"
+            "both nodes have the VIP or volumes of the HA pair:"
             " see docs/how-to/repair-the-failover-pair.md, Split brain"
         )
     elif not any(node.active for node in nodes):

@@ -198,8 +198,8 @@ def _call(nodes: PairNodes, through: str, name: str) -> tuple[list[str], bytes |
     own = nodes.connections[through]
     if own.local:
         raise B2ctError(
-            "a drill cannot run on a node of the pair",
-            "run it from another machine, over ssh",
+            "a drill cannot run on a node of the HA pair",
+            "run it from another host, over ssh",
         )
     mount = next(iter(nodes.mounts.values()))
     address = str(nodes.pair.address.ip)

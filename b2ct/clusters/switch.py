@@ -45,13 +45,13 @@ def refuse_unless_ready(pair: PairStatus, target: str | None) -> tuple[NodeStatu
     if active is None or pair.problems:
         why = pair.problems[0] if pair.problems else "no node is active"
         raise B2ctError(
-            f"the pair is not ready for a switch: {why}",
+            f"the HA pair is not ready for a switch: {why}",
             f"see all with: b2ct ha status {pair.site}",
         )
     names = [node.name for node in pair.nodes]
     if target is not None and target not in names:
         raise B2ctError(
-            f"{target!r} is not a node of the pair", f"the pair is {' and '.join(names)}"
+            f"{target!r} is not a node of the HA pair", f"the HA pair is {' and '.join(names)}"
         )
     if target == active.name:
         raise B2ctError(f"the services are already on {target}", "there is nothing to do")

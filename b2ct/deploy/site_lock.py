@@ -202,7 +202,7 @@ def _interrupted_by(keeper: subprocess.Popen[bytes]) -> Iterator[None]:
 def _loss(verdict: dict[str, Any]) -> B2ctError:
     why = {
         "other": f"another run has taken it: {_holder(verdict) or 'its holder is not known'}",
-        "expired": "it expired while this machine was suspended",
+        "expired": "it expired while this workstation was suspended",
         "ended": "the program that keeps it was ended",
     }[verdict["is"]]
     return B2ctError(

@@ -54,7 +54,7 @@ def find(hosts: RemoteHosts, fleet: Fleet) -> Iterator[Leftover | Unknown]:
             yield from (leftover for leftover, _lost in found)
             return
     if len(asked) > 1 and not unknown:
-        unknown.append(Unknown(asked[0].name, "OpenNebula is active on no node of the pair"))
+        unknown.append(Unknown(asked[0].name, "OpenNebula is active on no node of the HA pair"))
     yield from unknown
 
 

@@ -104,7 +104,7 @@ class Record:
         if parsed and not copies:
             raise B2ctError(
                 f"{min(parsed)}: {FILE} is damaged, and no other node has a copy",
-                "make sure that no work is unfinished, and remove it",
+                "make sure that no operation is unfinished, and remove it",
             )
         self._serial, entries = max(copies, key=lambda copy: copy[0], default=(0, []))
         self.answering, self._slow = list(said), set()
@@ -131,7 +131,7 @@ class Record:
         answers = {name: one for name, one in answers.items() if needed in ("", name)}
         if all(one.code for one in answers.values()):
             why = [f"{name}: {one.reason}" for name, one in answers.items()] or ["no node answers"]
-            raise B2ctError(f"cannot write the record of unfinished work: {why[0]}")
+            raise B2ctError(f"cannot write the record of unfinished operations: {why[0]}")
 
     def write_step(self) -> None:
         """Give it to a few nodes. The work does not depend on this, so a failure is no error."""

@@ -146,7 +146,7 @@ def test_what_is_not_installed_is_not_missed(ask: Ask) -> None:
 #: Both nodes' answers, the other one's power, and what is wrong.
 TROUBLES = [
     (ACTIVE, SILENT, "control2 does not answer: Connection refused"),
-    (ACTIVE, ACTIVE, "both nodes have the address or volumes of the pair"),
+    (ACTIVE, ACTIVE, "both nodes have the VIP or volumes of the HA pair"),
     (STANDBY, STANDBY, "the services run on no node"),
     (answer(True, volume_database="Primary StandAlone UpToDate/DUnknown mounted"), STANDBY,
      "refuses the other copy"),
@@ -245,7 +245,7 @@ def test_a_switch_to_where_the_services_are_is_refused(nodes: PairNodes) -> None
     found = pair.status(nodes)
     with pytest.raises(B2ctError, match="already on control1"):
         switch.refuse_unless_ready(found, "control1")
-    with pytest.raises(B2ctError, match="not a node of the pair"):
+    with pytest.raises(B2ctError, match="not a node of the HA pair"):
         switch.refuse_unless_ready(found, "node1")
 
 
