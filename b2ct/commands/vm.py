@@ -249,7 +249,7 @@ def export(
     check_target(output, replace=consent)
     with open_cloud(read_site(site), vault, login) as (hosts, front):
         with open_oned(hosts, front) as oned:
-            number = id_of(find(oned.pool("one.vmpool.info"), machine, "machine"))
+            number = id_of(find(oned.pool("one.vmpool.info"), machine, "VM"))
         with (
             ProgressPrinter(as_json=as_json) as progress,
             open_transfer(hosts, front, f"export-{number}", limit_s, progress) as transfer,

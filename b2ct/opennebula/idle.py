@@ -26,7 +26,7 @@ class IdleReport:
     def problems(self) -> list[str]:
         """What an admin must mend."""
         stuck = (one for one in self.answer["machines"] if one["problem"])
-        return [*self.answer["problems"], *(f"machine {it['id']}: {it['detail']}" for it in stuck)]
+        return [*self.answer["problems"], *(f"VM {it['id']}: {it['detail']}" for it in stuck)]
 
     def as_json(self) -> dict[str, Any]:
         """Return it for programs."""
@@ -37,7 +37,7 @@ class IdleReport:
         machines = self.answer["machines"]
         rows = [[printable(one[key]) for key in _COLUMNS] for one in machines]
         idle = sum(one["status"] in {"idle", "told", "exempt"} for one in machines)
-        running = human_count(self.answer["running"], "running machine")
+        running = human_count(self.answer["running"], "running VM")
         lines = [table(_COLUMNS, rows), ""] if rows else []
         lines.append(f"Idle: {idle} of {running}. Action: {self.answer['action']}.")
         if unmeasured := ", ".join(map(str, self.answer["unmeasured"])):

@@ -122,7 +122,7 @@ def _find(oned: Oned, site: Site, name: str) -> Element:
         why = "it is not ready"
     else:
         return found
-    raise B2ctError(f"no machine gets the image {name} from a cache: {why}", "see oneimage show")
+    raise B2ctError(f"no VM gets the image {name} from a cache: {why}", "see oneimage show")
 
 
 def _is_cached(store: Element) -> bool:

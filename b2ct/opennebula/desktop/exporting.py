@@ -47,7 +47,7 @@ def export_machine(
     machine = transfer.oned.info("one.vm.info", number)
     if machine.findtext("STATE") not in _OFF:
         raise B2ctError(
-            f"machine {number} is not switched off, so its disks may lack data",
+            f"VM {number} is not switched off, so its disks may lack data",
             f"shut it down: onevm poweroff {number}; resume it first if it is suspended or stopped",
         )
     chosen, notes = _choose(machine, only)
@@ -84,7 +84,7 @@ def _choose(machine: Element, only: Sequence[int]) -> tuple[dict[int, str], list
     chosen, notes = {}, []
     for number in only or ordered:
         if number not in disks:
-            raise B2ctError(f"the machine has no disk {number}", hint)
+            raise B2ctError(f"the VM has no disk {number}", hint)
         kind = disks[number].findtext("TYPE", "").upper()
         if kind.endswith("CDROM") or kind in {"SWAP", "FILESYSTEM"}:
             notes.append(f"disk {number} has the type {printable(kind, 40)}, and is left out")
@@ -126,7 +126,7 @@ def _save(transfer: Transfer, before: Element, disk: int) -> Element:
     last = "HISTORY_RECORDS/HISTORY[last()]/SEQ"
     if after.findtext("STATE") not in _OFF or after.findtext(last) != before.findtext(last):
         raise B2ctError(
-            f"machine {number} was started or changed while its disks were copied",
+            f"VM {number} was started or changed while its disks were copied",
             "switch it off, and run the command again",
         )
     return image

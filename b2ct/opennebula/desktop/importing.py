@@ -95,9 +95,9 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
     number = _publish(oned, {"NAME": name, **attributes}, images, to)
     notes = list(machine.notes)
     if (machine.hardware.cards or 0) > max(len(networks), 1):
-        notes.append(f"on the desktop it had {machine.hardware.cards} network cards")
+        notes.append(f"on the desktop it had {machine.hardware.cards} NICs")
     if not request.persistent:
-        notes.append("each machine gets a copy of the disks, which is lost when it is terminated")
+        notes.append("each VM gets a copy of the disks, which is lost when it is terminated")
     return Imported(number, name, hardware, images, notes, printable(text_of(owner, "NAME")))
 
 

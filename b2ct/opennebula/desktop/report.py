@@ -37,7 +37,7 @@ class _Report:
             human_count(one.cpus or 0, "processor"),
             f"{one.memory} MiB",
             "UEFI" if one.uefi else "BIOS",
-            human_count(one.cards or 0, "network card"),
+            human_count(one.cards or 0, "NIC"),
             "clock in local time" if one.local_time else "clock in UTC",
         ]
         rows = [(f"{noun} {disk.id}", disk.name, human_size(disk.size)) for disk in self.disks]
@@ -67,5 +67,5 @@ class Exported(_Report):
 
     def as_text(self) -> str:
         """Return what the file contains."""
-        head = f"Wrote machine {self.id}, {self.name}, to {shlex.quote(self.file)}:"
+        head = f"Wrote VM {self.id}, {self.name}, to {shlex.quote(self.file)}:"
         return f"{head}\n{self._details('disk')}"

@@ -143,7 +143,7 @@ class Transfer:
             reason = printable(lines[-1]) if lines else "the connection ended"
             raise B2ctError(
                 f"{self.oned.name}: cannot copy: {reason}",
-                "remove the cause, and try again; an import needs room in /var/tmp there",
+                "remove the cause, and try again; an import needs free space in /var/tmp there",
             ) from None
 
 

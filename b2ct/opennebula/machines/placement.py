@@ -68,7 +68,7 @@ class Move:
 
     def __str__(self) -> str:
         if self.target is None:
-            return f"{self.machine}: a worker without room, is removed from {self.source.name}"
+            return f"{self.machine}: a worker that fits nowhere is removed from {self.source.name}"
         how = "while it does not run" if self.how is How.OFF else self.how.value
         workers = ", ".join(str(one.number) for one in self.displaces)
         first = f"; these workers are removed there: {workers}" if workers else ""
@@ -239,7 +239,7 @@ class _Planner:
                 possible.append(((len(gone), abroad, memory), room, gone))
         if not possible:
             why = "; ".join(f"{why} {short_list(names)}" for why, names in reasons.items())
-            group = f"its VM group keeps {len(unit)} machines together: " if len(unit) > 1 else ""
+            group = f"its VM group keeps {len(unit)} VMs together: " if len(unit) > 1 else ""
             self._stays(unit, group + (why or "no other host is enabled and monitored"))
             return
         _, room, gone = min(possible, key=lambda one: one[0])

@@ -117,8 +117,8 @@ class Machine:
 
     def __str__(self) -> str:
         if self.too_large and not self.name:
-            return f"machine {self.number} (too large to read)"
-        return f"machine {self.number} ({self.name}, of {self.owner})"
+            return f"VM {self.number} (too large to read)"
+        return f"VM {self.number} ({self.name}, of {self.owner})"
 
 
 @dataclass(frozen=True)

@@ -46,7 +46,7 @@ _SSH_PORT: Final = 22
 _PROBE_S: Final = 60.0
 _OPEN_HINT: Final = (
     "Look at {host}: sysctl net.bridge.bridge-nf-call-iptables must be 1, and iptables -S must show"
-    " the chains of a running machine; b2ct verify --only security_groups tests the hypervisors"
+    " the chains of a running VM; b2ct verify --only security_groups tests the hypervisors"
 )
 
 #: The steps: what a report calls each, what it says when it fails, and what to look at then.
@@ -60,7 +60,7 @@ STEPS: Final = (
     (
         "image copied",
         "its image is not copied",
-        "onedatastore list: is there room? And /var/log/one/oned.log on the front-end",
+        "onedatastore list: is there free space? And /var/log/one/oned.log on the front-end",
     ),
     (
         "started by the hypervisor",
@@ -71,7 +71,7 @@ STEPS: Final = (
         "booted, ssh answers",
         "it does not answer to ssh",
         "its console in the web front-end, after b2ct vm try --keep: does it boot, and has it its"
-        " address? A machine that is kept needs security groups that allow port 22",
+        " address? A VM that is kept needs security groups that allow port 22",
     ),
     (
         "ssh accepts the key",
@@ -176,7 +176,7 @@ def try_machine(
             hosts, frontend, cloud, made, begun=begun, limit_s=limit_s, progress=progress
         )
         problem, hint, log = trial.run(key, port, script)
-        progress("removing the machine", 0, 0)
+        progress("removing the VM", 0, 0)
         try:
             cloud("keep" if keep else "remove")
         except B2ctError as error:
@@ -184,7 +184,7 @@ def try_machine(
             remove = f"sudo -u oneadmin onevm terminate --hard {trial.number}"
             hint = hint or f"remove it on {frontend.name}: {remove}"
     finally:
-        progress("removing the machine", 0, 0)
+        progress("removing the VM", 0, 0)
         cloud.close()
     return MachineReport(
         template=template,
@@ -270,10 +270,10 @@ class _Trial:
         elif self._probed["closed"] != "silent":
             return (
                 f"its security groups do not filter: no rule opens port {port}, but a request from"
-                f" {self.client} reached the machine"
+                f" {self.client} reached the VM"
             )
         elif self._probed["control"] == "silent":
-            self.filtering = "not tested, because the machine's own firewall drops requests, too"
+            self.filtering = "not tested, because the VM's own firewall drops requests, too"
         else:
             self.closed_port = port
             self.filtering = f"port {port} is dropped, as no rule opens it"
@@ -360,7 +360,7 @@ class _Trial:
                 self._progress("trying a closed port", 0, 0)
                 self._probed = self._await(program, "probed", _PROBE_S)
             if not reason and script:
-                self._progress("running the check on the machine", 0, 0)
+                self._progress("running the check on the VM", 0, 0)
                 ran = self._await(program, "ran", SCRIPT_S + _PROBE_S)
                 self.output = ran.get("output", ran.get("reason", ""))
         if reason:

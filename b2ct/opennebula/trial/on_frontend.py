@@ -69,7 +69,7 @@ class Machine:
         source = self._template(name, owner)
         card = source.find("TEMPLATE/NIC")
         if card is None:
-            raise OneError(f"the template {name!r} has no network card (NIC)")
+            raise OneError(f"the template {name!r} has no NIC")
         # What is sent replaces all attributes of the same name, so the template's are copied.
         more = ElementTree.Element("TEMPLATE")
         _add(more, MARK, self._mark)
@@ -220,8 +220,7 @@ class Machine:
                 return
             if time.monotonic() > end:
                 raise OneError(
-                    f"machine {number} is not gone after {REMOVAL_S:.0f} s;"
-                    f" see: onevm show {number}"
+                    f"VM {number} is not gone after {REMOVAL_S:.0f} s; see: onevm show {number}"
                 )
             if one.findtext("LCM_STATE") not in _ENDING:
                 try:

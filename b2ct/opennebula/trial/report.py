@@ -62,7 +62,7 @@ class MachineReport:
     def as_text(self) -> str:
         """Return the steps with their times, and the problem."""
         where = f" on {self.host}" if self.host else ""
-        lines = [f"Machine {self.number} from the template {self.template}{where}:"]
+        lines = [f"VM {self.number} from the template {self.template}{where}:"]
         lines += [f"  {line}" for line in step_lines(self.steps)]
         if self.good:
             lines.append(f"Reachable over ssh at {self.address} after {human_time(self.seconds)}.")
@@ -72,7 +72,7 @@ class MachineReport:
         if self.kept:
             remove = f"sudo -u oneadmin onevm terminate --hard {self.number}"
             lines.append(f"It was kept. To remove it, run on the control node: {remove}")
-        lines += [f"Removed machine {one}, which a killed run had left." for one in self.leftovers]
+        lines += [f"Removed VM {one}, which a killed run had left." for one in self.leftovers]
         return "\n".join(lines) + "\n"
 
     @property

@@ -135,14 +135,14 @@ class UsageReport:
             [*key, f"{started:,}", f"{hours:,.1f}"]
             for key, (started, hours) in sorted(self.abroad.items())
         ]
-        heads = ["month", "cloud", "machines started", HEADS[0]]
+        heads = ["month", "cloud", "VMs started", HEADS[0]]
         abroad = f"\nIn other clouds\n\n{table(heads, rows)}\n"
         return self._own_text() + (abroad if rows else "")
 
     def _own_text(self) -> str:
         title = f"Usage of {self.site}, counted until {self.counted:%Y-%m-%d %H:%M} UTC"
         if not self.amounts:
-            return f"{title}\nNo machine ran in this period.\n"
+            return f"{title}\nNo VM ran in this period.\n"
         groups = [*self.grouped(*self.by).items(), (("total", "", "")[: len(self.by)], self.total)]
         cells = [HEADS, *(amount.cells() for _, amount in groups)]
         widths = [max(map(len, column)) for column in zip(*cells, strict=True)]

@@ -26,7 +26,7 @@ class Abroad:
 
     def __str__(self) -> str:
         limit = f" of {self.hours_per_month}" if self.hours_per_month else ""
-        text = f"{human_count(self.machines, 'machine')}, {self.hours:.1f}{limit} hours this month"
+        text = f"{human_count(self.machines, 'VM')}, {self.hours:.1f}{limit} hours this month"
         return f"{text}; left alone: {self.paused}" if self.paused else text
 
 

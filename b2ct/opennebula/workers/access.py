@@ -107,8 +107,7 @@ def read_access(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Access
             done = answer_of(hosts, control.name, f"cat {shlex.quote(_AUTHORITY)}")
         if done.code != 0:
             raise B2ctError(
-                f"{control.name}: the certificate of the site's authority cannot be read:"
-                f" {done.reason}",
+                f"{control.name}: the certificate of the site CA cannot be read: {done.reason}",
                 "deploy the site first: b2ct deploy",
             )
         authority = f"{done.text}\n"

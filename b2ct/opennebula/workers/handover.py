@@ -125,7 +125,7 @@ class Handover:
         if self.access.authority:
             lines += [
                 "",
-                "The certificate of this address is signed by the site's own authority:",
+                "The certificate of this address is signed by the site's own CA:",
                 "",
                 self.access.authority.rstrip(),
             ]
@@ -172,7 +172,7 @@ class Handover:
             lines += [
                 "",
                 "SiteDirector trusts the certificate above if SSL_CERT_FILE in its environment",
-                "names a file with it and with the authorities of your other clouds.",
+                "names a file with it and with the CAs of your other clouds.",
             ]
         return lines
 

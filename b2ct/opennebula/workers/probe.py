@@ -55,7 +55,7 @@ class Probe:
     def as_text(self) -> str:
         """Return it in words."""
         free = max(self.number - self.machines, 0)
-        answer = f"{human_count(self.machines, 'worker')}, room for {free} more"
+        answer = f"{human_count(self.machines, 'worker')}, capacity for {free} more"
         lines = [f"{self.name}: {self.endpoint} answers: {answer}"]
         lines += [f"problem: {problem}" for problem in self.problems]
         return "\n".join(lines) + "\n"

@@ -74,7 +74,7 @@ class SoftwareChecks:
             lines += [] if tried else [f"{name}: has no repositories, so nothing was tried"]
             for one in tried:
                 asked = f"{human_count(one.requests, 'request')} to the caches"
-                lines.append(f"{name}: machine {one.machine}: {asked}, {one.hits} of them hits")
+                lines.append(f"{name}: VM {one.machine}: {asked}, {one.hits} of them hits")
                 lines += [f"problem: {problem}" for problem in one.problems]
         return "\n".join(lines) + "\n"
 

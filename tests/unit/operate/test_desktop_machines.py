@@ -103,7 +103,7 @@ def cloud(tmp_path):
 
 def test_there_and_back_and_there_again(cloud, tmp_path):
     text = cloud.b2ct("import", cloud.ova, "--memory", "1GiB")
-    assert "4 processors, 1024 MiB, UEFI, 1 network card, clock in local time" in text
+    assert "4 processors, 1024 MiB, UEFI, 1 NIC, clock in local time" in text
     assert [cloud.content(0), cloud.content(1)] == [data(1), data(2)]
     template = cloud.world.get("template", 0)["template"]
     assert at.get(template, "CPU_MODEL") == {"MODEL": "host-passthrough"}
@@ -119,7 +119,7 @@ def test_there_and_back_and_there_again(cloud, tmp_path):
     assert "onevm poweroff 0" in cloud.b2ct("export", "my pc", "-o", out, code=2)
     cloud.switch_off()
     make_disk(tmp_path / "written.qcow2", data(3)).rename(cloud.files / "0.1")
-    assert "Wrote machine 0, my pc" in cloud.b2ct("export", 0, "-o", out)
+    assert "Wrote VM 0, my pc" in cloud.b2ct("export", 0, "-o", out)
     assert "add --consent" in cloud.b2ct("export", 0, "-o", out, code=2)
     assert "does not tell the format" in cloud.b2ct("export", 0, "-o", tmp_path / "x", code=2)
     assert out.stat().st_mode & 0o777 == 0o600

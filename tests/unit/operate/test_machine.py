@@ -239,7 +239,7 @@ def test_the_firewall_of_the_machine_proves_nothing(cloud: Cloud) -> None:
     with dropped(65000, 65001):
         report = try_small(cloud)
     assert (report.good, report.closed_port) == (True, 0)
-    assert "the machine's own firewall" in report.filtering
+    assert "the VM's own firewall" in report.filtering
 
 
 def test_a_machine_that_is_kept_has_only_its_own_groups(cloud: Cloud) -> None:

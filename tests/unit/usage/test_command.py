@@ -75,7 +75,7 @@ def test_charts_are_to_scale(usage):
     heights = re.findall(r'<rect .*?height="(\d+)', Path("u.html").read_text())
     assert heights[:3] == ["100", "100", "200"]
     usage("--html", "u.html", "--from", "2030")
-    assert "No machine ran" in Path("u.html").read_text()
+    assert "No VM ran" in Path("u.html").read_text()
 
 
 @pytest.mark.parametrize(

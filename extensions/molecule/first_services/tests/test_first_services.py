@@ -256,7 +256,7 @@ def test_htcondor_runs_a_job_that_is_a_guest() -> None:
     assert EC2_SECRET in text
     with (FOLDER.parent / "hosts").open("a") as hosts:  # the session's /etc/hosts
         print(FRONT, "control1.scenario.example.org", file=hosts)
-    assert "room for 2 more" in run("b2ct", "workers", "probe", "torino")
+    assert "capacity for 2 more" in run("b2ct", "workers", "probe", "torino")
     on("packages", "apt-get -qq -y --no-install-recommends install condor minicondor >/dev/null")
     on("packages", f"useradd -m ada2; echo {FRONT} control1.scenario.example.org >>/etc/hosts")
     files = {
