@@ -115,7 +115,7 @@ def restore(
     for one in end.unfinished:
         say(f"{one.host}: {one.message.strip()}")
     if not end.good:
-        say(f"The restore did not end well on every node. {again}\nLog: {session.log}")
+        say(f"The restore did not succeed on every node. {again}\nLog: {session.log}")
         click.get_current_context().exit(EXIT_PROBLEMS)
     say(f"note: {TAKEN_BACK}")
     say(f"Restored {file}. Log: {session.log}\nContinue with: b2ct deploy {place}")

@@ -57,7 +57,7 @@ def command(
 
     if not consent and not click.get_current_context().params["dry_run"]:
         raise B2ctError(
-            f"this switches off all machines and nodes of {running.site.site.name}",
+            f"this switches off all VMs and nodes of {running.site.site.name}",
             "see the plan with --dry-run, warn the users, then add --consent",
         )
     patience = Patience(grace_s, ["suspend"] * suspend + ["poweroff-hard"] * force_off)

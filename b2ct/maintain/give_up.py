@@ -25,7 +25,7 @@ def _never(why: str) -> GiveUp:
     return lambda *_: Work(obstacles=[why])
 
 
-_DRAINED: Final = _leaving("hosts and machines stay as they are; see b2ct node resume --help")
+_DRAINED: Final = _leaving("hosts and VMs stay as they are; see b2ct node resume --help")
 _WAYS: Final[Mapping[str, GiveUp]] = {
     "update": update.give_up,
     "upgrade": upgrade.give_up,
@@ -36,7 +36,7 @@ _WAYS: Final[Mapping[str, GiveUp]] = {
     "restore": restore.give_up,
     "database restore": restore_dump.give_up,
     "shutdown": _never("only a startup starts what it has stopped"),
-    "startup": _leaving("services and machines that it has not started stay off until a startup"),
+    "startup": _leaving("services and VMs that it has not started stay off until a startup"),
     "rotate": rotate.give_up,
 }
 
@@ -44,14 +44,15 @@ _WAYS: Final[Mapping[str, GiveUp]] = {
 def give_up(running: RunningSite, name: str) -> Work:
     """Plan to give up the work of that name, or the only one."""
     if not running.record.answering:
-        return Work(problems=["no node answers, so the unfinished work is unknown"])
+        return Work(problems=["no node answers, so the unfinished operations are unknown"])
     every = list(running.record.entries.values())
     if not every:
-        return Work(notes=["no work is unfinished"])
+        return Work(notes=["no operation is unfinished"])
     matching = [one for one in every if name == one.name]
     matching = matching or [one for one in every if name in ("", one.command)]
     if len(matching) != 1:
-        why = "say which work to give up" if matching else f"{name!r} is no unfinished work"
+        unknown = f"there is no unfinished operation named {name!r}"
+        why = "say which operation to give up" if matching else unknown
         raise B2ctError(why, f"unfinished: {', '.join(one.name for one in every)}")
     (entry,) = matching
     job = running.job(entry.command, entry.subject)

@@ -52,7 +52,7 @@ def _pair(running: RunningSite, name: str) -> Iterator[str]:
     (own,) = (one for one in state.nodes if one.name == name)
     (other,) = (one for one in state.nodes if one.name != name)
     if own.holds_anything or not other.active:
-        yield f"the services of the pair are not on {other.name}"
+        yield f"the services of the HA pair are not on {other.name}"
     for volume, copy in other.volumes.items():
         if copy.disk != "UpToDate":
             yield f"{other.name}'s copy of {volume} is {copy.disk}"

@@ -127,27 +127,27 @@ class Status:
 
     def as_text(self) -> str:
         """Return it for people."""
-        head = ["node", "system", "opennebula", "updates", "host", "machines", "free"]
+        head = ["node", "system", "opennebula", "updates", "host", "VMs", "free"]
         facts = {
-            "machines": ", ".join(f"{count} {state}" for state, count in self.machines.items()),
+            "VMs": ", ".join(f"{count} {state}" for state, count in self.machines.items()),
             "storage": ", ".join(f"{name} {used} %" for name, used in self.storage.items()),
             **{f"cache {name}": str(one) for name, one in self.caches.items()},
             **{f"cloud {name}": str(one) for name, one in self.abroad.items()},
             "tunnels": ", ".join(
                 f"{n} is {'up' if up else 'down'}" for n, up in self.tunnels.items()
             ),
-            "failover pair": self.active and f"active on {self.active}",
+            "HA pair": self.active and f"active on {self.active}",
             "certificates": self.certificate_days is not None
             and f"the first ends in {human_count(self.certificate_days, 'day')}",
             "last backup": self.backup_hours is not None
             and f"{human_count(self.backup_hours, 'hour')} ago",
-        } | dict.fromkeys(self.unknown, "unknown")
+        } | {"VMs" if fact == "machines" else fact: "unknown" for fact in self.unknown}
         lines = [table(head, [self._row(name, one) for name, one in self.nodes.items()]), ""]
         lines += [f"  {what + ':':<14} {text}" for what, text in facts.items() if text]
         lines += ["", *(f"note: {note}" for note in self.notes)]
         lines += [f"problem: {problem}" for problem in self.problems]
         verdict = (
-            f"has {human_count(len(self.problems), 'problem')}" if self.problems else "is well"
+            f"has {human_count(len(self.problems), 'problem')}" if self.problems else "is healthy"
         )
         return "\n".join([*lines, f"{self.site} {verdict}.\n"])
 
@@ -307,7 +307,7 @@ def _cloud(running: RunningSite, report: Status) -> list[str]:
         *_closed(running, hosts, closed=closed),
         *(_unusable(running, name, state) for name, state in bad.items()),
         *(
-            f"{human_count(counts[state], 'machine')} in the state {state}; see: onevm list"
+            f"{human_count(counts[state], 'VM')} in the state {state}; see: onevm list"
             for state in (State.FAILED, State.UNKNOWN)
             if counts[state]
         ),

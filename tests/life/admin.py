@@ -67,7 +67,7 @@ def _advice(life, text, line=""):
     for number in re.findall(r"onevm unlock (\d+)", text):
         life.tell(f"onevm unlock {number}")
         cloud.oned.world.get("vm", int(number))["lock"] = 0
-    hopeless = re.findall(r"machine (\d+) .*: its disks are on its host, which is off", text)
+    hopeless = re.findall(r"VM (\d+) .*: its disks are on its host, which is off", text)
     for one in cloud.oned.world.machines():
         if ("in the state failed" in text and one.get("move")) or str(one["id"]) in hopeless:
             life.tell(f"onevm recover --delete {one['id']}")

@@ -68,12 +68,12 @@ def ban(
             with running.oned() as oned:
                 machines = _machines(oned, known)
         except B2ctError as error:
-            work.notes.append(f"their machines cannot be read: {error.message}")
+            work.notes.append(f"their VMs cannot be read: {error.message}")
             return
         details.extend(f"{one}{': a worker, which is removed' * one.is_worker}" for one in machines)
         count = sum(one.state is State.RUNNING or one.too_large for one in machines)
         if count and stop_within_s is None:
-            work.notes.append(f"{human_count(count, 'machine')} still running; see --stop-machines")
+            work.notes.append(f"{human_count(count, 'VM')} still running; see --stop-machines")
 
     def end() -> list[str]:
         problems = shut_out(is_last=True)
@@ -84,7 +84,7 @@ def ban(
     work.steps.append(Step("Make sure that no open session has undone the ban", end))
     if stop_within_s is not None:
         stop = partial(_stop_machines, running, known, stop_within_s)
-        work.steps.append(Step("Switch their machines off", stop, details))
+        work.steps.append(Step("Switch their VMs off", stop, details))
     if dry_run:
         look_at_machines()
     work.notes += [
@@ -117,7 +117,7 @@ def unban(running: RunningSite, names: Collection[str]) -> Work:
         else:
             work.steps.append(Step(f"Let {name} in again", partial(_let_in, running, name)))
     if work.steps:
-        work.notes.append("stopped machines stay off until their owners start them")
+        work.notes.append("stopped VMs stay off until their owners start them")
     return work
 
 

@@ -194,7 +194,7 @@ def pair_keys(running: RunningSite) -> Work:
     begun |= drbd.look(work)[0]
     work.steps += drbd.around(drbd.step("Give it to the volumes", "write"))
     whole = partial(until_none, lambda: list(pair.status(members).problems), _SETTLE_S)
-    work.steps.append(Step("Wait until the pair is whole", whole))
+    work.steps.append(Step("Wait until the HA pair is healthy", whole))
     # What an interrupted change has broken, only its end can mend.
     if not begun and work.good:
         work.obstacles += pair.status(members).problems

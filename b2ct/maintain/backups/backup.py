@@ -128,7 +128,7 @@ def backup(
         title = f"Save {part.name} from {part.node or 'the active node'}, and read it back"
         work.steps.append(Step(title, partial(saving.save, part), [part.what]))
     work.notes += saving.missing
-    work.steps.append(Step("Mark the backup as whole", saving.finish, only_if=saving.changes))
+    work.steps.append(Step("Mark the backup as complete", saving.finish, only_if=saving.changes))
     if prune or running.site.backup.prune:
         work.steps.append(Step("Remove old backups", saving.forget))
     return work

@@ -102,7 +102,7 @@ def strangeness(running: RunningSite, restic: Restic, now: About, backups: list[
         with contextlib.suppress(B2ctError), running.oned() as oned:
             if _count(oned, "one.vmpool.info", ANY_STATE) < had:
                 return (
-                    f"the cloud knows nothing of the {had} machines of the backup"
+                    f"the cloud knows nothing of the {had} VMs of the backup"
                     f" {counted[-1].name}, as if its database is new"
                 )
     return ""

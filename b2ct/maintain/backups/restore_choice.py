@@ -79,7 +79,7 @@ def chosen(running: RunningSite, backups: list[Saved], name: str, work: Work) ->
         if one.about.cloud and last.about.cloud and one.about.cloud != last.about.cloud:
             why = "another cloud than"
         elif last.about.machines == 0 and one.about.machines != 0:
-            why = "a cloud without machines, perhaps unlike"
+            why = "a cloud without VMs, perhaps unlike"
         elif last.is_doubtful and not one.is_doubtful:
             why = "a cloud whose oned did not answer, unlike"
         else:

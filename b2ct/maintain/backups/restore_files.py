@@ -112,13 +112,13 @@ class Archives:
         counting = (_as(one) or "env") if one.store.keep or one.is_on_san else ""
         script = shlex.join(["sh", "-c", _ROOM, folder, counting])
         for name in names:
-            said = self.running.run(name, f"measure the room in {folder}", script, ASK_S)
+            said = self.running.run(name, f"measure the free space in {folder}", script, ASK_S)
             rows = [line.split() for line in said.splitlines()]
             free = sum({row[0]: int(row[1]) * int(row[2]) for row in rows if row[1:]}.values())
             needed = size - sum(int(row[0]) for row in rows if not row[1:])
             if needed > free:
                 yield (
-                    f"{name} has {human_size(free)} free for {folder}, and needs room for"
+                    f"{name} has {human_size(free)} free for {folder}, and needs"
                     f" {human_size(needed)} (part {one.name})"
                 )
 

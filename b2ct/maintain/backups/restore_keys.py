@@ -39,7 +39,7 @@ class Key:
 #: By the parts that have them.
 KEYS: Final = {
     "authority": Key(
-        "the authority",
+        "the site CA",
         f"{CA_FOLDER}/key.pem",
         f"{CA_FOLDER}/ca.pem",
         f"{TLS_FOLDER}/ca.pem",

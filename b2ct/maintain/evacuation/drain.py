@@ -61,7 +61,7 @@ class Moving:
             doubts = witnesses.doubts(cloud, wanted)
         planned = plan(cloud, {it: wanted[it] for it in wanted.keys() - doubts}, self.consents)
         waiting = [f"{one}: is busy, and moves when that has ended" for one in planned.busy]
-        title = f"Move {human_count(len(planned.moves) + len(waiting), 'machine')}"
+        title = f"Move {human_count(len(planned.moves) + len(waiting), 'VM')}"
         stuck = [
             f"{cloud.machines[it]}: {why}"
             for it, why in (doubts | planned.stuck).items()
@@ -81,7 +81,7 @@ def hypervisors(running: RunningSite, names: Sequence[str]) -> tuple[str, ...]:
     """Return some nodes in the order of site.yml; refuse one that runs no machines."""
     for name in running.known(names):
         if name not in running.site.with_role(Role.HYPERVISOR):
-            raise B2ctError(f"{name} is not a hypervisor", "only hypervisors have machines")
+            raise B2ctError(f"{name} is not a hypervisor", "only hypervisors have VMs")
     return running.known(names)
 
 
@@ -173,7 +173,7 @@ def drain(running: RunningSite, names: Sequence[str], moving: Moving, *, partly:
     cloud = look(running)
     moves, stuck = moving.step(running, cloud, partial(away_from, names))
     work = Work([Step(f"Disable {short_list(names)}", partial(disable, running, names)), moves])
-    work.steps.append(Step("Check that no machine is left", partial(check_empty, running, names)))
+    work.steps.append(Step("Check that no VM is left", partial(check_empty, running, names)))
     # Nothing would keep machines away from a host that OpenNebula knows by another name.
     unknown = sorted(set(names) - {host.name for host in cloud.hosts.values()})
     work.obstacles = [f"OpenNebula has no host {name}" for name in unknown]
@@ -181,7 +181,7 @@ def drain(running: RunningSite, names: Sequence[str], moving: Moving, *, partly:
         work.notes = [f"it stays: {line}" for line in stuck]
     elif stuck:
         work.obstacles += stuck
-        work.remedy = "remove the causes; or add --partly, to move the other machines now"
+        work.remedy = "remove the causes; or add --partly, to move the other VMs now"
     return work
 
 
@@ -218,7 +218,7 @@ def resume(
         moving = replace(moving, consents=replace(moving.consents, remove_workers=False))
         moves, stuck = moving.step(running, cloud, partial(back_to, names))
         if late:
-            moves, stuck = Step("Move the machines back", moves.do), []
+            moves, stuck = Step("Move the VMs back", moves.do), []
         work.steps.append(Step(moves.title, partial(_as_notes, moves, work), moves.details))
         work.notes += [f"it stays away: {line}" for line in stuck]
     work.steps.append(Step(f"Enable {short_list(names)}", partial(enable, running, names)))

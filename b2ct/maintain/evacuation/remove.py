@@ -218,7 +218,7 @@ class _Removal:
             is_bare = not host and running.hosts.run(self.name, GUESTS).code == _NOT_FOUND
             self.with_guests = [] if is_bare else names
             check = partial(drain.check_empty, running, self.with_guests)
-            work.steps.append(Step("Check that no machine is left", check))
+            work.steps.append(Step("Check that no VM is left", check))
         if host:
             # Before it loses oneadmin's key: a host in error is fenced.
             work.steps.append(Step(f"Delete {host.name} in OpenNebula", self._delete_host))

@@ -124,7 +124,7 @@ BELOW_MACHINES: Final = (
         ],
         _address,
     ),
-    _cluster("pair_pacemaker", "the services of the pair"),
+    _cluster("pair_pacemaker", "the services of the HA pair"),
     Part("opennebula_frontend", "control", *_both("OpenNebula"), _lone_frontend),
 )
 #: What starts after the machines, in that order.

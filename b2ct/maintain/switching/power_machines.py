@@ -143,7 +143,7 @@ class Closer:
                 self.oned.call("one.host.status", host.number, _DISABLED)
         if not left:
             self.oned.call("one.zone.enable", _ZONE, False)
-            return ["making sure that no machine was started at the last moment"]
+            return ["making sure that no VM was started at the last moment"]
         buttons: dict[str, list[str]] = defaultdict(list)
         stubborn = [one for one in running if not self._stop(one, buttons[hosts[one.host].name])]
         self.press({name: guests for name, guests in buttons.items() if guests})
@@ -154,7 +154,7 @@ class Closer:
                 "shut them down yourself, or add "
                 + ("--suspend or " * ("suspend" not in self.patience.actions) + "--force-off"),
             )
-        return [f"{human_count(len(left), 'machine')} not off yet", *map(str, left)]
+        return [f"{human_count(len(left), 'VM')} not off yet", *map(str, left)]
 
     def _stop(self, machine: Machine, buttons: list[str]) -> bool:
         """Do the next thing that stops a machine; return False if there is none."""
@@ -232,7 +232,7 @@ class _Starter:
         late = self._measurements.missing(self.oned, needed)
         offline = {one.name for one in needed if one.state == "offline"}
         self.failed = [
-            f"{one.name} is offline, so its machines stay off; see: onehost enable {one.name}"
+            f"{one.name} is offline, so its VMs stay off; see: onehost enable {one.name}"
             for one in needed
             if one.name in offline and noted(one)[1]
         ]
@@ -257,7 +257,7 @@ class _Starter:
             for one in sorted(left, key=lambda it: -it.priority)
             if self._start(one, hosts[one.host])
         ]
-        count = f"{human_count(len(starting), 'machine')} starting"
+        count = f"{human_count(len(starting), 'VM')} starting"
         return [*(waiting[:1] or [count]), *waiting, *starting] if waiting or starting else []
 
     def _start(self, one: Machine, host: Host) -> bool:

@@ -48,7 +48,7 @@ def shutdown(
         guests = {name: answers[name]["guests"].split() for name in hosts}
         _plan_machines(power, guests, patience, work)
         check = partial(drain.check_empty, running, hosts)
-        work.steps.append(Step("Check that no machine runs", check))
+        work.steps.append(Step("Check that no VM runs", check))
     work.steps += power.stopping(BELOW_MACHINES)
     stopped = partial(job.note, stopped="yes")
     work.steps.append(Step("Note on the nodes that the services have stopped", stopped))
@@ -99,7 +99,7 @@ def _plan_machines(
     except B2ctError as error:
         # An earlier run may have stopped it.
         if any(guests.values()):
-            work.obstacles.append(f"machines run, and OpenNebula cannot be asked: {error.message}")
+            work.obstacles.append(f"VMs run, and OpenNebula cannot be asked: {error.message}")
         return
     if closed and not any(noted(host)[0] for host in hosts.values()):
         upgrade = power.running.job("upgrade").entry
@@ -130,7 +130,7 @@ def _plan_machines(
     ]
     work.notes += about_locks(machines)
     workers = [one for one in running if is_removed(one)]
-    title = f"Shut down {human_count(len(running), 'machine')}, and disable hosts and zone"
+    title = f"Shut down {human_count(len(running), 'VM')}, and disable hosts and zone"
     close = partial(_close, power, patience, {one.number for one in workers})
     work.steps.append(
         Step(title, close, [f"{one}: is terminated, with its jobs" for one in workers])

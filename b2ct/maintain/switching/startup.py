@@ -34,7 +34,7 @@ def startup(running: RunningSite, without: Collection[str], limit_s: float) -> W
     # Now, because it may ask for a password.
     folder = running.loaded.path.parent
     secrets = load_secrets(folder, running.site, running.vault) if by_board else None
-    details = [f"through their boards: {', '.join(by_board)}"] if by_board else []
+    details = [f"through their BMCs: {', '.join(by_board)}"] if by_board else []
     if by_hand := [name for name in silent if name not in by_board]:
         details.append(f"switch on yourself, after network and storage: {', '.join(by_hand)}")
     switch = partial(_switch_on, power, by_board, secrets)
@@ -46,7 +46,7 @@ def startup(running: RunningSite, without: Collection[str], limit_s: float) -> W
         hosts = partial(until_none, partial(_open, running), limit_s)
         work.steps.append(Step("Wait for OpenNebula, and enable its zone", hosts))
         machines = partial(_machines, power, without, failed)
-        work.steps.append(Step("Enable the hosts, and start the machines that ran", machines))
+        work.steps.append(Step("Enable the hosts, and start the VMs that ran", machines))
     work.steps += power.starting(ABOVE_MACHINES)
     job = running.job("startup")
     work.steps[1:] = [replace(step, job=job) for step in work.steps[1:]]

@@ -82,7 +82,7 @@ def update(running: RunningSite, names: Sequence[str], moving: drain.Moving) -> 
         stays = staying.get(node.name, Staying(node.name))
         work.steps += _Update(running, node, moving, work, removals, stays).steps()
     if not site.ha and (alone := last & {node.name for node in due}):
-        work.notes.append(f"while {min(alone)} restarts, nobody can start or stop machines")
+        work.notes.append(f"while {min(alone)} restarts, nobody can start or stop VMs")
     return work
 
 
@@ -192,9 +192,9 @@ class _Update:
             yield Step(f"{name}: stand by", self._stand_by)
         if self._is_hypervisor:
             own = [one for one in self.removals if one.source.name == name]
-            yield Step(f"{name}: move its machines away", self._drain, [*own, *self.staying.lines])
+            yield Step(f"{name}: move its VMs away", self._drain, [*own, *self.staying.lines])
             if self.staying.running:
-                count = human_count(len(self.staying.running), "machine")
+                count = human_count(len(self.staying.running), "VM")
                 shut_down = partial(self.staying.shut_down, self._power)
                 yield Step(
                     f"{name}: shut down {count}",
@@ -219,7 +219,7 @@ class _Update:
         running, name = self.running, self.node.name
         if self.node.held and not pair.status(running.seen_as(PairNodes)).active:
             # After a restart, the other node does not start the services without this one.
-            why = f"no node has the services of the pair, and {name} is held out of it"
+            why = f"no node has the services of the HA pair, and {name} is held out of it"
             raise B2ctError(why, f"first run: {running.command('startup')}")
         leave_pair(running, [name])
 

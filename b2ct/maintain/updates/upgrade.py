@@ -131,7 +131,7 @@ def _begin(
 def _to_its_node(one: Upgrade) -> Iterator[Step]:
     """The dump is on the node that was active, and a restart of both may have changed that."""
     if one.facts and Fact.OPENED not in one.facts and not one.is_on_its_node():
-        yield Step(f"Move the services of the pair back to {one.plan.front}", one.move_back)
+        yield Step(f"Move the services of the HA pair back to {one.plan.front}", one.move_back)
 
 
 def _steps(one: Upgrade) -> Iterator[Step]:
@@ -165,7 +165,7 @@ def _undoable(one: Upgrade) -> Iterator[Step]:
         yield Step(f"Download the newest packages of {one.plan.line}", one.fetch, listed)
         if not one.control:
             return
-        yield Step("Disable the hosts, refuse changes, and wait for busy machines", one.close)
+        yield Step("Disable the hosts, refuse changes, and wait for busy VMs", one.close)
     if Fact.READY not in facts:
         yield Step("Stop OpenNebula; virtual machines keep running", one.stop)
         if not one.has_migrated():

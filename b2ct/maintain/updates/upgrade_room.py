@@ -69,6 +69,6 @@ def lacks_room(running: RunningSite, names: Sequence[str], front: str) -> Iterat
             _, free, folder = max(own)
             if (needed := _RESERVE + sum(one[0] for one in own)) > free:
                 yield (
-                    f"{name} has {human_size(free)} free for {folder}; the upgrade and its way back"
-                    f" need room for {human_size(needed)} on that file system"
+                    f"{name} has {human_size(free)} free for {folder}; the upgrade and its rollback"
+                    f" need {human_size(needed)} on that file system"
                 )

@@ -63,7 +63,7 @@ def test_a_ban_works_on_a_locked_site_and_outlasts_deployments(bench, site):
     before = site.cloud.one("user", "serveradmin")["password"]
     with lock.hold(bench.folder, state.state_folder(bench.folder / "site.yml", "site")):
         done = bench.b2ct("user ban", "ada", "--reason", reason)
-    assert "1 machine still running" in done.output
+    assert "1 VM still running" in done.output
     assert RESTART in bench.log() and site.cloud.one("user", "serveradmin")["password"] != before
     assert bench.oned.changes()[-1] == "one.user.chauth", "the real oned keeps a session otherwise"
     deploy_beside_the_ban(site)
@@ -121,7 +121,7 @@ def test_only_their_machines_stop_and_none_starts_again(bench, running):
     busy = machine(bench, state="backup")
     work = ban.ban(running, ["ada"], stop_within_s=0)
     work.perform()
-    assert f"machine {busy['id']} " in "".join(work.problems)
+    assert f"VM {busy['id']} " in "".join(work.problems)
     busy["lcm"] = 3
     finish(ban.ban(running, ["ada"], stop_within_s=600))
     states = [state for _host, state in bench.stage.places().values()]

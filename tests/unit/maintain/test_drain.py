@@ -63,7 +63,7 @@ def test_a_kill_after_each_change_loses_no_machine(bench, planned):
 def test_the_command_from_its_plan_to_the_real_checks(bench):
     number = bench.stage.machine("node1")
     shown = bench.b2ct("node drain", "node1", "--dry-run").stdout
-    assert f"machine {number} (one-0, of oneadmin): node1 -> node2, live" in shown
+    assert f"VM {number} (one-0, of oneadmin): node1 -> node2, live" in shown
     assert not bench.oned.changes()
     report = json.loads(bench.b2ct("node drain", "node1", "--json").stdout)
     assert [step["done"] for step in report["steps"]] == [True] * 3
@@ -106,7 +106,7 @@ def test_what_cannot_move_is_named(bench, planned, gib, more, state, why):
         bench.stage.machine(host, 8)
     bench.stage.machine("node1", gib, more, state)
     (obstacle,) = planned().obstacles
-    assert obstacle.startswith("machine 2 (one-2, of oneadmin): ") and why in obstacle
+    assert obstacle.startswith("VM 2 (one-2, of oneadmin): ") and why in obstacle
 
 
 def test_hosts_that_oned_would_accept_are_no_targets(bench, planned):
@@ -177,7 +177,7 @@ def test_a_failed_live_migration_is_no_success(bench, planned):
     work = planned()
     work.perform()
     (problem,) = work.problems
-    assert f"machine {always} " in problem and problem.count("has failed") == 2
+    assert f"VM {always} " in problem and problem.count("has failed") == 2
     places = bench.stage.places()
     assert places[always] == ("node1", "RUNNING") and places[once][0] != "node1"
 
@@ -221,7 +221,7 @@ def test_a_machine_that_cannot_come_back_does_not_keep_its_host_away(bench, plan
     finish(planned())
     bench.stage.world.get("vm", number)["lock"] = 1
     (note,) = finish(planned.resume()).notes
-    assert "it stays away: machine 0" in note and not bench.stage.statuses()
+    assert "it stays away: VM 0" in note and not bench.stage.statuses()
 
 
 def test_a_deployment_does_not_enable_a_drained_host(bench, planned, tmp_path):

@@ -35,9 +35,9 @@ def test_important_machines_leave_first_and_come_back(halls):
     plain, important = stage.machine("node1", 12), stage.machine("node2", 10, "USER_PRIORITY=5")
     assert worker in stage.places()
     kept = halls.b2ct("evacuate", "hall-a", "--keep-workers", "--dry-run").stdout
-    assert kept.count("it stays: machine") == 2
+    assert kept.count("it stays: VM") == 2
     (problem,) = json.loads(halls.b2ct("evacuate", "hall-a", "--json", code=1).stdout)["problems"]
-    assert f"machine {plain} " in problem
+    assert f"VM {plain} " in problem
     assert stage.places() == {plain: ("node1", "RUNNING"), important: ("node3", "RUNNING")}
     assert stage.statuses() == {"node1": 1, "node2": 1}
     halls.b2ct("evacuate", "hall-a", "--back")
@@ -117,7 +117,7 @@ def test_after_a_loss_machines_start_only_after_fencing_and_from_shared_disks(ha
     assert "node1 cannot be fenced" in work.problems[0] and "--is-off" in work.problems[-1]
     assert stage.places()[important] == ("node1", "UNKNOWN")
     (note,) = finish(lost(is_off=True)).notes
-    assert f"machine {plain} " in note and ["node2", "off"] in lost.fenced.calls
+    assert f"VM {plain} " in note and ["node2", "off"] in lost.fenced.calls
     assert stage.places() == {important: ("node3", "RUNNING"), plain: ("node2", "UNKNOWN")}
 
 

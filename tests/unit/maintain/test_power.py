@@ -166,7 +166,7 @@ def test_a_guest_that_ignores_its_button_needs_a_consent(bench, cloud):
     bench.stage.machine("node1")
     bench.stage.machine("node1", shutdown=None)
     bench.stage.machine("node2", shutdown=None, fails="save")
-    with pytest.raises(B2ctError, match=r"still running after .*machine 2 .*machine 1"):
+    with pytest.raises(B2ctError, match=r"still running after .*VM 2 .*VM 1"):
         close(bench, cloud, Patience(0.1, ()))
     # OpenNebula's poweroff would have destroyed them.
     assert "one.vm.action" not in bench.oned.changes()
@@ -191,7 +191,7 @@ def test_what_cannot_start_stays_noted_and_its_host_disabled(bench, cloud):
     bench.stage.machine("node2")
     close(bench, cloud)
     failed = reopen(cloud, ["node2"])
-    assert "machine 1 " in failed[0] and "no space left" in failed[0] and len(failed) == 1
+    assert "VM 1 " in failed[0] and "no space left" in failed[0] and len(failed) == 1
     assert bench.stage.statuses() == {"node2": 1}, "the hook would fence it"
     cloud.call("one.vm.action", "poweroff", 0)
     bench.oned.world.get("vm", broken)["fate"]["fails"] = ""

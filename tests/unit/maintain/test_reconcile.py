@@ -100,8 +100,8 @@ def test_what_cannot_be_read_is_named_and_a_machine_is_locked_all_the_same(tmp_p
     with filled(file, [machine(0, "<"), machine(1)], network("<")) as database:
         said = run(file)
         assert all("<LOCK>" in body for (body,) in database.execute("SELECT body FROM vm_pool"))
-    assert "machine 0 is locked: its description cannot be read" in said
-    assert "machine 1 is locked: its host lost was not asked" in said
+    assert "VM 0 is locked: its description cannot be read" in said
+    assert "VM 1 is locked: its host lost was not asked" in said
     assert "network 0 is left out" in said
 
 
@@ -144,7 +144,7 @@ def test_descriptions_as_large_as_mariadb_stores_them(tmp_path, run, monkeypatch
             assert ask(f"SELECT oid FROM one.network_pool WHERE body LIKE '%{HELD}%'") == ["0"]
         finally:
             mariadb.kill()
-    assert "machine 1 is NOT locked" in said
+    assert "VM 1 is NOT locked" in said
 
 
 def test_the_survey_goes_on_after_odd_files_and_a_guest_that_has_ended(

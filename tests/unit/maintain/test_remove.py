@@ -99,7 +99,7 @@ def test_what_cannot_go_is_named_before_anything_moves(site):
     site.stage.machine("node3")
     site.stage.machine("node3", 20)
     before = (site.folder / "site.yml").read_text(), site.stage.places()
-    assert "in the way: machine 1" in site.b2ct("node remove", "node3", code=2).output
+    assert "in the way: VM 1" in site.b2ct("node remove", "node3", code=2).output
     assert ((site.folder / "site.yml").read_text(), site.stage.places()) == before
     assert (site.stage.statuses(), site.deployed, site.log()) == ({}, [], [])
 

@@ -220,11 +220,11 @@ def test_nothing_is_given_out_or_started_twice(day):
     assert day.oned.world.get("image", 0)["lock"] == 1
     assert "missing" not in said
     for words in (
-        f"machine {moved} is locked: it runs on node2, and OpenNebula has it on node1",
-        f"machine {newer} is unknown to OpenNebula: it runs on node1",
-        f"machine {off} is unknown to OpenNebula: it is off, and has files on node2",
-        "machine 5000 is unknown to OpenNebula: it has volumes",
-        f"machine {ended} is locked: it may have moved to node3, which was not asked",
+        f"VM {moved} is locked: it runs on node2, and OpenNebula has it on node1",
+        f"VM {newer} is unknown to OpenNebula: it runs on node1",
+        f"VM {off} is unknown to OpenNebula: it is off, and has files on node2",
+        "VM 5000 is unknown to OpenNebula: it has volumes",
+        f"VM {ended} is locked: it may have moved to node3, which was not asked",
         "these images are unknown to OpenNebula: 300",
     ):
         assert words in said
@@ -264,7 +264,7 @@ def test_from_the_backup_to_a_cloud_that_goes_on(day, monkeypatch):
     done = json.loads(day.bench.b2ct("restore", "--backup", "1", "--json").stdout)
     restored(day)
     assert day.locked() == {moved} and day.new() > newer
-    assert any(f"machine {newer} is unknown" in note for note in done["notes"])
+    assert any(f"VM {newer} is unknown" in note for note in done["notes"])
 
 
 def test_what_lives_or_cannot_be_asked_is_in_the_way(day):
@@ -344,7 +344,7 @@ def test_a_machine_with_a_volume_is_not_taken_for_terminated(day, volume):
     day.bench.put("node2", "volumes", f"{volume.format(stored)} {volume.format(off)}")
     said = day.reconcile()
     assert "--delete" not in said
-    assert f"machine {stored} has its volumes, but no folder" in said
+    assert f"VM {stored} has its volumes, but no folder" in said
     assert f"mkdir -p /{STORES}/0/{off} on node1" in said
 
 

@@ -87,7 +87,7 @@ def test_a_consent_ends_with_its_run_and_the_restore_can_be_given_up(day, take, 
     assert "control1 still has OpenNebula's database" in run(day, code=2)
     day.bench.b2ct("give-up")
     assert day.file.read_bytes() == living and not day.events
-    assert "no work is unfinished" in day.bench.b2ct("give-up").output
+    assert "no operation is unfinished" in day.bench.b2ct("give-up").output
     shelf.cut = "images"
     run(day, "--replace", code=1)
     assert "begun to replace database" in day.bench.b2ct("give-up", code=2).output
@@ -114,7 +114,7 @@ def test_a_restore_takes_over_from_that_of_a_dump(day, take):
     assert "may be incomplete" in day.bench.b2ct("give-up", code=2).output
     assert "left the database unfinished" in run(day, "--replace", "--only", "images", code=2)
     run(day, "--replace", "--only", "database")
-    assert "no work is unfinished" in day.bench.b2ct("give-up").output
+    assert "no operation is unfinished" in day.bench.b2ct("give-up").output
 
 
 @pytest.mark.parametrize("control", ["living", "lost", "deployed by mistake"])
@@ -230,7 +230,7 @@ def test_no_line_is_advised_that_is_too_old_for_the_backup(day, take):
 def test_without_room_it_does_not_begin(day, take):
     take().sizes["images"] = 1 << 50
     day.lose()
-    assert "free for /var/lib/one/datastores, and needs room for" in run(day, code=2)
+    assert "free for /var/lib/one/datastores, and needs " in run(day, code=2)
 
 
 def test_a_part_that_the_backup_lacks_is_named(day, take):
@@ -286,7 +286,7 @@ def test_the_restore_of_a_dump_is_unfinished_for_as_long_as_its_note_stays(bench
     bench.b2ct("node drain", "node1", code=2)
     bench.b2ct("give-up")
     assert "opennebula" in active(bench, "control1")
-    assert "no work is unfinished" in bench.b2ct("give-up").output
+    assert "no operation is unfinished" in bench.b2ct("give-up").output
 
 
 def test_a_backup_that_was_made_during_a_shutdown_does_not_keep_the_zone_disabled(day, take):
@@ -341,7 +341,9 @@ def test_survivors_need_no_room_on_a_file_server_that_refuses_root(day, take):
     shelf.sizes["images"] = len(FILES[IMAGE])
     run(day, "--only", "images", "--dry-run")
     shelf.sizes["images"] *= 100
-    assert "needs room" in run(day, "--only", "images", "--dry-run", code=1)
+    assert "free for /var/lib/one/datastores, and needs " in run(
+        day, "--only", "images", "--dry-run", code=1
+    )
 
 
 def test_a_lost_hypervisor_may_be_a_member_of_the_database(day, take):

@@ -34,9 +34,9 @@ def test_a_site_that_is_well(bench):
         "node2 debian 12 7.4.0 1, restart on 0 8 CPU, 17 GB",
     ]
     assert "certificates: the first ends in 99 days" in lines
-    assert any(line.startswith("machines:") and "1 running" in line for line in lines)
+    assert any(line.startswith("VMs:") and "1 running" in line for line in lines)
     assert "note: the site has no backup: see docs/how-to/back-up-and-restore.md" in lines
-    assert lines[-1] == "unit is well." and bench.oned.changes() == []
+    assert lines[-1] == "unit is healthy." and bench.oned.changes() == []
 
 
 def test_every_problem_is_named(bench):
@@ -62,7 +62,7 @@ def test_every_problem_is_named(bench):
         "node2: /var/lib/one is 95 % full",
         "node3 does not answer: ssh: connect to host 10.20.0.23: No route to host",
         "OpenNebula cannot use the host node3 (error)",
-        "1 machine in the state unknown; see: onevm list",
+        "1 VM in the state unknown; see: onevm list",
         "the last backup is 30 hours old: run b2ct backup",
     ]
 
@@ -136,6 +136,6 @@ def test_other_clouds_and_tunnels_are_shown(bench):
         bench.put("control1", f"run/b2ct-{name}/state.json", json.dumps(state))
     with mock.patch("b2ct.opennebula.workers.abroad.REPORT", f"cat {answer}"):
         text = " ".join(bench.b2ct("status", code=1).stdout.split())
-    assert "padova: 2 machines, 12.3 of 100 hours this month; left alone: it is" in text
+    assert "padova: 2 VMs, 12.3 of 100 hours this month; left alone: it is" in text
     assert f"b2ct-vpn: {down}" in text and "b2ct-overflow" not in text and "\x1b" not in text
     assert "cannot tell the hours in other clouds" in bench.b2ct("status", code=1).stdout

@@ -170,4 +170,6 @@ def test_an_update_names_the_workers_that_it_removes(bench, failing_checks):
         bench.stage.machine(host, 8)
     bench.put("node1", "pending", "openssl\n")
     said = bench.b2ct("update", "node1", "--remove-workers").output
-    assert "a worker without room" in said.partition("[1/")[0] and 0 not in bench.stage.places()
+    assert (
+        "a worker that fits nowhere" in said.partition("[1/")[0] and 0 not in bench.stage.places()
+    )

@@ -210,17 +210,17 @@ def test_with_a_consent_the_others_are_shut_down_and_started_again(alone, planne
 def test_a_machine_that_does_not_start_does_not_keep_an_update_unfinished(alone):
     number = alone.stage.machine("node1", fails="boot")
     alone.b2ct("update", "node1", "--interrupt", code=1)
-    assert f"machine {number}" in alone.b2ct("give-up").stdout
+    assert f"VM {number}" in alone.b2ct("give-up").stdout
     assert not alone.unfinished()
 
 
 def test_the_consent_reaches_neither_workers_nor_machines_that_came_later(alone, planned):
     work = update(planned.running, ["node1"], replace(MOVING, consents=Consents(interrupt=True)))
     alone.stage.machine("node1", more='B2CT_EPHEMERAL="YES"')
-    assert "machine 1" in alone.b2ct("update", "node1", "--interrupt", code=2).stdout
+    assert "VM 1" in alone.b2ct("update", "node1", "--interrupt", code=2).stdout
     alone.stage.machine("node1")
     work.perform()
-    assert "machine 2" in str(work.problems) and not alone.log()
+    assert "VM 2" in str(work.problems) and not alone.log()
     assert [state for _, state in alone.stage.places().values()] == ["POWEROFF", *["RUNNING"] * 2]
 
 

@@ -129,7 +129,7 @@ def lose_the_control_node() -> None:
 def assert_it_is_restored(said: str) -> None:
     newer = ElementTree.parse(NEWER)
     node = guests()[f"one-{newer.findtext('ID')}"]
-    assert f"machine {newer.findtext('ID')} is unknown to OpenNebula: it runs on {node}" in said
+    assert f"VM {newer.findtext('ID')} is unknown to OpenNebula: it runs on {node}" in said
     assert_it_counts()
     assert shown("hello", "LCM_STATE") == "3"
     # It has the image, the key and the drivers to start a machine.
@@ -176,7 +176,7 @@ def test_1_a_machine_counts() -> None:
 
 def test_2_the_site_is_well(page: Reader) -> None:
     said = page.enter()
-    assert said.splitlines()[-1] == page.quotes("torino is well.")
+    assert said.splitlines()[-1] == page.quotes("torino is healthy.")
     assert "backup" in said
 
 
