@@ -17,7 +17,7 @@
 
     - name: Refuse to take it for lost
       ansible.builtin.fail:
-        msg: "{{ inventory_hostname }} answers, so it is not lost: its machines may run"
+        msg: "{{ inventory_hostname }} answers, so it is not lost: its VMs may run"
       when: database_restore_answer.ping is defined
 
     - &survey
@@ -74,7 +74,7 @@
         quiet: true
         fail_msg: >-
           {{ database_restore_address }}, the address of the failover pair, is on
-          {{ database_restore_active | join(' and ') | default('no machine', true) }}: see how it stands with b2ct ha status
+          {{ database_restore_active | join(' and ') | default('no node', true) }}: see how it stands with b2ct ha status
       when: groups['ha'] | length > 0
 
     - name: Choose the machine whose database is replaced

@@ -10,8 +10,8 @@ class ModuleDocFragment:
 options:
   endpoint:
     description:
-      - XML-RPC endpoint of oned. C(http) is accepted only on the machine itself, because every call
-        carries the password; from other machines it must be C(https).
+      - XML-RPC endpoint of oned. C(http) is accepted only on the local host, because every call
+        carries the password; from other hosts it must be C(https).
     type: str
     default: http://127.0.0.1:2633/RPC2
   auth_file:
@@ -69,7 +69,7 @@ options:
       - A nested mapping is merged into the vector attribute of that name. A list replaces all
         attributes of that name.
       - A value that oned has stored without the blanks and newlines at its ends counts as equal.
-        Attributes that oned encrypts are compared in clear, which needs a login of the group
+        Attributes that oned encrypts are compared in clear, which needs a user in the group
         C(oneadmin).
     type: raw
   secret_attributes:

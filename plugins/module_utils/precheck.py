@@ -17,11 +17,11 @@ _PROXY = "have the proxy admit this node and that server, or list it in site.pro
 #: What to do about the answer of a repository.
 _REMEDIES = {
     "HTTP 401": _LOGIN,
-    "HTTP 403": f"check its address; if it needs a login, {_LOGIN}",
+    "HTTP 403": f"check its address; if it needs credentials, {_LOGIN}",
     "HTTP 404": "correct its address in site.yml, or opennebula.version, or the node's release",
     "HTTP 407": _PROXY,
     "Tunnel connection failed": _PROXY,
-    "CERTIFICATE_VERIFY_FAILED": "check the clock; name its authority in site.trust of site.yml",
+    "CERTIFICATE_VERIFY_FAILED": "check the clock; add its CA to site.trust of site.yml",
     "": "allow it in the site's firewall, or set a mirror in site.yml, or site.proxy",
 }
 

@@ -65,11 +65,11 @@ class Contents:
         if self.group:
             return (
                 "a volume group is never erased. If it is the site's own, write its name into"
-                " site.yml; if no machine needs it any more, remove it by hand:"
+                " site.yml; if nothing needs it any more, remove it by hand:"
                 f" vgremove {self.group}, then pvremove"
             )
         if self.words and self.used_by:
-            return f"it is not erased while {self.used_by} uses it on this machine"
+            return f"it is not erased while {self.used_by} uses it on this node"
         return ""
 
 

@@ -11,7 +11,7 @@ version_added: "0.3.0"
 description:
   - Sets arguments for the next start, in place of others with the same name. When an argument is
     no longer asked for, it is removed, and what it has replaced comes back.
-  - Never restarts the machine, but tells whether that is due.
+  - Never reboots the host, but tells whether that is due.
   - Uses a file in C(/etc/default/grub.d) and C(update-grub) on Debian, C(grubby) on Enterprise
     Linux.
 extends_documentation_fragment:

@@ -15,7 +15,7 @@ description:
     C(/var/lib/b2ct/network/pending). The network itself is not changed.
     C(/usr/libexec/b2ct/network-transaction) applies the change, and undoes it unless it is
     confirmed.
-  - Fails when another change waits for confirmation, when a network card is missing, or when
+  - Fails when another change waits for confirmation, when a NIC is missing, or when
     another program or file configures the same device.
 author:
   - The b2ct maintainers
@@ -260,7 +260,7 @@ class Change:
             cards = [f"{name} ({mac})" for mac, name in sorted(self.cards.items())]
             known = ", ".join([*cards, *sorted(name for name in present if name.startswith("ib"))])
             self.module.fail_json(
-                msg=f"this host has no network card {' and no '.join(sorted(missing))}; it has"
+                msg=f"this host has no NIC {' and no '.join(sorted(missing))}; it has"
                 f" {known or 'none'}: correct macs:, nics: or attach: of the node in site.yml"
             )
         if self.backend != NETWORKD:

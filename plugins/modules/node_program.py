@@ -38,7 +38,7 @@ options:
 """
 
 EXAMPLES = r"""
-- name: Install the program that looks after idle machines
+- name: Install the program that looks after idle VMs
   b2ct.cloud.node_program:
     name: idle
     dest: /usr/local/sbin/b2ct-idle

@@ -30,11 +30,11 @@ options:
     type: list
     elements: int
   keep:
-    description: How many backups of each machine are kept; 0 keeps all.
+    description: How many backups of each VM are kept; 0 keeps all.
     type: int
   time:
     description:
-      - When it starts, such as C(02:30), in the time zone of the machine that runs the module.
+      - When it starts, such as C(02:30), in the time zone of the host that runs the module.
       - Sets the job's oldest weekly schedule that has no end, or adds one. Other schedules stay.
     type: str
   days:
@@ -46,7 +46,7 @@ options:
 """
 
 EXAMPLES = r"""
-- name: Back up two machines every night
+- name: Back up two VMs every night
   b2ct.cloud.opennebula_backup_job:
     name: nightly
     datastore: backups
@@ -130,7 +130,7 @@ class BackupJob(Owned):
         pool = read_machines(self.client, lambda number, _: living.add(number), extended=False)
         living.update([one.number for one in pool])
         for number in sorted(set(named) - living):
-            self.directory.warn(f"{self.label} leaves out machine {number}, which does not exist")
+            self.directory.warn(f"{self.label} leaves out VM {number}, which does not exist")
         return ",".join(str(number) for number in dict.fromkeys(named) if number in living)
 
     def requested_extras(self) -> dict[str, Any]:

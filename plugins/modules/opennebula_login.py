@@ -29,7 +29,7 @@ options:
     type: bool
     default: false
   endpoint:
-    description: XML-RPC endpoint of oned on this machine.
+    description: XML-RPC endpoint of oned on this host.
     type: str
     default: http://127.0.0.1:2633/RPC2
   auth_file:

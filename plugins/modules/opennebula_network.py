@@ -33,7 +33,7 @@ options:
     description: Bridge on the hypervisors.
     type: str
   phydev:
-    description: Network card or bond on the hypervisors, for drivers that create the bridge.
+    description: NIC or bond on the hypervisors, for drivers that create the bridge.
     type: str
   vlan_id:
     description: VLAN ID; C(automatic) lets oned choose one when it creates the network.

@@ -39,7 +39,7 @@ options:
     type: dict
   clusters:
     description:
-      - Limits like those of O(vm) by cluster name, for the machines that run there. Needs
+      - Limits like those of O(vm) by cluster name, for the VMs that run there. Needs
         OpenNebula 7.
       - There C(default) is the same as C(unlimited).
     type: dict

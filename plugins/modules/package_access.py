@@ -13,7 +13,7 @@ description:
   - What an option no longer has is removed, and what the module had switched off comes back.
 options:
   proxy:
-    description: Address of an HTTP proxy, without a login; none if empty.
+    description: Address of an HTTP proxy, without credentials; none if empty.
     type: str
     default: ""
   direct:
@@ -24,14 +24,14 @@ options:
     elements: str
     default: []
   trust:
-    description: Certificates in PEM form, of authorities that all programs of the node trust.
+    description: Certificates in PEM form, of CAs that all programs of the node trust.
     type: list
     elements: str
     default: []
   mirror:
     description:
-      - Base address of a mirror of Enterprise Linux, above C(BaseOS); the vendor's if empty.
-      - Repositories other than BaseOS and AppStream stay the vendor's if the mirror lacks them.
+      - Base address of a mirror of Enterprise Linux, above C(BaseOS); the distribution's if empty.
+      - Repositories other than BaseOS and AppStream stay unchanged if the mirror lacks them.
     type: str
     default: ""
   packages:

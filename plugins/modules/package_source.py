@@ -11,8 +11,8 @@ version_added: "0.3.0"
 description:
   - Writes the file of a repository whose signatures are always verified. It calls neither apt nor
     dnf, so it also works while a wrong repository makes them fail.
-  - Only root can read a login. For apt it is in C(/etc/apt/auth.conf.d/b2ct-NAME.conf), for dnf in
-    the repository's file.
+  - Only root can read credentials. For apt they are in C(/etc/apt/auth.conf.d/b2ct-NAME.conf),
+    for dnf in the repository's file.
 options:
   dest:
     description:
@@ -23,12 +23,12 @@ options:
     type: str
     required: true
   url_type:
-    description: The option of dnf that takes O(url). A list of mirrors cannot have a login.
+    description: The option of dnf that takes O(url). A list of mirrors cannot have credentials.
     type: str
     choices: [baseurl, metalink, mirrorlist]
     default: baseurl
   login:
-    description: C(user:password), if the repository needs it. A login in O(url) works, too.
+    description: C(user:password), if the repository needs it. Credentials in O(url) work, too.
     type: str
     default: ""
   gpg_key:
@@ -61,7 +61,7 @@ author:
 """
 
 EXAMPLES = r"""
-- name: Add a repository that needs a login
+- name: Add a repository that needs credentials
   b2ct.cloud.package_source:
     dest: /etc/yum.repos.d/tools.repo
     url: https://packages.example.org/el9/x86_64

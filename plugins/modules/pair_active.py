@@ -6,13 +6,13 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: pair_active
-short_description: Tells whether this machine is the active one of a failover pair
+short_description: Tells whether this host is the active node of an HA pair
 version_added: "0.3.0"
 description:
-  - The active machine is the one that has the pair's address, with Heartbeat and with Pacemaker.
+  - The active node is the one that has the virtual IP (VIP), with Heartbeat and with Pacemaker.
 options:
   address:
-    description: The pair's address, without a prefix length.
+    description: The VIP of the HA pair, without a prefix length.
     type: str
     required: true
 extends_documentation_fragment: [b2ct.cloud.attributes.no_diff]
@@ -29,7 +29,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 active:
-  description: Whether this machine has the address.
+  description: Whether this host has the VIP.
   returned: success
   type: bool
 """

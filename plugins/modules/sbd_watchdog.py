@@ -6,7 +6,7 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: sbd_watchdog
-short_description: Finds the watchdog of a machine, or loads softdog
+short_description: Finds the watchdog of a host, or loads softdog
 version_added: "0.1.0"
 description:
   - Loads the kernel module in O(module). When it is empty, loads C(softdog) if the kernel has found
@@ -86,7 +86,7 @@ def main() -> None:
     if here is None or not Path(device).exists():
         others = ", ".join(f"/dev/{one.name} ({one.identity})" for one in devices.values())
         module.fail_json(
-            msg=f"the watchdog {device} does not exist; this machine has {others or 'none'}"
+            msg=f"the watchdog {device} does not exist; this host has {others or 'none'}"
         )
     else:
         module.exit_json(

@@ -210,7 +210,7 @@ def test_a_database_that_does_not_move_is_restored_where_it_is(machines: Machine
 
 
 @pytest.mark.parametrize(
-    ("active", "where"), [("", "no machine"), ("control1 control2", "control1 and control2")]
+    ("active", "where"), [("", "no node"), ("control1 control2", "control1 and control2")]
 )
 def test_a_pair_that_is_not_whole_is_refused(machines: Machines, active: str, where: str) -> None:
     code, told, called = machines.restore("heartbeat", active=active, runs="control1")
@@ -301,7 +301,7 @@ def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Non
     (folder / "guests").write_text("one-7\n")
     done = CliRunner().invoke(main, [*words, "a.sql.gz", "--consent", "--discard-current"])
     assert done.exit_code == 0, done.output
-    assert "machine 7 is unknown to OpenNebula: it runs on " in done.stderr
+    assert "VM 7 is unknown to OpenNebula: it runs on " in done.stderr
     with Oned(folder / "one_auth") as oned:
         database.load(oned, folder / "one.db")
         assert oned.world.next_id("vm") > 7

@@ -358,9 +358,9 @@ def test_page_of_a_good_site() -> None:
     with _served(_prometheus([_alert("critical", "not yet", "pending")])) as port:
         asked = status.Prometheus(f"http://127.0.0.1:{port}")
         text, good = status.page(asked, "a & b", 0)
-        assert status.nagios(asked) == (0, "OK: 1 machines, no alert")
+        assert status.nagios(asked) == (0, "OK: 1 nodes, no alert")
     assert good
-    assert "All is well." in text
+    assert "Everything is healthy." in text
     assert "not yet" not in text
     assert "n&lt;1&gt;" in text
     assert "<td>0.50</td>" in text
@@ -406,5 +406,5 @@ def test_page_without_prometheus_says_so() -> None:
     text, good = status.page(asked, "t", 0)
     assert not good
     assert "Nothing is known: Prometheus does not answer" in text
-    assert "All is well" not in text
+    assert "Everything is healthy" not in text
     assert status.nagios(asked)[0] == 3

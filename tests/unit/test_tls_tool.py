@@ -257,7 +257,7 @@ def test_a_foreign_certificate_is_refused(node: Machine, ca: Machine, tmp_path: 
     asked = node.do("request", "web")
     done = node.try_("install", "web", given=approve(other, asked["request"]))
     assert done.returncode == 1
-    assert "was not issued by the site's authority" in done.stderr
+    assert "was not issued by the site CA" in done.stderr
     assert not (node.services / "web/cert.pem").exists()
 
 
@@ -493,7 +493,7 @@ def test_a_renewal_that_fails_says_so(node: Machine, ca: Machine) -> None:
     issued(node, ca, days=20)
     done = node.try_("renew")
     assert done.returncode == 1
-    assert "the site's authority at 127.0.0.1 port 1: " in done.stderr
+    assert "the site CA at 127.0.0.1 port 1: " in done.stderr
 
 
 @pytest.mark.parametrize("line", ["n1 web extra", "../../etc passwd", "n1", "", "n1 ../../x"])

@@ -260,9 +260,9 @@ SERVICES = {
                "a virtual machine here has a disk in Ceph; move or end it"),)),
 }
 NAMED = (
-    Named("fence-device", "nodes", "the login to the management board of a former node",
+    Named("fence-device", "nodes", "the BMC credentials of a former node",
           ("/etc/b2ct/fence/*.json",)),
-    Named("renewal", "nodes", "the site's authority still renews this former node's certificates",
+    Named("renewal", "nodes", "the site CA still renews this former node's certificates",
           ("/var/lib/b2ct/tls/*", "/etc/b2ct/ca/requests/*")),
     Named("certificate", "tls_certificates", "a certificate and its key",
           ("/etc/b2ct/tls/*/key.pem", "/etc/b2ct/tls/*", "/etc/b2ct/tls/*/service.json")),

@@ -25,7 +25,7 @@ def former_storage(site: dict[str, Any]) -> Iterator[Item]:
         found = _SECRET.search(read(file))
         if found and found[1] != site["ceph_secret"]:
             used = any(found[1] in read(one) for one in matching("/run/libvirt/qemu/*.xml"))
-            blocked = "a virtual machine here uses it; move or end that machine" if used else ""
+            blocked = "a virtual machine here uses it; move or end that VM" if used else ""
             remove = partial(run, "virsh", "-c", "qemu:///system", "secret-undefine", found[1])
             yield Item(
                 "secret", found[1], "libvirt's copy of a key of Ceph", remove, blocked=blocked

@@ -123,9 +123,7 @@ class Keeper:
             why = refusal or "oned has not stored the change"
             wrong.append(f"the account is STILL ENABLED: {why}")
         if not is_marked:
-            wrong.append(
-                f"OneGate still accepts the machines, because the mark is missing: {unmarked}"
-            )
+            wrong.append(f"OneGate still accepts the VMs, because the mark is missing: {unmarked}")
         # An open session can make tokens for a disabled account; they would work after the ban.
         if user.find("LOGIN_TOKEN") is not None:
             wrong.append(self._attempt(call, "one.user.login", name, "", 0, -1))

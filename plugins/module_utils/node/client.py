@@ -156,7 +156,7 @@ class Client:
             raise OneError(
                 f"the certificate of {self.endpoint} is not trusted"
                 f" ({getattr(error, 'verify_message', error)}); {nothing}",
-                "set ca_file to the certificate of the site's authority, and use a name of the"
+                "set ca_file to the certificate of the site CA, and use a name of the"
                 " certificate in endpoint",
             ) from error
         except ssl.SSLError as error:

@@ -46,7 +46,7 @@ class Machine:
         self.lcm = number_of(element, "LCM_STATE")
 
     def __str__(self) -> str:
-        return f"machine {self.number} ({self.name})"
+        return f"VM {self.number} ({self.name})"
 
     @property
     def name(self) -> str:

@@ -63,7 +63,7 @@ def overlaps(compared: Comparison, *, new: bool) -> Iterator[str]:
             for part in one.new if new else one.ranges:
                 yield from (
                     f"the range {ranges.shown(part)} of network {one.name!r} overlaps"
-                    f" {ranges.shown(theirs)} of network {other.name!r}, so two machines could get"
+                    f" {ranges.shown(theirs)} of network {other.name!r}, so two VMs could get"
                     f" one address: {hint}"
                     for theirs in other.ranges
                     if ranges.overlap(part, theirs)

@@ -166,7 +166,7 @@ def limits(compared: Comparison) -> Iterator[Lost]:
 
 def _label(pools: Pools, kind: str, number: int) -> str:
     name = pools.name(kind, number)
-    return f"machine {number} ({name})" if kind == "machine" else f"{kind} {name}"
+    return f"VM {number} ({name})" if kind == "machine" else f"{kind} {name}"
 
 
 def _leases(pools: Pools, holder: Element) -> Iterator[str]:

@@ -30,7 +30,7 @@
       {{ item.item.item.disk }} holds {{ __drbd_words | join(' ') }} and is not a DRBD volume yet.
       {{ 'The name of a volume alone is no consent: it must name the contents, too.' if item.item.item.name in drbd_erase else '' }}
       If this data may be lost, consent with: -e '{"drbd_erase": ["{{ __drbd_consent }}"]}'
-      (one list for all volumes of both machines)
+      (one list for all volumes of both nodes)
   vars:
     # Some controllers write arbitrary bytes as UUID.
     __drbd_words: "{{ item.item.stdout.split() | unique | map('regex_replace', '[^A-Za-z0-9_.:+-]', '_') | list }}"

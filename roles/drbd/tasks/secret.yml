@@ -32,7 +32,7 @@
   ansible.builtin.assert:
     that: __drbd_read.rc == 0 or drbd_nodes | map(attribute='host') | difference(ansible_play_hosts) | length == 0
     quiet: true
-    fail_msg: "this machine is new, and {{ __drbd_peer.host }} may already have the secret: run the stage for both machines"
+    fail_msg: "this node is new, and {{ __drbd_peer.host }} may already have the secret: run the stage for both nodes"
 
 - name: Use the existing secret, or generate one
   ansible.builtin.set_fact:

@@ -6,7 +6,7 @@
       - __drbd_here.name is defined
     quiet: true
     fail_msg: >-
-      Volumes are replicated between exactly two machines; drbd_nodes has {{ drbd_nodes | length }}
+      Volumes are replicated between exactly two nodes; drbd_nodes has {{ drbd_nodes | length }}
       ({{ drbd_nodes | map(attribute='host') | join(', ') }}), this is {{ inventory_hostname }}
 
 - name: Refuse a machine whose host name differs
@@ -14,7 +14,7 @@
     that: ansible_facts['nodename'] == __drbd_here.name
     quiet: true
     fail_msg: >-
-      The host name of this machine is {{ ansible_facts['nodename'] }}, but DRBD expects {{ __drbd_here.name }}; run the stage base
+      The host name of this node is {{ ansible_facts['nodename'] }}, but DRBD expects {{ __drbd_here.name }}; run the stage base
       first
 
 - name: Check whether the logical volumes exist
@@ -30,8 +30,8 @@
     that: item.stat.exists
     quiet: true
     fail_msg: >-
-      {{ item.item.disk }} is missing: the machine was installed without the volume {{ item.item.name }} of purpose drbd;
-      create it with lvcreate, in the same size as on the other machine
+      {{ item.item.disk }} is missing: the node was installed without the volume {{ item.item.name }} of purpose drbd;
+      create it with lvcreate, in the same size as on the other node
   loop: "{{ __drbd_disks.results }}"
   loop_control:
     label: "{{ item.item.name }}"

@@ -45,5 +45,5 @@
     quiet: true
     fail_msg: >-
       The kernel of {{ inventory_hostname }} has no LVS ({{ __lvs_modprobe.stderr | default('modprobe is missing', true) | trim }}): a director is a
-      machine with its distribution's own kernel; containers and cloud kernels do not have LVS
+      host with its distribution's own kernel; containers and cloud kernels do not have LVS
   when: lvs_director

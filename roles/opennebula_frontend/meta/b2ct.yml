@@ -21,7 +21,7 @@ backup:
     load: sqlite.sh load
     room: /var/lib/one/one.db
   images:
-    what: images, and the folders of undeployed machines
+    what: images, and the folders of undeployed VMs
     group: control
     # b2ct names them. An image's snapshots are in a folder beside it.
     files: for one; do test -e "$one" || continue; printf '%s\0' "$one"; test ! -e "$one.snap" || printf '%s\0' "$one.snap"; done

@@ -26,7 +26,7 @@
       __pair_heartbeat_read.stdout | trim | length > 0
       or pair_heartbeat_nodes | map(attribute='host') | difference(ansible_play_hosts) | length == 0
     quiet: true
-    fail_msg: "this machine is new, and {{ __pair_heartbeat_peer.host }} may already have the key: run the stage for both machines"
+    fail_msg: "this node is new, and {{ __pair_heartbeat_peer.host }} may already have the key: run the stage for both nodes"
 
 - name: Use the existing one, or generate a new one
   ansible.builtin.set_fact:

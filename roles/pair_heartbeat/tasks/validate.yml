@@ -20,7 +20,7 @@
       - pair_heartbeat_address is match('^[0-9.]+/[0-9]+$')
     quiet: true
     fail_msg: >-
-      A pair needs two machines, a link, a replicated volume and an address; pair_heartbeat_nodes has
+      An HA pair needs two nodes, a link, a replicated volume and a VIP; pair_heartbeat_nodes has
       {{ pair_heartbeat_nodes | map(attribute='host') | join(', ') }}, this is {{ inventory_hostname }}
 
 - name: List the network interfaces
@@ -35,8 +35,8 @@
     that: __pair_heartbeat_missing | length == 0 or ansible_check_mode
     quiet: true
     fail_msg: >-
-      Heartbeat needs the interface {{ __pair_heartbeat_missing | join(' and ') }}, but this machine has
-      {{ __pair_heartbeat_names | join(', ') }}; give the cards in site.yml the names that they have here
+      Heartbeat needs the interface {{ __pair_heartbeat_missing | join(' and ') }}, but this node has
+      {{ __pair_heartbeat_names | join(', ') }}; give the NICs in site.yml the names that they have here
   vars:
     __pair_heartbeat_names: "{{ __pair_heartbeat_interfaces.files | map(attribute='path') | map('basename') | sort }}"
     __pair_heartbeat_missing: "{{ pair_heartbeat_links | map(attribute='interface') | difference(__pair_heartbeat_names) }}"
@@ -51,5 +51,5 @@
     that: __pair_heartbeat_fence.stat.exists or ansible_check_mode
     quiet: true
     fail_msg: >-
-      /etc/b2ct/fence/{{ __pair_heartbeat_peer.host }}.json is missing: without fencing both machines could write at the same time; add fence:
+      /etc/b2ct/fence/{{ __pair_heartbeat_peer.host }}.json is missing: without fencing both nodes could write at the same time; add fence:
       to {{ __pair_heartbeat_peer.host }} in site.yml, and run the role fence first

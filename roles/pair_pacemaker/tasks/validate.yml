@@ -8,5 +8,5 @@
       - pair_pacemaker_address is match('^[0-9.]+/[0-9]+$')
     quiet: true
     fail_msg: >-
-      A pair needs two machines, a replicated volume and an address; pair_pacemaker_nodes has
+      An HA pair needs two nodes, a replicated volume and a VIP; pair_pacemaker_nodes has
       {{ pair_pacemaker_nodes | map(attribute='host') | join(', ') }}, this is {{ inventory_hostname }}

@@ -9,7 +9,7 @@
       {{ 'No client could use the cache: add networks to squid_client_networks'
          if squid_client_networks | length == 0
          else 'An open proxy is abused within hours: ' ~ (__squid_wide | join(', '))
-              ~ ' is wider than a site; list only the networks of the machines that use the cache' }}
+              ~ ' is wider than a site; list only the networks of the clients that use the cache' }}
   vars:
     __squid_named: "{{ squid_client_networks + squid_monitors }}"
     __squid_wide: >-

@@ -117,7 +117,7 @@ def test_a_bad_download_does_not_replace_the_list(front, ada, monkeypatch):
         (b"", "cannot fetch"),
         (b"<html>Log in</html>", "is not a revocation list"),
         (lab.revocations()[:-9], "is not a revocation list"),
-        (foreign.revocations(), "not signed by this authority"),
+        (foreign.revocations(), "not signed by this CA"),
         (of_the_same_second, "an older list"),
         (lab.revocations(made=-2), "an older list"),
         (lab.revocations(made=2), "check the clocks"),

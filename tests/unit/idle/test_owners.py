@@ -150,8 +150,9 @@ def test_too_large_an_object_is_named_and_left_out(site, monkeypatch, capsys, ki
     site.call(f"one.{kind}.update", 0 if kind == "vm" else site.phys, f"A={'x' * 50000}", 1)
     site.run(25.1)
     assert site.run(25) == ON + AWAY
-    assert "machine 0 " in capsys.readouterr().err
-    assert "machine 0 " in IdleReport(site.report()).problems[0]
+    named = "machine 0 " if kind == "vm" else "VM 0 "
+    assert named in capsys.readouterr().err
+    assert named in IdleReport(site.report()).problems[0]
 
 
 def test_a_woken_machine_that_vanishes_stops_no_other(site):

@@ -32,7 +32,7 @@ def test_the_idle_one_goes_and_comes_back_and_the_busy_one_stays(site):
     assert site.run(23.9, busy=[1]) == ON + ON
     (mail,) = site.smtp.mails
     assert mail["To"] == "phys@example.org"
-    assert "machine 0 (Müller): idle for 1.0 days" in mail.get_content()
+    assert "VM 0 (Müller): idle for 1.0 days" in mail.get_content()
     assert "undeployed after 2027-01-12 00:30" in mail.get_content()
     assert site.run(0.2, busy=[1]) == AWAY + ON
     site.run(busy=[1])
@@ -50,7 +50,7 @@ def test_by_default_it_only_reports(site, defaults):
     site.run(1000)
     text = IdleReport(site.report()).as_text()
     assert "0   one-0  phys   idle    idle for 41.7 days" in text
-    assert "Idle: 1 of 1 running machine." in text
+    assert "Idle: 1 of 1 running VM." in text
     assert all(".info" in method for method, *_ in site.oned.calls)
     assert not site.smtp.commands
 

@@ -323,6 +323,6 @@ def test_a_card_that_no_hook_has_seen_is_shut_too(tmp_path):
         "$0" -c "$1"; nft list set bridge b2ct_jail shut; ip link show up"""
     argv = ["unshare", "--net", "sh", "-ec", script, sys.executable, update]
     problem, _, said = subprocess.check_output(argv, text=True).partition("\n")
-    assert problem.startswith("the card 'one-5-0' of one-2 ")
+    assert problem.startswith("NIC 'one-5-0' of one-2 ")
     assert 'elements = { "one-1-0" }' in said
     assert "one-5-0" not in said and "one-3-0" in said and "vnet0" in said

@@ -90,7 +90,7 @@ def test_an_unfit_machine_gets_nothing(site, why):
     if why == "base64":
         site.courier = Courier({"se01": GRANT | {"base64_files": {"keytab": "sesame!"}}})
     (problem,) = site.round()
-    assert why in problem.replace("2 machines", "two") and "sesame" not in problem and not site.sent
+    assert why in problem.replace("2 VMs", "two") and "sesame" not in problem and not site.sent
 
 
 def test_a_silent_agent_is_a_problem_after_a_while(site, monkeypatch):

@@ -245,7 +245,7 @@ def test_a_moved_range_is_removed_but_not_a_foreign_one(site: Site) -> None:
 def test_a_used_range_is_refused_after_access_is_withdrawn(site: Site) -> None:
     site.write(IMAGE, SMALL, *BOB).deploy()
     site.start("web")
-    assert "is used by machine 0 (web)" in site.write(IMAGE, SMALL, networks=MOVED).refusal()
+    assert "is used by VM 0 (web)" in site.write(IMAGE, SMALL, networks=MOVED).refusal()
     assert site.ranges() == ["10.30.1.0"]
     assert not site.can_log_in("bob")
 
@@ -265,7 +265,7 @@ def test_only_networks_on_one_wire_conflict(site: Site, bridge: str) -> None:
     site.cloud.done("network", name="hand", vn_mad="bridge", bridge=bridge, address_ranges=[part])
     site.write(RENAMED % ("a", "br-a"))
     if bridge == "br-a":
-        assert "of network 'hand', so two machines" in site.refusal()
+        assert "of network 'hand', so two VMs" in site.refusal()
         site.deploy(recorded=False)  # an overlap that is there already stops no deployment
     site.deploy()
     assert ("overlaps" in site.failures()) == (bridge == "br-a")
@@ -406,9 +406,9 @@ def test_leftovers_in_use_are_refused_by_name(site: Site) -> None:
     site.start("web")
     site.write().deploy()
     found = site.leftovers()
-    assert found["image os"].blocked == "it is used by machine 0 (web)"
+    assert found["image os"].blocked == "it is used by VM 0 (web)"
     assert found["datastore store"].blocked == found["user bob"].blocked == "it is used by image os"
-    with pytest.raises(B2ctError, match=r"machine 0 \(web\)"):
+    with pytest.raises(B2ctError, match=r"VM 0 \(web\)"):
         site.remove(found["image os"])
 
 
@@ -444,7 +444,7 @@ def test_a_disabled_user_of_a_directory_is_no_leftover(site: Site) -> None:
 def test_nothing_is_a_leftover_where_b2ct_cannot_tell(site: Site) -> None:
     site.write(*BOB).deploy()
     (found,) = source.find(*site.nodes("a", "b", failover_address="192.0.2.77"))
-    assert found == Unknown("a", "OpenNebula is active on no node of the pair")
+    assert found == Unknown("a", "OpenNebula is active on no node of the HA pair")
     assert list(source.find(*site.nodes(auth_file=str(site.folder / "not-installed")))) == []
     del site.variables["opennebula_objects_users"]  # as with a locked vault
     (found,) = source.find(*site.nodes())

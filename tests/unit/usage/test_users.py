@@ -102,7 +102,7 @@ def test_too_large_a_machine_does_not_prevent_purging(cloud, stand_in, capsys, a
     until("it has ended", lambda: cloud.oned.tick() or cloud.machines[2]["state"] == 6)
     usage.purge(cloud.store.db, cloud.client, cloud.now + 2 * DAY, 1)
     output = capsys.readouterr()
-    assert "purged the machines" in output.out
+    assert "purged the VMs" in output.out
     assert "machine 2 is left out" in output.err
 
 

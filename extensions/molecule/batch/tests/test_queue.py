@@ -123,7 +123,7 @@ def test_secrets_stay_secret(host):
     """Neither in a log, nor readable by the users of the queue."""
     key = host.check_output("base64 --wrap=0 /etc/munge/munge.key")
     log = host.check_output("journalctl --output=cat")
-    assert "its machine starts" in log
+    assert "its VM starts" in log
     assert key not in log
     assert "not-a-real-password" not in log.replace("content=not-a-real-password", "")
     assert host.run("runuser --user phys -- ls /etc/b2ct/batch").rc != 0

@@ -88,7 +88,7 @@ def parse(data: bytes, date: int) -> BanList:
             good = [one for one in readings if _LOGIN.fullmatch(one) or _SUBJECT.fullmatch(one)]
             entries.update(one.casefold() for one in good)
             if not good:
-                fault = fault or f"has neither a login nor a subject in line {number}"
+                fault = fault or f"has neither a user name nor a subject DN in line {number}"
     is_cut = not text.rstrip(" \t").endswith(("\n", "\r"))
     return BanList(frozenset(entries), date, fault, "does not end with a line break" * is_cut)
 

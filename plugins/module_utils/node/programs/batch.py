@@ -101,7 +101,7 @@ class Pool:
         text = f"CONTEXT=[{','.join(values)}]"
         number = number_of(template, "ID")
         self.oned.call("one.template.instantiate", number, node, self.is_paced, text, False)
-        log(f"{node}: its machine starts")
+        log(f"{node}: its VM starts")
 
     def remove(self, machine: Machine, reason: str) -> None:
         """Remove a machine. OpenNebula refuses that while it boots; then the next run does it."""
@@ -110,11 +110,11 @@ class Pool:
             self.oned.call("one.vm.action", "terminate-hard", number)
         except RefusedError as error:
             log(
-                f"{name}: machine {number} cannot be removed yet: {error.reason}",
+                f"{name}: VM {number} cannot be removed yet: {error.reason}",
                 syslog.LOG_WARNING,
             )
         else:
-            log(f"{name}: machine {number} is removed: {reason}")
+            log(f"{name}: VM {number} is removed: {reason}")
 
     def adjust(self) -> bool:
         """Start and remove machines, and return whether all that are needed exist."""
@@ -144,7 +144,7 @@ class Pool:
                 try:
                     self.start(name, template)
                 except RefusedError as error:
-                    log(f"{name}: its machine cannot start: {error.reason}", syslog.LOG_WARNING)
+                    log(f"{name}: its VM cannot start: {error.reason}", syslog.LOG_WARNING)
                     self.overflow(name)
                     complete = False
             elif name not in machines and not state & slurm.OFF:
@@ -191,7 +191,7 @@ def adjust_all(only_check: bool = False) -> int:
                     complete &= pool.adjust()
             except (OneError, OSError) as error:
                 reason = getattr(error, "reason", error)
-                message = f"no machines of {one['name']} can be started or removed: {reason}"
+                message = f"no VMs of {one['name']} can be started or removed: {reason}"
                 print(printable(message), file=sys.stderr)
                 log(message, syslog.LOG_ERR)
                 complete = False

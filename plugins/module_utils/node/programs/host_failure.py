@@ -114,7 +114,7 @@ def refuse_if_isolated(oned: Client, name: str) -> None:
     else:
         return
     raise OneError(
-        f"{name} was not fenced: {sign}, so this machine's own network may be the cause; see"
+        f"{name} was not fenced: {sign}, so this node's own network may be the cause; see"
         ' "Hypervisor failures" in docs/explanation/failover-pair.md'
     )
 

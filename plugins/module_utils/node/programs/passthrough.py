@@ -140,7 +140,7 @@ def main() -> int:
     """Run the program."""
     parser = argparse.ArgumentParser(prog="b2ct-passthrough", description=__doc__)
     parser.add_argument("models", nargs="*", metavar="VENDOR:DEVICE")
-    parser.add_argument("--card", action="append", default=[], help="name or MAC of a needed card")
+    parser.add_argument("--card", action="append", default=[], help="name or MAC of a needed NIC")
     parser.add_argument("--offered", action="append", default=[], help="a model of other nodes")
     parser.add_argument("--bind", action="store_true", help="give the devices to vfio-pci")
     given = parser.parse_args()

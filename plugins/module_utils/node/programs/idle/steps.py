@@ -13,13 +13,13 @@ from .notes import Note
 LETTERS = {
     "tell": (
         "idle virtual machines",
-        """These machines of yours have hardly used their processors or the network.
+        """These VMs of yours have hardly used their processors or the network.
 If you no longer need one, please terminate or undeploy it.
 
-An undeployed machine is shut down, and keeps its disks and addresses.
+An undeployed VM is shut down, and keeps its disks and addresses.
 You can start it again at any time: onevm resume ID
 
-To keep a machine running, give it this attribute, in the web interface or
+To keep a VM running, give it this attribute, in the web interface or
 with onevm update --append ID. A last day (YYYY-MM-DD) can replace YES.
 
     B2CT_EXEMPT = "YES"
@@ -27,7 +27,7 @@ with onevm update --append ID. A last day (YYYY-MM-DD) can replace YES.
     ),
     "confirm": (
         "idle virtual machines were undeployed",
-        """These machines of yours were idle, and have been shut down. Their disks and
+        """These VMs of yours were idle, and have been shut down. Their disks and
 addresses are kept. To get one back, resume it in the web interface, or run:
 
     onevm resume ID

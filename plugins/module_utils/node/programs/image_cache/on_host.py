@@ -72,7 +72,7 @@ def _make_room(folder: Path, size: int, percent: int) -> None:
     if size > limit:
         sys.exit(f"the image has {size >> 20} MiB, and the cache may have {limit >> 20} MiB")
     if 2 * size > disk.free + used:
-        sys.exit(f"{folder.parent} has too little free room")
+        sys.exit(f"{folder.parent} has too little free space")
     excess = max(used + size - limit, 2 * size - disk.free)
     for one in images:
         if excess > 0:

@@ -68,7 +68,7 @@ def card_name(machine: int, card: int) -> str:
 
 def _card(name: str) -> str:
     if not re.fullmatch(r"one-[0-9]+-[0-9]+", name):
-        raise ValueError(f"{name!r} is not a card")
+        raise ValueError(f"{name!r} is not a NIC")
     return f'"{name}"'
 
 
@@ -92,7 +92,7 @@ def shut(description: bytes, bridges: "list[str]") -> None:
         name = card_name(number_of(machine, "ID"), number_of(nic, "NIC_ID"))
         is_jailed = any(one.text in bridges for one in nic.findall("BRIDGE"))
         if is_jailed and {one.text for one in nic.findall("TARGET")} != {name}:
-            raise ValueError(f"the card {name} has another TARGET, so it cannot be jailed")
+            raise ValueError(f"the NIC {name} has another TARGET, so it cannot be quarantined")
         if len(name) <= LONGEST_NAME:
             cards[_card(name)] = cards.get(_card(name)) or is_jailed
             attached += [_card(name)] * (nic.find("ATTACH") is not None)
@@ -134,10 +134,10 @@ def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
             closed.add(_card(name))
         else:
             subprocess.run(["ip", "link", "set", "dev", name, "down"], check=False)
-            print(f"the card {name!r} of {machine} cannot be jailed under this name, so it is down")
+            print(f"NIC {name!r} of {machine} cannot be quarantined under this name, so it is down")
     changes = _elements("add", "shut", sorted(closed))
     for name, elements in sets.items():
         changes += f"flush set {_TABLE} {name}\n{_elements('add', name, elements)}"
     _load(changes)
     if not all(Path(HOOK.format(driver)).exists() for driver in drivers):
-        raise ValueError("new machines start outside the jail; run: onehost sync --force")
+        raise ValueError("new VMs start outside quarantine; run: onehost sync --force")

@@ -31,7 +31,9 @@ class Record:
                 self.networks = list(stored.get("networks", ()))
                 self.passed = {key: int(seen) for key, seen in stored["passed"].items()}
             except (ValueError, LookupError, TypeError, AttributeError):
-                raise OneError(f"the jail's record, document {self._number}, is damaged") from None
+                raise OneError(
+                    f"the quarantine record, document {self._number}, is damaged"
+                ) from None
         self._stored = self._text()
 
     def _text(self) -> str:

@@ -89,7 +89,7 @@ class Warden:
         for number in self._checks.passed({it: run for it, run in runs.items() if run.shut}):
             record.passed.update(dict.fromkeys(runs[number].shut, now))
             runs[number] = runs[number]._replace(shut=[])
-            print(f"machine {number} has passed the check")
+            print(f"VM {number} has passed the check")
         record.save()
         yield from self._look_up()
         yield from self._tell_hosts(oned, self._wish(cards, record), runs)
@@ -145,7 +145,7 @@ class Warden:
                     known = sorted(socket.gethostbyname_ex(host)[2])
                 self._addresses[host] = known, time.monotonic() + _LOOKUP_S * bool(known)
             if not known:
-                yield f"the mirror {host} has no IPv4 address, so jailed machines cannot reach it"
+                yield f"the mirror {host} has no IPv4 address, so quarantined VMs cannot reach it"
 
     def _wish(self, cards: "list[Card]", record: Record) -> str:
         settings, tcp, udp = self._settings, socket.IPPROTO_TCP, socket.IPPROTO_UDP
@@ -226,7 +226,7 @@ class Warden:
             text_of(owner, "TEMPLATE/EMAIL").strip() or usual,
             f"Your virtual machine {machine.number} has almost no network",
             f"Your {machine} reaches only the site's mirrors, because {why}\n\n"
-            f"The check is repeated. The machine's attribute {NOTE} has the last result.",
+            f"The check is repeated. The VM's attribute {NOTE} has the last result.",
         )
 
 

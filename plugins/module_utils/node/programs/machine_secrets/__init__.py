@@ -94,7 +94,7 @@ class Courier:
             return "one of its base64_files is not base64; correct it in the vault"
         named = [one for one in machines if _is_named(one, name, grant["owner"]) and one.lcm > 0]
         if len(named) > 1:
-            return f"{grant['owner']} runs {len(named)} machines of this name; rename the others"
+            return f"{grant['owner']} runs {len(named)} VMs of this name; rename the others"
         machine = read_machine(oned, named[0].number) if named else None
         if not (machine and machine.lcm == RUNNING and _is_named(machine, name, grant["owner"])):
             return ""

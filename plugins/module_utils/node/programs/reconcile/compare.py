@@ -60,7 +60,7 @@ class Reconciler:
         self.location = next(places, "/var/lib/one/datastores")
         #: Lines about the objects that could not be compared.
         self.left_out = [
-            f"the files of machine {number} on {name} cannot be read; its addresses are not held"
+            f"the files of VM {number} on {name} cannot be read; its addresses are not held"
             for name, node in nodes.items()
             for number in node.get("unreadable", ())
         ]
@@ -119,7 +119,7 @@ class Reconciler:
             last[table] = max(used) + gap
             row = f"('{table}', {last[table]})"
             self.database.changes.append(f"REPLACE INTO pool_control VALUES {row}")  # noqa: S608
-        yield f"new machines: their IDs begin at {last['vm_pool'] + 1}"
+        yield f"new VMs: their IDs begin at {last['vm_pool'] + 1}"
 
     def addresses(self) -> "Iterator[str]":
         """Hold each address that a machine has and the dump does not give it."""
@@ -141,14 +141,14 @@ class Reconciler:
             outside -= holds.inside
             self.displaced.update(holds.displaced)
             if holds.held:
-                owners = listed(f"{mac} of machine {listed(takers[mac])}" for mac in holds.held)
+                owners = listed(f"{mac} of VM {listed(takers[mac])}" for mac in holds.held)
                 yield (
                     f"network {number} holds addresses: {owners};"
-                    f" when the machine is gone: onevnet release {number} ADDRESS"
+                    f" when the VM is gone: onevnet release {number} ADDRESS"
                 )
         for mac in sorted(outside):
             yield (
-                f"machine {listed(takers[mac])} has the address {mac} of a network or range that"
+                f"VM {listed(takers[mac])} has the address {mac} of a network or range that"
                 " OpenNebula does not know; if that is made again: onevnet hold NETWORK ADDRESS"
             )
 
@@ -181,15 +181,15 @@ class Reconciler:
             elif not why and is_missing and number not in with_volumes:
                 gone.append(number)
             elif not why and number in self.displaced:
-                why = f"machine {self.displaced[number]} has its address; detach that card"
+                why = f"VM {self.displaced[number]} has its address; detach that NIC"
             elif not why and number in harmed:
                 why = "a scheduled terminate or revert is overdue; delete it if it was withdrawn"
             if why:
                 locked = self.database.lock("vm_pool", number, USE, "short_body")
-                yield f"machine {number} is {locked}: {why}, then: onevm unlock {number}"
+                yield f"VM {number} is {locked}: {why}, then: onevm unlock {number}"
         if gone:
             yield (
-                "these machines have no files on any node, and may have been terminated since:"
+                "these VMs have no files on any node, and may have been terminated since:"
                 f" {listed(gone)}; remove each with: onevm recover --delete ID"
             )
 
@@ -197,7 +197,7 @@ class Reconciler:
         """Say how a machine starts again: the drivers move its folder (tm_mad/ceph/mv)."""
         host = printable(text_of(machine.last, "HOSTNAME"), 255)
         return (
-            f"machine {number} has its volumes, but no folder; before you resume it, run as"
+            f"VM {number} has its volumes, but no folder; before you resume it, run as"
             f" oneadmin: mkdir -p {self.location}/{number_of(machine.last, 'DS_ID')}"
             f"/{number} on {'the control node' if machine.state in STORED else host}"
         )
@@ -244,8 +244,8 @@ class Reconciler:
             elif number in self.folders:
                 where = f"is off, and has files on {listed(self.folders[number])}"
             yield (
-                f"machine {number} is unknown to OpenNebula: it {where}; leave it,"
-                " or make images of its disks and a new machine of those"
+                f"VM {number} is unknown to OpenNebula: it {where}; leave it,"
+                " or make images of its disks and a new VM of those"
             )
 
     def images(self) -> "Iterator[str]":
@@ -265,7 +265,7 @@ class Reconciler:
                 is_persistent = image.findtext("PERSISTENT") == "1"
                 locked = self.database.lock("image_pool", number, USE if is_persistent else MANAGE)
                 yield (
-                    f"image {number} is {locked}: machine {listed(users)} uses it;"
+                    f"image {number} is {locked}: VM {listed(users)} uses it;"
                     f" when that is gone: oneimage unlock {number}"
                 )
             store = self.stores.get(number_of(image, "DATASTORE_ID"), Element("DATASTORE"))

@@ -21,13 +21,13 @@ def nagios(prometheus: Prometheus) -> "tuple[int, str]":
     except StatusError as error:
         return 3, f"UNKNOWN: {printable(error)}"
     if not targets:
-        return 3, "UNKNOWN: Prometheus asks no machine"
+        return 3, "UNKNOWN: Prometheus scrapes no node"
     text = "; ".join(summary(one) for one in alerts)
     if any(severity(one) == "critical" for one in alerts):
         return 2, f"CRITICAL: {text}"
     if alerts:
         return 1, f"WARNING: {text}"
-    return 0, f"OK: {len(targets)} machines, no alert"
+    return 0, f"OK: {len(targets)} nodes, no alert"
 
 
 def main() -> int:

@@ -103,7 +103,7 @@ def state(alerts: "list[dict[str, Any]]") -> str:
     worst = [severity(one) for one in alerts]
     number_critical = worst.count("critical")
     if not alerts:
-        return '<p class="state ok">All is well.</p>'
+        return '<p class="state ok">Everything is healthy.</p>'
     if number_critical:
         rest = (
             f", {len(alerts) - number_critical} to look at" if len(alerts) > number_critical else ""
@@ -130,7 +130,7 @@ def machines(prometheus: Prometheus) -> str:
     """Return the table of machines."""
     result = prometheus.get("query", query='up{job="node"}')["result"]
     if not result:
-        return "<h2>Machines</h2>\n<p>Prometheus asks no machine yet.</p>"
+        return "<h2>Nodes</h2>\n<p>Prometheus scrapes no node yet.</p>"
     columns = [(title, prometheus.by_host(question), form) for title, question, form in COLUMNS]
     columns = [column for column in columns if column[1]]
     heads = "".join(f"<th>{shown(title)}</th>" for title, _, _ in columns)
@@ -148,7 +148,7 @@ def machines(prometheus: Prometheus) -> str:
             + f"<td>{shown(host)} <small>{roles}</small></td>{cells}</tr>"
         )
     return (
-        f'<h2>Machines</h2>\n<div class="wide"><table>\n<tr><th>machine</th>{heads}</tr>\n'
+        f'<h2>Nodes</h2>\n<div class="wide"><table>\n<tr><th>node</th>{heads}</tr>\n'
         + "\n".join(rows)
         + "\n</table></div>"
     )

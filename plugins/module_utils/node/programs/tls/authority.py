@@ -16,7 +16,7 @@ def make_authority(options: argparse.Namespace) -> "dict[str, Any]":
     """Create the authority's key and certificate, or a new certificate if its limits change."""
     certificate, key = AUTHORITY / "ca.pem", AUTHORITY / "key.pem"
     if not options.subject or "/" in options.subject:
-        raise TlsError("the authority's name must not be empty or contain a slash")
+        raise TlsError("the CA's name must not be empty or contain a slash")
     if options.check and not AUTHORITY.is_dir():
         return {"changed": True, "certificate": ""}
     AUTHORITY.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -26,7 +26,7 @@ def make_authority(options: argparse.Namespace) -> "dict[str, Any]":
             if not key.exists():
                 raise TlsError(
                     f"{certificate} exists, but its key {key} is missing; restore it from a backup,"
-                    f" or remove {certificate}: the next run creates a new authority and all"
+                    f" or remove {certificate}: the next run creates a new CA and all"
                     " certificates anew"
                 )
             if public_key("x509", current) != public_key("pkey", key.read_text()):
@@ -79,7 +79,7 @@ def limits(permitted: "list[str]") -> str:
     if not permitted:
         return ""
     if not domains:
-        raise TlsError("the authority needs at least one domain for which it may sign")
+        raise TlsError("the CA needs at least one domain for which it may sign")
     parts = [f"permitted;DNS:{one}" for one in sorted(set(domains))]
     parts += [f"permitted;IP:{one}" for one in sorted(set(networks))]
     # Without a permitted name of a type, X.509 would allow all names of that type.

@@ -42,7 +42,7 @@ def why_due(name: str, settings: "dict[str, Any]") -> str:  # noqa: PLR0911 - on
         return "it expires soon"
     root = SERVICES / "ca.pem"
     if root.exists() and not chains_up(text, "", root.read_text()):
-        return "another authority signed it"
+        return "another CA signed it"
     return ""
 
 
@@ -82,13 +82,13 @@ def put(name: str, settings: "dict[str, Any]", text: str) -> str:
     secret = (pending if pending.exists() else key).read_text()
     chain = certificates(text)
     if not chain:
-        raise TlsError(f"the authority returned no certificate for {name}")
+        raise TlsError(f"the CA returned no certificate for {name}")
     leaf, issuers = chain[0], chain[1:]
     root = (SERVICES / "ca.pem").read_text()
     if public_key("x509", leaf) != public_key("pkey", secret):
         raise TlsError(f"the new certificate for {name} does not match its key")
     if not chains_up(leaf, "".join(issuers), root):
-        raise TlsError(f"the new certificate for {name} was not issued by the site's authority")
+        raise TlsError(f"the new certificate for {name} was not issued by the site CA")
     place(folder, settings, secret, leaf=leaf, issuers=issuers or [root], between=[])
     if pending.exists():
         pending.unlink()

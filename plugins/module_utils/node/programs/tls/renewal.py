@@ -33,7 +33,7 @@ def fetch(name: str, settings: "dict[str, Any]") -> str:
     try:
         text = begin(read, ANSWER_S)()
     except OSError as error:
-        raise TlsError("the site's authority at {} port {}: {}".format(*where, error)) from None
+        raise TlsError("the site CA at {} port {}: {}".format(*where, error)) from None
     return text.decode("ascii", "replace")
 
 
@@ -53,7 +53,7 @@ def renew(_: argparse.Namespace) -> "dict[str, Any]":
             leaf = (certificates(text) or [""])[0]
             current = SERVICES / name / "cert.pem"
             if not leaf or (current.exists() and leaf == current.read_text()):
-                raise TlsError(f"the authority has no newer certificate for {name} yet")
+                raise TlsError(f"the CA has no newer certificate for {name} yet")
             put(name, settings, leaf)
             reload_units(settings)
             done.append("renewed " + name)

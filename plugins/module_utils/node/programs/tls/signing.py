@@ -64,7 +64,7 @@ def approve(options: argparse.Namespace) -> "dict[str, Any]":
         text = signed(request, kept)
         if limits_of(root) and not chains_up(text, "", root):
             raise TlsError(
-                "the site's authority may not sign for all of {}, only for: {}; the role's variable"
+                "the site CA may not sign for all of {}, only for: {}; the role's variable"
                 " tls_permitted holds its domains and networks".format(
                     ", ".join(names), ", ".join(limits_of(root).splitlines()[1:])
                 )

@@ -25,7 +25,7 @@ NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 def checked_name(name: str) -> str:
     """Return a name, or raise an error if it is not safe as the name of a folder."""
     if not NAME.fullmatch(name):
-        raise TlsError(f"{name!r} is not a valid name of a certificate or machine")
+        raise TlsError(f"{name!r} is not a valid name of a certificate or node")
     return name
 
 

@@ -47,7 +47,9 @@ def run() -> None:
     gc.disable()  # it would search the large trees of XML again and again; they have no cycles
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("command", choices=("collect", "purge", "sums", "status"))
-    parser.add_argument("--days", type=int, default=0, help="for purge: days that machines stay")
+    parser.add_argument(
+        "--days", type=int, default=0, help="for purge: days that ended VMs are kept"
+    )
     options = parser.parse_args()
     os.umask(0o077)
     if options.command == "sums":

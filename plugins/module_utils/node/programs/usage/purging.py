@@ -25,7 +25,7 @@ def uncounted(store: sqlite3.Connection, answers: Answers, end: int) -> "list[tu
 def purge(store: sqlite3.Connection, oned: Client, now: int, days: int) -> None:
     """Count, and then erase from OpenNebula the machines that ended more than some days ago."""
     if days < 1:
-        raise OneError("machines must stay for at least one day")
+        raise OneError("VMs must stay for at least one day")
     end = now - days * DAY
     count = Count(store, oned, now)
     count.run(since=min(uncounted(store, count.answers, end), default=(0, 0))[0])
@@ -35,9 +35,9 @@ def purge(store: sqlite3.Connection, oned: Client, now: int, days: int) -> None:
     ]
     if missing:
         raise OneError(
-            f"nothing is purged: oned has no history of machine {missing[0]} to count",
+            f"nothing is purged: oned has no history of VM {missing[0]} to count",
             "check its database with onedb fsck",
         )
     limit = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(end))
     subprocess.run(["onedb", "purge-done", "--end", limit], check=True, stdout=subprocess.DEVNULL)
-    print(f"purged the machines that ended before {limit}")
+    print(f"purged the VMs that ended before {limit}")

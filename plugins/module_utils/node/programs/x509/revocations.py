@@ -30,7 +30,7 @@ class Revocations:
 
     def __init__(self, pem: bytes, authority: Path, max_age_s: float) -> None:
         words = ("crl", "-noout", "-text", "-lastupdate", "-nextupdate", "-crlnumber")
-        failure = "the revocation list is not signed by this authority"
+        failure = "the CRL is not signed by this CA"
         # OpenSSL 1.1 and 3.0 exit with 0 after a wrong signature.
         printed = openssl(failure, *words, "-CAfile", authority, given=pem, says=b"verify OK")
         self._text = printed.decode(errors="replace")
