@@ -109,7 +109,7 @@ def medium_output(
     """
     if _sink(target) is not None:
         raise MediaError(
-            f"cannot write {target}: a medium is written to a file, not to a pipe or a device",
+            f"cannot write {target}: an image is written to a file, not to a pipe or a device",
             "name a file with -o",
         )
     if base is not None and target.exists() and target.samefile(base):
@@ -137,7 +137,7 @@ def _sink(target: Path) -> Path | int | None:
     if stat.S_ISBLK(kind):
         raise MediaError(
             f"cannot write {target}: it is a disk, not a file",
-            "name a file with -o, and write it to a stick afterwards:"
+            "name a file with -o, and write it to a USB key afterwards:"
             " b2ct usb write FILE /dev/disk/by-id/usb-…",
         )
     if stat.S_ISDIR(kind) or (stat.S_ISSOCK(kind) and number is None):

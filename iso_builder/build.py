@@ -79,7 +79,7 @@ def _edit_configs(medium: Medium, plan: MediaPlan, media_check: bool) -> _Texts:
             (fat if config.in_fat else tree)[config.path] = encode(text)
         lines += command_lines(config, text)
     if not fat and not any(path.casefold().startswith("/efi/") for path in tree):
-        raise MediaError("the base has no boot menu for UEFI", "use the vendor's boot ISO")
+        raise MediaError("the base has no boot menu for UEFI", "use the distribution's boot ISO")
     return _Texts(tree, fat, tuple(lines))
 
 

@@ -112,9 +112,9 @@ def read_catalog(image: Image) -> BootCatalog | None:
                 position += 32
     for number, entry in enumerate(images, 1):
         if not 0 < entry.offset < image.size:
-            problems.append(f"boot image {number} is outside the medium")
+            problems.append(f"boot image {number} is outside the ISO")
         elif entry.offset + entry.sectors * SECTOR > image.size:
-            problems.append(f"boot image {number} ends after the medium does")
+            problems.append(f"boot image {number} ends after the ISO does")
     return BootCatalog(offset, tuple(images), tuple(problems))
 
 

@@ -87,7 +87,7 @@ class Image:
                 block = os.pread(self.fd, size, offset)
             except OSError as error:
                 message = f"cannot read {self.path} at byte {offset}: {error.strerror}"
-                raise MediaError(message, "try another medium or download it again") from error
+                raise MediaError(message, "try another ISO or download it again") from error
             if not block:
                 raise MediaError(f"{self.path} became shorter while it was read")
             blocks.append(block)

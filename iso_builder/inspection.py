@@ -267,9 +267,9 @@ def _second_tree(image: Image, gpt: Gpt | None, volume: Volume, problems: list[s
         problems.append(f"partition 1 shows no volume: {error.message}")
         return None
     if tree.label != volume.label:
-        problems.append(f"partition 1 is labelled {tree.label!r}, the medium {volume.label!r}")
+        problems.append(f"partition 1 is labelled {tree.label!r}, the ISO {volume.label!r}")
     if tree.files != volume.files:
-        problems.append("partition 1 shows other files than the medium")
+        problems.append("partition 1 shows other files than the ISO")
     return tree.label
 
 
@@ -283,7 +283,7 @@ def _menu_problems(
         if not use.fits and use.where in _VITAL
     ]
     problems += [
-        f"the kickstart {use.path} is not on the medium, but named by: {', '.join(use.titles)}"
+        f"the kickstart {use.path} is not on the ISO, but named by: {', '.join(use.titles)}"
         for use in kickstarts
         if use.label == volume.label and use.sha256 is None
     ]
@@ -312,7 +312,7 @@ def inspect_iso(path: Path, *, full: bool = False, progress: Progress = silent) 
         mbr, gpt = read_mbr(image), read_gpt(image)
         problems += gpt.problems if gpt else ()
         problems += [
-            f"MBR partition {p.number} ends after the medium does"
+            f"MBR partition {p.number} ends after the ISO does"
             for p in (mbr.partitions if mbr and not mbr.is_protective else ())
             if (p.start + p.sectors) * SECTOR > image.size
         ]

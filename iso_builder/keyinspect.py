@@ -85,7 +85,7 @@ def inspect_key(image: Path) -> KeyReport:
         f"{text.path} differs from the manifest" for text in texts if text.in_manifest is False
     ]
     problems += [
-        f"{path} is in the manifest but not on the key"
+        f"{path} is in the manifest but not on the USB key"
         for path in (*manifest, *images)
         if path not in files
     ]
@@ -100,7 +100,7 @@ def inspect_key(image: Path) -> KeyReport:
             menus.append(menu)
     for menu in menus:
         problems += [
-            f"{menu.path} names a volume {label!r}, the key is {volume.label!r}"
+            f"{menu.path} names a volume {label!r}, the USB key is {volume.label!r}"
             for label in menu.wrong_labels
         ]
         problems += _missing(menu, lower, volume.label)
@@ -143,7 +143,7 @@ def _partition(image: Path) -> tuple[int, int, int, bool]:
             head = handle.read(_SECTOR)
             size = handle.seek(0, 2)
     except OSError as error:
-        hint = "run b2ct as root to read a stick" if isinstance(error, PermissionError) else ""
+        hint = "run b2ct as root to read a USB key" if isinstance(error, PermissionError) else ""
         raise MediaError(f"cannot read {image}: {error.strerror}", hint) from error
     hint = "give an image that `b2ct usb image` or `b2ct oemdrv` made; for an ISO: b2ct iso inspect"
     if len(head) < _SECTOR or head[510:] != b"\x55\xaa":
@@ -205,7 +205,7 @@ class _Volume:
             raise MediaError(
                 f"{path} is larger than {_LARGEST_TEXT >> 20} MiB, which no boot menu, manifest or"
                 " kickstart is",
-                "remove it from the key, or build the key again",
+                "remove it from the USB key, or rebuild the USB key",
             )
         return content
 
@@ -216,11 +216,11 @@ def _manifest(volume: _Volume, lower: dict[str, str]) -> tuple[dict[str, str], t
         return {}, ()
     try:
         manifest = json.loads(volume.read(lower[_MANIFEST]))
-        refuse_newer(manifest, f"the manifest {_MANIFEST} on the key")
+        refuse_newer(manifest, f"the manifest {_MANIFEST} on the USB key")
         kickstarts = dict(manifest["kickstarts"])
         images = tuple(map(str, manifest.get("images", ())))
     except (ValueError, KeyError, TypeError, AttributeError):
-        raise MediaError(f"the manifest {_MANIFEST} on the key cannot be read") from None
+        raise MediaError(f"the manifest {_MANIFEST} on the USB key cannot be read") from None
     return {str(path): str(sha256) for path, sha256 in kickstarts.items()}, images
 
 
@@ -259,5 +259,5 @@ def _missing(menu: KeyMenu, lower: dict[str, str], label: str) -> list[str]:
             if word.name in {"inst.ks", "ks"} and word.text.startswith(prefix):
                 path = word.text.removeprefix(prefix)
                 if path.lower() not in lower:
-                    found.append(f"{menu.path}: {title}: {path} is not on the key")
+                    found.append(f"{menu.path}: {title}: {path} is not on the USB key")
     return found

@@ -160,7 +160,9 @@ def check_is_iso(image: Image) -> None:
     for magic, what in _MAGIC:
         if head.startswith(magic):
             raise MediaError(f"{image.path} is not an ISO image but {what}", "name a boot ISO")
-    raise MediaError(f"{image.path} is not an ISO image", "name a vendor's boot or netinst ISO")
+    raise MediaError(
+        f"{image.path} is not an ISO image", "name a distribution's boot or netinst ISO"
+    )
 
 
 def check_is_whole(image: Image, volume: Volume) -> None:
@@ -184,12 +186,12 @@ def _refuse(image: Image, volume: Volume, reason: str) -> MediaError:
     if what == "Debian's installer":
         return MediaError(
             f"{image.path} is {what}, which is not remastered",
-            "keys and ISOs for Debian need no ISO of Debian: leave out --base",
+            "USB keys and ISOs for Debian need no ISO of Debian: leave out --base",
         )
     system = f"{what}: " if what else ""
     return MediaError(
         f"{image.path} is {system}not laid out as a boot ISO of Enterprise Linux 6 to 10: {reason}",
-        "use the vendor's unmodified boot or netinst ISO",
+        "use the distribution's unmodified boot or netinst ISO",
     )
 
 

@@ -94,7 +94,7 @@ def plan_problems(plan: MediaPlan, existing: Container[str] = ()) -> list[str]:
         if problem := _path_problem(path):
             problems.append(f"the file {path!r} {problem}")
         elif path in existing:
-            problems.append(f"the file {path} is already on the base medium")
+            problems.append(f"the file {path} is already on the base ISO")
 
     for entry in plan.entries:
         problems += _entry_problems(entry, plan.files, existing)
@@ -106,4 +106,4 @@ def check_plan(plan: MediaPlan, existing: Container[str] = ()) -> None:
     problems = plan_problems(plan, existing)
     if problems:
         listed = "".join(f"\n  - {problem}" for problem in problems)
-        raise MediaError(f"the medium cannot be built as planned:{listed}")
+        raise MediaError(f"the image cannot be built as planned:{listed}")

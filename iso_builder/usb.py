@@ -130,7 +130,8 @@ def build_usb_from_files(
         )
     if not any(_find(sources, f"{_EFI_FOLDER}/{name}") for name in _EFI_LOADERS):
         raise MediaError(
-            f"the key has no UEFI boot loader: none of {', '.join(_EFI_LOADERS)} in {_EFI_FOLDER}",
+            f"the USB key has no UEFI boot loader: none of {', '.join(_EFI_LOADERS)} in "
+            f"{_EFI_FOLDER}",
             "give the signed shim as BOOTX64.EFI, and the signed grub beside it",
         )
     text = grub_menu(
@@ -170,7 +171,7 @@ def _check(plan: MediaPlan, sources: Mapping[str, Source]) -> None:
         problems.insert(0, label)
     if problems:
         listed = "".join(f"\n  - {problem}" for problem in problems)
-        raise MediaError(f"the key cannot be built as planned:{listed}")
+        raise MediaError(f"the USB key cannot be built as planned:{listed}")
 
 
 def _build(
@@ -223,8 +224,9 @@ def _base_sources(base: Path, medium: Medium) -> dict[str, Source]:
         sources[path] = FileRange(base, file.offset, file.size)
     if problems:
         raise MediaError(
-            f"these files of {base.name} cannot go on a FAT key:\n  " + "\n  ".join(problems),
-            "use a netinst or boot ISO as the base, or write the ISO itself to the key"
+            f"these files of {base.name} cannot go on a USB key with FAT:\n  "
+            + "\n  ".join(problems),
+            "use a netinst or boot ISO as the base, or write the ISO itself to the USB key"
             " (b2ct iso build, then b2ct usb write)",
         )
     return sources
@@ -281,7 +283,7 @@ def _find(sources: Mapping[str, Source], path: str) -> str | None:
 def _incomplete(base: Path, reason: str) -> MediaError:
     return MediaError(
         f"{base.name} is not a whole boot ISO: {reason}",
-        "use the vendor's unmodified boot or netinst ISO as the base",
+        "use the distribution's unmodified boot or netinst ISO as the base",
     )
 
 

@@ -229,7 +229,7 @@ class _Comparison:
             return
         tree = read_volume(self.iso, first.extent.offset)
         if tree.label != self.new.volume.label or tree.files != self.new.volume.files:
-            self.problems.append("partition 1 does not show what the medium has")
+            self.problems.append("partition 1 does not show what the ISO has")
 
 
 def _marks(mbr: Mbr) -> list[tuple[object, ...]]:

@@ -235,7 +235,7 @@ def read_volume(image: Image, start: int = 0) -> Volume:
     every = list(descriptors(image, start))
     primary = next(((offset, block) for offset, block in every if block[0] == 1), None)
     if primary is None:
-        raise MediaError(f"{image.path} is not an ISO 9660 image", "name a vendor's boot ISO")
+        raise MediaError(f"{image.path} is not an ISO 9660 image", "name a distribution's boot ISO")
     boot_records = tuple(offset - start for offset, block in every if block[0] == 0)
     window = _Window(image, start, boot_records)
     iso = pycdlib.PyCdlib()

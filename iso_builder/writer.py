@@ -62,7 +62,7 @@ def choose_target(
     if reasons:
         raise MediaError(
             f"will not write to {target.name} ({describe(device)}):\n  " + "\n  ".join(reasons),
-            "b2ct usb list shows the sticks that can be written to",
+            "b2ct usb list shows the USB keys that can be written to",
         )
     return device
 
@@ -120,8 +120,8 @@ def _named(target: Path, devices: tuple[BlockDevice, ...], host: Host) -> BlockD
     whole = next((d for d in devices if name == d.name or name in d.partitions), None)
     if whole is None:
         raise MediaError(
-            f"{target} is not a disk of this machine",
-            "plug the stick in; b2ct usb list shows its name",
+            f"{target} is not a disk of this workstation",
+            "plug in the USB key; b2ct usb list shows its name",
         )
     stable = f"use {whole.stable_name}" if whole.stable_name else "it has no name in /dev/disk"
     if target.parent not in {host.by_id, host.by_path}:
@@ -133,11 +133,12 @@ def _named(target: Path, devices: tuple[BlockDevice, ...], host: Host) -> BlockD
         alike = [device for device in devices if device.name in {whole.name, *whole.twins}]
         listed = "".join(f"\n  {device.stable_name}: {describe(device)}" for device in alike)
         raise MediaError(
-            f"{target} may be any of {len(alike)} sticks that have the same serial number:{listed}",
-            "name the stick by where it is plugged in, as above, or unplug the others",
+            f"{target} may be any of {len(alike)} USB keys that have the same serial "
+            f"number:{listed}",
+            "name the USB key by its port, as above, or unplug the others",
         )
     if name != whole.name:
-        raise MediaError(f"{target} is a partition, an image takes a whole stick", stable)
+        raise MediaError(f"{target} is a partition, an image takes a whole USB key", stable)
     return whole
 
 
@@ -162,7 +163,7 @@ def _reasons(device: BlockDevice, image_size: int, size_limit: int) -> Iterator[
     if device.size > size_limit:
         yield (
             f"it has {device.size / 1e9:.0f} GB, more than {size_limit / 1e9:.0f} GB, which is"
-            " large for a stick: raise the limit if it really is one"
+            " large for a USB key: raise the limit if it really is one"
         )
     if device.read_only:
         yield "it is write-protected"
@@ -215,7 +216,7 @@ def _open_device(
         if not same or now.identity != device.identity or _length(handle) != device.size:
             raise MediaError(
                 f"{target} is no longer the device that was confirmed",
-                "leave the stick plugged in, and start again",
+                "leave the USB key plugged in, and start again",
             )
     except BaseException:
         os.close(handle)
@@ -249,9 +250,9 @@ def _write(
     except OSError as error:
         gone = "was it unplugged? " if error.errno in _UNPLUGGED else ""
         raise MediaError(
-            f"writing to {device.path} failed: {error.strerror}; the key is incomplete and"
+            f"writing to {device.path} failed: {error.strerror}; the USB key is incomplete and"
             " will not boot",
-            f"{gone}plug it in again and repeat, or use another stick",
+            f"{gone}plug it in again and repeat, or use another USB key",
         ) from error
     return WriteResult(device, size, written - begun, ended - written, stick.reread_partitions())
 
@@ -306,9 +307,9 @@ class _Stick:
             shown = ", ".join(f"{sector:,}" for sector in first)
             self.empty_head()
             raise MediaError(
-                f"the stick does not give back what was written: {wrong:,} sectors of 512 bytes"
-                f" differ (the first: {shown}); the key is incomplete and will not boot",
-                "the stick is defective or not of the size that it claims: use another one",
+                f"the data read back differs from what was written: {wrong:,} sectors of 512 bytes"
+                f" differ (the first: {shown}); the USB key is incomplete and will not boot",
+                "the USB key is defective or smaller than it claims: use another one",
             )
 
     def reread_partitions(self) -> bool:
@@ -330,7 +331,7 @@ class _Stick:
                 count = os.preadv(self._source, [view[filled:length]], offset + filled)
                 if count == 0:
                     raise MediaError(
-                        "the image became shorter while it was written; the key is incomplete"
+                        "the image became shorter while it was written; the USB key is incomplete"
                         " and will not boot",
                         "build the image again, then write it",
                     )

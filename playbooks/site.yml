@@ -12,10 +12,10 @@
 - name: Set up bonds, VLANs, bridges and addresses
   ansible.builtin.import_playbook: network.yml
 
-- name: Set up shared storage and the fencing of hypervisors
+- name: Set up shared storage and hypervisor fencing
   ansible.builtin.import_playbook: storage.yml
 
-- name: Make the control nodes a failover pair with replicated volumes
+- name: Set up the HA pair of control nodes, with DRBD volumes
   ansible.builtin.import_playbook: ha.yml
 
 - name: Set up OpenNebula's database
@@ -27,13 +27,13 @@
 - name: Set up squid, wpad.dat and CVMFS
   ansible.builtin.import_playbook: cache.yml
 
-- name: Set up the batch queue, which starts its workers in the cloud
+- name: Set up the Slurm batch queue, whose workers are VMs
   ansible.builtin.import_playbook: batch.yml
 
 - name: Set up rOCCI
   ansible.builtin.import_playbook: occi.yml
 
-- name: Set up service addresses that several nodes share
+- name: Set up load balancing with virtual IPs (LVS)
   ansible.builtin.import_playbook: lvs.yml
 
 - name: Set up exporters, Prometheus and the status page

@@ -81,19 +81,19 @@ def board_password(node: ResolvedNode, secrets: Secrets, vault: Path) -> str:
     """Return the password of a node's board, if site.yml has all that is needed to use it."""
     if node.board is None or not node.board.url or not node.board.user:
         raise B2ctError(
-            "site.yml does not name its management board",
+            "site.yml does not name its BMC",
             "give the node or its hardware board: {url: https://HOST, user: NAME}",
         )
     if not node.serial and not node.macs:
         raise B2ctError(
-            "site.yml has nothing to show that a board is this node's", "give it serial or macs"
+            "site.yml has nothing to show that a BMC is this node's", "give it serial or macs"
         )
     password = secrets.board_passwords.get(node.name)
     if password is None and node.board.fences:
         password = secrets.fence_passwords.get(node.name)
     if password is None:
         raise B2ctError(
-            f"the vault has no password for {node.board.user} on its board",
+            f"the vault has no password for {node.board.user} on its BMC",
             f"add {BOARDS}: {{{node.name}: …}} with: b2ct vault edit {vault}",
         )
     return password.get_secret_value()
@@ -107,10 +107,10 @@ def judge(node: ResolvedNode, server: Server, connection: Connection, consents: 
     answers = not system.silence
     erasing = any(group.disk and group.disk.erase is not Erase.BLANK for group in node.groups)
     if answers and (off or system.node not in ("", node.name)):
-        who = "its server is off, but another machine" if off else system.node
+        who = "its server is off, but another host" if off else system.node
         raise B2ctError(
             f"{who} answers at its address {connection.address}",
-            "switch that machine off, or correct the address",
+            "switch that host off, or correct the address",
         )
     if system.machines:
         raise B2ctError(
@@ -127,7 +127,7 @@ def judge(node: ResolvedNode, server: Server, connection: Connection, consents: 
         needed["--consent"] = "it has a running system" if answers else "its disks would be erased"
     if not consents.power_cut and not off and known.silence:
         needed["--consent-to-power-cut"] = (
-            f"it is switched on, and ssh cannot tell whether it runs machines ({known.silence})"
+            f"it is switched on, and ssh cannot tell whether it runs VMs ({known.silence})"
         )
     if needed:
         raise B2ctError("; ".join(needed.values()), f"if that is right, add {' '.join(needed)}")

@@ -82,7 +82,7 @@ class Idrac10:
             break
         raise B2ctError(
             f"its iDRAC's job has not set the first boot device to {device}: {reason}",
-            "look at the job queue on the board's own pages",
+            "look at the job queue in the BMC's web interface",
         )
 
 
@@ -110,7 +110,7 @@ def idrac_10(system: Any, connector: Connector) -> Idrac10 | None:  # noqa: ANN4
         elif generation in _IDRAC_9:
             hint = f"update this iDRAC 9 to version 6 or 7, or {_BY_HAND}"
         else:
-            hint = f"boards before iDRAC 9 are not supported: {_BY_HAND}"
+            hint = f"BMCs before iDRAC 9 are not supported: {_BY_HAND}"
         raise B2ctError(
             f"an iDRAC with firmware {version} cannot be told to start from its virtual CD", hint
         )

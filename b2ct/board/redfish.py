@@ -106,8 +106,8 @@ class Server:
             drives = self._drives()
             if not drives or not _CD_SOURCES & self._system.get_allowed_system_boot_source_values():
                 raise B2ctError(
-                    "its board offers no virtual CD to start from",
-                    "some boards need a licence for it; or install from a key",
+                    "its BMC offers no virtual CD to boot from",
+                    "some BMCs need a licence for it; or install from a USB key",
                 )
             self._idrac = idrac.idrac_10(self._system, self._connector)
         for drive in drives:
@@ -116,7 +116,7 @@ class Server:
                 name = drive.image_name or drive.image or "a medium"
                 raise B2ctError(
                     f"its virtual drive {drive.identity} holds {name.rpartition('/')[2]}",
-                    "eject it on the board, if nobody needs it",
+                    "eject it on the BMC, if nobody needs it",
                 )
 
     def _drives(self) -> list[Any]:
@@ -159,7 +159,7 @@ class Server:
                         raise
             raise refusal or B2ctError(
                 "none of its virtual drives takes an ISO from an address",
-                "some boards need a licence for it; or insert the ISO of b2ct iso build yourself",
+                "some BMCs need a licence for it; or insert the ISO of b2ct iso build yourself",
             )
 
     def has_iso(self) -> bool:
@@ -184,7 +184,7 @@ class Server:
             if not drive.inserted:
                 return
             time.sleep(RETRY_PAUSE_S)
-        raise B2ctError(f"the board {self._board.url} did not eject the ISO")
+        raise B2ctError(f"the BMC {self._board.url} did not eject the ISO")
 
     def shut_down(self) -> bool:
         """Ask the system to shut down; return False if the board cannot."""
@@ -304,7 +304,7 @@ def _own_system(site: Site, node: ResolvedNode, systems: list[Any]) -> Any:  # n
     )
     assert node.board is not None
     raise B2ctError(
-        f"the board {node.board.url} is not {'clearly ' if own else ''}that of {node.name}:"
+        f"the BMC {node.board.url} is not {'clearly ' if own else ''}that of {node.name}:"
         f" it shows {shown or 'no server'}",
         "correct board.url, or serial and macs of the node",
     )
@@ -327,7 +327,7 @@ def _explained(board: ResolvedBoard, what: str) -> Iterator[None]:
         yield
     except exceptions.AccessError:
         raise B2ctError(
-            f"the board {board.url} does not let {board.user} in, or not {what}",
+            f"the BMC {board.url} does not let {board.user} in, or not {what}",
             "check the password in the vault, and that the user may control power and media",
         ) from None
     except exceptions.ConnectionError as error:
@@ -335,13 +335,13 @@ def _explained(board: ResolvedBoard, what: str) -> Iterator[None]:
     except exceptions.HTTPError as error:
         raise _refusal(board, what, error) from None
     except exceptions.SushyError as error:
-        raise B2ctError(f"the board {board.url} cannot {what}: {error}") from None
+        raise B2ctError(f"the BMC {board.url} cannot {what}: {error}") from None
     except (ValueError, AttributeError, TypeError, KeyError) as error:
         if refusal := _http_error(error):
             raise _refusal(board, what, refusal) from None
         raise B2ctError(
             f"{board.url} was asked to {what}, but its answer is not Redfish",
-            "check board.url, and that Redfish is enabled on the board",
+            "check board.url, and that Redfish is enabled on the BMC",
         ) from None
 
 
@@ -353,7 +353,7 @@ def _http_error(error: Exception) -> exceptions.HTTPError | None:
 
 def _refusal(board: ResolvedBoard, what: str, error: exceptions.HTTPError) -> B2ctError:
     reason = f"{error.detail or 'no reason given'} (HTTP {error.status_code})"
-    return B2ctError(f"the board {board.url} did not {what}: {reason}")
+    return B2ctError(f"the BMC {board.url} did not {what}: {reason}")
 
 
 def _no_connection(board: ResolvedBoard, error: Exception) -> B2ctError:
@@ -369,17 +369,17 @@ def _no_connection(board: ResolvedBoard, error: Exception) -> B2ctError:
             shown = hashlib.sha256(link.getpeercert(binary_form=True) or b"").digest()
     except OSError as cause:
         return B2ctError(
-            f"the board {board.url} does not answer: {cause.strerror or cause}",
-            "check board.url, and that this workstation reaches the boards' network",
+            f"the BMC {board.url} does not answer: {cause.strerror or cause}",
+            "check board.url, and that this workstation reaches the BMC network",
         )
     if board.fingerprint not in (None, shown.hex()):
         reason = "it is not the one of board.fingerprint"
     elif found := re.search(r"certificate verify failed: ([^(]+)|hostname .*? match", str(error)):
         reason = (found[1] or found[0]).strip()
     else:
-        return B2ctError(f"the connection to the board has failed: {error}")
+        return B2ctError(f"the connection to the BMC has failed: {error}")
     return B2ctError(
         f"the certificate of {board.url} is not trusted: {reason}",
-        "if the board's own pages show the same SHA256, give the node"
+        "if the BMC's web interface shows the same SHA256, give the node"
         f' board: {{fingerprint: "{shown.hex(":").upper()}"}}',
     )

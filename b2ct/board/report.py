@@ -16,7 +16,7 @@ from b2ct.text.console import human_size, human_time, say, table
 _AGAIN_S: Final = 30.0
 _FOUND: Final = {
     "off": "is off",
-    "idle": "runs no machines, and is shut down",
+    "idle": "runs no VMs, and is shut down",
     "unknown": "does not answer, and loses power",
 }
 
@@ -128,5 +128,5 @@ class Outcome:
                     if one.touched
                     else "  the server was not touched"
                 )
-            lines += [f"  do it on the board yourself: {what}" for what in one.left]
+            lines += [f"  do it on the BMC yourself: {what}" for what in one.left]
         return "".join(f"{line}\n" for line in lines)

@@ -94,7 +94,7 @@ class Installation:
         try:
             server.insert(self.offer.address)
             if not self._until(server.has_iso, self.limit_s):
-                raise B2ctError("its board has not inserted the ISO")
+                raise B2ctError("its BMC has not inserted the ISO")
         except B2ctError as error:
             if self.offer.sent or error.hint:
                 raise
@@ -118,14 +118,14 @@ class Installation:
             self.touched = True
             server.switch_off()
             if not self._until(server.is_off, BOARD_S):
-                raise B2ctError("its board has not switched it off")
+                raise B2ctError("its BMC has not switched it off")
         # Only now: some boards refuse it while the firmware starts, and that start could use it up.
         self._begin("switching on")
         self.touched = True
         server.boot_once_from_cd()
         accepted = self._until(server.switch_on, BOARD_S)
         if not accepted or not self._until(lambda: not server.is_off(), BOARD_S):
-            raise B2ctError("its board has not switched it on")
+            raise B2ctError("its BMC has not switched it on")
 
     def _await_system(self) -> None:
         self._begin("installing")

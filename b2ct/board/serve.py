@@ -106,7 +106,7 @@ def _route(board_url: str) -> tuple[socket.AddressFamily, str, frozenset[str]]:
             with contextlib.suppress(OSError), socket.socket(family, kind) as probe:
                 probe.connect(address)  # chooses the route, and sends nothing
                 return family, probe.getsockname()[0], frozenset(str(one[4][0]) for one in found)
-    raise B2ctError(f"no route leads to the board {board_url}", "check board.url")
+    raise B2ctError(f"no route leads to the BMC {board_url}", "check board.url")
 
 
 class _Listener(ThreadingTCPServer):

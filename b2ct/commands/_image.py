@@ -64,7 +64,7 @@ def report(found: Sequence[Image], *, as_json: bool) -> None:
     for image in found:
         manifest = image.manifest
         if manifest.kind is Kind.CLOUD:
-            title = f"Disk {manifest.release} for virtual machines"
+            title = f"Disk {manifest.release} for VMs"
         else:
             title = RELEASES[ReleaseId(manifest.release)].title
             title += " for workers" * (manifest.kind is Kind.WORKER)

@@ -68,7 +68,7 @@ def report_made(made: FinishedMedium, *, as_json: bool) -> None:
     command, suffix = ("iso build", "iso") if made.manifest.kind == "iso" else ("usb image", "img")
     for release, names in _by_release(made.selection.left_out).items():
         click.echo(
-            f"note: another medium is needed for {names} ({release.title}):"
+            f"note: another USB key or ISO is needed for {names} ({release.title}):"
             f" b2ct {command} SITE --all --release {release.id} -o {release.id}.{suffix}",
             err=True,
         )

@@ -147,7 +147,7 @@ def fetch_command(
     entries = [catalogue.get(ident) for ident in ids]
     if len(entries) > 1 and (sha256 or fingerprint or key or mirror):
         raise B2ctError(
-            "--sha256, --fingerprint, --key and --mirror apply to one medium only", "give one ID"
+            "--sha256, --fingerprint, --key and --mirror apply to one ID only", "give only one"
         )
     overrides = Overrides(sha256, fingerprint, key, mirror=mirror, accept_older=accept_older)
     store = Store()
@@ -232,7 +232,8 @@ def add_command(
         raise B2ctError("--signature needs a list of checksums", "add the list with --checksums")
     if sha256 and (checksums or fingerprint or key or mirror):
         raise B2ctError(
-            "with --sha256 you vouch for the file yourself, and the vendor's list is not read",
+            "with --sha256 you vouch for the file yourself, and the distribution's checksum "
+            "list is not read",
             "leave out --sha256, or --checksums, --key, --fingerprint and --mirror",
         )
     overrides = Overrides(sha256, fingerprint, key, checksums, signature, mirror, accept_older)
@@ -243,7 +244,7 @@ def add_command(
     else:
         _report(record, "verified")
         if entry and record.vendor_name != entry.file and "*" not in entry.file:
-            click.echo(f"  note: the vendor calls it {record.vendor_name}, not {entry.file}")
+            click.echo(f"  note: the distribution calls it {record.vendor_name}, not {entry.file}")
 
 
 @command.command("verify")

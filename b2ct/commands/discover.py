@@ -171,7 +171,7 @@ def command(
     if not as_json:
         if listed:
             click.echo("\n".join(_reading(listed, _cards(findings, plan, before))) + "\n")
-        head = ("no.", "server", "serial number", "network card", "in site.yml")
+        head = ("no.", "server", "serial number", "NIC", "in site.yml")
         click.echo(table(head, [_row(finding, plan, before) for finding in findings]))
         shared = sorted(compared.shared & {record.serial for record in records})
         for note in (*notes, *(_SHARED.format(serial) for serial in shared)):
@@ -300,10 +300,10 @@ def _choose(question: str, options: Sequence[str], suggested: int) -> int:
 
 
 def _is_node(record: ServerRecord, node: str) -> bool:
-    question = f"Server {record.number} has the serial number of {node}, but none of its cards."
+    question = f"Server {record.number} has the serial number of {node}, but none of its NICs."
     options = (
         "it is a further server with the same number, as in a chassis with several",
-        f"it is {node}, with new network cards",
+        f"it is {node}, with new NICs",
     )
     return _choose(question, options, 0) == 1
 

@@ -153,7 +153,7 @@ def capture_command(
     report([made.image], as_json=as_json)
     if made.left_out:
         listed = ", ".join(made.left_out)
-        click.echo(f"note: packages of other vendors are not in the image: {listed}", err=True)
+        click.echo(f"note: third-party packages are not in the image: {listed}", err=True)
 
 
 @command.command("stage")

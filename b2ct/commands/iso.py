@@ -178,7 +178,7 @@ def _complain(iso: Path, problems: tuple[str, ...], hint: str) -> None:
 
 
 def _lines(report: IsoReport) -> Iterator[str]:
-    what = f"{report.layout} layout" if report.layout else "not a medium to build from"
+    what = f"{report.layout} layout" if report.layout else "not usable as a base ISO"
     release = f", release {report.release}" if report.release else ""
     yield f"{report.path}: {human_size(report.size)}, {what}{release}, label {report.label!r}"
     if report.layout_reason:

@@ -87,14 +87,14 @@ def command(
     chosen = choose_nodes(loaded, nodes or None)
     if kept := [node.name for node in chosen if node.kept_by_image]:
         click.echo(
-            f"note: {', '.join(kept)}: these texts also erase the volumes with keep: true;"
-            " a key from b2ct usb image --from image keeps them",
+            f"note: {', '.join(kept)}: these files also erase the volumes with keep: true;"
+            " a USB key from b2ct usb image --from image keeps them",
             err=True,
         )
     if beyond := beyond_preseed(chosen):
         click.echo(
             f"note: with these preseeds Debian's installer stops, because of {beyond};"
-            " a key from b2ct usb image --from image installs these nodes",
+            " a USB key from b2ct usb image --from image installs these nodes",
             err=True,
         )
     if whole_site:

@@ -134,7 +134,7 @@ def _notes(answers: Answers, values: Mapping[str, str | None]) -> Iterator[str]:
         )
     if answers.boards and values["boards"] is None:
         yield (
-            f"without --boards, the pair expects its management boards at"
+            f"without --boards, the HA pair expects its BMCs at"
             f" {' and '.join(answers.boards.values())}; see fence: in site.yml"
         )
 
@@ -146,9 +146,9 @@ def _next_steps(written: tuple[Path, ...], shown: str) -> None:
     if len(written) > 1:
         click.echo(f"  2. See the passwords: b2ct vault view {shown}")
         if site.ha:
-            click.echo(f"     Put those of the boards into {FENCES}: b2ct vault edit {shown}")
+            click.echo(f"     Put the BMC passwords into {FENCES}: b2ct vault edit {shown}")
     else:
-        click.echo("  2. Set the passwords of the console logins and of the cloud's services:")
+        click.echo("  2. Set the passwords for console logins and the cloud's services:")
         click.echo(f"       b2ct vault create {shown}")
         click.echo(f"       {ROOT}: …")
         click.echo(f"       {ADMINS}: {{{site.site.admins[0].name}: …}}")
@@ -162,9 +162,11 @@ def _next_steps(written: tuple[Path, ...], shown: str) -> None:
     # A key for Debian carries a system image, which b2ct builds itself.
     if RELEASES[site.install.release].family is Family.EL:
         make.insert(0, f"b2ct base fetch {site.install.release}")
-    click.echo("  5. Make a USB key:    " + f"\n{' ' * 24}".join(make))
+    click.echo("  5. Create a USB key:  " + f"\n{' ' * 24}".join(make))
     click.echo(f"                        {_AS_ROOT} usb write {image} /dev/disk/by-id/usb-…")
-    click.echo("  6. Boot each server from it. It notes servers whose MAC address is missing:")
+    click.echo(
+        "  6. Boot each server from it. It records servers that have no MAC address in site.yml:"
+    )
     click.echo(f"                        {_AS_ROOT} discover /dev/disk/by-id/usb-… {shown}")
     first = next(iter(site.resolved.values())).address
     click.echo("     Log in to each once, to accept its ssh host key:")

@@ -73,7 +73,7 @@ def command(
     click.get_current_context().with_resource(lock_rehearsal(site))
     with ProgressPrinter(unit="%") as progress:
         lab = open_rehearsal(site, nodes, vault, deploy=bool(steps), say=say, progress=progress)
-        note("create the key and the servers", begun)
+        note("create the USB key and the servers", begun)
         times += [(f"install {name}", taken) for name, taken in install(lab, progress).items()]
     with ProgressPrinter(unit="nodes") as progress:
         since = time.monotonic()

@@ -100,7 +100,7 @@ def image_command(
     )
     if debian_image and base:
         raise B2ctError(
-            "--base names a medium that installs from a mirror, not from a system image",
+            "--base gives an ISO that installs from a mirror, not from a system image",
             "leave out --base or --from image",
         )
     secrets = load_secrets(site, model, vault)
@@ -154,7 +154,7 @@ def inspect_command(image: Path, *, as_json: bool) -> None:
         click.echo("\n".join(_key_lines(report)))
     if report.problems:
         count = human_count(len(report.problems), "problem")
-        raise B2ctError(f"{image} has {count}", "build the key again")
+        raise B2ctError(f"{image} has {count}", "build the USB key again")
 
 
 @command.command("list")
@@ -174,7 +174,7 @@ def list_command(ctx: click.Context, *, everything: bool, as_json: bool) -> None
         click.echo(json.dumps([_device_data(device) for device in devices], indent=2))
         return
     if not devices:
-        click.echo("no USB stick is plugged in")
+        click.echo("no USB key is plugged in")
     for device in devices:
         reasons = refusals(device)
         click.echo(device.stable_name or f"{device.path} (without a stable name)")
@@ -280,22 +280,22 @@ def _confirmed(stick: BlockDevice, phrase: str | None) -> bool:
     if phrase is not None:
         if phrase.split() != stick.phrase.split():
             raise B2ctError(
-                f"--consent says {phrase!r}, but the stick is {stick.phrase!r}",
-                "look at b2ct usb list: is it the right stick?",
+                f"--consent says {phrase!r}, but the USB key is {stick.phrase!r}",
+                "look at b2ct usb list: is it the right USB key?",
             )
         return True
     if not sys.stdin.isatty():
         raise B2ctError(
-            "the stick must be confirmed, but b2ct does not run in a terminal",
+            "the USB key must be confirmed, but b2ct does not run in a terminal",
             f"add --consent with its model and serial number, as b2ct usb list shows them"
             f" ({describe(stick)})",
         )
-    click.echo(f"All data on this stick will be lost:\n  {describe(stick)}", err=True)
+    click.echo(f"All data on this USB key will be lost:\n  {describe(stick)}", err=True)
     if stick.partitions:
         click.echo(f"  partitions on it: {', '.join(stick.partitions)}", err=True)
     if noted := _noted_servers(stick.path):
         click.echo(
-            f"  servers noted on it: {noted} (b2ct discover adds them to site.yml)", err=True
+            f"  servers recorded on it: {noted} (b2ct discover adds them to site.yml)", err=True
         )
     typed = click.prompt(f'Type its model and serial number, "{stick.phrase}"', err=True)
     return typed.split() == stick.phrase.split()
@@ -322,7 +322,7 @@ def _report(image: Path, result: WriteResult) -> None:
         f" read back and verified in {rate(result.verify_s)}"
     )
     if not result.partitions_reread:
-        click.echo("  unplug it and plug it in again before you use it on this machine")
+        click.echo("  unplug it and plug it in again before you use it on this workstation")
 
 
 def _device_data(device: BlockDevice) -> dict[str, object]:

@@ -87,7 +87,7 @@ def _nodes(site: Site) -> Iterator[Endpoint]:
         devices = [endpoint(f"fence device of {name}", host) for host in hosts if host]
         yield from devices
         if node.board is not None and node.board.url:
-            board = endpoint(f"board of {name}", node.board.url)
+            board = endpoint(f"BMC of {name}", node.board.url)
             if (board.host, board.port) not in [(one.host, one.port) for one in devices]:
                 yield board
 

@@ -207,5 +207,5 @@ def _refuse_doubles(node: ResolvedNode, names: Sequence[str]) -> None:
     if twice:
         raise B2ctError(
             f"{node.name}: {', '.join(twice)} would be set up twice",
-            "use each card in one bond or network, and each bridge for one network",
+            "use each NIC in one bond or network, and each bridge for one network",
         )

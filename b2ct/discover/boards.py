@@ -40,5 +40,5 @@ def clashes(site: Site, boards: Iterable[Address], file: str) -> Iterator[Note]:
     taken = set(map(str, boards))
     for name, node in site.resolved.items():
         for address in (one for link in node.links for one in link.fixed if one in taken):
-            message = f"{address} of {name} is also the address of a management board"
+            message = f"{address} of {name} is also the address of a BMC"
             yield Note(file, 0, message, "give one of them another address")

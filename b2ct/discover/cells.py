@@ -80,16 +80,17 @@ def read_mac(cell: str) -> str:
     """Return a MAC address in lower case with colons."""
     if _EXPONENT.fullmatch(read_text(cell)) or re.fullmatch(r"\d{8,11}", cell):
         raise ValueError(
-            f"{cell!r} is not a MAC address: the spreadsheet has made a number of it; {_RETYPE}"
+            f"{cell!r} is not a MAC address: the spreadsheet has converted it to a "
+            f"number; {_RETYPE}"
         )
     if len(_MAC.findall(cell)) > 1:
-        raise ValueError("this cell has several MAC addresses; give each card a column or a row")
+        raise ValueError("this cell has several MAC addresses; give each NIC a column or a row")
     padded = ":".join(pair.zfill(2) for pair in cell.split(":")) if is_mac(cell) else cell
     digits = re.sub(r"^0x|[:. -]", "", padded)
     if re.fullmatch(r"[0-9A-Fa-f]{12}", digits):
         cell = ":".join(re.findall("..", digits))
     if set(cell) == {"0", ":"}:
-        raise ValueError(f"{cell} is not the address of a card; enter it, or empty the cell")
+        raise ValueError(f"{cell} is not the MAC address of a NIC; enter it, or empty the cell")
     return _valid(_MAC_TYPE, cell)
 
 

@@ -136,8 +136,8 @@ class Names:
         for text, meaning in chosen.items():
             if meaning not in list(Use) and meaning.casefold() not in self.cards:
                 raise B2ctError(
-                    f"--column {text}={meaning}: {meaning!r} is neither a meaning nor a network"
-                    " card of site.yml",
+                    f"--column {text}={meaning}: {meaning!r} is neither a meaning nor a NIC"
+                    " of site.yml",
                     f"after the = write one of: {', '.join([*Use, *self.cards.values()])}",
                 )
 
@@ -196,15 +196,15 @@ def read_columns(sheet: Sheet, names: Names) -> tuple[Row, tuple[Column, ...], t
     if not any(column.use is Use.MAC and values[column.index] for column in columns):
         raise sheet.refusal(
             header.line,
-            "no column has MAC addresses of network cards",
-            "name each column of MAC addresses as the card, such as eno1",
+            "no column has MAC addresses of NICs",
+            "name each column of MAC addresses after its NIC, such as eno1",
         )
     columns = _one_for_each_use(_by_card(columns, values, names), values, sheet, header.line)
     has_names = any(column.use is Use.NODE for column in columns)
     for column in columns:
         if column.use is Use.MAC and not column.header and column.rank >= 0:
             message = f"{column.label} has MAC addresses, but no header"
-            hint = f"name its card in this line, or give {column.option('eno1')}"
+            hint = f"name its NIC in this line, or give {column.option('eno1')}"
             raise sheet.refusal(header.line, message, hint)
         nodes = [one for one in values[column.index] if one.lower() in names.site.nodes]
         if nodes and not has_names and column.use is Use.IGNORE and column.rank >= 0:
@@ -314,7 +314,7 @@ def _column(column: Column, values: Sequence[str], names: Names) -> Column:
     if not (sure or unfilled or (likely and any(map(cells.may_be_mac, values)))):
         return _address_column(column, values, names)
     if is_board(header) and card.casefold() not in names.cards:
-        return replace(column, why="MAC address of the management board")
+        return replace(column, why="MAC address of the BMC")
     return replace(column, use=Use.MAC, card=card)
 
 

@@ -123,7 +123,7 @@ class _Lookup:
             name == owner if name else self._is_node(record, owner)
         )
         if same is None:
-            self._ask_for_name(record, owner, "but none of its network cards")
+            self._ask_for_name(record, owner, "but none of its NICs")
         elif same:
             self._found.add(owner)
         else:

@@ -40,7 +40,7 @@ def listed_cards(server: ListedServer, node: ResolvedNode) -> dict[str, str]:
         names = [name for name in names if name == card or name not in node.nics]
         if len(names) != 1:
             raise MisfitError(
-                f"the list does not say which card is {card} of site.yml;"
+                f"the list does not say which NIC is {card} of site.yml;"
                 f" it has {', '.join(listed)}",
                 f"say so with --column 'HEADER={card}', or copy another node with --like",
             )
@@ -72,7 +72,7 @@ def listed_addresses(
         if address in held_addresses(site):
             raise MisfitError(f"{address} is in use in site.yml", hint)
         if address in boards:
-            raise MisfitError(f"{address} is the address of a management board", hint)
+            raise MisfitError(f"{address} is the address of a BMC", hint)
         if address.version in found.setdefault(networks[0], {}):
             raise MisfitError(f"{address} is its second address on {networks[0]}", hint)
         found[networks[0]][address.version] = str(address)

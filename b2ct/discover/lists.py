@@ -201,7 +201,7 @@ class _Reader:
         if not self._of(owner) or len(self._of(Use.MAC)) > 1:
             raise self.sheet.refusal(
                 self.header.line,
-                "a list with a row for each card needs a column with the name or serial number of"
+                "a list with a row for each NIC needs a column with the name or serial number of"
                 " the server, and one of MAC addresses",
                 "add it, or name it with --column",
             )
@@ -209,14 +209,14 @@ class _Reader:
         key = ""
         for row in rows:
             if not self._cell(row, Use.CARD):
-                self._refuse(row.line, "the card has no name", "enter it, or remove this line")
+                self._refuse(row.line, "the NIC has no name", "enter it, or remove this line")
                 continue
             # Merged cells are saved with their text in the first row only.
             key = self._cell(row, owner).lower() or key
             if key:
                 groups.setdefault(key, []).append(row)
             else:
-                self._refuse(row.line, "this card is of no server", f"enter its {owner}")
+                self._refuse(row.line, "this NIC belongs to no server", f"enter its {owner}")
         found = []
         for group in groups.values():
             server = _Server(group[0].line)
@@ -242,12 +242,12 @@ class _Reader:
         if chosen == Use.IGNORE:
             self.left_out[row.line] = "by --column"
         elif managing or (unknown and is_board(chosen or text)):
-            self.left_out[row.line] = "MAC address of the management board"
+            self.left_out[row.line] = "MAC address of the BMC"
             if addresses := self._addresses(row):
                 server.facts.setdefault("board", str(addresses[0]))
                 self.boards += map(str, addresses)
         elif unknown and not chosen and _USB_NAME.fullmatch(text):
-            self.left_out[row.line] = "MAC address of a USB card"
+            self.left_out[row.line] = "MAC address of a USB NIC"
         elif primary and row not in primary:
             self.left_out[row.line] = "not the primary MAC address"
         else:
@@ -258,6 +258,6 @@ class _Reader:
                 self.left_out[row.line] = "MAC address of a virtual interface"
             elif card in server.macs:
                 message = f"the server of line {server.line} has {text} twice"
-                self._refuse(row.line, message, "correct the name of the card or of the server")
+                self._refuse(row.line, message, "correct the name of the NIC or of the server")
             else:
                 server.macs[card] = self._mac(row, self._of(Use.MAC)[0])

@@ -300,9 +300,7 @@ class _Planner:
             )
         for card in missing:
             options = [f"{one.name}, {'link up' if one.link else 'no link'}" for one in rest]
-            chosen = self._ask(
-                record, f"Which network card of {{}} is {card} of site.yml?", options, 0
-            )
+            chosen = self._ask(record, f"Which NIC of {{}} is {card} of site.yml?", options, 0)
             macs[card] = rest.pop(chosen).mac
         serial = "" if record.serial in self._shared else record.usable_serial
         return {"serial": serial, "macs": macs} if serial else {"macs": macs}
@@ -382,7 +380,7 @@ class _Planner:
         if len(offered) < count:
             return {}
         is_plain = len(offered) == count and all(map(disks.is_usually_own, offered))
-        question = "Which disk of {} is for its system, and is used by no other machine?"
+        question = "Which disk of {} is its system disk, which no other server uses?"
         chosen: list[RecordedDisk] = []
         while len(chosen) < count:
             options = [*map(disks.described, offered), "none of them"]
@@ -439,11 +437,11 @@ class _Planner:
         hint = "correct --disk" if wish else "copy a node with smaller volumes with --like"
         if any(one.shared for one in record.disks):
             hint = (
-                "if no other machine uses one of these, choose it when b2ct asks (in a terminal,"
+                "if no other server uses one of these, choose it when b2ct asks (in a terminal,"
                 " without --yes), or name it at the node with serial: or by_id:"
             )
         return MisfitError(
-            f"it has {what}{wish} of its own with room for the volumes; {_has(record)}", hint
+            f"it has {what}{wish} of its own large enough for the volumes; {_has(record)}", hint
         )
 
     def _further_disks(self, like: ResolvedNode) -> dict[str, Any]:

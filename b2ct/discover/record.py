@@ -118,7 +118,7 @@ def parse_record(text: str, file: str) -> ServerRecord:
     :param file: name for the messages.
     :raises ProblemsError: everything that is wrong with it.
     """
-    again = "boot the server from the key again, or remove this file"
+    again = "boot the server from the USB key again, or remove this file"
     try:
         data = json.loads(text)
     except (ValueError, RecursionError) as error:
@@ -128,7 +128,7 @@ def parse_record(text: str, file: str) -> ServerRecord:
     if not isinstance(version, int):
         raise ProblemsError([Problem(file, 0, "this is not the record of a server", again)])
     if version > FORMAT:
-        hint = "update b2ct to the version that made the key"
+        hint = "update b2ct to the version that built the USB key"
         message = f"this record has the newer format {version}; this b2ct reads format {FORMAT}"
         raise ProblemsError([Problem(file, 0, message, hint)])
     try:

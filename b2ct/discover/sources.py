@@ -36,7 +36,8 @@ def read_records(source: Path) -> tuple[ServerRecord, ...]:
     if not records:
         raise B2ctError(
             f"{source} has no record of a server",
-            "boot the new servers from the key first: each is noted on it before it asks anything",
+            "boot the new servers from the USB key first: each is recorded on it before it "
+            "asks anything",
         )
     return tuple(sorted(records, key=lambda record: record.number))
 
@@ -66,7 +67,7 @@ def _is_record(path: str) -> bool:
 
 
 def _read(file: Path) -> bytes:
-    return read_bytes(file, _LARGEST, "name an install key, or a folder or list of servers")
+    return read_bytes(file, _LARGEST, "name a USB key, or a folder or list of servers")
 
 
 def _duplicates(found: Iterable[tuple[str, ServerRecord]]) -> Iterator[Problem]:
@@ -74,7 +75,7 @@ def _duplicates(found: Iterable[tuple[str, ServerRecord]]) -> Iterator[Problem]:
     seen: dict[str, str] = {}
     for file, record in found:
         values = {f"MAC address {mac}": "remove the older record" for mac in record.macs.values()}
-        values[f"number {record.number}"] = "read the records of each key by themselves"
+        values[f"number {record.number}"] = "read the records of each USB key separately"
         if record.node:
             values[f"node {record.node}"] = "give each server a name of its own"
         for value, hint in values.items():

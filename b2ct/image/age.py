@@ -28,7 +28,7 @@ def age_notes(site: Site, now: datetime | None = None) -> tuple[Note, ...]:
             name,
             0,
             f"this published image was revoked: {reason}",
-            "name a newer one in site.yml, and replace the virtual machines that run from it",
+            "name a newer one in site.yml, and replace the VMs that run from it",
         )
         for name in published_names(site)
         if (reason := revoked.get(name[-12:]))
@@ -37,14 +37,15 @@ def age_notes(site: Site, now: datetime | None = None) -> tuple[Note, ...]:
         if reason := revocation(image):
             message = f"{title} was revoked: {reason}"
             hint = (
-                "build or import another one, make new keys, and update servers installed from it"
+                "build or import another one, build new USB keys, and update servers "
+                "installed from it"
             )
             notes.append(Note(str(image.folder), 0, message, hint))
             continue
         days = ((now or datetime.now(UTC)) - datetime.fromisoformat(image.manifest.date)).days
         if days > _MOST_DAYS:
             message = f"{title} lacks {days} days of security updates"
-            hint = f"make it again: b2ct image {command}"
+            hint = f"rebuild it: b2ct image {command}"
             notes.append(Note(str(image.folder), 0, message, hint))
     return tuple(notes)
 

@@ -182,7 +182,7 @@ def _read_lines(node: ResolvedNode, stream: IO[bytes], progress: Progress) -> _S
             if system.size >= _FAT_LIMIT:
                 raise B2ctError(
                     f"the system of {node.name} has {system.size / 1e9:.1f} GB when packed, but a"
-                    " file on an install key ends below 4 GiB",
+                    " file on a USB key must be smaller than 4 GiB",
                     "choose a node with fewer packages",
                 )
             break

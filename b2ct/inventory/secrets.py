@@ -74,15 +74,15 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
     # The other cloud decides about their length.
     CLOUDS: SecretRule("the site's account in another cloud"),
     VPN: SecretRule(
-        "the tunnel to other sites",
+        "the site-to-site VPN",
         1,
         rf"\A(?!{KEY}\Z)",
-        "is not a private key of WireGuard",
+        "is not a WireGuard private key",
         "take what this prints: openssl rand -base64 32",
     ),
     # The management boards and disk arrays have their own rules for the length.
-    FENCES: SecretRule("the boards that switch the machines off"),
-    BOARDS: SecretRule("the boards that install the machines"),
+    FENCES: SecretRule("the BMCs that fence the nodes"),
+    BOARDS: SecretRule("the BMCs that install the nodes"),
     BACKUP: SecretRule("the backups", 16, r"[\x00-\x1f]|\A\s|\s\Z", "begins or ends with a blank"),
     "vault_mail_password": SecretRule("the mail server that gets the alerts"),
     "vault_ldap_password": SecretRule("the account that searches the directory"),
@@ -91,7 +91,7 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
         "the user of Ceph",
         1,
         r"\A(?!A[A-Za-z0-9+/]{37,}={0,2}\Z)",
-        "is not a key of Ceph",
+        "is not a Ceph key",
         "give what 'ceph auth get-key client.USER' prints",
     ),
     "vault_tls_key_opennebula": SecretRule(

@@ -26,7 +26,7 @@ def accelerator(kernel: Path, say: Say) -> str:
         return override
     if os.access(_DEVICE, os.R_OK | os.W_OK) and _boots(kernel):
         return "kvm"
-    say("KVM does not work here: the machines are emulated, which is about ten times slower")
+    say("KVM does not work here: the VMs are emulated, which is about ten times slower")
     return "tcg"
 
 

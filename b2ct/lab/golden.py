@@ -56,7 +56,7 @@ def ensure(cache: Path, image: Image, guest: Guest, accel: str, say: Say) -> Gol
         return saved
     with locked(cache / f"{saved.folder.name}.lock"):
         if not saved.folder.is_dir():
-            say("booting a machine with this hardware once, to resume from it (1 to 3 minutes)")
+            say("booting a VM with this hardware once, to resume from it (1 to 3 minutes)")
             with tempfile.TemporaryDirectory(prefix="making-", dir=cache) as temporary:
                 _save(Path(temporary), image, guest, accel).rename(saved.folder)
     return saved
@@ -89,5 +89,5 @@ def _await_saved(lab: Lab) -> None:
         if state.get("status") == "completed":
             return
         if state.get("status") in {"failed", "cancelled"} or time.monotonic() > deadline:
-            raise B2ctError(f"QEMU could not save the machine: {state.get('error-desc', state)}")
+            raise B2ctError(f"QEMU could not save the VM: {state.get('error-desc', state)}")
         time.sleep(0.1)

@@ -52,7 +52,7 @@ def require_uefi() -> None:
     """Raise an error if UEFI for virtual machines is missing."""
     if not OVMF_VARIABLES.exists():
         raise B2ctError(
-            "lab.yml wants servers with UEFI, which is not installed for virtual machines",
+            "lab.yml wants servers with UEFI, which is not installed for VMs",
             "install it: apt install ovmf; or remove firmware from lab.yml",
         )
 

@@ -25,7 +25,7 @@ def qmp(path: Path, command: str, **arguments: Any) -> Any:  # noqa: ANN401 - JS
                 return _ask(stream, command, arguments)
     except (OSError, ValueError) as error:
         raise B2ctError(
-            f"the machine's monitor does not answer: {error}", "see: b2ct lab status"
+            f"the VM's monitor does not answer: {error}", "see: b2ct lab status"
         ) from error
 
 

@@ -103,7 +103,7 @@ def plan(site: Site, settings: Settings, releases: Collection[ReleaseId] = (RELE
     for node in nodes:
         if node.release.id not in releases:
             raise B2ctError(
-                f"{node.name} runs {node.release.id.value}; a lab has machines of"
+                f"{node.name} runs {node.release.id.value}; a lab has VMs with"
                 f" {' and '.join(releases)}",
                 f"give the node 'release: {RELEASE.value}', or leave it out: lab.yml, nodes",
             )

@@ -31,7 +31,7 @@ def ask(path: Path, request: Mapping[str, Any], deadline: Deadline, *, what: str
                     continue
                 chunk = link.recv(65536)
                 if not chunk:
-                    raise B2ctError(f"{what}: the machine ended", "see its console.log")
+                    raise B2ctError(f"{what}: the VM ended", "see its console.log")
                 *lines, rest = (rest + chunk).split(b"\n")
                 for line in lines:
                     answer = json.loads(line)

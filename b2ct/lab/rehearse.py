@@ -112,7 +112,7 @@ def open_rehearsal(
     elif others := set(nodes) - {guest.name for guest in lab.running.guests}:
         raise B2ctError(
             f"the rehearsal of {loaded.site.site.name} was begun without {', '.join(others)}",
-            f"remove it, and begin again: b2ct lab down {site}",
+            f"remove it, and start again: b2ct lab down {site}",
         )
     elif deploy:
         _say_limits(loaded, [guest.name for guest in lab.running.guests], say)

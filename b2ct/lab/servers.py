@@ -119,7 +119,8 @@ def with_debian(site: Site, say: Say) -> tuple[str, ...]:
     if len(others) == len(site.nodes):
         raise B2ctError(
             f"no node of site {site.site.name} has Debian, and only such nodes can be rehearsed",
-            "servers with Enterprise Linux need the vendor's ISO; see docs/developers/el-test.md",
+            "servers with Enterprise Linux need the distribution's ISO; see "
+            "docs/developers/el-test.md",
         )
     for node in others:
         say(f"{node.name} is left out: it runs {node.release.title}, not Debian")

@@ -390,7 +390,7 @@ class _Builder:
             raise self.stop(
                 line,
                 f"its aliases expand to more than {MAX_VALUES:,} values",
-                "describe identical machines once, under hardware:",
+                "describe identical servers once, under hardware:",
             )
 
     def document(self, event: DocumentStartEvent) -> None:

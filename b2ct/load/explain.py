@@ -179,19 +179,19 @@ def _unknown(
     name = str(path[-1])
     known = [key for key in shape.fields(path[:-1], root) if key != "plugin"]
     if path[-3:-2] == ("bonds",) and name in BOND_OPTIONS:
-        return f"key {name!r} does not belong here", f"write it as options: {{{name}: …}}"
+        return f"setting {name!r} does not belong here", f"write it as options: {{{name}: …}}"
     if instead := _INSTEAD.get(name) if root is Site else None:
-        return f"unknown key {name!r}", f"write it as {instead}"
+        return f"unknown setting {name!r}", f"write it as {instead}"
     if meant := _meant_key(path, document, root):
         is_slip = misspelt(name, known)
         hint = f"did you mean {meant!r}?" if is_slip else f"write {meant} in its place"
-        return f"unknown key {name!r}", hint
+        return f"unknown setting {name!r}", hint
     places = [place for place in _places(path, root) if _may_hold(place, value, root)]
     if places:
-        return f"key {name!r} does not belong here", f"write it as {' or '.join(places[:3])}"
+        return f"setting {name!r} does not belong here", f"write it as {' or '.join(places[:3])}"
     if len(known) > _MOST_KEYS:
-        return f"unknown key {name!r}", "see docs/reference/site.md for the keys"
-    return f"unknown key {name!r}", f"choose from: {', '.join(sorted(known))}"
+        return f"unknown setting {name!r}", "see docs/reference/site.md for the settings"
+    return f"unknown setting {name!r}", f"choose from: {', '.join(sorted(known))}"
 
 
 def _places(path: YamlPath, root: type[BaseModel]) -> list[str]:
@@ -284,7 +284,7 @@ def _wrong_value(
             f"write '{name}:' without '- ', and indent what belongs to it"
         )
     if kind in _MAP_TYPES:
-        return f"this must be a section of 'key: value' lines, not {shown}", "indent its keys"
+        return f"this must be a section of 'key: value' lines, not {shown}", "indent its settings"
     return _out_of_bounds(kind, shown, context)
 
 

@@ -31,7 +31,7 @@ def with_authorities(document: Document) -> Document:
                 document.file,
                 document.line(path),
                 f"{dotted(path)}: cannot read {name!r}: {getattr(error, 'strerror', 0) or error}",
-                "put the certificate of the authority, in PEM form, beside site.yml",
+                "put the CA certificate, in PEM form, beside site.yml",
             )
     return replace(
         document,

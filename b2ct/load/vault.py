@@ -104,7 +104,7 @@ def check_vault(
         message = "does not exist, so root and the admins have no passwords"
         if lacking:
             message += f", and b2ct deploy will need {' and '.join(lacking)}"
-        hint = f"install media can be made without it; create it with: b2ct vault create {file}"
+        hint = f"install media can be built without it; create it with: b2ct vault create {file}"
         return (Note(str(file), 0, message, hint),)
     if not raw.lstrip().startswith(_HEADER) and b"!vault" not in raw:
         _document(raw, file, VaultOptions(), None)  # raises: it is not encrypted
@@ -190,7 +190,7 @@ def _unusable_hashes(site: Site, document: Document) -> Iterator[Problem]:
                 yield Problem(*where, message, "give the password itself")
             elif old and text.startswith("$y$"):
                 message = f"{name} holds a hash of yescrypt, which {old[0]} cannot read"
-                yield Problem(*where, message, "make one with: openssl passwd -6")
+                yield Problem(*where, message, "create one with: openssl passwd -6")
 
 
 def _may_stand_elsewhere(need: NeededSecret, folder: Path) -> bool:

@@ -60,7 +60,8 @@ def unreadable(file: str, line: int) -> Problem:
         file,
         0,
         f"line {line} of its decrypted text is not valid YAML",
-        f"put a password with signs in single quotes; mend it with: b2ct vault edit {file}",
+        "put a password with special characters in single quotes; fix it with: b2ct "
+        f"vault edit {file}",
     )
 
 
@@ -71,7 +72,7 @@ def _without_secrets(problem: Problem) -> Problem:
         problem.file,
         0,
         f"line {problem.line} of its decrypted text: {problem.message}",
-        f"{problem.hint}; mend it with: b2ct vault edit {problem.file}",
+        f"{problem.hint}; fix it with: b2ct vault edit {problem.file}",
     )
 
 

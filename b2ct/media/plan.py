@@ -74,7 +74,7 @@ def select_nodes(
     names, everything, release = request.nodes, request.everything, request.release
     if everything == bool(names):
         raise B2ctError(
-            "say what the medium is for", "name one or more nodes, or --all for the whole site"
+            "say which nodes to install", "name one or more nodes, or --all for the whole site"
         )
     chosen = choose_nodes(site, names or None)
     used = {node.release.id for node in chosen}
@@ -83,7 +83,7 @@ def select_nodes(
     if release is not None:
         candidates = [ident for ident in candidates if ident is release]
     if not candidates:
-        wanted = RELEASES[release].title if release else "a release that this medium supports"
+        wanted = RELEASES[release].title if release else "a release that this installer supports"
         listed = ", ".join(f"{node.name} ({node.release.id})" for node in chosen[:8])
         raise B2ctError(
             f"no chosen node is installed with {wanted}: {listed}",
@@ -92,7 +92,7 @@ def select_nodes(
     if len(candidates) > 1 and not several:
         raise B2ctError(
             f"the chosen nodes use several releases: {', '.join(candidates)}",
-            "a medium carries one installer: choose one with --release, or name the nodes",
+            "a USB key or ISO carries one installer: choose one with --release, or name the nodes",
         )
     releases = tuple(
         sorted(map(RELEASES.__getitem__, candidates), key=lambda one: one.major, reverse=True)
@@ -103,7 +103,7 @@ def select_nodes(
         listed = ", ".join(f"{node.name} ({node.release.id})" for node in left_out)
         raise B2ctError(
             f"{titles(releases)} does not install {listed}",
-            "leave them out, or build their medium from a base of their own release",
+            "leave them out, or build their USB key or ISO from a base of their own release",
         )
     whole = everything or len(nodes) > 1
     return Selection(site, releases, nodes, whole, left_out, request.run)
@@ -145,16 +145,16 @@ def refuse_kept_volumes(selection: Selection, request: MediumRequest) -> None:
         nodes = "--all" if request.everything else " ".join(request.nodes)
         release = f" --release {selection.release.id}" if request.release else ""
         hint = (
-            "make a key with a system image, which keeps them: b2ct usb image"
+            "build a USB key with a system image, which keeps them: b2ct usb image"
             f" {selection.site.site.name} {nodes}{release} -o KEY.img"
         )
     else:
         hint = (
-            f"no medium of {selection.release.title} keeps them: save the data elsewhere, and"
+            f"no installer of {selection.release.title} keeps them: save the data elsewhere, and"
             " remove keep: true from site.yml; it keeps only whole entries of disks:"
         )
     raise B2ctError(
-        "this medium erases the whole disk, but site.yml has volumes with keep: true"
+        "this installer erases the whole disk, but site.yml has volumes with keep: true"
         f" ({listed}{more})",
         hint,
     )
@@ -164,7 +164,7 @@ def refuse_for_preseed(selection: Selection) -> None:
     """Raise an error for nodes with disks that only a system image can install on Debian."""
     if beyond := beyond_preseed(selection.nodes):
         raise B2ctError(
-            f"Debian's installer cannot set up these keys of site.yml: {beyond}",
+            f"Debian's installer cannot set up these settings of site.yml: {beyond}",
             f"use a system image: b2ct usb image {selection.site.site.name} --all --from image",
         )
 

@@ -120,7 +120,7 @@ def _mac(value: str) -> str:
     if not _MAC.fullmatch(lowered):
         raise ValueError(f"{value!r} is not a MAC address; write it like 52:54:00:12:34:56")
     if int(lowered[:2], 16) & 1:
-        raise ValueError(f"{value} is a multicast address, which no network card has")
+        raise ValueError(f"{value} is a multicast address, which no NIC has")
     return lowered
 
 
@@ -256,7 +256,7 @@ FatLabel = Annotated[
 #: 42 bytes in base64: the algorithm "Ed", the key's ID and the key.
 MINISIGN_KEY: Final = r"^RW[Q-T][A-Za-z0-9+/]{53}$"
 MinisignKey = Annotated[
-    str, matching(MINISIGN_KEY, "a public key of minisign: the second line of its .pub file")
+    str, matching(MINISIGN_KEY, "a minisign public key: the second line of its .pub file")
 ]
 VaultName = Annotated[
     str, matching(r"^vault_[a-z0-9_]+$", "a variable of vault.yml such as vault_repository_login")
@@ -276,7 +276,7 @@ UserName = Annotated[
     str,
     matching(
         LOGIN,
-        "a login name: small letters, digits, -, _ and inner dots, 32 at most, a letter first",
+        "a login name: lower-case letters, digits, -, _ and inner dots, 32 at most, a letter first",
     ),
     CaseMatters(),
 ]

@@ -72,7 +72,7 @@ def parse_range(text: str) -> VmRange | None:
             f" 10.20.0.200-10.20.0.249, or {NO_RANGE}"
         ) from None
     if first > last:
-        raise ValueError(f"{text} ends before it begins; swap the two addresses")
+        raise ValueError(f"{text} ends before it starts; swap the two addresses")
     return VmRange(first, last)
 
 
@@ -178,7 +178,7 @@ def boards_problem(answers: Mapping[str, str]) -> str:
     """Return why an address is not that of a board, and what to do; empty if both can be."""
     others = _used(answers, ("gateway", "dns", "ntp")) | _edges(IPv4Network(answers["subnet"]))
     taken = sorted(_used(answers, ("boards",)) & others)
-    return f"{taken[0]} is not free; write the address of the board" if taken else ""
+    return f"{taken[0]} is not free; write the address of the BMC" if taken else ""
 
 
 def range_problem(answers: Mapping[str, str]) -> str:
@@ -192,7 +192,7 @@ def range_problem(answers: Mapping[str, str]) -> str:
     elif taken:
         wrong = f"{machines} contains {taken[0]}, which is not free"
     elif _plan(answers, None) and not _plan(answers, machines):
-        wrong = f"{machines} leaves no room for the nodes"
+        wrong = f"{machines} leaves no addresses for the nodes"
     else:
         return ""
     return f"{wrong}; write free addresses, or {NO_RANGE}"
@@ -206,7 +206,7 @@ def planned(answers: Mapping[str, str]) -> Plan:
     plan = _plan(answers, parse_range(answers["vm_range"]))
     if plan is None:
         count = int(answers["controls"]) + int(answers["hypervisors"])
-        problem = f"{answers['subnet']} has no room for {count} nodes"
+        problem = f"{answers['subnet']} has too few addresses for {count} nodes"
         raise ProblemsError([Problem("--subnet", 0, problem, "give a larger one")])
     return plan
 

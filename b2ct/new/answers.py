@@ -118,7 +118,9 @@ def _several(check: AnswerCheck) -> AnswerCheck:
 def _boards(text: str) -> str:
     boards = _several(_fits_type(HostOrAddress))(text)
     if len(boards.split()) != 2:
-        raise ValueError(f"{text!r} is not two boards; write that of control1, then of control2")
+        raise ValueError(
+            f"{text!r} is not two BMC addresses; write that of control1, then of control2"
+        )
     return boards
 
 
@@ -135,7 +137,7 @@ def _ssh_key(text: str) -> str:
             text = read_text(Path(text).expanduser())
         except (OSError, RuntimeError) as error:
             reason = getattr(error, "strerror", None) or error
-            raise ValueError(f"cannot read {text}: {reason}; name an id_*.pub file") from None
+            raise ValueError(f"cannot read {text}: {reason}; give an id_*.pub file") from None
     return _fits_type(SshKey)(text)
 
 
@@ -145,8 +147,8 @@ def _release(text: str) -> str:
         raise ValueError(f"{text!r} is not a release; {release_hint(text)}")
     if RELEASES[ReleaseId(text)].legacy:
         raise ValueError(
-            f"{text} gets no security updates; start with a current release,"
-            " a legacy one needs your consent in the file"
+            f"{text} gets no security updates; start with a current release (a legacy one needs "
+            "your consent in site.yml)"
         )
     return text
 
@@ -154,7 +156,9 @@ def _release(text: str) -> str:
 def _subnet(text: str) -> str:
     subnet = IPv4Network(_fits_type(Subnet4)(text))
     if subnet.num_addresses < _MIN_ADDRESSES:
-        raise ValueError(f"{subnet} is too small; give {_MIN_ADDRESSES} addresses or more")
+        raise ValueError(
+            f"{subnet} is too small; give a subnet with {_MIN_ADDRESSES} addresses or more"
+        )
     return str(subnet)
 
 
@@ -276,7 +280,7 @@ FIELDS: Final[tuple[Field, ...]] = (
     ),
     Field(
         "dns",
-        "Name servers, separated by commas",
+        "DNS servers, separated by commas",
         "IPv4 addresses of the DNS servers, separated by commas.",
         _several(_fits_type(Address4)),
         lambda machine, answers: next(iter(machine.name_servers), answers["gateway"]),
@@ -284,7 +288,7 @@ FIELDS: Final[tuple[Field, ...]] = (
     ),
     Field(
         "ntp",
-        "Time servers, separated by commas",
+        "NTP servers, separated by commas",
         "Names or addresses of the NTP servers, separated by commas.",
         _several(_fits_type(HostOrAddress)),
         lambda machine, answers: "pool.ntp.org",
@@ -312,7 +316,7 @@ FIELDS: Final[tuple[Field, ...]] = (
     ),
     Field(
         "card",
-        "Network card of the service network, as `ip link` names it on the servers",
+        "NIC on the service network, as `ip link` names it on the servers",
         "NIC on the service network, as `ip link` names it on the servers. Default: eno1.",
         _fits_type(DeviceName),
         lambda machine, answers: "eno1",
@@ -328,14 +332,14 @@ FIELDS: Final[tuple[Field, ...]] = (
     ),
     Field(
         "controls",
-        "Number of control nodes (1, or 2 for a pair)",
+        "Number of control nodes (1, or 2 for an HA pair)",
         "Number of control nodes: 1, or 2 for an HA pair.",
         _number(1),
         lambda machine, answers: FIRST_ANSWERS["controls"],
     ),
     Field(
         "boards",
-        "Management boards of control1 and control2, separated by a comma",
+        "BMC addresses of control1 and control2, separated by a comma",
         "For an HA pair: names or addresses of the two BMCs, separated by a comma. Default:"
         " bmc-control1 and bmc-control2 in the nodes' domain.",
         _boards,
@@ -343,12 +347,12 @@ FIELDS: Final[tuple[Field, ...]] = (
             f"bmc-control{number}.{answers.get('domain') or 'example.org'}" for number in (1, 2)
         ),
         boards_problem,
-        preface=("Each node of a pair switches the other one off when it fails, with IPMI.",),
+        preface=("In an HA pair, a node fences its failed peer: it powers it off over IPMI.",),
         of_pair=True,
     ),
     Field(
         "board_user",
-        "User name on these boards",
+        "User name on these BMCs",
         "For an HA pair: user name on the BMCs. Default: b2ct.",
         _board_user,
         lambda machine, answers: "b2ct",
@@ -363,8 +367,8 @@ FIELDS: Final[tuple[Field, ...]] = (
     ),
     Field(
         "vm_range",
-        "Addresses for virtual machines, used by nothing else, no DHCP server either;"
-        f" or '{NO_RANGE}': they get a private network",
+        "Address range for VMs, which no host or DHCP server uses;"
+        f" or '{NO_RANGE}' for a private network with NAT",
         "Address range for VMs on the service network, such as 10.20.0.200-10.20.0.249."
         " Nothing else may use it, including DHCP servers. With"
         f" '{NO_RANGE}', VMs get a private network behind a control node.",
@@ -405,7 +409,7 @@ def check_answers(name: str, values: Mapping[str, str | None], machine: MachineD
         text = values.get(field.key)
         if not field.applies(answers):
             if text is not None:
-                problems.append(Problem(field.option, 0, "is for a pair", "add --controls 2"))
+                problems.append(Problem(field.option, 0, "is for an HA pair", "add --controls 2"))
             continue
         if text is None:
             text = field.default(machine, answers)
@@ -414,7 +418,7 @@ def check_answers(name: str, values: Mapping[str, str | None], machine: MachineD
                     Problem(
                         field.option,
                         0,
-                        "is needed, and this machine has no value for it",
+                        "is needed, and this workstation has no value for it",
                         "add this option",
                     )
                 )

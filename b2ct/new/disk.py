@@ -33,13 +33,15 @@ def check_disk(text: str) -> str:
     if words == [ONLY] or _is_path(words):
         return words[0]
     if len(words) == 1 and re.match(r"wwn-|nvme-|ata-|scsi-|/dev/disk/by-id/", words[0]):
-        raise ValueError(f"{text!r} is a drive of one server; write it at that node in site.yml")
+        raise ValueError(
+            f"{text!r} identifies a disk of one server; set it for that node in site.yml"
+        )
     kinds = [word for word in words if word in _TYPES]
     size = "".join(word for word in words if word not in _TYPES)
     if not words or len(kinds) > 1 or (size and not size[0].isdigit()):
         raise ValueError(f"{text!r} does not describe a disk; {_HINT}")
     if size and parse_size(size) < _LEAST:
-        raise ValueError(f"{size} is too little: the volumes of a new site need 40GB or more")
+        raise ValueError(f"{size} is too small: the volumes of a new site need 40GB or more")
     return " ".join(filter(None, (*kinds, size)))
 
 

@@ -67,13 +67,13 @@ def vault_text(site: Site) -> str:
         f"{ROOT}: {_password()}",
         f"{ADMINS}:",
         *(f"  {admin.name}: {_password()}" for admin in site.site.admins),
-        "# Asked for before boot entries can be edited; remove it to have none:",
+        "# Required to edit boot entries; remove it for no boot menu password:",
         f"{BOOTLOADER}: {_password()}",
     ]
     for need in needed_secrets(site):
         lines.append(f"# For {rule_for(need.name).purpose}:")
         if need.name == FENCES:
-            lines.append("# Replace these with the passwords that the boards have.")
+            lines.append("# Replace these with the passwords of the BMCs.")
         lines.append(f"{need.name}:" if need.keys else f"{need.name}: {_password()}")
         lines += [f"  {key}: {_password()}" for key in need.keys]
     return "\n".join(lines) + "\n"

@@ -29,9 +29,7 @@ class Handover:
 
     def as_text(self) -> str:
         """Return it for the other site.yml."""
-        head = (
-            f"# For your site.yml. Under allow, list what the machines of {self.name} may reach.\n"
-        )
+        head = f"# For your site.yml. Under allow, list what the VMs of {self.name} may reach.\n"
         lines = (f"      {key}: {json.dumps(value)}\n" for key, value in self.entry.items())
         return f"{head}vpn:\n  sites:\n    {json.dumps(self.name)}:\n{''.join(lines)}"
 

@@ -1,6 +1,6 @@
 ---
-# An example of servers in an institute's machine room: mirrored systems, a RAID for data, a proxy,
-# a route, datastores on NFS, and a GPU for virtual machines. Check it with
+# An example of servers in an institute's server room: mirrored system disks, a RAID for data, a proxy,
+# a route, datastores on NFS, and a GPU for VMs. Check it with
 #   b2ct check inventories/example-institute
 # It has no vault.yml; `b2ct new` writes one for your own site.
 plugin: b2ct.cloud.site

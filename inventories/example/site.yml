@@ -1,5 +1,5 @@
 ---
-# The example site: a control pair, three hypervisors and a cache.
+# The example site: an HA pair of control nodes, three hypervisors and a cache.
 # The documentation, `make demo` and the tests use it. Check it with
 #   b2ct check inventories/example
 # Do not use the passwords in vault.yml and vault-password.example: everybody
@@ -59,7 +59,7 @@ install:
   release: almalinux-9
   serial_console: ttyS0,115200n8
   repositories:
-    - name: elrepo                 # has DRBD, for the failover pair
+    - name: elrepo                 # has DRBD, for the HA pair
       family: el
       url: https://elrepo.org/linux/elrepo/el{major}/{arch}
       gpg_key: https://www.elrepo.org/RPM-GPG-KEY-v2-elrepo.org
@@ -95,14 +95,14 @@ opennebula:
     scratch: {datastore: shared_images, type: datablock, size: 20GiB, format: qcow2, mode: "644"}
     worker:
       datastore: shared_images
-      # DIRAC installs the CVMFS client on it. The image of b2ct image build --worker has one: cloud_image: worker
+      # DIRAC installs the CVMFS client on it. An image from b2ct image build --worker includes it: cloud_image: worker
       path: https://repo.almalinux.org/almalinux/9/cloud/x86_64/images/AlmaLinux-9-GenericCloud-latest.x86_64.qcow2
   acls:
     - {users: "@belle", resources: [NET], which: "%production", rights: [USE]}
   # A SAN implies this for a new cloud. VMs with B2CT_RELAUNCH = "YES" then survive the loss of their host.
   fence_failed_hosts: true
 
-# Belle II's DIRAC starts these virtual machines when it has jobs. From this section come their
+# Belle II's DIRAC starts these VMs when it has jobs. b2ct uses this section to create their
 # template, user, group and quota. The user's password is in vault.yml, in
 # vault_opennebula_user_passwords.
 workers:
@@ -117,7 +117,7 @@ workers:
 mariadb:
   backup: {time: "02:30", keep: 14}
 
-# The control nodes are a failover pair: if the active one fails, the other one takes over its services.
+# The control nodes are an HA pair: if the active node fails, the standby takes over its services.
 ha:
   address: control
   links: [service, public]
@@ -132,14 +132,14 @@ lvs:
   services:
     front: {kind: fireedge, address: cloud}
 
-# The cache serves packages to the nodes, and CVMFS to the virtual machines, which have their own
+# The cache serves packages to the nodes, and CVMFS to the VMs, which have their own CVMFS
 # client.
 squid:
   size: 70GiB
   packages: [.almalinux.org, deb.debian.org]
 
-# The hypervisors with AlmaLinux share a file system on two disks of a Fibre Channel SAN. They form
-# a cluster, which fences members that it has lost.
+# The hypervisors with AlmaLinux share a GFS2 file system on two LUNs of a Fibre Channel SAN. They
+# form a cluster, which fences unreachable members.
 cluster:
   name: example
   nodes: [node1, node2]
@@ -167,7 +167,7 @@ hardware:
       swap: {purpose: swap, size: 8GiB}
       database: {purpose: drbd, size: 100GiB}
       images: {purpose: drbd, size: 150GiB}
-    # Each node of the failover pair must be able to fence the other one.
+    # Each node of the HA pair must be able to fence the other one.
     fence:
       - agent: fence_ipmilan
         options: {ip: "bmc-{node}.cloud.example.org", username: b2ct, lanplus: true}
@@ -186,7 +186,7 @@ hardware:
       root: {size: 40GiB, mount: /}
       swap: {purpose: swap, size: 8GiB}
       images: {purpose: datastore, size: rest, mount: /var/lib/one}
-    # The passwords of the management boards are in vault.yml, in vault_fence_passwords.
+    # The BMC passwords are in vault.yml, in vault_fence_passwords.
     fence:
       - agent: fence_ipmilan
         options: {ip: "bmc-{node}.cloud.example.org", username: b2ct, lanplus: true}
@@ -223,7 +223,7 @@ nodes:
     hardware: hypervisor
     release: debian-13
     macs: {eno1: "52:54:00:20:01:31"}
-    # These change the volumes of its hardware: swap is removed, and scratch is added.
+    # These override the volumes of its hardware profile: swap is removed, and scratch is added.
     volumes:
       swap: none
       scratch: {purpose: data, size: 100GiB, mount: /srv/scratch}

@@ -153,7 +153,7 @@ def _written(
             if body.endswith("\\"):
                 raise MediaError(
                     f"the kernel command line of {vendor.title!r} goes on in a second line",
-                    "use the vendor's unmodified boot or netinst ISO as the base",
+                    "use the distribution's unmodified boot or netinst ISO as the base",
                 )
             args = change.command_line(match["args"].strip(), entry)
             body = f"{match['lead']}{match['kernel']} {args}"

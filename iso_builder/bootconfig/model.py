@@ -151,7 +151,7 @@ def template(entries: Iterable[MenuEntry]) -> MenuEntry:
     if not candidates:
         raise MediaError(
             "the boot menu has no entry that starts an installer (kernel and initrd)",
-            "use the vendor's unmodified boot or netinst ISO as the base",
+            "use the distribution's unmodified boot or netinst ISO as the base",
         )
     return next((entry for entry in candidates if entry.is_default), candidates[0])
 

@@ -130,7 +130,7 @@ def _refusal(problems: list[str]) -> MediaError:
     if len(problems) > _SHOWN:
         shown.append(f"and {len(problems) - _SHOWN} more")
     return MediaError(
-        "these files cannot go on a FAT key:\n  " + "\n  ".join(shown),
-        "write the ISO itself to the key (b2ct iso build, then b2ct usb write), or use a base"
+        "these files cannot go on a USB key with FAT:\n  " + "\n  ".join(shown),
+        "write the ISO itself to the USB key (b2ct iso build, then b2ct usb write), or use a base"
         " without these files",
     )

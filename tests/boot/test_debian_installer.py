@@ -147,7 +147,7 @@ def test_known_server_over_a_bond_in_bios(made, tmp_path: Path) -> None:
     with machine:
         # The bond must do with one cable.
         machine.qmp("set_link", name="net1", up=False)
-        machine.wait_for("b2ct: this machine is boot1 of site lab", limit_s=1800)
+        machine.wait_for("b2ct: this server is boot1 of site lab", limit_s=1800)
         machine.wait_for("b2ct: network is up: bond bond0 active-backup", limit_s=600)
         machine.wait_for(rf"b2ct: installing on vdb \(.*serial {TARGET}", limit_s=1800)
         wait_for_log(log, PARTITIONED, machine, limit_s=1800)
@@ -171,16 +171,16 @@ def test_unknown_server_by_dialog_in_uefi(made, tmp_path: Path) -> None:
         machine.send(f"{text}\n")
 
     with machine:
-        machine.wait_for("b2ct: noted as 1 on the key", limit_s=900)
-        answer("they appear on this machine's last console.\\)", "", 900)
-        answer(r"2\) hypervisor: virtual machines only\s+Number \[2\]:", "2")
+        machine.wait_for("b2ct: recorded as 1 on the USB key", limit_s=900)
+        answer("they appear on this server's last console.\\)", "", 900)
+        answer(r"2\) hypervisor: VMs only\s+Number \[2\]:", "2")
         answer(r"Host name \(without \.lab\.example\.org\) \[hypervisor-b2c799\]:", "boot1")
         answer(r"boot1 is in site\.yml[^\[]*\[hypervisor-b2c799\]:", "rack7")
         answer(r"link up\s+Number \[1\]:", "1")
         answer(r"2\) static\s+Number \[1\]:", "2")
         # QEMU's name server answers ARP; site.yml gives the gateway's address to somebody.
         answer(r"Address \[10\.0\.2\.1\]:", NAME_SERVER)
-        answer(rf"Another machine answers for {NAME_SERVER}\.\s+Address \[.*\]:", GATEWAY)
+        answer(rf"Another host answers for {NAME_SERVER}\.\s+Address \[.*\]:", GATEWAY)
         answer(
             rf"site\.yml already uses {GATEWAY} for something else\.\s+Address \[.*\]:", "10.0.2.60"
         )
@@ -232,7 +232,7 @@ def test_debian_12_fetches_its_components_in_uefi(tmp_path: Path) -> None:
         )
         with machine:
             machine.qmp("set_link", name="net1", up=False)
-            machine.wait_for("b2ct: this machine is boot1 of site lab", limit_s=900)
+            machine.wait_for("b2ct: this server is boot1 of site lab", limit_s=900)
             machine.wait_for("b2ct: network is up: bond bond0 active-backup", limit_s=600)
             wait_for_log(log, r"anna\[\d+\]: DEBUG: retrieving", machine, limit_s=900)
     print(f"\nDebian 12: {machine.cpu_s:.0f} CPU s, {machine.wall_s:.0f} s")

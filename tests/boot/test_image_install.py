@@ -165,7 +165,7 @@ def folder(tmp_path: Path) -> Path:
 def install(server: Server) -> None:
     """Install the server to the end."""
     with Machine(server.spec("install"), server.folder) as machine:
-        machine.wait_for(r"b2ct: this machine is server1 of site lab", limit_s=900)
+        machine.wait_for(r"b2ct: this server is server1 of site lab", limit_s=900)
         machine.wait_for(r"b2ct: installing on vdb ", limit_s=300)
         machine.wait_for(r"b2ct: server1 is ready", limit_s=1800)
         machine.wait_exit(limit_s=120)
@@ -352,9 +352,9 @@ def test_an_unknown_server_is_recorded_and_asks(folder: Path, made) -> None:
             machine.wait_for(rf"{question}\s*$", limit_s=limit_s)
             machine.send(f"{text}\n")
 
-        machine.wait_for("b2ct: noted as 1 on the key", limit_s=900)
-        answer(r"they appear on this machine's last console.\)", "", 900)
-        answer(r"2\) hypervisor: virtual machines only\s+Number \[2\]:", "1")
+        machine.wait_for("b2ct: recorded as 1 on the USB key", limit_s=900)
+        answer(r"they appear on this server's last console.\)", "", 900)
+        answer(r"2\) hypervisor: VMs only\s+Number \[2\]:", "1")
         answer(r"Host name \(without \.lab\.example\.org\) \[control-b2c799\]:", "rack7")
         answer(r"link up\s+Number \[1\]:", "1")
         answer(r"2\) static\s+Number \[1\]:", "2")

@@ -42,7 +42,7 @@ def test_it_starts_and_finds_its_image(iso: Path, tmp_path: Path, firmware, bus)
     """The machine has no disk: the installer stops, and never takes its own medium for one."""
     spec = machine_spec("iso", (Drive(iso, bus, boot=True),), None)
     with Machine(dataclasses.replace(spec, firmware=firmware), tmp_path) as machine:
-        machine.wait_for(r"b2ct: this machine is server1 of site lab", limit_s=900)
+        machine.wait_for(r"b2ct: this server is server1 of site lab", limit_s=900)
         machine.wait_for(r"install disk of server1 was not found", limit_s=300)
         if bus == "usb":
             machine.wait_for(r"never: this installer runs from it", limit_s=60)

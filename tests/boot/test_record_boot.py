@@ -72,7 +72,7 @@ def test_a_server_is_recorded_on_a_real_key(tmp_path: Path) -> None:
         machine.wait_for(r"^B2CT-END 0", limit_s=300)
         machine.wait_exit(limit_s=300)
         console = machine.console
-    assert console.count("b2ct: noted as 1 on the key") == 2, console
+    assert console.count("b2ct: recorded as 1 on the USB key") == 2, console
     assert " /run/install/repo vfat ro," in console, "it can be pulled"
     (record,) = read_records(key)
     assert list(record.macs.values()) == [MAC]

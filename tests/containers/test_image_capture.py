@@ -219,7 +219,7 @@ def test_the_image_has_the_packages_and_no_secret(node: Node) -> None:
     before = node.changes()
     done = node.b2ct("image", "capture", str(node.site), "node1", "--user=root", "--json")
     assert done.returncode == 0, done.stderr
-    assert "packages of other vendors are not in the image: site-key\n" in done.stderr
+    assert "third-party packages are not in the image: site-key\n" in done.stderr
     (image,) = json.loads(done.stdout)
     assert image["packages"]["kernel-core"] == "9.5-10.el9"
     assert set(image["packages"]) == {"almalinux-release", *PACKAGES} - {"site-key"}

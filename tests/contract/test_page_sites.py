@@ -109,7 +109,7 @@ READINGS = {
         notes={"the site has no backup": "Have [a backup](back-up-and-restore.md) first"}
     ),
     "how-to/run-a-batch-queue.md": Reading(
-        notes={"the homes of the users are in": "a note until you give them a volume"}
+        notes={"the users' home directories are in": "a note until you give them a volume"}
     ),
     "how-to/run-a-failover-pair.md": Reading(f"{PAIR} {EL}", notes={ONE_LINK: "With one link,"}),
     "how-to/set-bond-options.md": Reading(notes={"(LACP)": "groups these ports with LACP"}),

@@ -111,7 +111,7 @@ def test_a_medium_goes_to_a_file_only(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     error = refused(pipe, lambda out: build_oemdrv(out, {"/ks.cfg": b"#"}, kind="stick"))
-    assert "a medium is written to a file" in error.message
+    assert "an image is written to a file" in error.message
 
 
 @pytest.mark.parametrize("exists", [True, False])

@@ -181,20 +181,20 @@ def test_a_partition_is_refused_with_the_name_of_the_whole_stick(machine):
 @pytest.mark.parametrize("name", ["usb-Nothing", "usb-Dangling"])
 def test_a_name_of_no_disk_is_refused(machine, name):
     (machine.root / "dev/disk/by-id/usb-Dangling").symlink_to("../../sdz")
-    refused(machine, machine.root / "dev/disk/by-id" / name, "not a disk of this machine")
+    refused(machine, machine.root / "dev/disk/by-id" / name, "not a disk of this workstation")
 
 
 def test_of_two_sticks_with_one_serial_number_none_is_guessed(machine):
     """udev gives both the same name in by-id, which leads to the one that was plugged in last."""
     link = machine.disk("sdb", "8:16", usb="1-2")
     assert machine.disk("sdc", "8:32", usb="1-3") == link
-    error = refused(machine, link, "may be any of 2 sticks that have the same serial number")
+    error = refused(machine, link, "may be any of 2 USB keys that have the same serial number")
     by_path = machine.root / "dev/disk/by-path"
     for name, port in (("sdb", 2), ("sdc", 3)):
         place = by_path / f"pci-0000:00:14.0-usb-0:{port}:1.0-scsi-0:0:0:0"
         assert f"{place}: SanDisk Ultra Fit, serial 4C530001, 16.0 GB" in error.message
         assert choose_target(place, GIB, host=machine.host).name == name
-    assert "where it is plugged in" in error.hint
+    assert "its port" in error.hint
     assert "by-path" in refused(machine, machine.root / "dev/sdb", "not a stable name").hint
 
 
@@ -208,7 +208,7 @@ def test_the_slots_of_a_card_reader_are_told_apart(machine):
 def test_a_path_outside_dev_is_refused(machine, tmp_path):
     machine.disk("sdb", "8:16")
     (tmp_path / "sdb").touch()
-    refused(machine, tmp_path / "sdb", "not a disk of this machine")
+    refused(machine, tmp_path / "sdb", "not a disk of this workstation")
 
 
 def test_this_machine_itself_can_be_listed():

@@ -285,7 +285,7 @@ def test_a_record_of_a_newer_format_is_refused(site: Path, noted, newer: dict) -
     assert (done.exit_code, (site / "site.yml").read_bytes()) == (2, before)
     assert done.stderr.splitlines()[0] == (
         f"{key}/b2ct/servers/2.json: this record has the newer format 2; this b2ct reads format 1;"
-        " update b2ct to the version that made the key"
+        " update b2ct to the version that built the USB key"
     )
 
 
@@ -347,7 +347,7 @@ def test_bad_lines_of_a_list(site: Path, tmp_path: Path) -> None:
     for content, told in (
         (
             "serial,rack\nCZ1,3\n",
-            "1: no column has MAC addresses of network cards; name each column",
+            "1: no column has MAC addresses of NICs; name each column",
         ),
         (
             "serial,\nCZ1,52:54:00:00:00:01\n",

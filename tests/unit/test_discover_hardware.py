@@ -189,7 +189,7 @@ def test_a_wish_that_matches_two_disks_becomes_a_place(admin: Admin) -> None:
 
 def test_a_disk_without_room_for_the_volumes(admin: Admin) -> None:
     admin.edit(RULE, "    disk: {by_path: 'pci-0000:18:00.0-S1'}\n")
-    assert "with room for the volumes" in admin.refusal([server(1, disk("S1", 32))])
+    assert "large enough for the volumes" in admin.refusal([server(1, disk("S1", 32))])
 
 
 def test_a_replacement_lacks_the_drive_that_its_node_names(admin: Admin) -> None:
@@ -256,7 +256,7 @@ def test_a_serial_number_of_several_servers_is_left_out_for_good(admin: Admin) -
 def test_the_second_server_of_a_chassis_does_not_replace_the_first(admin: Admin, how: str) -> None:
     admin.adds(chassis(1))
     told = admin.refusal(chassis(2))
-    assert "serial number of node2, CHASSIS1, but none of its network cards" in told
+    assert "serial number of node2, CHASSIS1, but none of its NICs" in told
     if how == "named":
         admin.adds(chassis(2), "--node", "2=node3")
     elif how == "asked":
@@ -291,7 +291,7 @@ def test_the_usb_cards_of_boards_in_a_list(admin: Admin) -> None:
     ]
     (admin.folder / "a.csv").write_text("\n".join(["node,card,mac", *rows]))
     done = discover(admin.folder / "a.csv", admin.folder, "--yes")
-    assert "lines left out: 2, 4 (MAC address of a USB card)" in done.output
+    assert "lines left out: 2, 4 (MAC address of a USB NIC)" in done.output
     assert admin.identities() == TWO
 
 
@@ -355,4 +355,4 @@ def test_no_node_gets_the_address_of_a_board_of_the_site_file(admin: Admin) -> N
 
 def test_a_node_that_has_a_board_s_address_already_is_named(admin: Admin) -> None:
     shown = admin.adds([server(1) | {"board": "10.20.0.21"}])
-    assert "10.20.0.21 of node1 is also the address of a management board" in shown
+    assert "10.20.0.21 of node1 is also the address of a BMC" in shown

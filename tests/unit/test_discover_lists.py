@@ -270,7 +270,7 @@ def test_it_says_how_it_read_the_list(admin: Admin) -> None:
     admin.nodes(content)
     assert admin.output.startswith(
         "list.csv: COLUMN TAKEN FOR Host node NIC1 MAC address of eno1 columns left out: Rack,"
-        " iDRAC (MAC address of the management board), NIC3 (not used by site.yml)"
+        " iDRAC (MAC address of the BMC), NIC3 (not used by site.yml)"
         " lines left out: 1 (above the header)"
     )
 
@@ -315,7 +315,7 @@ def test_an_option_names_the_columns(admin: Admin, case: tuple[str, ...]) -> Non
     ("words", "told"),
     [
         (("--column", "Tag=serial"), "has no column 'Tag'"),
-        (("--column", "rack=eno9"), "'eno9' is neither a meaning nor a network card"),
+        (("--column", "rack=eno9"), "'eno9' is neither a meaning nor a NIC"),
         (("--column", "rack"), "write header and meaning"),
         (("--sheet", "one"), "list.csv is not a workbook"),
     ],
@@ -325,7 +325,7 @@ def test_wrong_options(admin: Admin, words: tuple[str, ...], told: str) -> None:
 
 
 OPEN_QUOTE = f'node,eno1,model\nnode4,{A},"R650\nnode5,{C},R650\n'
-WHICH = "2: the list does not say which card is eno1"
+WHICH = "2: the list does not say which NIC is eno1"
 
 
 @table(
@@ -353,7 +353,7 @@ WHICH = "2: the list does not say which card is eno1"
         "serial twice": (LIST.replace("CZ5", "CZ4"), "3: serial number CZ4 is also in line 2"),
         "MAC twice": (LIST.replace(C, A), f"3: MAC address {A} is also in line 2"),
         "card twice": (f"host,nic,mac\nn4,eno1,{A}\n,eno1,{B}", "3: the server of line 2 has eno1"),
-        "cards of nobody": (f"name,mac\neno1,{A}\neno2,{B}", "1: a list with a row for each card"),
+        "cards of nobody": (f"name,mac\neno1,{A}\neno2,{B}", "1: a list with a row for each NIC"),
         "another node's": ("node,eno1\nnode1,52:54:00:20:00:11", "2: node1 has a MAC address or"),
         "address in use": (f"ip,eno1\n10.20.0.11,{A}", "2: 10.20.0.11 is in use"),
         "other network": (f"ip,eno1\n10.9.0.4,{A}", "2: 10.9.0.4 is on no network"),
@@ -436,7 +436,7 @@ def test_files_that_cannot_be_read(admin: Admin, case: tuple[str, bytes, str]) -
         "plain": f"node,board,eno1\nnode2,10.20.0.22,{A}\nnode3,10.20.0.23,{B}\n",
         "URL and prefix": f"node,iLO,eno1\nnode2,https://10.20.0.22/,{A}\nnode3,10.20.0.23/24,{B}\n",
         "two columns": f"node,iLO IP,iDRAC IP,eno1\nnode2,10.20.0.22,,{A}\nnode3,,10.20.0.23,{B}\n",
-        "a row for each card": f"node,card,mac,ip\nnode2,eno1,{A},\nnode3,eno1,{B},\n"
+        "a row for each NIC": f"node,card,mac,ip\nnode2,eno1,{A},\nnode3,eno1,{B},\n"
         f"node3,iDRAC,{BOARD},10.20.0.22 10.20.0.23\n",
     }
 )
@@ -447,4 +447,4 @@ def test_no_node_gets_the_address_of_a_listed_board(admin: Admin, case: str) -> 
 def test_a_listed_address_of_a_board_is_refused_for_a_node(admin: Admin) -> None:
     rows = f"node2,10.20.0.30,10.20.0.31,{A}\nnode3,10.20.0.31,10.20.0.32,{B}\n"
     told = admin.refusal(f"node,ip,board,eno1\n{rows}")
-    assert "list.csv:3: 10.20.0.31 is the address of a management board" in told
+    assert "list.csv:3: 10.20.0.31 is the address of a BMC" in told

@@ -75,7 +75,7 @@ def test_drbdadm_passes_every_option_on(tmp_path, family, version, settings):
     [
         ("max_buffers", 131073, "131072"),
         ("sndbuf_size", "11MiB", "the maximum is 10 MiB"),
-        ("protocol", "A", "unknown key"),
+        ("protocol", "A", "unknown setting"),
     ],
 )
 def test_bad_options_are_refused(tmp_path, name, value, message):

@@ -33,7 +33,7 @@ def told(folder: Path, cloud: str, *, guests: bool = True, **sections: str) -> l
     shared = {"networks": GUESTS, "hardware": BRIDGED} if guests else {"hardware": FENCED}
     file = write_site(folder, cloud, **shared, **sections)
     assert checked(file)[0] == []
-    return [one.message for one in read_site(file).notes if "virtual machines of" in one.message]
+    return [one.message for one in read_site(file).notes if "VMs of" in one.message]
 
 
 REACHED = {
@@ -50,7 +50,7 @@ REACHED = {
 def test_storage_on_a_network_with_guests_is_noted(tmp_path: Path, place: str) -> None:
     cloud, sections = REACHED[place]
     (note,) = told(tmp_path, cloud, **sections)
-    assert note.startswith(f"{place}: ") and "virtual machines of 'service'" in note
+    assert note.startswith(f"{place}: ") and "VMs of 'service'" in note
     assert told(tmp_path, cloud, guests=False, **sections) == []
 
 
@@ -64,7 +64,7 @@ def test_a_server_that_asks_for_a_secret_is_not(tmp_path: Path, sections: dict[s
 
 def test_a_server_among_the_guests_is_noted(tmp_path: Path) -> None:
     (note,) = told(tmp_path, SHARED, guests=False, nfs="one: {source: '10.30.0.9:/one'}")
-    assert "virtual machines of 'private'" in note
+    assert "VMs of 'private'" in note
 
 
 SERVER = "203.0.113.77"

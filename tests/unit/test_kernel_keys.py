@@ -52,7 +52,7 @@ def variable(of: Site, name: str) -> dict[str, object]:
     [
         ("kernel_arguments: [console=ttyS0]", "write serial_console"),
         ("kernel_arguments: [rd.lvm.lv=a/b]", "how the node finds its system"),
-        ("kernel_arguments: [net.ifnames=0]", "rename the network cards"),
+        ("kernel_arguments: [net.ifnames=0]", "rename the NICs"),
         ("kernel_arguments: [inst.text]", "is for an installer"),
         ("kernel_arguments: [isolcpus=1,2]", "in quotes"),
         ("kernel_arguments: ['a=$(reboot)']", "is not one kernel argument"),
@@ -101,7 +101,7 @@ def test_hints_lead_from_a_kickstart_s_habits_to_the_keys(tmp_path: Path) -> Non
 def test_only_hypervisors_pass_through(tmp_path: Path) -> None:
     assert variable(site(GPU), "hardware_passthrough") == {"node1": ["10de:20b5"]}
     (problem,) = told(tmp_path, BASE.replace("  control1:\n", f"  control1:\n    {GPU}\n"))
-    assert "control1 runs no virtual machines" in problem
+    assert "control1 runs no VMs" in problem
 
 
 def test_a_node_replaces_the_keys_of_its_hardware() -> None:

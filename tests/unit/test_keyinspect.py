@@ -86,7 +86,7 @@ def test_wrong_label_is_told(key: Path, tmp_path: Path) -> None:
     at = content.index(b"inst.ks=hd:LABEL=B2CT-KEY") + len(b"inst.ks=hd:LABEL=")
     report = altered(key, tmp_path, at, b"B2CT-KEX")
     assert len(report.problems) == 1
-    assert "names a volume 'B2CT-KEX', the key is 'B2CT-KEY'" in report.problems[0]
+    assert "names a volume 'B2CT-KEX', the USB key is 'B2CT-KEY'" in report.problems[0]
 
 
 def test_missing_kickstart_is_told(key: Path, tmp_path: Path) -> None:
@@ -94,7 +94,7 @@ def test_missing_kickstart_is_told(key: Path, tmp_path: Path) -> None:
     at = content.index(b":/b2ct/t.ks") + len(b":/b2ct/")
     report = altered(key, tmp_path, at, b"u")
     assert len(report.problems) == 1
-    assert "/b2ct/u.ks is not on the key" in report.problems[0]
+    assert "/b2ct/u.ks is not on the USB key" in report.problems[0]
 
 
 def test_labels_of_boot_sector_and_backup_are_compared(key: Path, tmp_path: Path) -> None:

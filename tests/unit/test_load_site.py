@@ -22,25 +22,25 @@ APPLES = [
         "unknown_key",
         "  keyboard: it",
         "  keybord: it #!",
-        "site.keybord: unknown key 'keybord'; did you mean 'keyboard'?",
+        "site.keybord: unknown setting 'keybord'; did you mean 'keyboard'?",
     ),
     Apple(
         "unknown_section",
         "install:",
         "walrus: {} #!\ninstall:",
-        "walrus: unknown key 'walrus'; see docs/reference/site.md for the keys",
+        "walrus: unknown setting 'walrus'; see docs/reference/site.md for the settings",
     ),
     Apple(
         "misspelt_required_key_is_told_once",
         "    roles: [control]",
         "    role: [control] #!",
-        "nodes.control1.role: unknown key 'role'; did you mean 'roles'?",
+        "nodes.control1.role: unknown setting 'role'; did you mean 'roles'?",
     ),
     Apple(
         "key_in_the_wrong_section",
         "    vlan: 30",
         "    vlan: 30\n    gateway: 10.30.0.1 #!",
-        "networks.private.gateway: key 'gateway' does not belong here;"
+        "networks.private.gateway: setting 'gateway' does not belong here;"
         " write it as networks.<name>.ipv4.gateway or networks.<name>.ipv6.gateway",
     ),
     Apple(
@@ -138,7 +138,7 @@ APPLES = [
         "    disk:\n      rule: {type: nvme, min_size: 900GB}\n      size: 960GB",
         "    disk: sda #!",
         "hardware.box.disk: this must be a section of 'key: value' lines, not 'sda';"
-        " indent its keys",
+        " indent its settings",
     ),
     Apple(
         "size_without_unit",
@@ -201,7 +201,7 @@ APPLES = [
         "    - name: ada",
         "    - name: Ada #!",
         "site.admins[0].name: 'Ada' is not valid; write a login name:"
-        " small letters, digits, -, _ and inner dots, 32 at most, a letter first",
+        " lower-case letters, digits, -, _ and inner dots, 32 at most, a letter first",
     ),
     Apple(
         "label_too_long",

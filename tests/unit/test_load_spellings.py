@@ -235,7 +235,7 @@ def test_one_refusal_says_what_to_write(text: str, end: str) -> None:
 def test_a_problem_in_the_only_entry_has_its_line(tmp_path: Path) -> None:
     text = changed("    - name: ada", "      name: ada\n      shell: sh")
     (problem,) = told(tmp_path, text)
-    assert problem.startswith("11: site.admins[0].shell: unknown key")
+    assert problem.startswith("11: site.admins[0].shell: unknown setting")
 
 
 def test_an_nfs_url_keeps_its_meaning_and_fails_the_check(tmp_path: Path) -> None:

@@ -239,7 +239,7 @@ def test_an_ambiguous_number_loads_but_fails_the_check(
             'not an option that sshd knows; remove it, or write it like from="10.0.0.0/8"',
         ),
         (with_key("'PuTTY-User-Key-File-3: ssh-ed25519'"), "give what 'Save public key' writes"),
-        (with_key(f"ssh-dss {BODY}"), "not supported; make one with: ssh-keygen -t ed25519"),
+        (with_key(f"ssh-dss {BODY}"), "not supported; create one with: ssh-keygen -t ed25519"),
     ],
     ids=lambda text: text[-30:],
 )
@@ -265,7 +265,7 @@ def test_one_message_names_the_cause(text: str, told: str) -> None:
         ("  label: UNIT", "hostname", "choose from"),
         ("  label: UNIT", "email", "choose from"),
         ("  label: UNIT", "timezoen", "did you mean 'timezone'?"),
-        ("install:", "vlans", "see docs/reference/site.md for the keys"),
+        ("install:", "vlans", "see docs/reference/site.md for the settings"),
         ("install:", "notes", "did you mean 'nodes'?"),
         ("install:", "timezone", "write it as site.timezone"),
     ],
@@ -296,7 +296,7 @@ def test_lab_yml_is_read_like_site_yml(tmp_path: Path) -> None:
     ("lab", "told"),
     [
         ("# nothing yet\n", []),
-        ("memroy: 768\n", ["lab.yml:1: memroy: unknown key 'memroy'; did you mean 'memory'?"]),
+        ("memroy: 768\n", ["lab.yml:1: memroy: unknown setting 'memroy'; did you mean 'memory'?"]),
         (
             "cpus: 1\nnodes: [nod1]\n",
             ["lab.yml:2: nodes: 'nod1' is not a node of the site; did you mean 'node1'?"],

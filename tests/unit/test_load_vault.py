@@ -374,7 +374,7 @@ def test_a_hash_that_cannot_work_is_told(site: Path, name: str, told: str) -> No
 )
 def test_a_password_that_yaml_takes_apart_is_refused_unseen(site: Path, line: str) -> None:
     told = refused(site, encrypted(line))
-    assert "put a password with signs in single quotes" in told
+    assert "put a password with special characters in single quotes" in told
     assert "hush" not in told
 
 

@@ -163,10 +163,10 @@ def test_the_nodes_keep_out_of_the_range() -> None:
     ("answer", "told"),
     [
         ("10.20.0.200", "'10.20.0.200' is not a range; write the first and the last address"),
-        ("10.20.0.9-10.20.0.5", "10.20.0.9-10.20.0.5 ends before it begins"),
+        ("10.20.0.9-10.20.0.5", "10.20.0.9-10.20.0.5 ends before it starts"),
         ("10.20.0.200-10.20.1.5", "10.20.0.200-10.20.1.5 is not in 10.20.0.0/24"),
         ("10.20.0.200-10.20.0.255", "contains 10.20.0.255, which is not free"),
-        ("10.20.0.2-10.20.0.254", "leaves no room for the nodes"),
+        ("10.20.0.2-10.20.0.254", "leaves no addresses for the nodes"),
     ],
 )
 def test_a_range_that_is_not_free_is_refused(answer: str, told: str) -> None:
@@ -213,12 +213,12 @@ def test_the_disk_and_the_card_are_as_told(answer: str, disk: dict[str, object])
         ("sda", "'sda' does not describe a disk; write 'only', type and size such as 'ssd 480GB'"),
         ("ssd hdd", "'ssd hdd' does not describe a disk"),
         ("", "'' does not describe a disk"),
-        ("20GB", "20GB is too little: the volumes"),
+        ("20GB", "20GB is too small: the volumes"),
         ("480", "480 has no unit; write for example 480GiB"),
         ("16384", "16384 has no unit; write for example 16384MiB"),
         ("pci-0000:00:14.0-usb-0:1:1.0-scsi-0:0:0:0", "does not describe a disk"),
         ("pci-0000:3b:00.0-nvme-1-part1", "does not describe a disk"),
-        ("wwn-0x5000c500a1b2c3d4", "is a drive of one server; write it at that node"),
+        ("wwn-0x5000c500a1b2c3d4", "identifies a disk of one server; set it for that node"),
     ],
 )
 def test_what_names_no_disk_is_refused(answer: str, told: str) -> None:
@@ -280,7 +280,7 @@ def test_answers_that_do_not_go_together() -> None:
     done = new("torino", *NEEDED, "--gateway", "10.99.0.1", "--hypervisors", "200")
     assert "--gateway: 10.99.0.1 is not a host address of 10.20.0.0/24" in done.stderr
     done = new("torino", *NEEDED, "--subnet", "10.20.0.0/28", "--hypervisors", "20")
-    assert "--subnet: 10.20.0.0/28 has no room for 21 nodes" in done.stderr
+    assert "--subnet: 10.20.0.0/28 has too few addresses for 21 nodes" in done.stderr
 
 
 @pytest.mark.parametrize("existing", ["site.yml", "vault.yml"])
@@ -373,12 +373,12 @@ def test_questions_at_a_terminal(surroundings: Path) -> None:
         "Release to install",
         "Subnet",
         "Gateway",
-        "Name server",
-        "Time server",
+        "DNS server",
+        "NTP server",
         "Time zone",
         "keyboard",
         "Language",
-        "Network card",
+        "NIC on the",
     ):
         child.expect(question)
         child.sendline("")
@@ -388,15 +388,15 @@ def test_questions_at_a_terminal(surroundings: Path) -> None:
     child.sendline("nvme 960GB")
     child.expect("control nodes")
     child.sendline("2")
-    child.expect("Management boards")
+    child.expect("BMC addresses")
     child.sendline("10.20.0.249")
-    child.expect("is not two boards")
+    child.expect("is not two BMC addresses")
     child.sendline("10.20.0.248, 10.20.0.249")
     child.expect("User name")
     child.sendline("")
     child.expect("hypervisors")
     child.sendline("3")
-    child.expect("Addresses for virtual machines")
+    child.expect("Address range for VMs")
     child.sendline("10.20.0.1-10.20.0.9")
     child.expect("10.20.0.1-10.20.0.9 contains 10.20.0.1, which is not free")
     child.sendline("")
@@ -440,7 +440,7 @@ def test_without_questions_the_release_stays_and_gets_a_note() -> None:
 )
 def test_two_control_nodes_are_a_pair(more: tuple[str, ...]) -> None:
     done = new("torino", *NEEDED, "--controls", "2", *more)
-    assert "boards at bmc-control1.cloud.example.org and bmc-control2" in done.stderr
+    assert "BMCs at bmc-control1.cloud.example.org and bmc-control2" in done.stderr
     assert "vault_fence_passwords: {control1: …, control2: …}" in done.stdout
     loaded = read_site(Path("inventories/torino"))
     assert loaded.site.ha_nodes == ("control1", "control2")
@@ -464,8 +464,8 @@ def test_nodes_and_machines_keep_clear_of_all_servers_and_boards() -> None:
 @pytest.mark.parametrize(
     ("words", "told"),
     [
-        ("--boards a,b", "--boards: is for a pair; add --controls 2"),
-        ("--controls 2 --boards a,a", "'a,a' is not two boards"),
+        ("--boards a,b", "--boards: is for an HA pair; add --controls 2"),
+        ("--controls 2 --boards a,a", "'a,a' is not two BMC addresses"),
         ("--controls 2 --boards a,10.20.0.1", "--boards: 10.20.0.1 is not free"),
         ("--controls 2 --board-user a:b", "'a:b' is not a user name"),
         ("--dns 192.0.2.53,ns2", "--dns: 'ns2'"),

@@ -60,8 +60,12 @@ def medium(site: Site, name: str = "") -> str:
     ("site", "install", "message"),
     [
         ("", f"proxy: '{PROXY}'", "does not belong here; write it as site.proxy"),
-        ("proxy: http://ada:not-real@squid.example.net:3128", "", "with a login is not supported"),
-        (f"proxy: {{url: '{PROXY}', login: vault_x}}", "", "with a login is not supported"),
+        (
+            "proxy: http://ada:not-real@squid.example.net:3128",
+            "",
+            "with credentials is not supported",
+        ),
+        (f"proxy: {{url: '{PROXY}', login: vault_x}}", "", "with credentials is not supported"),
         ("proxy: squid.example.net:3128", "", "write it like http://squid.example.org:3128"),
         ("proxy: https://squid.example.net:3128", "", "not the address of an HTTP proxy"),
         ("proxy: http://squid.example.net", "", "has no valid port"),

@@ -185,7 +185,7 @@ def test_the_password_of_a_login_is_hidden_in_logs() -> None:
 def test_a_login_of_a_mirror_gets_a_note(tmp_path: Path) -> None:
     mirror = f"mirrors: {{debian-12: {{url: 'https://ada:{TOKEN}@m.example.org'}}}}"
     found = notes(tmp_path, text("debian-12", "", mirror))
-    assert "b2ct makes no medium" in about(found, "install.mirrors.debian-12.url")[0]
+    assert "b2ct builds no USB key, ISO" in about(found, "install.mirrors.debian-12.url")[0]
     node = inventory(load_site(tmp_path)).host_variables["node1"]
     assert TOKEN not in str(node["precheck_repositories"])
 

@@ -82,7 +82,7 @@ def test_a_mount_is_not_inside_a_volume_of_the_pair(tmp_path: Path) -> None:
     mount = next(iter(check_text(text, tmp_path).ha.volumes.values())).mount
     (tmp_path / "site.yml").write_text(f"{text}nfs: {{{nfs(f'mount: {mount}/nfs')}}}\n")
     (problem,) = checked(tmp_path / "site.yml")[0]
-    assert "moves with the failover pair" in problem
+    assert "moves with the HA pair" in problem
 
 
 @pytest.mark.parametrize(

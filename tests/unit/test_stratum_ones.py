@@ -73,7 +73,7 @@ def test_an_own_list_that_drops_the_configuration_repository(tmp_path: Path) -> 
     assert advice(tmp_path, text, "cvmfs.") == [
         f"{line}: note: cvmfs.stratum_ones: it replaces b2ct's list, so the cache refuses servers"
         " of cvmfs-config.cern.ch, which has the clients' configuration, and clients go past the"
-        " cache; remove this key and put your own hosts into squid.destinations, or add"
+        " cache; remove this setting and put your own hosts into squid.destinations, or add"
         " cvmfs-stratum-one.cern.ch, cernvmfs.gridpp.rl.ac.uk, cvmfs-s1bnl.opensciencegrid.org,"
         " cvmfs-s1fnal.opensciencegrid.org"
     ]
@@ -113,7 +113,7 @@ def test_an_own_server_on_another_port(tmp_path: Path, server: str, *, refused: 
 def test_workers_of_squid_are_not_the_section_workers(tmp_path: Path) -> None:
     text, line = altered(HERE, section("squid: {workers: 4} #!"), SITE)
     (problem,) = told(tmp_path, text)
-    assert problem.startswith(f"{line}: squid.workers: unknown key 'workers'")
+    assert problem.startswith(f"{line}: squid.workers: unknown setting 'workers'")
     assert "destinations" in problem and "write it as" not in problem
 
 

@@ -273,7 +273,7 @@ def test_what_fat_cannot_hold_is_named_before_anything_is_written(tmp_path):
     (tree / "BIG.IMG").write_text("first part")
     (tree / "BIG.IMH").write_text("second part")
     base = joined_to_4_gib(changed(tmp_path, "-map", tree, "/x"))
-    error = refused(base, tmp_path, "cannot go on a FAT key")
+    error = refused(base, tmp_path, "cannot go on a USB key")
     for part in (
         "/x/BIG.IMG: 4.3 GB, but a file on FAT ends below 4 GiB",
         "/x/loop: a loop of symbolic links",
@@ -300,7 +300,7 @@ def test_links_to_files_become_files(tmp_path):
 def test_names_that_differ_only_by_case(tmp_path):
     (tmp_path / "empty").write_text("x")
     base = changed(tmp_path, "-map", tmp_path / "empty", "/.DiscInfo")
-    message = refused(base, tmp_path, "cannot go on a FAT key").message
+    message = refused(base, tmp_path, "cannot go on a USB key").message
     assert "/.discinfo: differs only by case from .DiscInfo" in message
 
 

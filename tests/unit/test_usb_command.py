@@ -34,7 +34,7 @@ def machine(tmp_path):
 
 def test_without_a_stick_the_list_says_so(machine):
     result = run(machine.host, "list")
-    assert (result.exit_code, result.output) == (0, "no USB stick is plugged in\n")
+    assert (result.exit_code, result.output) == (0, "no USB key is plugged in\n")
 
 
 def test_the_list_shows_what_to_type_and_what_is_refused(machine):
@@ -111,7 +111,7 @@ def test_the_result_is_there_for_programs(stick, image):
     ("arguments", "says"),
     [
         ((), "must be confirmed, but b2ct does not run in a terminal"),
-        (("--consent", "Ultra Fit 4C539999"), "but the stick is 'Ultra Fit 4C530001'"),
+        (("--consent", "Ultra Fit 4C539999"), "but the USB key is 'Ultra Fit 4C530001'"),
     ],
 )
 def test_without_the_right_confirmation_nothing_is_written(stick, image, arguments, says):
@@ -167,7 +167,7 @@ main(["usb", "write", *sys.argv[2:]], obj=Host(root / "sys", root / "dev", root 
 def test_at_a_terminal_model_and_serial_are_typed_back(stick, image, answer, code):
     argv = ["-c", _TYPED, str(stick.machine.root), str(image), str(stick.link)]
     child = pexpect.spawn(sys.executable, argv, encoding="utf-8", timeout=FAR_S)
-    child.expect("All data on this stick will be lost")
+    child.expect("All data on this USB key will be lost")
     child.expect("SanDisk Ultra Fit, serial 4C530001")
     child.expect("Type its model and serial number")
     child.sendline(answer)
@@ -189,7 +189,7 @@ def test_servers_that_a_key_has_noted_are_not_lost_unseen(stick, image, tmp_path
         device.write((tmp_path / "key.img").read_bytes())
     argv = ["-c", _TYPED, str(stick.machine.root), str(image), str(stick.link)]
     child = pexpect.spawn(sys.executable, argv, encoding="utf-8", timeout=FAR_S)
-    child.expect_exact("servers noted on it: 2 (b2ct discover adds them to site.yml)")
+    child.expect_exact("servers recorded on it: 2 (b2ct discover adds them to site.yml)")
     child.sendline("no")
     child.expect(pexpect.EOF)
     child.close()

@@ -49,7 +49,7 @@ APPLES = [
         "  others: {purpose: private, nat: true, ipv4: {subnet: 10.9.0.0/24, gateway: 10.9.0.1,"
         " vm_ranges: [{first: 10.9.0.2, last: 10.9.0.9}]}} #!\ninstall:\n",
         "networks.others.nat: a second network with NAT, beside 'machines' on line 30; keep one; it"
-        " has room for all virtual machines",
+        " has enough addresses for all VMs",
     ),
     Apple(
         "a_vlan",
@@ -69,7 +69,7 @@ APPLES = [
         "      subnet: 10.213.0.0/22\n      gateway: 10.213.0.1\n",
         "  machines: #!\n    purpose: private\n    nat: true\n    ipv4:\n"
         "      subnet: 10.213.0.0/22\n",
-        "networks.machines: a network with NAT needs addresses for virtual machines, and one for"
+        "networks.machines: a network with NAT needs addresses for VMs, and one for"
         " their gateway; write ipv4: {subnet: 10.213.0.0/22, gateway: 10.213.0.1, vm_ranges:"
         " [{first: 10.213.0.10, last: 10.213.3.254}]}",
     ),
@@ -78,7 +78,7 @@ APPLES = [
         "  node2:\n    roles: [hypervisor]\n",
         "  node2: #!\n    attach: {machines: {device: eno2}}\n    nics: [eno2]\n"
         "    roles: [hypervisor]\n",
-        "nodes.node2: node2 is attached to 'machines', which is for virtual machines only; remove"
+        "nodes.node2: node2 is attached to 'machines', which is for VMs only; remove"
         " machines from attach and addresses, or remove its nat",
     ),
     Apple(

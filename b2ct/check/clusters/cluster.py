@@ -130,9 +130,9 @@ def fenced(report: Report) -> None:
         if not site.resolved[name].fence:
             report.problem(
                 ("nodes", name),
-                f"no fencing: the members of the {what} cannot switch {name} off, and its data"
-                " would stay locked, or two nodes would write them",
-                "add fence: with its management board (docs/explanation/shared-storage.md), or"
+                f"no fencing: the members of the {what} cannot switch {name} off, so its data "
+                "would stay locked, or two nodes would write to it",
+                "add fence: with its BMC (docs/explanation/shared-storage.md), or"
                 " remove the section"
                 f" {what}",
                 depends_on=[(what,), ("hardware",)],

@@ -96,7 +96,7 @@ def local(report: Report) -> None:
         if name not in servers:
             report.problem(
                 ("mariadb", "nodes"),
-                f"{name} runs OpenNebula, which reaches the database on its own machine only",
-                f"add {name}, or leave the key out",
+                f"{name} runs OpenNebula, which reaches the database on its own node only",
+                f"add {name}, or remove this setting",
                 depends_on=[("nodes", name), ("opennebula", "database")],
             )

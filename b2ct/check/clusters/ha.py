@@ -41,12 +41,12 @@ def nodes(report: Report) -> None:
     if site.ha is None:
         return
     named = with_paths(("ha", "nodes"), site.ha.nodes)
-    again = "name the other node of the pair"
+    again = "name the other node of the HA pair"
     check_names(report, "nodes", named, again=again, fits=lambda *one: _controls(report, *one))
     if len(site.ha_nodes) != 2:
         report.problem(
             ("ha", "nodes") if site.ha.nodes else ("ha",),
-            f"a failover pair is two nodes, not {len(site.ha_nodes)}",
+            f"an HA pair is two nodes, not {len(site.ha_nodes)}",
             "name the two under nodes; for three or more use OpenNebula's own high availability",
             depends_on=[("nodes",)],
         )
@@ -85,7 +85,7 @@ def engine(report: Report) -> None:
             report.problem(
                 ("ha", "engine"),
                 f"{name} runs {node.release.title}, for which Heartbeat is not packaged",
-                "use pacemaker, or leave the key out",
+                "use pacemaker, or remove this setting",
                 depends_on=[("nodes", name, "release"), ("install", "release")],
             )
             return
@@ -101,7 +101,7 @@ def one_cluster(report: Report) -> None:
             report.problem(
                 ("ha",),
                 f"{name} is in the hypervisors' cluster too",
-                "make the pair of two nodes that are not hypervisors",
+                "choose two nodes that are not hypervisors for the HA pair",
                 depends_on=[("nodes", name), ("cluster",)],
             )
 
@@ -124,9 +124,9 @@ def fencing(report: Report) -> None:
                 report.problem(
                     (*path, "agent"),
                     f"{device.agent} leaves {name} running (it {effect}):"
-                    " both nodes of the failover pair would write to their own disks",
-                    "use an agent that cuts the power: that of the management board, such as"
-                    " fence_ipmilan or fence_redfish, or that of the power outlet",
+                    " both nodes of the HA pair would write to their own disks",
+                    "use an agent that cuts the power: one for the BMC, such as"
+                    " fence_ipmilan or fence_redfish, or one for the PDU",
                     depends_on=[("nodes", name), ("ha",)],
                 )
         if not site.resolved[name].fence:
@@ -148,7 +148,7 @@ def address(report: Report) -> None:
     if site.ha.address not in moving:
         report.problem(
             ("ha", "address"),
-            f"the network {service!r} has no service address {site.ha.address!r}",
+            f"the network {service!r} has no virtual IP {site.ha.address!r}",
             did_you_mean(site.ha.address, moving)
             if moving
             else f"add it under networks.{service}.service_addresses",
@@ -157,7 +157,7 @@ def address(report: Report) -> None:
     elif isinstance(moving[site.ha.address], IPv6Address):
         report.problem(
             ("ha", "address"),
-            f"{moving[site.ha.address]} is an IPv6 address, the pair moves IPv4 only",
+            f"{moving[site.ha.address]} is an IPv6 address, but the HA pair moves IPv4 only",
             "name an IPv4 address under service_addresses",
             depends_on=[("networks", service)],
         )
@@ -346,7 +346,7 @@ def _database_of_opennebula(report: Report) -> None:
     if site.mariadb.mode is DatabaseMode.GALERA:
         report.problem(
             ("ha",),
-            "a Galera cluster has its own copies on all nodes: a failover pair moves one server",
+            "a Galera cluster has its own copies on all nodes: an HA pair moves one server",
             "write mariadb: {mode: single}, or remove this section",
             depends_on=[("mariadb", "mode")],
         )
@@ -368,8 +368,8 @@ def _database_of_opennebula(report: Report) -> None:
     if site.mariadb.nodes:
         report.problem(
             ("mariadb", "nodes"),
-            "the database moves with the failover pair",
-            "remove this key, or the section ha",
+            "the database moves with the HA pair",
+            "remove this setting, or the section ha",
             depends_on=[("ha",)],
         )
 

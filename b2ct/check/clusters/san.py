@@ -113,7 +113,7 @@ def transport(report: Report) -> None:
         if lun.paths > most:
             report.problem(
                 (*path, "paths"),
-                f"{most} login{'s' * (most != 1)} cannot make {lun.paths} paths",
+                f"{most} login{'s' * (most != 1)} cannot provide {lun.paths} paths",
                 "name another portal in san.iscsi, or write fewer paths",
                 depends_on=[("san", "iscsi")],
             )
@@ -196,7 +196,7 @@ def journals(report: Report) -> None:
     if not _LEAST_JOURNAL <= size <= _MOST_JOURNAL:
         report.problem(
             ("san", "filesystem", "journal_size"),
-            f"gfs2_jadd, which adds journals for new members, cannot make one of"
+            f"gfs2_jadd, which adds journals for new members, cannot create one of"
             f" {format_size(size)}",
             "write 32MiB to 1GiB; 128MiB is usual",
         )
@@ -243,8 +243,8 @@ def datastores(report: Report) -> None:
     if not used & set(drivers):
         report.note(
             ("san", "driver"),
-            f"no datastore of OpenNebula has the transfer driver {' or '.join(drivers)}, so its"
-            " virtual machines do not use the SAN",
+            f"no OpenNebula datastore has the transfer driver {' or '.join(drivers)}, so its"
+            " VMs do not use the SAN",
             "add one under opennebula.datastores (docs/explanation/shared-storage.md)",
             depends_on=[("opennebula",)],
         )

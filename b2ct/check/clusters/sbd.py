@@ -30,9 +30,8 @@ def agents(report: Report) -> None:
             if name in site.ha_nodes:
                 report.problem(
                     (*path, "agent"),
-                    f"{SBD_AGENT} is for members of the cluster, and {name} is one of the failover"
-                    " pair",
-                    f"give {name} a fence: of its own, with its management board",
+                    f"{SBD_AGENT} is for members of the cluster, and {name} is in the HA pair",
+                    f"give {name} a fence: of its own, with its BMC",
                     depends_on=[("nodes", name), ("ha",)],
                 )
             elif path not in judged:
@@ -91,8 +90,8 @@ def members(report: Report) -> None:
         report.note(
             _SBD,
             f"control nodes see none of its disks and cannot switch off {short_list(only)}:"
-            " OpenNebula does not start their virtual machines elsewhere",
-            "write the management board as the first entry of fence, and this as the second",
+            " OpenNebula does not start their VMs elsewhere",
+            "write the BMC as the first entry of fence, and this as the second",
             depends_on=depends,
         )
 
@@ -178,7 +177,8 @@ def times(report: Report) -> None:
     elif 5 * timeouts.fence <= 6 * timeouts.msgwait:
         report.problem(
             (*_SBD, "fence_timeout"),
-            f"Pacemaker would give up after {timeouts.fence} s, before a pill counts as taken"
+            f"Pacemaker would give up after {timeouts.fence} s, before a poison pill counts "
+            "as delivered"
             f" ({timeouts.msgwait} s)",
             f"write at least {6 * timeouts.msgwait // 5 + 1}, or leave it out",
             depends_on=[(*_SBD, "msgwait"), (*_SBD, "watchdog_timeout"), ("san",)],

@@ -87,7 +87,7 @@ def _clashes(site: Site, name: str, path: str) -> Iterator[tuple[str, str]]:
         for mount in replicated_mounts(site, node):
             if nested(mount, path):
                 yield (
-                    f"{mount} moves with the failover pair, and would hide {path} or be hidden",
+                    f"{mount} moves with the HA pair, and would hide {path} or be hidden",
                     "write DATASTORE_LOCATION: /srv/datastores under opennebula.settings, and"
                     " mount there"
                     " (see docs/how-to/use-nfs-for-datastores.md, With an HA pair)",
@@ -107,7 +107,7 @@ def nfs_options(report: Report) -> None:
             elif option in ("soft", "softerr"):
                 report.note(
                     path,
-                    "while the server is away, writes of virtual machines fail instead of waiting,"
+                    "while the server is unreachable, VMs' writes fail instead of waiting,"
                     " which can damage their file systems",
                     "remove it",
                 )

@@ -58,9 +58,9 @@ def guests(report: Report) -> None:
         names = short_list([repr(one.name) for one in forging or beside])
         report.note(
             path,
-            f"the virtual machines of {names} are on the network over which the nodes reach it: "
+            f"the VMs of {names} are on the network over which the nodes reach it: "
             + (f"they {harm}" if forging else harm),
-            f"{remedy}, or keep virtual machines off that network",
+            f"{remedy}, or keep VMs off that network",
             depends_on=_SECTIONS,
         )
 

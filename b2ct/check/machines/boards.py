@@ -28,7 +28,7 @@ def settings(report: Report) -> None:
             key, example = ("user", "NAME") if board.url else ("url", "https://HOST")
             report.problem(
                 path,
-                f"the board of {name} has no {key}, and its fence devices do not name exactly one",
+                f"the BMC of {name} has no {key}, and its fence devices do not name exactly one",
                 f"add {key}: {example}",
                 depends_on=[
                     (*machine, part)

@@ -17,7 +17,7 @@ def names(report: Report) -> None:
         report.note(
             ("nodes", unnamed[0]),
             f"the building of {short_list(unnamed)} is not named, unlike that of other nodes",
-            "add building: NAME; b2ct evacuate would move machines there",
+            "add building: NAME; b2ct evacuate would move VMs there",
             depends_on=[("nodes", name, "building") for name in unnamed],
         )
 
@@ -36,7 +36,7 @@ def lost_with(site: Site, nodes: Sequence[str]) -> Iterator[tuple[str, str, str]
     """Iterate over the redundant services that need one of some nodes: section, name and remedy."""
     directors = site.lvs.directors if site.lvs else ()
     for section, service, members in (
-        ("ha", "both nodes of the failover pair", site.ha_nodes),
+        ("ha", "both nodes of the HA pair", site.ha_nodes),
         ("lvs", "both directors", directors),
     ):
         if members and set(members) <= set(nodes):

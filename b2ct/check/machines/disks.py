@@ -55,7 +55,7 @@ def selectors(report: Report) -> None:
                 members = drive is disk and disk.raid is not None
                 report.problem(
                     _path(setup, keys),
-                    "no key selects the disk",
+                    "no setting selects the disk",
                     "add members, or rule and count"
                     if members
                     else "add by_id, by_path, serial or rule",
@@ -118,7 +118,7 @@ def _array_problem(group: VolumeGroup, disk: Disk) -> tuple[str, str, str] | Non
     if disk.raid is None:
         hint = "add raid:, such as raid: 1 for a mirror, or select one disk"
         several = bool(disk.members) or number > 1
-        return (listing, "several disks need a level of RAID", hint) if several else None
+        return (listing, "several disks need a RAID level", hint) if several else None
     if group.key is None and disk.raid != 1:
         hint = "write raid: 1, and put other levels below disks:, for the volumes with data"
         return "raid", f"a server cannot start from one disk of a RAID {disk.raid}", hint
@@ -148,8 +148,8 @@ def _names(report: Report, setup: Setup, keys: YamlPath, disk: Disk, drive: Driv
         if drive.by_id.startswith("usb-"):
             report.problem(
                 path,
-                f"{drive.by_id!r} is a USB device, like the install key",
-                "name the fixed disk of the machine",
+                f"{drive.by_id!r} is a USB device, like the USB key",
+                "name the fixed disk of the server",
             )
         elif drive.by_id.startswith("md-"):
             report.problem(
@@ -178,8 +178,8 @@ def _names(report: Report, setup: Setup, keys: YamlPath, disk: Disk, drive: Driv
         if "-usb" in drive.by_path:
             report.problem(
                 path,
-                f"{drive.by_path!r} is a USB device, like the install key",
-                "name the fixed disk of the machine",
+                f"{drive.by_path!r} is a USB device, like the USB key",
+                "name the fixed disk of the server",
             )
         elif re.search(r"-part\d+$", drive.by_path):
             report.problem(path, f"{drive.by_path!r} is a partition", "name the whole disk")
@@ -202,7 +202,7 @@ def _kernel_name(report: Report, path: YamlPath, disk: Disk, device: str) -> Non
     if disk.consent_to_unstable_name:
         report.note(
             path,
-            f"{device!r} may be another disk at the next boot, even a USB stick",
+            f"{device!r} may be another disk at the next boot, even a USB key",
             "by_id, by_path, serial and rule stay the same",
         )
     else:
@@ -238,7 +238,7 @@ def _rule(report: Report, setup: Setup, keys: YamlPath, disk: Disk, rule: DiskRu
         wrong = f"more or fewer than {disk.count}" if disk.count else "two"
         report.note(
             path,
-            f"the rule takes any {kind}; a machine with {wrong} of them will refuse to install",
+            f"the rule takes any {kind}; a server with {wrong} of them will refuse to install",
             "add min_size and max_size",
         )
 
@@ -278,5 +278,5 @@ def _one_owner(
         report.problem(
             path,
             f"the drive {value!r} already belongs to another node, on line {report.line(earlier)}",
-            "read each machine's own with: lsblk -do +SERIAL",
+            "read each server's serial number with: lsblk -do +SERIAL",
         )

@@ -41,7 +41,7 @@ def _device(report: Report, path: YamlPath, device: FenceDevice) -> None:
             report.problem(place, f"b2ct itself sets {name}", "remove it")
     if agent in BOARD_AGENTS and "ip" not in device.options:
         report.problem(
-            (*path, "options"), f"{agent} needs the address of the board", "add ip: ADDRESS"
+            (*path, "options"), f"{agent} needs the address of the BMC", "add ip: ADDRESS"
         )
     if device.with_previous and path[-1] == 0:
         report.problem(
@@ -71,7 +71,7 @@ def targets(report: Report) -> None:
                     path,
                     f"{address} is an address of {own[address]} itself, which does not answer when"
                     " it must be switched off",
-                    "write the address of its management board",
+                    "write the address of its BMC",
                     depends_on=[("nodes", own[address])],
                 )
 

@@ -92,7 +92,7 @@ def admins(report: Report) -> None:
             report.problem(
                 path,
                 f"{admin.name!r} is already an admin, on line {line}",
-                "put all keys of one person in one entry",
+                "put all ssh keys of one person in one entry",
             )
         elif admin.name in taken:
             report.problem(path, f"{admin.name!r} is a system account", "choose another login name")
@@ -115,7 +115,7 @@ def _keys(report: Report, position: int) -> None:
             report.problem(
                 path,
                 f"an RSA key of {bits} bits, which sshd of EL 9 and later refuses",
-                "make a new one with: ssh-keygen -t ed25519",
+                "create a new one with: ssh-keygen -t ed25519",
             )
     _legacy_keys(report, position)
 

@@ -45,7 +45,7 @@ def backups(report: Report) -> None:
     if kept and debian:
         report.note(
             (_CLOUD, "datastores", kept[0]),
-            f"incremental backups of running machines can fail on {short_list(debian)}: the"
+            f"incremental backups of running VMs can fail on {short_list(debian)}: the"
             " AppArmor profiles of Debian's libvirt forbid merging snapshots",
             f"make full backups, or set opennebula_node_apparmor: false (see {_PAGE}, AppArmor)",
             depends_on=[("nodes",), ("install",)],

@@ -51,7 +51,7 @@ def names(report: Report) -> None:
         elif name in ("localhost", "localhost4", "localhost6"):
             report.problem(
                 ("nodes", name),
-                f"{name!r} means the local machine on every machine",
+                f"{name!r} always means the local host",
                 "choose another name",
             )
 
@@ -64,15 +64,15 @@ def macs(report: Report) -> None:
             path: YamlPath = ("nodes", name, "macs", card)
             if mac == "00:00:00:00:00:00":
                 report.problem(
-                    path, f"{mac} is not the address of a network card", "read it with: ip link"
+                    path, f"{mac} is not the MAC address of a NIC", "read it with: ip link"
                 )
             elif mac in seen:
                 _, other, _, other_card = seen[mac]
                 report.problem(
                     path,
-                    f"{mac} is already the address of {other}'s card {other_card},"
+                    f"{mac} is already the address of {other}'s NIC {other_card},"
                     f" on line {report.line(seen[mac])}",
-                    "read each card's own with: ip link",
+                    "read each NIC's MAC address with: ip link",
                 )
             seen.setdefault(mac, path)
 
@@ -88,7 +88,7 @@ def serials(report: Report) -> None:
         if plain.strip("._-") in _FILLERS or len(set(plain)) == 1:
             report.problem(
                 path,
-                f"{node.serial!r} is a placeholder that many machines have",
+                f"{node.serial!r} is a placeholder that many servers have",
                 "remove it, and write the MAC addresses under macs:",
             )
         elif plain in seen:
@@ -96,7 +96,7 @@ def serials(report: Report) -> None:
             report.problem(
                 path,
                 f"{node.serial!r} is already the serial number of {seen[plain]}, on line {line}",
-                "read each machine's own with: dmidecode -s system-serial-number",
+                "read each server's serial number with: dmidecode -s system-serial-number",
             )
         seen.setdefault(plain, name)
 

@@ -34,8 +34,8 @@ def passthrough(report: Report) -> None:
         kernel = node.kernel
         if report.site.nodes[name].passthrough and Role.HYPERVISOR not in node.roles:
             found["nodes", name, "passthrough"] = (
-                f"{name} runs no virtual machines",
-                "remove this key, or give the node the role hypervisor",
+                f"{name} runs no VMs",
+                "remove this setting, or give the node the role hypervisor",
             )
         if kernel.passthrough and node.release.legacy:
             found[_path(report, name, "passthrough")] = (
@@ -130,7 +130,7 @@ def filters(report: Report) -> None:
         if not site.opennebula.line.host_pci_filter:
             message = f"OpenNebula {site.opennebula.version} ignores this attribute"
         elif passing:
-            message = f"this replaces the filter that b2ct makes for {name}"
+            message = f"this replaces the filter that b2ct generates for {name}"
         else:
             message = "this only narrows what OpenNebula's probe reports, by default no device"
         report.note(

@@ -70,7 +70,7 @@ def outlets(report: Report) -> None:
                     f"{outlet} would switch off {owner.node} as well as {name}",
                     "give each node its own outlet in the option plug"
                     if outlet.name
-                    else "write each node's own board, or {node} in its name",
+                    else "write each node's own BMC, or {node} in its name",
                     depends_on=[("nodes", owner.node), ("hardware",)],
                 )
 

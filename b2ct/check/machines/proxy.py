@@ -25,7 +25,7 @@ def legacy(report: Report) -> None:
     for position, package in enumerate(site.install.packages):
         used[(*_PACKAGES, position, "repository")] = package.repository
     for path in (path for path, value in used.items() if value and old):
-        hint = "remove this key, or put those nodes into a site of their own"
+        hint = "remove this setting, or put those nodes into a site of their own"
         report.problem(path, f"this is not supported for {old}", hint, depends_on=RELEASE_PATHS)
 
 
@@ -55,7 +55,7 @@ def proxy(report: Report) -> None:
                 (*_REPOSITORIES, position, "gpg_key"),
                 "only one of url and gpg_key is reached through the proxy, but dnf fetches both"
                 " in the same way",
-                "put the key on the repository's server",
+                "put the GPG key on the repository's server",
                 depends_on=[_PROXY, ("networks",), *RELEASE_PATHS],
             )
     if (site.workers or site.cvmfs.clients) and not site.with_role(Role.CACHE):
@@ -76,7 +76,7 @@ def authorities(report: Report) -> None:
             path, name = ("site", "trust", position), one.subject.rfc4514_string()
             limits = (e.value for e in one.extensions if isinstance(e.value, x509.BasicConstraints))
             if one.issuer != one.subject and not any(limit.ca for limit in limits):
-                hint = f"give that of its authority, {one.issuer.rfc4514_string()}"
+                hint = f"give the certificate of its CA, {one.issuer.rfc4514_string()}"
                 report.fault(path, f"{name} is the certificate of a server or person", hint)
             elif one.not_valid_after_utc < datetime.now(UTC):
                 when = f"{one.not_valid_after_utc:%Y-%m-%d}"
@@ -101,7 +101,7 @@ def packages(report: Report) -> None:
             )
         elif len(wanted) > 1:
             message = f"the repository {package.repository!r} is for the other family"
-            report.problem((*path, "family"), message, "remove this key")
+            report.problem((*path, "family"), message, "remove this setting")
         elif package.is_group and (Family.DEBIAN in wanted or Family.EL not in families):
             report.problem(
                 path,

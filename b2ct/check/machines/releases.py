@@ -19,7 +19,7 @@ def legacy(report: Report) -> None:
             continue
         message = f"{release.title} has had no security updates for years"
         if install.allow_legacy:
-            report.note(path, message, "keep such machines off public networks")
+            report.note(path, message, "keep such nodes off public networks")
         else:
             report.problem(
                 path,
@@ -60,7 +60,8 @@ def ansible(report: Report) -> None:
             major, minor = _parts(before)
             report.note(
                 path,
-                f"media can be made, but ansible-core {ours} of this machine cannot manage the"
+                f"install media can be built, but ansible-core {ours} on this workstation "
+                "cannot manage the"
                 f" packages of {release.title}: its dnf has Python 3.6",
                 f"before you deploy: pip install 'ansible-core~={major}.{minor - 1}.0' (no longer"
                 " maintained); or choose EL 9",

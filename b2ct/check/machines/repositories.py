@@ -54,7 +54,7 @@ def addresses(report: Report) -> None:
             message = "apt does not replace dnf's variables in url and gpg_key"
             hint = "write {major} and {arch}, or add family: el"
         elif listed and (one.login or split_login(one.url)[1]):
-            message = "dnf would send the login to every mirror of this list"
+            message = "dnf would send the credentials to every mirror of this list"
             hint = "give the folder that holds repodata on one server"
         elif not listed and _is_below_top(one, debian=debian):
             message = "this is not the top folder of a repository"

@@ -45,7 +45,7 @@ def version(report: Report) -> None:
         report.note(
             _VERSION,
             f"b2ct does not know OpenNebula {cloud.version}, and sets it up like {NEWEST.name}",
-            "check that the vendor publishes it for your releases, or update b2ct",
+            "check that OpenNebula publishes it for your releases, or update b2ct",
         )
     elif cloud.version not in LINES:
         say = report.note if cloud.has_own_repository else report.problem
@@ -110,9 +110,10 @@ def logins(report: Report) -> None:
         else:
             report.note(
                 path,
-                "the address contains a password or token, so b2ct makes no medium or image that"
+                "the address contains a password or token, so b2ct builds no USB key, ISO "
+                "or image that"
                 " needs it",
-                "use a mirror that admits the site's addresses without a login",
+                "use a mirror that admits the site's addresses without credentials",
             )
 
 

@@ -106,12 +106,12 @@ def places(report: Report) -> None:
                     did_you_mean(volume.disk, disks)
                     if disks
                     else f"add disks: {{{volume.disk}: {{by_path: …}}}} beside volumes:, or remove"
-                    " this key for the system's disk",
+                    " this setting for the system's disk",
                     depends_on=depends,
                 )
             elif volume.disk is not None and volume.mount in {"/", "/usr"}:
                 report.problem(
-                    path, f"{volume.mount} must be on the system's disk", "remove this key"
+                    path, f"{volume.mount} must be on the system's disk", "remove this setting"
                 )
         if any(volume.disk not in {None, *disks} for volume in volumes.values()):
             continue
@@ -134,7 +134,7 @@ def options(report: Report) -> None:
             path = (*setup.path("volumes", name), "options")
             if volume.options and volume.purpose not in _MOUNTED:
                 report.problem(
-                    path, f"a {volume.purpose.value} volume is not mounted", "remove this key"
+                    path, f"a {volume.purpose.value} volume is not mounted", "remove this setting"
                 )
                 continue
             for option in volume.options:
@@ -205,11 +205,13 @@ def _one(report: Report, path: YamlPath, name: str, volume: Volume) -> None:
     else:
         if volume.mount is not None:
             report.problem(
-                (*path, "mount"), f"a {purpose} volume is not mounted", "remove this key"
+                (*path, "mount"), f"a {purpose} volume is not mounted", "remove this setting"
             )
         if volume.filesystem is not None:
             report.problem(
-                (*path, "filesystem"), f"a {purpose} volume has no file system", "remove this key"
+                (*path, "filesystem"),
+                f"a {purpose} volume has no file system",
+                "remove this setting",
             )
     if _LVM_OWN.fullmatch(name):
         report.problem(path, f"names such as {name!r} are reserved by LVM", "choose another name")
@@ -218,7 +220,7 @@ def _one(report: Report, path: YamlPath, name: str, volume: Volume) -> None:
         if top == "/boot":
             report.problem(
                 (*path, "mount"),
-                f"b2ct makes {volume.mount} itself, outside of LVM, where firmware can read it",
+                f"b2ct creates {volume.mount} itself, outside of LVM, where firmware can read it",
                 "remove this volume",
             )
         elif top in _NOT_APART:
@@ -327,13 +329,13 @@ def _keep(report: Report, setup: Setup, group: VolumeGroup, name: str) -> None:
         report.problem(
             path,
             f"a {volume.purpose.value} volume is always created again",
-            "remove this key" + (": DRBD copies the data from the other node" if drbd else ""),
+            "remove this setting" + (": DRBD copies the data from the other node" if drbd else ""),
         )
     elif mount in _INSTALLED or mount.startswith("/usr/"):
         report.problem(
             path,
             f"{mount} gets the files of the new system, so it cannot keep the old ones",
-            "remove this key, and give the data a volume of their own, such as /srv",
+            "remove this setting, and give the data a volume of their own, such as /srv",
         )
     elif on_el and group.key:
         if others := [other for other in group.volumes if other not in group.kept]:
@@ -347,7 +349,8 @@ def _keep(report: Report, setup: Setup, group: VolumeGroup, name: str) -> None:
     elif on_el:
         report.note(
             path,
-            "the installer of Enterprise Linux erases this volume, because only keys with a system"
+            "the installer of Enterprise Linux erases this volume, because only USB keys "
+            "with a system"
             " image keep data, and they install Debian",
             "save the data elsewhere before you install such a server again",
             depends_on=[("install", "release")],

@@ -152,9 +152,9 @@ def _usable(
     elif address in vips:
         report.problem(
             path,
-            f"{address} is the service address {vips[address][-1]!r}"
+            f"{address} is the virtual IP {vips[address][-1]!r}"
             f" of line {report.line(vips[address])}",
-            "service addresses move between nodes: choose a free one for the node",
+            "virtual IPs move between nodes: choose a free one for the node",
         )
     elif span:
         report.problem(
@@ -231,8 +231,8 @@ def service_address(report: Report) -> None:
         elif not addresses.fixed and not _asker_is_known(site, node, service):
             report.problem(
                 path,
-                "a DHCP server cannot reserve an address for a card whose MAC address is unknown",
-                "add the card's MAC address to macs:, or write the node's address",
+                "a DHCP server cannot reserve an address for a NIC whose MAC address is unknown",
+                "add the NIC's MAC address to macs:, or write the node's address",
                 depends_on=[*depends, ("nodes", name, "macs")],
             )
 

@@ -22,17 +22,15 @@ def bonds(report: Report) -> None:
         for name, bond in setup.hardware.bonds.items():
             path = setup.path("bonds", name)
             if name in setup.hardware.nics:
-                report.problem(path, f"{name!r} is a network card too", "choose another name")
+                report.problem(path, f"{name!r} is a NIC too", "choose another name")
             for position, card in enumerate(bond.members):
                 place = (*path, "members", position)
                 if card in member_of:
                     report.problem(
-                        place, f"card {card!r} is already in {member_of[card]}", "remove one"
+                        place, f"NIC {card!r} is already in {member_of[card]}", "remove one"
                     )
                 elif card in setup.hardware.bonds:
-                    report.problem(
-                        place, f"{card!r} is a bond itself", "list the network cards themselves"
-                    )
+                    report.problem(place, f"{card!r} is a bond itself", "list the NICs themselves")
                 member_of.setdefault(card, name)
             for option, message, hint in option_problems(bond.mode, bond.options, bond.members):
                 report.problem((*path, "options", option), message, hint, depends_on=[path])
@@ -97,7 +95,7 @@ def addresses_of_cards(report: Report) -> None:
                 if card not in listed | in_use:
                     report.problem(
                         ("nodes", name, "macs", card),
-                        f"unknown network card {card!r} on {name}",
+                        f"unknown NIC {card!r} on {name}",
                         _card_hint(card, listed, "list it in nics:"),
                         depends_on=[*setup.depends_on("nics"), *setup.depends_on("attach")],
                     )
@@ -118,7 +116,7 @@ def _missing_card(report: Report, setup: Setup, device: str, names: list[str]) -
     path = _place_of(setup, device)
     report.problem(
         path,
-        f"unknown network card {device!r} on {short_list(names)}",
+        f"unknown NIC {device!r} on {short_list(names)}",
         _card_hint(device, known, "list it in nics: or give its MAC address in macs:"),
         depends_on=[
             *setup.depends_on("nics"),
@@ -171,7 +169,7 @@ def attachments(report: Report) -> None:
                 report.problem(
                     (*path, "device"),
                     f"{device!r} already carries {untagged[device]!r} untagged",
-                    "give one of the two networks a vlan:, or another card",
+                    "give one of the two networks a vlan:, or another NIC",
                     depends_on=[("networks", network), ("networks", untagged[device])],
                 )
             untagged.setdefault(device, network)
@@ -207,7 +205,7 @@ def bridges(report: Report) -> None:
                 )
             elif bridge in taken:
                 report.problem(
-                    path, f"{bridge!r} is a card or bond of the machine", "choose another name"
+                    path, f"{bridge!r} is a NIC or bond of the server", "choose another name"
                 )
             seen.setdefault(bridge, network)
             bond = hardware.bonds.get(attachment.device)

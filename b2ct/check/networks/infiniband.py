@@ -76,7 +76,7 @@ def cards(report: Report) -> None:
             for card in filter(_CARD.match, bond.members if bond else (attachment.device,)):
                 report.fault(
                     (*setup.path("attach", name), "device"),
-                    f"{card!r} is the name of an InfiniBand card, and {name!r} would be set up as"
+                    f"{card!r} is the name of an InfiniBand NIC, and {name!r} would be set up as"
                     " Ethernet",
                     f"add infiniband: {{mode: datagram}} to networks.{name}",
                     depends_on=[("networks", name)],
@@ -89,15 +89,15 @@ def _card(report: Report, setup: Setup, network: str) -> None:
     assert infiniband is not None
     path, device = setup.path("attach", network), attach[network].device
     if attach[network].bridge:
-        hint = "remove it; virtual machines can get the card by PCI passthrough"
-        report.problem((*path, "bridge"), "a bridge cannot have an InfiniBand card", hint)
+        hint = "remove it; VMs can get the NIC by PCI passthrough"
+        report.problem((*path, "bridge"), "a bridge cannot have an InfiniBand NIC", hint)
     if device in setup.hardware.bonds:
-        report.problem((*path, "device"), "bonds of InfiniBand are not supported", "name one card")
+        report.problem((*path, "device"), "bonds of InfiniBand are not supported", "name one NIC")
     for other in (name for name in attach if name != network and attach[name].device == device):
         report.problem(
             (*setup.path("attach", other), "device"),
-            f"{device!r} is the InfiniBand card of {network!r}",
-            "name another card",
+            f"{device!r} is the InfiniBand NIC of {network!r}",
+            "name another NIC",
         )
     for release in setup.releases:
         if release.legacy:
@@ -117,7 +117,7 @@ def _card(report: Report, setup: Setup, network: str) -> None:
         if device in node.macs:
             report.problem(
                 ("nodes", name, "macs", device),
-                "an InfiniBand card has no MAC address, and is found by its name",
+                "an InfiniBand NIC has no MAC address, and is found by its name",
                 "list it in nics: instead",
             )
         if any(link.network_name == network and not link.is_service for link in node.install_links):
@@ -140,6 +140,6 @@ def virtual_networks(report: Report) -> None:
         if (below and below.infiniband) or (one.phydev in devices and one.driver != VXLAN):
             report.problem(
                 path_of(site, one),
-                "virtual machines need Ethernet, and this network is on InfiniBand",
-                "use another network, or give them the card by PCI passthrough",
+                "VMs need Ethernet, and this network is on InfiniBand",
+                "use another network, or give them the NIC by PCI passthrough",
             )

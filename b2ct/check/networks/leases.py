@@ -195,7 +195,7 @@ def _taken(report: Report, pool: _Pool, holders: list[_Holder]) -> bool:
             report.problem(
                 pool.path,
                 f"{pool} holds {holder.address}, {holder.title} on line {report.line(holder.path)}",
-                "shorten or move the range, or a virtual machine will take the address",
+                "shorten or move the range, or a VM will take the address",
                 depends_on=[holder.path],
             )
         return True
@@ -212,7 +212,7 @@ def _twice(report: Report, pool: _Pool, earlier: list[_Pool]) -> bool:
             return True  # reported with the vm_ranges, or with their subnets
         message = f"{pool} overlaps {other} of {two.name!r} on line {report.line(other.path)}"
         if _are_apart(one, two):
-            hint = "that works only as long as no router or machine is on both networks"
+            hint = "that works only as long as no router or VM is on both networks"
             report.note(pool.path, message, hint)
         else:
             hint = "OpenNebula would hand addresses out twice: give each its own ranges"
@@ -267,7 +267,7 @@ def _services(site: Site) -> Iterator[_Holder]:
                 )
         for vip, address in network.service_addresses.items():
             where = ("networks", name, "service_addresses", vip)
-            yield _Holder(str(address), f"the service address {vip!r}", where, judged=True)
+            yield _Holder(str(address), f"the virtual IP {vip!r}", where, judged=True)
     for server in site.site.dns.servers:
         yield _Holder(str(server), "a name server", ("site", "dns", "servers"), judged=True)
     for host in site.site.time_servers:

@@ -59,7 +59,7 @@ def addresses(report: Report) -> None:
         if network is None:
             report.problem(
                 path,
-                f"no network has a service address {service.address!r}",
+                f"no network has a virtual IP {service.address!r}",
                 did_you_mean(service.address, known)
                 if known
                 else "add it under service_addresses of a network",
@@ -81,7 +81,7 @@ def addresses(report: Report) -> None:
         ):
             report.problem(
                 path,
-                f"{service.address!r} moves with the failover pair (line"
+                f"{service.address!r} moves with the HA pair (line"
                 f" {report.line(('ha', 'address'))})",
                 "give this service an address of its own under service_addresses",
                 depends_on=[*depends, ("ha",)],
@@ -116,7 +116,7 @@ def ports(report: Report) -> None:
                 (*path, "port"),
                 f"{service.kind.value} listens on {own}, and direct routing leaves the port as"
                 " it is",
-                "remove this key",
+                "remove this setting",
                 depends_on=[("rocci",)] if service.kind is LvsKind.ROCCI else (),
             )
 
@@ -234,7 +234,7 @@ def questions(report: Report) -> None:
             report.problem(
                 (*path, "check"),
                 "the check of a service of kind tcp only opens a connection",
-                "write kind: http or kind: https, or remove this key",
+                "write kind: http or kind: https, or remove this setting",
             )
         if service.clients and service.kind in _ABLE:
             section = {
@@ -245,7 +245,7 @@ def questions(report: Report) -> None:
                 (*path, "clients"),
                 f"who may use {service.kind.value} is set in its own section",
                 section.get(
-                    service.kind, "remove this key: the web interface is open to everybody"
+                    service.kind, "remove this setting: the web interface is open to everybody"
                 ),
             )
 

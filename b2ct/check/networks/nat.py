@@ -22,7 +22,7 @@ def networks(report: Report) -> None:
             report.problem(
                 (*path, "nat"),
                 f"a second network with NAT, beside {first!r} on line {line}",
-                "keep one; it has room for all virtual machines",
+                "keep one; it has enough addresses for all VMs",
             )
         _settings(report, path, network)
     for name, network in report.site.networks.items():
@@ -52,8 +52,8 @@ def _allowed(report: Report, path: YamlPath, allowed: Allowed) -> None:
         if titles := list(dict.fromkeys(one.title for one in inside)):
             report.note(
                 path,
-                f"every virtual machine reaches all ports of {short_list(titles)}, with the control"
-                " node's address as sender",
+                f"every VM reaches all ports of {short_list(titles)}, with the control"
+                " node's address as source",
                 "name the ports, or a smaller subnet",
             )
 
@@ -71,7 +71,7 @@ def _settings(report: Report, path: YamlPath, network: Network) -> None:
     if network.ipv4 is None or network.ipv4.gateway is None or not network.ipv4.vm_ranges:
         report.problem(
             path,
-            "a network with NAT needs addresses for virtual machines, and one for their gateway",
+            "a network with NAT needs addresses for VMs, and one for their gateway",
             "write ipv4: {subnet: 10.213.0.0/22, gateway: 10.213.0.1, vm_ranges:"
             " [{first: 10.213.0.10, last: 10.213.3.254}]}",
         )
@@ -95,7 +95,7 @@ def nodes(report: Report) -> None:
             if network in merged_hardware(site, node).attach or network in node.addresses:
                 report.problem(
                     ("nodes", name),
-                    f"{name} is attached to {network!r}, which is for virtual machines only",
+                    f"{name} is attached to {network!r}, which is for VMs only",
                     f"remove {network} from attach and addresses, or remove its nat",
                     depends_on=[("hardware",)],
                 )

@@ -134,7 +134,7 @@ def queue(report: Report) -> None:
         if network not in own_networks(site):
             report.fault(
                 path,
-                f"every user of OpenNebula can start a machine in {network!r}, {_HARM}",
+                f"every OpenNebula user can start a VM in {network!r}, {_HARM}",
                 f"write own_network: true if nothing else needs {network!r}; or else give the"
                 f" queue addresses that nothing else has{_own_range(site, one)}",
                 depends_on=[*_NETWORKS, (_SECTION,)],
@@ -142,8 +142,9 @@ def queue(report: Report) -> None:
         elif leased(site, network) is None:
             report.fault(
                 path,
-                f"OpenNebula does not know the addresses of machines in {network!r}, so the homes"
-                " of the queue are open to whole subnets",
+                f"OpenNebula does not know the addresses of VMs in {network!r}, so the queue's "
+                "home directories"
+                " are open to whole subnets",
                 "give it ranges of type IP4, IP6_STATIC or IP4_6_STATIC",
                 depends_on=_NETWORKS,
             )
@@ -152,7 +153,7 @@ def queue(report: Report) -> None:
                 if _share_a_wire(site, one, other) and not is_filtered(site, other):
                     report.fault(
                         path,
-                        f"a machine in {other.name!r} can take the address of a worker, {_HARM}",
+                        f"a VM in {other.name!r} can take the address of a worker, {_HARM}",
                         f"give {other.name!r} the driver fw and ranges with addresses, and leave"
                         f" {' and '.join(_FILTERS)} on; or move the queue to a VLAN of its own",
                         depends_on=_NETWORKS,

@@ -210,7 +210,7 @@ def vm_ranges(report: Report) -> None:
             depends = [(*side.path, "subnet")]
             if span.first > span.last:
                 report.problem(
-                    span.path, f"the range {span.text} ends before it begins", "swap first and last"
+                    span.path, f"the range {span.text} ends before it starts", "swap first and last"
                 )
                 continue
             low, high = int(side.subnet.network_address), int(side.subnet.broadcast_address)
@@ -296,5 +296,5 @@ def servers(report: Report) -> None:
                 report.problem(
                     path,
                     f"{address} is in the VM range {span.text} on line {report.line(span.path)}",
-                    "shorten the range, or a virtual machine will take the address",
+                    "shorten the range, or a VM will take the address",
                 )

@@ -59,7 +59,7 @@ def _route(report: Report, side: Side, position: int, route: Route) -> None:
         report.problem(
             (*path, "via"),
             f"{route.via} is in the VM range {span.text} on line {report.line(span.path)}",
-            "shorten the range, or a virtual machine will take the router's address",
+            "shorten the range, or a VM will take the router's address",
         )
 
 
@@ -115,7 +115,7 @@ def one_service_network(report: Report) -> None:
     """The failover pair, and the members of the cluster, share a service network."""
     site = report.site
     groups = (
-        ("ha", site.ha_nodes, "an address cannot move over a router", "ha.nodes"),
+        ("ha", site.ha_nodes, "a virtual IP cannot move across a router", "ha.nodes"),
         (
             "cluster",
             site.cluster_nodes if site.cluster else (),
@@ -155,7 +155,7 @@ def virtual_networks(report: Report) -> None:
             message = f"{_split(found)}: the multicast of VXLAN does not pass a router"
         else:
             message = (
-                f"the bridge {one.bridge!r} is not one network ({_split(found)}), so machines"
+                f"the bridge {one.bridge!r} is not one network ({_split(found)}), so VMs"
                 " would get addresses that do not work there"
             )
         report.problem(

@@ -107,7 +107,7 @@ class _Rules:
         if keep.lower() not in ("true", "yes") and must_keep_bridge(self._site, one):
             return self._say(
                 "CONF",
-                "OpenNebula would delete a device of the hypervisors with the last machine on it",
+                "OpenNebula would delete a device of the hypervisors when the last VM on it ends",
                 f"remove {KEEP_BRIDGE}",
             )
         return False
@@ -133,7 +133,7 @@ class _Rules:
             return self._say(
                 "vn_mad",
                 f"the driver {one.driver} needs a device, and the hypervisors have {reason}",
-                "attach them over a card or bond of one name, or add attributes: {PHYDEV: …}",
+                "attach them over a NIC or bond of one name, or add attributes: {PHYDEV: …}",
             )
         tag = self._network.vlan if self._network and one.driver == VLAN else None
         if tag not in (None, one.vlan_id):
@@ -237,7 +237,7 @@ class _Rules:
         mtu = max(one.mtu or 0, one.section.number("GUEST_MTU") or 0)
         if mtu > room:
             return (
-                f"{carrier.name!r} has room for an MTU of {room}, not of {mtu}",
+                f"{carrier.name!r} allows an MTU of {room}, not {mtu}",
                 "lower MTU and GUEST_MTU, or raise the mtu: of the device's network",
             )
         return None
@@ -269,7 +269,7 @@ class _Rules:
         ]:
             self._say(
                 "PHYDEV",
-                f"{one.phydev or one.bridge!r} is missing on {short_list(lacking)}, where machines"
+                f"{one.phydev or one.bridge!r} is missing on {short_list(lacking)}, where VMs"
                 f" on {one.name!r} get no connection",
                 "add it there, or keep the network from them with clusters:",
                 fatal=False,

@@ -78,7 +78,7 @@ def sites(report: Report) -> None:
     if others and network is None:
         report.problem(
             (_VPN, "sites"),
-            "a tunnel joins the network with nat, and the site has none",
+            "the VPN connects a network with nat: true, and the site has none",
             "add one; see docs/how-to/join-two-sites.md",
             depends_on=_NETWORKS,
         )
@@ -96,8 +96,9 @@ def sites(report: Report) -> None:
             if network and not (it.to[0] in network.subnet and it.to[-1] in network.subnet):
                 report.problem(
                     (*path, "allow", number, "to"),
-                    f"another site can reach only virtual machines in {network.subnet}",
-                    "name one of them: service, storage and board networks never cross",
+                    f"another site can reach only VMs in {network.subnet}",
+                    "name one of them: service, storage and BMC networks are never routed "
+                    "over the VPN",
                     depends_on=_NETWORKS,
                 )
 
@@ -117,11 +118,13 @@ def ends(report: Report) -> None:
     if vpn.workers.endpoint is None and gateways(site) != (node,):
         report.problem(
             (_VPN, "endpoint"),
-            f"it leads to the gateway, but the workers' tunnel always ends on {node}",
+            f"it leads to the gateway, but the workers' VPN always ends on {node}",
             f"add the name or address of {node}: workers: {{endpoint: …}}",
         )
     if vpn.port == vpn.workers.port and node in sites_nodes(site):
-        report.problem((_VPN, "workers", "port"), "the sites' tunnel has it", "choose another port")
+        report.problem(
+            (_VPN, "workers", "port"), "the site-to-site VPN already uses it", "choose another port"
+        )
     number = sum(one.number for one in site.clouds.values())
     if number > (room := max(vpn.workers.subnet.num_addresses - 3, 0)):
         message = f"{vpn.workers.subnet} has {room} addresses for {number} workers"

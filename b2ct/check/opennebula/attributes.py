@@ -190,7 +190,7 @@ def workers(report: Report) -> None:
                 report.note(
                     path,
                     f"replaces what follows from {_OF_WORKER[attribute]}, but not in the quota",
-                    "change that key instead, or repeat its part here",
+                    "change that setting instead, or repeat its part here",
                 )
             elif attribute == "CONTEXT" and not (
                 isinstance(value, dict)

@@ -97,7 +97,7 @@ def images(report: Report) -> None:
         if image.existing:
             for key in (*sources, "format", "group", "mode", "attributes"):
                 if getattr(image, key):
-                    message = "b2ct neither makes nor changes an image with existing: true"
+                    message = "b2ct neither creates nor changes an image with existing: true"
                     report.problem((*path, key), message, "remove one of the two")
             continue
         if not sources:
@@ -136,10 +136,12 @@ def _cloud_image(report: Report, path: YamlPath, ident: str) -> None:
     if catalogue.find(ident) is None:
         # No problem: the admin who added it to a catalogue of his own may use another machine.
         report.note(
-            path, f"{ident!r} is not in this machine's catalogue", did_you_mean(ident, known)
+            path, f"{ident!r} is not in this workstation's catalogue", did_you_mean(ident, known)
         )
     elif ident not in known:
-        report.problem(path, f"{ident!r} is an install medium", did_you_mean(ident, known))
+        report.problem(
+            path, f"{ident!r} is an installer, not a cloud image", did_you_mean(ident, known)
+        )
 
 
 def test_template(report: Report) -> None:
@@ -320,8 +322,8 @@ def backup_jobs(report: Report) -> None:
             if jobs.setdefault(number, name) != name:
                 report.problem(
                     (*path, "machines", position),
-                    f"machine {number} is in {jobs[number]!r} already",
-                    "OpenNebula allows one job for each machine; remove it from one",
+                    f"VM {number} is in {jobs[number]!r} already",
+                    "OpenNebula allows one job for each VM; remove it from one",
                 )
 
 

@@ -195,7 +195,7 @@ def gate(report: Report) -> None:
     ):
         report.note(path, f"nothing serves OneGate at {endpoint}: it is behind nginx", hint)
     elif place[1] == ONEGATE_PORT:
-        message = f"b2ct opens port {ONEGATE_PORT} to no other machine: OneGate is behind nginx"
+        message = f"b2ct opens port {ONEGATE_PORT} to no other host: OneGate is behind nginx"
         report.note(path, message, hint)
 
 
@@ -279,7 +279,7 @@ def standby(report: Report) -> None:
             ("nodes", idle[0], "roles"),
             f"OpenNebula runs on {' or '.join(serving)} only: on {short_list(idle)} it is installed"
             " but stopped, and does not take over",
-            "a failover pair has two nodes, and b2ct does not set up OpenNebula's Raft"
+            "an HA pair has two nodes, and b2ct does not set up OpenNebula's Raft"
             if found
             else "for a failover of two control nodes, see docs/how-to/run-a-failover-pair.md",
             depends_on=[("ha",), ("nodes",), ("networks",)],

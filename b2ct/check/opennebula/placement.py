@@ -51,7 +51,7 @@ def templates(report: Report) -> None:
             report.note(
                 path,
                 f"the scheduler may choose the system datastore {_names(unfit)}, which cannot take"
-                " its images; the machine then does not start",
+                " its images; the VM then does not start",
                 f"name a fitting driver in attributes: {{TM_MAD_SYSTEM: {machine.drivers()[0]}}},"
                 " or take that datastore out of the cluster",
             )
@@ -130,7 +130,7 @@ class _Machine:
             hosts = _kept(
                 hosts,
                 [one for one in hosts if one in carriers or _host(site, one).drivers == "dummy"],
-                f"the virtual network {network!r} has no bridge or card on",
+                f"the virtual network {network!r} has no bridge or NIC on",
                 "attach a hypervisor of its cluster to that network, with the network's bridge",
             )
         pinned = any(
@@ -140,7 +140,7 @@ class _Machine:
             hosts,
             [name for name in hosts if self._is_pinning(name) == pinned],
             f"it is {'' if pinned else 'not '}pinned to processors, unlike the PIN_POLICY of",
-            "pinned machines run only on hosts with PIN_POLICY: PINNED, and no others run there",
+            "pinned VMs run only on hosts with PIN_POLICY: PINNED, and no others run there",
         )
         return _kept(
             hosts,

@@ -37,7 +37,7 @@ def _ports(report: Report, path: YamlPath, rule: SecurityRule) -> None:
         report.problem(path, f"{rule.protocol} has no ports", "write tcp or udp, or remove ports")
     elif any(part[0] > part[-1] or part[-1] > 65535 for part in parts):
         report.problem(
-            path, "a port is above 65535, or a range ends before it begins", "correct it"
+            path, "a port is above 65535, or a range ends before it starts", "correct it"
         )
     elif sum(map(len, parts)) > _MOST_PORTS:
         message = f"more than {_MOST_PORTS} ports, where a range counts as two"
@@ -109,7 +109,7 @@ def _surprises(report: Report, path: YamlPath, names: tuple[str, ...]) -> None:
     elif not any(rule.direction == "outbound" for one in names for rule in written[one].rules):
         report.note(
             path,
-            "no rule is outbound, so the machines reach no name server, cache or OneGate",
+            "no rule is outbound, so the VMs reach no name server, cache or OneGate",
             "add for example {protocol: all, direction: outbound}",
             depends_on=[(_CLOUD, "security_groups")],
         )

@@ -38,7 +38,7 @@ def image_cache(report: Report) -> None:
     for name in bare:
         report.note(
             ("opennebula", "datastores", name, "attributes", "CACHE_ENABLE"),
-            "OpenNebula's cache fails the start of a machine when it is full",
+            "a VM fails to start when OpenNebula's cache is full",
             "write CACHE_ENABLE: false, and set opennebula.image_cache_percent",
         )
     if site.opennebula.image_cache_percent and not bare and not starts.cached_datastores(site):

@@ -174,7 +174,7 @@ class _Rules:
     def _is_idle(self, path: YamlPath, place: str, vector: Mapping[str, object]) -> bool:
         """Report a key that has no effect because of the others in its vector."""
         if place == "template/NIC_DEFAULT" and path[-1] in _NO_NIC_DEFAULTS:
-            refusal = "OpenNebula refuses every machine with this default"
+            refusal = "OpenNebula refuses every VM with this default"
             self._say(path, refusal, "write it in NIC", fault=True)
             return True
         keys, needed = _NEEDS.get(place, ("", ""))

@@ -19,7 +19,7 @@ def repository(report: Report) -> None:
     if address is None:
         return
     if ":" in (address[1] or ""):
-        hint = "give the login in restic's environment, such as RESTIC_REST_PASSWORD"
+        hint = "give the credentials in restic's environment, such as RESTIC_REST_PASSWORD"
         report.problem(path, "the address holds a password", hint)
     host = address[2].strip("[]").lower()
     for name, node in site.resolved.items():

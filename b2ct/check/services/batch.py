@@ -60,8 +60,9 @@ def controller(report: Report) -> None:
     ):
         report.note(
             (_SECTION, "users"),
-            f"the homes of the users are in {BATCH_HOMES} on {name}, which has no volume for them:"
-            " they could fill the disk of the system",
+            f"the users' home directories are in {BATCH_HOMES} on {name}, which has no "
+            "volume for them:"
+            " they could fill the system disk",
             f"add a volume with mount: {BATCH_HOMES}",
             depends_on=[("hardware",), ("nodes",)],
         )
@@ -76,7 +77,7 @@ def users(report: Report) -> None:
         if user.name in admins:
             report.problem(
                 path,
-                f"{user.name!r} is an admin, whose home the workers do not have",
+                f"{user.name!r} is an admin, whose home directory the workers do not have",
                 "choose another login name for submitting jobs",
                 depends_on=[("site", "admins")],
             )
@@ -121,7 +122,7 @@ def images(report: Report) -> None:
         if ident is not None and ident != WORKER_IMAGE and not is_published(ident):
             report.problem(
                 (_WORKERS, name, "image"),
-                f"{one.image!r} is a vendor's cloud image, without Slurm's daemon",
+                f"{one.image!r} is a distribution's cloud image, without Slurm's daemon",
                 f"name an image with cloud_image: {WORKER_IMAGE}",
                 depends_on=[("opennebula", "images", one.image)],
             )

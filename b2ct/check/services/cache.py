@@ -64,7 +64,7 @@ def size(report: Report) -> None:
         report.problem(
             ("squid", "size"),
             f"{format_size(configured)} is too little for a disk cache",
-            "give 1GiB or more, or leave the key out",
+            "give 1GiB or more, or remove this setting",
         )
         return
     folder = _FOLDERS[report.site.squid.flavour]
@@ -103,7 +103,7 @@ def clients(report: Report) -> None:
                 report.problem(
                     ("squid", key, position),
                     f"{subnet} is larger than any site: an open proxy is abused within hours",
-                    "name the networks of the machines that use the cache",
+                    "name the networks of the nodes and VMs that use the cache",
                 )
 
 
@@ -134,7 +134,7 @@ def destinations(report: Report) -> None:
         report.problem(
             ("squid", "tunnels"),
             "no host is named that clients could tunnel to",
-            "name hosts in images, packages or destinations, or remove this key",
+            "name hosts in images, packages or destinations, or remove this setting",
         )
 
 
@@ -222,7 +222,7 @@ def _refused(report: Report, repositories: str, hosts: list[str]) -> None:
             ("cvmfs", "stratum_ones"),
             f"it replaces b2ct's list, so the cache refuses servers of {repositories}, and clients"
             " go past the cache",
-            "remove this key and put your own hosts into squid.destinations, or add"
+            "remove this setting and put your own hosts into squid.destinations, or add"
             f" {', '.join(dict.fromkeys(hosts))}",
             depends_on=[("cvmfs",), ("squid",)],
         )

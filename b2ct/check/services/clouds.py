@@ -34,7 +34,7 @@ def accounts(report: Report) -> None:
     if site.clouds and site.vpn is None:
         report.problem(
             (_SECTION,),
-            "their workers join the queue through a tunnel, and the site has none",
+            "their workers join the queue over a VPN, and the site has none",
             "add the name or address at which they reach the controller: vpn: {endpoint: …}",
             depends_on=[("vpn",)],
         )
@@ -47,8 +47,9 @@ def _of_queue(site: Site, name: str, one: OtherCloud) -> Iterator[tuple[str, str
     if not one.operator_can_read_all_jobs_and_homes:
         yield (
             _CONSENT,
-            "its operator can read the key of the queue from a worker, run jobs as each user of"
-            " the queue and as root of your workers, change the homes, and run programs on the"
+            "its operator can read the queue's munge key from a worker, run jobs as each user of"
+            " the queue and as root of your workers, change the home directories, and run "
+            "programs on the"
             " controller as Slurm's user",
             f"if you accept that, write {_CONSENT}: true",
         )
@@ -87,5 +88,5 @@ def _endpoint_fault(endpoint: str) -> str:
     except ValueError:
         return "its host or port is not valid"
     if parts.scheme != "https":
-        return "the key of the queue would cross the network in the clear"
-    return "it has a login or a query" if parts.query or "@" in parts.netloc else ""
+        return "the queue's munge key would cross the network in the clear"
+    return "it contains credentials or a query" if parts.query or "@" in parts.netloc else ""

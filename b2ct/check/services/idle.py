@@ -16,7 +16,7 @@ def measurements(report: Report) -> None:
     if report.site.idle and report.site.usage is None:
         report.problem(
             ("idle",),
-            "nothing measures what the machines do",
+            "nothing measures what the VMs do",
             "add the section usage: {}",
             depends_on=[("usage",)],
         )
@@ -28,7 +28,7 @@ def mail(report: Report) -> None:
     if idle and idle.mail is None and idle.action is not IdleAction.REPORT:
         report.problem(
             ("idle", "action"),
-            "the owners of idle machines cannot be told without a mail server",
+            "the owners of idle VMs cannot be notified without a mail server",
             'add mail: {server: "smtp.example.org:587"}',
             depends_on=[("idle", "mail")],
         )
@@ -47,7 +47,7 @@ def mail(report: Report) -> None:
     ):
         report.problem(
             ("idle", "mail", "user"),
-            "monitoring.mail has another login, and there is only one vault_mail_password",
+            "monitoring.mail has other credentials, and there is only one vault_mail_password",
             "name the same server and user in both",
         )
 
@@ -58,7 +58,7 @@ def window(report: Report) -> None:
     if wake and wake.span[1] < wake.minutes + _MARGIN_MINUTES:
         report.problem(
             ("idle", "wake", "window"),
-            f"the window has {wake.span[1]} minutes, and each machine runs for {wake.minutes}",
+            f"the window has {wake.span[1]} minutes, and each VM runs for {wake.minutes}",
             f"make it at least {wake.minutes + _MARGIN_MINUTES} minutes long, or lower minutes",
             depends_on=[("idle", "wake", "minutes")],
         )

@@ -32,14 +32,14 @@ def networks(report: Report) -> None:
 def _unfit(site: Site, one: Wiring, jailed: tuple[str, ...]) -> tuple[str, str] | None:
     """Return why a network cannot be jailed, and what to do."""
     if one.driver not in _DRIVERS:
-        return f"has the driver {one.driver}", f"the jail works with {', '.join(_DRIVERS)}"
+        return f"has the driver {one.driver}", f"the quarantine works with {', '.join(_DRIVERS)}"
     if not one.real_bridge:
         return "has no bridge of a known name", "give it one: bridge: NAME"
     ranges = address_ranges(site, one.name, one.section)
     if not ranges or not all(part.type.startswith("IP4") for part in ranges):
-        return "has machines without a known IPv4 address", "give it only ranges with IPv4"
+        return "has VMs without a known IPv4 address", "give it only ranges with IPv4"
     same = (it.name for it in wirings(site).values() if it.real_bridge == one.real_bridge)
     if others := [name for name in same if name not in jailed]:
         shared = f"shares the bridge {one.real_bridge} with {short_list(others)}"
-        return f"{shared}, and the jail is for a whole bridge", "list these networks, too"
+        return f"{shared}, and the quarantine applies to a whole bridge", "list these networks, too"
     return None

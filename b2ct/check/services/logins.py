@@ -99,11 +99,11 @@ def authorities(report: Report) -> None:
     for name, one in report.site.identity.x509.items() if report.site.identity else ():
         path = ("identity", "x509", name, "certificate")
         found = _certificates(report, path, one.certificate)
-        hint = "give only that of the authority that signs the users' certificates"
+        hint = "give only the certificate of the CA that signs the users' certificates"
         if len(found) > 1:
             report.problem(path, f"has {len(found)} certificates", hint)
         elif found and not any(getattr(it.value, "ca", False) for it in found[0].extensions):
-            report.problem(path, "is not the certificate of an authority", hint)
+            report.problem(path, "is not a CA certificate", hint)
 
 
 def subjects(report: Report) -> None:
@@ -120,7 +120,7 @@ def subjects(report: Report) -> None:
         elif not (site.identity and site.identity.x509):
             report.problem(
                 path,
-                "no authority is trusted to sign it",
+                "no CA is trusted to sign it",
                 "add identity.x509; see docs/how-to/log-in-with-certificates.md",
                 depends_on=[("identity",)],
             )
@@ -136,5 +136,5 @@ def _certificates(report: Report, path: YamlPath, text: str) -> list[Certificate
         return []
     for one in found:
         if (end := one.not_valid_after_utc) < datetime.now(UTC):
-            report.note(path, f"expired on {end:%Y-%m-%d}", "give the authority's new certificate")
+            report.note(path, f"expired on {end:%Y-%m-%d}", "give the CA's new certificate")
     return found

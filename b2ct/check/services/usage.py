@@ -33,6 +33,6 @@ def store(report: Report) -> None:
     if site.usage.purge_after_days and site.backup is None:
         report.note(
             ("usage", "purge_after_days"),
-            "one file will be the only record of purged machines, and the site has no backup",
+            "one file will be the only record of purged VMs, and the site has no backup",
             "add the section backup",
         )

@@ -96,7 +96,7 @@ def images(report: Report) -> None:
 def _unfit(image: CloudImage) -> str:
     """Return why workers cannot boot from an image; empty if they can."""
     if image.persistent:
-        return "persistent, so only one machine can use it"
+        return "persistent, so only one VM can use it"
     if image.type != "os":
         return "not an image of a system"
     return "an empty disk" if image.size is not None else ""

@@ -24,10 +24,12 @@ _VHDX_MOST_ENTRIES: Final = 2047
 _SNAPSHOT: Final = "it has only the changes to a parent disk, as snapshots and linked clones do"
 _SPLIT: Final = "it is one file of a disk that consists of several"
 _ONE_FILE: Final = {
-    "vmdk": "export the machine as an OVA, or make one file: vmware-vdiskmanager -r OLD -t 0 NEW",
-    "vdi": "export the machine as an OVA, or make one file: VBoxManage clonemedium OLD NEW",
-    "vhdx": "make one file: Convert-VHD OLD NEW -VHDType Dynamic",
-    "qcow2": "let its owner make one file: qemu-img convert -O qcow2 OLD NEW",
+    "vmdk": (
+        "export the VM as an OVA, or convert it to one file: vmware-vdiskmanager -r OLD -t 0 NEW"
+    ),
+    "vdi": "export the VM as an OVA, or convert it to one file: VBoxManage clonemedium OLD NEW",
+    "vhdx": "convert it to one file: Convert-VHD OLD NEW -VHDType Dynamic",
+    "qcow2": "let its owner convert it to one file: qemu-img convert -O qcow2 OLD NEW",
 }
 
 
@@ -35,7 +37,7 @@ def damaged(name: str, reason: str) -> B2ctError:
     """Return the error for a file that cannot be read completely."""
     return B2ctError(
         f"{name} is damaged or incomplete: {reason}",
-        "shut the machine down on the desktop, and copy or export it again",
+        "shut the VM down on the desktop, and copy or export it again",
     )
 
 
@@ -58,13 +60,13 @@ def disk_format(file: IO[bytes], name: str) -> str:
             kind, reference = "vmdk", _SPLIT
         elif re.search(rb"<(\w+:)?Envelope\b", start):
             raise B2ctError(
-                f"{name} refers to other files: an OVF only describes a machine",
+                f"{name} refers to other files: an OVF only describes a VM",
                 "pack it with its disks: tar -cf NAME.ova NAME.ovf DISK.vmdk",
             )
         else:
             raise B2ctError(
                 f"{name} is not a disk in the format VMDK, VDI, VHDX or qcow2",
-                "unpack it if it is compressed, or export the machine as an OVA",
+                "unpack it if it is compressed, or export the VM as an OVA",
             )
     except (struct.error, OverflowError):
         raise damaged(name, "a part of its header or tables is missing") from None

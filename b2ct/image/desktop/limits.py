@@ -20,4 +20,4 @@ def demand_possible_disk(name: str, capacity: int) -> None:
     """Raise :class:`B2ctError` if a disk has too many bytes for its guest."""
     if capacity > _LARGEST_DISK:
         reason = f"it is a disk of more than {_LARGEST_DISK >> 40} TiB"
-        raise too_large(name, reason, "make the disk smaller, and export the machine again")
+        raise too_large(name, reason, "make the disk smaller, and export the VM again")

@@ -46,7 +46,7 @@ def read_machine(paths: Sequence[Path], scratch: Scratch, progress: Progress) ->
         disks = [converted(_copy(path, scratch, progress)) for path in paths]
         hardware, notes = Hardware(), []
     elif len(paths) > 1:
-        raise B2ctError("an OVA is a whole machine", "name one OVA, or the disks of one machine")
+        raise B2ctError("an OVA is a whole VM", "name one OVA, or the disks of one VM")
     else:
         with _reading(paths[0]), listed_archive(paths[0]) as archive:
             ova = Ova(archive, str(paths[0]), progress)
@@ -72,7 +72,7 @@ def _copy(path: Path, scratch: Scratch, progress: Progress) -> Disk:
 def _reading(path: Path) -> Iterator[None]:
     try:
         if not path.is_file():
-            raise B2ctError(f"{path} is not a regular file", "copy the machine to a file")
+            raise B2ctError(f"{path} is not a regular file", "copy the VM to a file")
         yield
     except MemoryError:  # a later part of an xz file can ask for more than its first one
         raise too_large(str(path), "unpacking it needs too much memory") from None

@@ -104,7 +104,7 @@ class Ova:
                 return parts
         raise B2ctError(
             f"{self._name} refers to other files: {disk.name!r} is not a file in the archive",
-            "export the machine again, as one OVA",
+            "export the VM again, as one OVA",
         )
 
     def _text(self, name: str) -> bytes:

@@ -77,14 +77,14 @@ def read_ovf(text: bytes, name: str) -> Description:
     except (ParseError, ValueError, LookupError) as error:
         raise B2ctError(
             f"{name}: {error}",
-            "export one machine as OVF 1.0 or 2.0; or unpack the OVA with tar, and name its disks",
+            "export one VM as OVF 1.0 or 2.0; or unpack the OVA with tar, and name its disks",
         ) from None
 
 
 def _description(root: Element) -> Description:
     systems = list(root.iter("VirtualSystem"))
     if len(systems) != 1:
-        raise ValueError(f"it describes {len(systems)} machines")
+        raise ValueError(f"it describes {len(systems)} VMs")
     system = systems[0]
     offered = root.findall("DeploymentOptionSection/Configuration")
     offered.sort(key=lambda one: one.get("default") not in {"true", "1"})
@@ -108,7 +108,7 @@ def _description(root: Element) -> Description:
         memory >>= 20
     drives = of_type(_DISK, _LOGICAL_DISK)
     if len(drives) > MOST_DISKS:
-        raise ValueError(f"the machine has more than {MOST_DISKS} disks")
+        raise ValueError(f"the VM has more than {MOST_DISKS} disks")
     controllers = [_text(item, "Parent") for item in drives]
     drives.sort(
         key=lambda item: (
@@ -117,7 +117,7 @@ def _description(root: Element) -> Description:
         )
     )
     if not drives:
-        raise ValueError("the machine has no disk")
+        raise ValueError("the VM has no disk")
     disks = tuple(_disk(root, _text(item, "HostResource")) for item in drives)
     files = {file.get("href", "") for file in root.findall("References/File")}
     return Description(

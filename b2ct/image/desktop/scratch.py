@@ -40,7 +40,7 @@ def _writing() -> Iterator[None]:
     except OSError as error:
         raise B2ctError(
             f"cannot write to {_folder()}: {error.strerror}",
-            "set TMPDIR to a folder with room for twice the data of the disks",
+            "set TMPDIR to a folder with free space for twice the data of the disks",
         ) from None
 
 

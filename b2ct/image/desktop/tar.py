@@ -41,7 +41,7 @@ class _Headers:
         self.left: int | None = _ALL_HEADERS
         self.tell, self.seekable = file.tell, file.seekable
         self._file, self._name, self._again = file, name, again
-        self.refusal = too_large(name, "it has more or longer tar headers than a machine needs")
+        self.refusal = too_large(name, "it has more or longer tar headers than a VM needs")
 
     def seek(self, place: int) -> int:
         if place < self.tell():

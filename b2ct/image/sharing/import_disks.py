@@ -32,7 +32,7 @@ def import_named(
     names = published_names(site)
     if not names or not site.opennebula.publishers:
         raise B2ctError(
-            f"site {site.site.name} uses no published image of virtual machines",
+            f"site {site.site.name} uses no published VM image",
             "name one in site.yml, as b2ct image list shows it, and who publishes it: opennebula:"
             " {publishers: …, images: {NAME: {cloud_image: …}}}",
         )
@@ -99,7 +99,7 @@ def _unusable(
             "ask the publisher for a newer one, and name that in site.yml",
         )
     if manifest.kind is Kind.SYSTEM or manifest.name != name:
-        return "this is not an image of virtual machines", "name another one in site.yml"
+        return "this is not a VM image", "name another one in site.yml"
     return None
 
 
@@ -125,7 +125,7 @@ def refresh(site: Site) -> tuple[str, ...]:
             read_trusted(where, {name: publisher.key}, accept_older=False)
         except B2ctError as error:
             known = publishers().get(publisher.key)
-            age = "this machine has never read its list"
+            age = "this workstation has never read its list"
             if known is not None and known.read_at is not None:
                 days = (datetime.now(UTC) - known.read_at).days
                 age = f"its list was last read {human_count(days, 'day')} ago"

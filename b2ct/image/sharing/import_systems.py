@@ -43,7 +43,7 @@ def import_images(
     if not keys:
         raise B2ctError(
             f"site {site.site.name} trusts no publisher of system images",
-            "add --cloud for images of virtual machines. For those of servers,"
+            "add --cloud for VM images. For system images,"
             " add the publisher's public key to site.yml, from a source that you trust:"
             " install: {image_keys: {NAME: RW…}}",
         )

@@ -35,7 +35,7 @@ def public_key(secret: Path) -> str:
             )
     match = re.search(MINISIGN_KEY, read_small_file(file).decode("ascii", "replace"), re.MULTILINE)
     if match is None:
-        raise B2ctError(f"{file} is not a public key of minisign", "name the right key with --key")
+        raise B2ctError(f"{file} is not a minisign public key", "name the right key with --key")
     return match[0]
 
 

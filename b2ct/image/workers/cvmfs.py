@@ -61,7 +61,7 @@ def read_vendor(site: Site, release: Release) -> tuple[Vendor, bytes]:
         raise B2ctError(
             error.message,
             "correct cvmfs.package_repository and cvmfs.gpg_key in site.yml: the mirror needs"
-            f" the vendor's key, and the packages for {release.title}",
+            f" upstream's signing key, and the packages for {release.title}",
         ) from error
     return Vendor("cernvm", address, suite, extract_key(key, fingerprint, url)), state
 
@@ -84,7 +84,7 @@ def yum_files(site: Site, release: Release) -> Iterator[TargetFile]:
             data = Client(Retries(attempts=2)).get_small_file(key["url"])
         except B2ctError as error:
             raise B2ctError(
-                f"the key of the CVMFS client's packages is missing: {error.message}",
+                f"the signing key of the CVMFS client's packages is missing: {error.message}",
                 "name a mirror in site.yml: cvmfs.package_repository and cvmfs.gpg_key",
             ) from error
         text = extract_key(data, key["fingerprint"], key["url"], armoured=True).decode()

@@ -42,7 +42,7 @@ def worker_kickstart(site: Site, release: Release) -> Rendered:
     """
     if release not in WORKER_RELEASES:
         raise B2ctError(
-            f"workers with {release.title} are not installed from this medium",
+            f"workers with {release.title} are not installed from this ISO",
             f"build their image: {build_command(Kind.WORKER)} --release {release.id}"
             if release.family is Family.DEBIAN
             else f"choose one of {', '.join(one.id for one in WORKER_RELEASES)}",

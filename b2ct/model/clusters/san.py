@@ -74,7 +74,7 @@ def _consents(value: Any) -> Any:  # noqa: ANN401 - raw YAML
         return {}
     if isinstance(value, list | tuple | str):
         raise ValueError(
-            "consent names what is lost, not only the disk; remove this key. Where a disk still"
+            "consent names what is lost, not only the disk; remove this setting. Where a disk still"
             " holds something, b2ct deploy --stage storage refuses, and says what to write here"
         )
     return value

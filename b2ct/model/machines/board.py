@@ -21,7 +21,9 @@ _URL: Final = re.compile(
 def _url(value: str) -> str:
     value = value.removesuffix("/")
     if "@" in value:
-        raise ValueError("has a login; write the name as user:, and the password into vault.yml")
+        raise ValueError(
+            "contains credentials; write the name as user:, and the password into vault.yml"
+        )
     if value.startswith("http://"):
         raise ValueError(f"{value!r} is not encrypted; write https://")
     try:
@@ -29,7 +31,7 @@ def _url(value: str) -> str:
             return value
     except ValueError:
         pass
-    raise ValueError(f"{value!r} is not the address of a board; write https://HOST, without a path")
+    raise ValueError(f"{value!r} is not the address of a BMC; write https://HOST, without a path")
 
 
 def _fingerprint(value: str) -> str:

@@ -19,13 +19,13 @@ SerialConsole = Annotated[
 _ARGUMENT: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*(?:=[A-Za-z0-9_.,:=/@+-]*)?")
 #: Arguments that b2ct must not replace, and what to do instead.
 _REFUSED: Final = {
-    r"console": "has a key of its own; write serial_console: ttyS1,115200n8 beside this list",
+    r"console": "has a setting of its own; write serial_console: ttyS1,115200n8 beside this list",
     r"root|rootfstype|ro|rw|init|initrd|boot|BOOT_IMAGE|rd\.(lvm|md|luks)(\..*)?": (
         "would change how the node finds its system; remove it"
     ),
     r"net\.ifnames(\.prefix)?|net\.naming.scheme|biosdevname": (
-        "would rename the network cards after their configuration is written; remove it, and give"
-        " the cards your own names under macs"
+        "would rename the NICs after their configuration is written; remove it, and give"
+        " the NICs your own names under macs"
     ),
     r"(inst|b2ct)\..*|ks": "is for an installer, and these arguments are for the installed system;"
     " remove it",

@@ -17,7 +17,8 @@ _SECRET: Final = re.compile(
     rb"\{\{[^}\n]*\bvault_|\$ANSIBLE_VAULT;|-BEGIN [A-Z ]*PRIVATE KEY-|://[^/\s:]+:[^/\s$]+@"
 )
 NO_SECRETS: Final = (
-    "whoever has a medium can read the script: move this step into a playbook of site.playbooks"
+    "anyone with the USB key or ISO can read the script:"
+    " move this step into a playbook of site.playbooks"
 )
 
 

@@ -17,7 +17,7 @@ from b2ct.model.types import Model
 PEM_BEGIN: Final = "-----BEGIN "
 _EXAMPLE: Final = "http://squid.example.org:3128"
 _NO_LOGIN: Final = (
-    "a proxy with a login is not supported: install media would carry the password, and"
+    "a proxy with credentials is not supported: install media would carry the password, and"
     " OpenNebula's marketplaces send none; have the proxy admit the addresses of the nodes"
 )
 _NAME: Final = r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0-9-]*[a-z0-9])?)*"
@@ -78,7 +78,7 @@ def _authorities(text: str) -> str:
     from cryptography.hazmat.primitives.serialization import Encoding
 
     if "PRIVATE KEY" in text:
-        raise ValueError("this has a private key; give only the certificate of the authority")
+        raise ValueError("this has a private key; give only the CA certificate")
     try:
         certificates = x509.load_pem_x509_certificates(text.encode())
     except ValueError:

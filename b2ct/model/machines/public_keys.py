@@ -77,14 +77,14 @@ def public_key(text: str) -> PublicKey:
         raise ValueError("this is a private ssh key; give the public one (the .pub file)")
     if text.startswith("PuTTY-User-Key-File"):
         raise ValueError(
-            "this is a private key of PuTTY; load it in PuTTYgen, and give what"
+            "this is a PuTTY private key; load it in PuTTYgen, and give what"
             " 'Save public key' writes"
         )
     key = _of_block(text) if "BEGIN SSH2 PUBLIC KEY" in text else _of_line(text)
     if key.type not in _TYPES:
         raise ValueError(
             f"keys of the type {key.type[:60]!r} are not supported;"
-            " make one with: ssh-keygen -t ed25519"
+            " create one with: ssh-keygen -t ed25519"
         )
     if key.strings[0] != key.type.encode():
         raise ValueError(_CUT)

@@ -35,7 +35,8 @@ _UDEV_NAME = matching(
 def _one_disk(value: Any) -> Any:  # noqa: ANN401 - raw YAML value
     if isinstance(value, list):
         raise ValueError(
-            "this key names one disk, not a list; for a mirror write raid: 1 and members: with one"
+            "this setting names one disk, not a list; for a mirror write raid: 1 and "
+            "members: with one"
             " entry for each disk, such as members: [{by_path: A}, {by_path: B}]"
         )
     return value

@@ -146,7 +146,7 @@ def _conflicts(own: Mapping[str, str], every: Mapping[str, str]) -> Iterator[tup
     if link and arp:
         yield "miimon", "the kernel uses either miimon or arp_interval", "remove one of them"
     elif not link and not arp:
-        yield "miimon", "the bond would not notice a dead card", "remove it, or add arp_interval"
+        yield "miimon", "the bond would not notice a dead NIC", "remove it, or add arp_interval"
     elif arp and "arp_ip_target" not in own:
         yield "arp_interval", "has no address to ask", "add arp_ip_target, such as the gateway"
     for name, value in own.items():

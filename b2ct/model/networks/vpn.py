@@ -24,7 +24,7 @@ class OtherSite(Model):
     endpoint: HostOrAddress = Field(description="Name or address of its gateway")
     port: _Port = Field(SITES_TUNNEL_PORT, description="UDP port of its gateway")
     public_key: Annotated[
-        str, matching(f"^{KEY}$", "a public key of WireGuard: 44 characters that end with =")
+        str, matching(f"^{KEY}$", "a WireGuard public key: 44 characters that end with =")
     ] = Field(description="Public key of its gateway")
     subnets: tuple[Subnet4, ...] = Field(min_length=1, description="Its VM subnets")
     gateway: Address4 | None = Field(

@@ -59,7 +59,8 @@ class Monitoring(Model):
             str,
             matching(
                 r"^(https?://[^\s@]+|vault_[a-z0-9_]+)$",
-                "an address without a login, or the name of a variable of vault.yml that has one",
+                "an address without credentials, or the name of a variable of vault.yml that "
+                "holds the address",
             ),
         ]
         | None

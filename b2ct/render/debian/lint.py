@@ -86,7 +86,7 @@ def _disks(parsed: ParsedPreseed) -> Findings:
         if _USB.search(answer.value):
             yield (
                 answer.number,
-                f"{answer.question} can match the install key itself",
+                f"{answer.question} can match the USB key itself",
                 "name a disk that is not on USB",
             )
     if any(answer.question == "partman/confirm" for answer in parsed.answers):
@@ -204,7 +204,7 @@ def _cards(parsed: ParsedPreseed) -> Findings:
             if kind in {"nic", "mac"} and name and name not in known:
                 yield (
                     line.number,
-                    f"network card {name} is not among those of the node",
+                    f"NIC {name} is not among those of the node",
                     "name it in nics: or macs: of the node",
                 )
 

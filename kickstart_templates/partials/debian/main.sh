@@ -78,7 +78,7 @@ identify_machine() {
         known=yes
         kind=$NODE_KIND
         host_name=$NODE
-        announce "this machine is $NODE of site $SITE"
+        announce "this server is $NODE of site $SITE"
     else
         known=no
         record_machine
@@ -176,7 +176,7 @@ disk() {
         NODE_CARDS=$cards
         if [ -n "$DISK_ROWS" ] || [ -e "$W/options" ]; then
             stop "Debian's installer cannot install $NODE: site.yml has raid:, disks: or mount options: for it." \
-                "Use a medium with a system image: b2ct usb image $SITE --all --from image"
+                "Use a USB key or ISO with a system image: b2ct usb image $SITE --all --from image"
         fi
         select_disk
         guard_disk
@@ -282,7 +282,7 @@ last() {
 }
 
 announce_ready() {
-    announce "$host_name is ready; remove the medium when the machine restarts"
+    announce "$host_name is ready; remove the medium when the server restarts"
 }
 
 step=$1

@@ -4,7 +4,7 @@
 # /b2ct has a folder for each release on the key, with the preseed and the facts of its image. The script in a
 # preseed knows the nodes of its release. It also runs in this initrd, to find out which image the machine gets.
 
-b2ct_remedy='Write a key again (b2ct usb write), or use another stick. Build an ISO again, and insert it again.'
+b2ct_remedy='Write the USB key again (b2ct usb write), or use another one. For an ISO, rebuild it and insert it again.'
 
 b2ct_say() {
     # shellcheck disable=SC2013 # words, not lines
@@ -32,8 +32,8 @@ b2ct_find_key() {
     modprobe -q -a usb_storage uas sr_mod isofs vfat nls_cp437 nls_ascii nls_iso8859-1 loop squashfs overlay
     left=60
     until b2ct_look_for_key; do
-        [ "$left" -gt 0 ] || b2ct_stop "The medium with the label $LABEL is not found." \
-            'Plug a key into another port. Check that a virtual CD is still connected.'
+        [ "$left" -gt 0 ] || b2ct_stop "The USB key or ISO with the label $LABEL is not found." \
+            'Plug the USB key into another port. Check that a virtual CD is still connected.'
         left=$((left - 1))
         sleep 1
     done
@@ -59,8 +59,8 @@ b2ct_choose_release() {
         b2ct_write_script "${folder##*/}" ''
         nodes=$(sh /tmp/b2ct/script nodes) || b2ct_stop 'Its script has failed. Please report this.'
         [ -n "$nodes" ] || continue
-        [ -z "$matched" ] || b2ct_stop "This machine matches several nodes of site.yml: $matched $nodes." \
-            'Correct serial: and macs: in site.yml and build the medium again.'
+        [ -z "$matched" ] || b2ct_stop "This server matches several nodes of site.yml: $matched $nodes." \
+            'Correct serial: and macs: in site.yml and rebuild the USB key or ISO.'
         matched=$nodes
         release=${folder##*/}
     done

@@ -258,8 +258,8 @@ copy_system() {
             progress $((8 + share)) 'copying the system'
         fi
     done
-    wait "$copying" || fail 'the system could not be copied: the disk or the key may be defective'
-    wait "$making_keys" || fail 'the host keys of ssh could not be created'
+    wait "$copying" || fail 'the system could not be copied: the disk or the USB key may be defective'
+    wait "$making_keys" || fail 'the ssh host keys could not be created'
 }
 
 # Copy the packages that b2ct deploy will install on a server with these roles into apt's cache.
@@ -359,7 +359,7 @@ explain_failure() {
     log_place="$W/output"
     if mount -o remount,rw "$KEY" && mkdir -p "$KEY/b2ct/logs" &&
         cp "$W/output" "$KEY/b2ct/logs/$host_name.txt"; then
-        log_place="b2ct/logs/$host_name.txt on the key"
+        log_place="b2ct/logs/$host_name.txt on the USB key"
     fi
     mount -o remount,ro "$KEY"
     open_consoles
@@ -372,8 +372,8 @@ explain_failure() {
     *) say "    Disk $chosen_disks was being installed and is not usable; no other disk has been changed." ;;
     esac
     [ -z "$all_kept" ] || say "    The data are still on: $all_kept"
-    say '    Press Enter to restart, and install again from this key. If it fails again, try another'
-    say "    key or disk. The log is $log_place."
+    say '    Press Enter to restart, and install again from this USB key. If it fails again, try another'
+    say "    USB key or disk. The log is $log_place."
     wait_enter 0
 }
 

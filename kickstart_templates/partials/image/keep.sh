@@ -209,15 +209,15 @@ check_volumes() {
             kept="$kept${kept:+ }$volume"
         elif has_word "$kept_names" "$volume" && [ -z "$wanted_size" ] && grep -q "^$volume " "$W"/volumes*; then
             refuse_volume "Volume $volume has data to keep in $GROUP, but site.yml puts it on another disk." \
-                'b2ct does not move data. Correct its disk: in site.yml, and build the medium again.'
+                'b2ct does not move data. Correct its disk: in site.yml, and rebuild the USB key or ISO.'
         elif has_word "$kept_names" "$volume"; then
             refuse_volume "Volume $volume has data to keep, but site.yml has no keep: true for it on $host_name." \
-                'Add it to site.yml, and build the medium again. If nobody needs the data, run this on the server' \
+                'Add it to site.yml, and rebuild the USB key or ISO. If nobody needs the data, run this on the server' \
                 "or in a rescue system: vgchange --deltag b2ct-keep-$volume $GROUP; lvremove $GROUP/$volume"
         elif [ -z "$wanted_size" ] && [ -n "$to_keep" ]; then
             [ "$(blkid -p -s TYPE -o value "$R/dev/$GROUP/$volume")" = swap ] ||
                 refuse_volume "Volume $volume may have data, but site.yml has no such volume for $host_name." \
-                    'Add it to site.yml, with keep: true if its data are needed, and build the medium again.' \
+                    'Add it to site.yml, with keep: true if its data are needed, and rebuild the USB key or ISO.' \
                     "Or remove it, on the server or in a rescue system: lvremove $GROUP/$volume"
         fi
     done <"$W/found.$GROUP"
@@ -242,7 +242,7 @@ check_kept() {
     found=$(blkid -p -s TYPE -o value "$device" 2>"$W/error")
     [ "$found" = "$wanted_format" ] ||
         refuse_volume "Volume $volume has ${found:-no file system that blkid knows}, but site.yml says $wanted_format." \
-            "Its data are kept. Correct filesystem: in site.yml (it is ext4 if empty), and build the medium again."
+            "Its data are kept. Correct filesystem: in site.yml (it is ext4 if empty), and rebuild the USB key or ISO."
     mkdir -p "$W/mounted"
     mount -t "$found" -o ro,norecovery "$device" "$W/mounted" 2>"$W/error" ||
         refuse_volume "The file system of volume $volume cannot be mounted." \
@@ -254,7 +254,7 @@ check_kept() {
         wanted_mib=${wanted_mib%m}
         [ "$mib" -le "$wanted_mib" ] ||
             refuse_volume "Volume $volume has $mib MiB, but site.yml says $wanted_mib MiB. It cannot be made smaller." \
-                "Write  size: ${mib}MiB  in site.yml, and build the medium again."
+                "Write  size: ${mib}MiB  in site.yml, and rebuild the USB key or ISO."
         [ "$mib" -eq "$wanted_mib" ] || larger="$larger $volume"
         mib=$wanted_mib
         ;;
@@ -270,8 +270,8 @@ check_members() {
     layout='one disk'
     [ "$RAID" = none ] || layout="RAID $RAID of $# disks"
     [ "$group_layout" = "$layout" ] ||
-        refuse_volume "The volumes $kept lie on $group_layout, but this medium would install $layout." \
-            'Their data are kept. Describe the disks in site.yml as they are, and build the medium again.' \
+        refuse_volume "The volumes $kept lie on $group_layout, but this installer would install $layout." \
+            'Their data are kept. Describe the disks in site.yml as they are, and rebuild the USB key or ISO.' \
             'Or save the data elsewhere, and erase the disks (wipefs --all) in a rescue system.'
     [ "$RAID" != none ] || return 0
     find_array "$GROUP"
@@ -327,7 +327,7 @@ check_room() {
     group_mib=$(vgs --noheadings --units m --nosuffix -o vg_size "$GROUP" | sed 's/ //g; s/\..*//')
     [ "$group_mib" -ge "$needed_mib" ] ||
         refuse_volume "The volumes need $needed_mib MiB, but the volume group $GROUP has $group_mib MiB." \
-            "The volumes $kept keep their size. Make others smaller in site.yml, and build the medium again."
+            "The volumes $kept keep their size. Make others smaller in site.yml, and rebuild the USB key or ISO."
     announce "the data stay on: $kept"
 }
 

@@ -48,7 +48,7 @@ name_disk() {
         ! command -v multipathd >/dev/null 2>&1 ||
             stop "Disk $chosen_disk is seen on several paths, $same_disk, and multipath has not joined them." \
                 "It is $d_model, serial $d_serial, $d_size." \
-                'Restart the machine. If that does not help, connect only one path during the installation.'
+                'Restart the server. If that does not help, connect only one path during the installation.'
         ;;
     esac
 }

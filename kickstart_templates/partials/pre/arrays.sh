@@ -142,7 +142,7 @@ stop_arrays() {
         for holder in "$R/sys/block/$candidate"/holders/md* "$R/sys/block/$candidate/$candidate"*/holders/md*; do
             [ ! -e "$holder" ] || release_device "${holder##*/}" >>"$W/log" 2>&1 ||
                 stop "Disk $candidate belongs to the old RAID ${holder##*/}, which is in use and cannot be stopped." \
-                    "$(tail -n 1 "$W/log")" 'Restart the machine, and install again.'
+                    "$(tail -n 1 "$W/log")" 'Restart the server, and install again.'
         done
     done
 }

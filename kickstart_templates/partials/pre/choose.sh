@@ -9,8 +9,8 @@ choose_node() {
     requested_node=${value:-$ONLY_NODE}
     if [ -n "$requested_node" ]; then
         has_word "$NODES" "$requested_node" ||
-            stop "The boot menu selects node $requested_node, which is not on this medium." \
-                "Nodes on this medium: $NODES"
+            stop "The boot menu selects node $requested_node, which is not on this USB key or ISO." \
+                "Nodes on it: $NODES"
         NODE=$requested_node
         node_facts "$NODE"
         has_word "$matched" "$NODE" || confirm_mismatch
@@ -19,8 +19,8 @@ choose_node() {
     case $matched in
     *' '*)
         describe_lines
-        stop "This machine matches several nodes of site.yml: $matched." "$machine_lines" \
-            'Correct serial: and macs: in site.yml and build the medium again.'
+        stop "This server matches several nodes of site.yml: $matched." "$machine_lines" \
+            'Correct serial: and macs: in site.yml and rebuild the USB key or ISO.'
         ;;
     esac
     NODE=$matched
@@ -36,14 +36,14 @@ confirm_mismatch() {
     open_dialog
     describe_lines
     tell ''
-    tell "This medium installs $NODE, but the hardware of this machine does not match it."
+    tell "This installer is for $NODE, but the hardware of this server does not match it."
     tell "site.yml expects serial number ${NODE_SERIAL:-not given}, MAC addresses ${NODE_MACS:-not given}"
     tell "$machine_lines"
     [ -z "$matched" ] || tell "It matches $matched."
     ask_consent "Type yes to install it as $NODE anyway: " "$ASK_TIMEOUT"
     log "install as $NODE anyway: $reply"
-    [ "$reply" = yes ] || stop "This machine is not $NODE." "$machine_lines" \
-        'Correct macs: or serial: of the node in site.yml, or use another medium.'
+    [ "$reply" = yes ] || stop "This server is not $NODE." "$machine_lines" \
+        'Correct macs: or serial: of the node in site.yml, or use another USB key or ISO.'
     # Its cards have other MAC addresses than those of site.yml, so they are found by name.
     for card_pair in $NODE_CARDS; do
         renamed="${renamed-}${renamed:+ }${card_pair%%=*}="

@@ -147,7 +147,7 @@ open_dialog() {
         *' '*)
             say ''
             say 'b2ct has questions. Press Enter on the console where you want to answer them.'
-            say "(If nobody does so within $ASK_TIMEOUT seconds, they appear on this machine's last console.)"
+            say "(If nobody does so within $ASK_TIMEOUT seconds, they appear on this server's last console.)"
             wait_enter "$ASK_TIMEOUT"
             ;;
         *) entered='' ;;

@@ -90,9 +90,9 @@ read_kept() {
 # Stop if the disk that examine_disk has read has volumes with keep: true. This medium would erase them.
 refuse_kept() {
     [ -n "$disk_keeps" ] || return 0
-    stop "Disk $chosen_disk has data to keep on: $disk_keeps. This medium would erase them." \
+    stop "Disk $chosen_disk has data to keep on: $disk_keeps. This installer would erase them." \
         "It is $d_model, serial $d_serial, $d_size." \
-        "A key with a system image keeps them: b2ct usb image $SITE --all --from image" \
+        "A USB key with a system image keeps them: b2ct usb image $SITE --all --from image" \
         'If nobody needs the data, run this on the server or in a rescue system for each of these volumes:' \
         "vgchange --deltag b2ct-keep-VOLUME $GROUP"
 }
@@ -134,8 +134,8 @@ refuse_second_group() {
             read_disk "$other_disk"
             stop "Another disk, $other_disk, holds a volume group $GROUP already, on ${part_path##*/}." \
                 "It is $d_model, serial $d_serial, $d_size.${kept_names:+ It has data to keep on: $kept_names.}" \
-                "The new system on $chosen_disk needs a volume group of the same name, and a machine can have only one." \
-                "Take $other_disk out of the machine. If it must stay, start a rescue system and erase" \
+                "The new system on $chosen_disk needs a volume group of the same name, and a server can have only one." \
+                "Take $other_disk out of the server. If it must stay, start a rescue system and erase" \
                 "it there (wipefs --all), or rename its volume group (vgrename $GROUP old)."
         done
     done
@@ -197,11 +197,11 @@ guard_disk() {
     esac
     kernel_argument b2ct.reinstall
     [ "$same_medium" = no ] || [ "$value" = 1 ] ||
-        stop "This medium has already installed $NODE on disk $chosen_disk." 'Remove the medium and restart the machine.' \
-            "(To install it again, you need a medium that may erase the disk: this one has  erase: $DISK_ERASE.)"
-    advice='Change erase: and build the medium again, or empty the disk yourself.'
+        stop "This installer has already installed $NODE on disk $chosen_disk." 'Remove the USB key or ISO and restart the server.' \
+            "(To install it again, you need an installer that may erase the disk: this one has  erase: $DISK_ERASE.)"
+    advice='Change erase: and rebuild the USB key or ISO, or empty the disk yourself.'
     [ -z "${to_keep-}" ] ||
-        advice="Change erase: and build the medium again. No value erases volumes with keep: true: $to_keep."
+        advice="Change erase: and rebuild the USB key or ISO. No value erases volumes with keep: true: $to_keep."
     stop "Disk $chosen_disk of $NODE is not blank, and site.yml does not allow erasing it." \
         "It is $d_model, serial $d_serial, $d_size." \
         "On it: $content_text" \
@@ -218,12 +218,12 @@ guard_against_repetition() {
     [ "$value" != 1 ] || return 0
     open_dialog
     tell ''
-    tell "This medium has already installed $NODE on disk $chosen_disk."
-    tell 'Remove the medium and restart, or type reinstall to erase the disk and install again.'
+    tell "This installer has already installed $NODE on disk $chosen_disk."
+    tell 'Remove the USB key or ISO and restart, or type reinstall to erase the disk and install again.'
     [ -z "${DISK_ROWS-}" ] || tell "The answer counts for all disks of site.yml, except for volumes with keep: true."
     [ -z "${to_keep-}" ] || tell "The volumes with keep: true are kept: $to_keep."
     tell '(The kernel argument b2ct.reinstall=1 does the same without a question.)'
     ask_consent 'Your answer: ' 0
     [ "$reply" = reinstall ] ||
-        stop "$NODE is installed already. Remove the medium and restart the machine."
+        stop "$NODE is installed already. Remove the USB key or ISO and restart the server."
 }

@@ -16,15 +16,15 @@ run_dialog() {
 begin_dialog() {
     [ -n "$ASK" ] || {
         describe_lines
-        stop "This machine is not in the site file of $SITE, and install.ask allows no questions." \
-            "$machine_lines" 'Add it to site.yml, or allow questions there with install.ask, and build the medium again.'
+        stop "This server is not in the site file of $SITE, and install.ask allows no questions." \
+            "$machine_lines" 'Add it to site.yml, or allow questions there with install.ask, and rebuild the USB key or ISO.'
     }
     open_dialog
 }
 
 introduce_machine() {
     tell ''
-    tell "This machine is not in the site file of $SITE."
+    tell "This server is not in the site file of $SITE."
     tell "It is: $machine_model, serial number ${machine_serial:-unknown}"
     tell "Press Enter to take the answer in brackets. It is also taken after $ASK_TIMEOUT seconds without an answer."
 }
@@ -39,8 +39,8 @@ describe_lines() {
 choose_role() {
     kind=${PROFILES##* }
     has_word "$ASK" role && [ "$kind" != "$PROFILES" ] || return 0
-    choose 'Which role should this machine have?' 2 \
-        'control: the services of the site' 'hypervisor: virtual machines only'
+    choose 'Which role should this server have?' 2 \
+        'control: the services of the site' 'hypervisor: VMs only'
     [ "$choice" -eq 2 ] || kind=control
     [ "$choice" -eq 1 ] || kind=hypervisor
 }
@@ -55,7 +55,7 @@ choose_host_name() {
         ask "Host name (without .$DOMAIN)" "$host_default"
         host_name=$reply
         if has_word "$NODES" "$host_name"; then
-            tell "$host_name is in site.yml, but this machine does not match it."
+            tell "$host_name is in site.yml, but this server does not match it."
             tell "(To install it as $host_name anyway, restart with the kernel argument b2ct.node=$host_name.)"
             continue
         fi
@@ -87,11 +87,11 @@ find_eligible() {
     if [ -z "$eligible" ]; then
         list_of_disks
         size_text $((DISK_NEED_MIB * 1048576))
-        stop "No disk of this machine is suitable; $readable_size are needed." \
+        stop "No disk of this server is suitable; $readable_size are needed." \
             "It has:${disk_lines:- none}" ${disk_advice:+"$disk_advice"}
     fi
     doubt='Several disks are possible'
-    [ -n "$own_disks" ] || doubt='Each disk of this machine is removable or may be used by other machines'
+    [ -n "$own_disks" ] || doubt='Each disk of this server is removable or may be used by other servers'
     for suggested in "$rule_hits" "$own_disks"; do
         case $suggested in '' | *' '*) ;; *) suggested_disk=$suggested ;; esac
     done
@@ -99,7 +99,7 @@ find_eligible() {
 
 risk_text() {
     case $d_risk in
-    Other*) printf 'OTHER MACHINES MAY USE IT: %s' "$d_shared" ;;
+    Other*) printf 'OTHER SERVERS MAY USE IT: %s' "$d_shared" ;;
     *) printf '%s: %s' "$d_risk" "$d_shared" ;;
     esac
 }
@@ -129,7 +129,7 @@ choose_disk() {
         [ -n "$suggested_disk" ] || {
             list_of_disks
             stop "$doubt, and install.ask does not allow asking which one to use." \
-                "This machine has:$disk_lines"
+                "This server has:$disk_lines"
         }
         chosen_disk=$suggested_disk
     fi
@@ -145,7 +145,7 @@ choose_disk() {
 last_screen() {
     tell ''
     tell '================================================================'
-    tell "Install $host_name.$DOMAIN as $kind, on network $NET_NAME through card $install_card"
+    tell "Install $host_name.$DOMAIN as $kind, on network $NET_NAME through NIC $install_card"
     if [ "$method" = static ]; then
         tell "with address $address, gateway ${gateway:-none}, name servers $dns"
     else
@@ -159,7 +159,7 @@ last_screen() {
     tell "    model $d_model, serial $d_serial, $d_size"
     tell "    on it now: $content_text"
     [ -z "$d_shared" ] || tell "    $(risk_text)"
-    [ "$same_medium" = no ] || tell '    This medium has already installed it. To start that system, remove the medium and restart.'
+    [ "$same_medium" = no ] || tell '    This installer has already installed it. To boot it, remove the USB key or ISO and restart.'
     warn_of_old_mirror tell "$chosen_disk"
     tell '================================================================'
     if [ "$content" = blank ] && [ -z "$d_shared" ]; then

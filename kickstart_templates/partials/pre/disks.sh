@@ -136,7 +136,7 @@ find_same_disk() {
 # Only a person, by_id or serial chooses such a disk.
 find_sharing() {
     d_shared=''
-    d_risk='Other machines may be using it'
+    d_risk='Other servers may be using it'
     find_same_disk "$1"
     case $same_disk in *' '*) d_shared="it is seen on several paths, $same_disk" ;; esac
     # The kernel has a handler for disks of storage arrays with two controllers.
@@ -157,7 +157,7 @@ find_sharing() {
     esac
     # So do the volumes of some RAID controllers (aacraid).
     read_value "$R/sys/block/$1/removable"
-    [ "$value$d_shared" != 1 ] || { d_shared='it calls itself removable' && d_risk='It may be a card or a cartridge'; }
+    [ "$value$d_shared" != 1 ] || { d_shared='it calls itself removable' && d_risk='It may be a memory card or a cartridge'; }
 }
 
 # read_disk NAME: sets d_bytes, d_size, d_type, d_model, d_serials, d_serial, d_refusal (why it
@@ -200,7 +200,7 @@ read_disk() {
     [ "$d_bytes" -gt 0 ] || d_refusal='no medium is inserted' d_fixed=no
     for wwid in $wwids; do
         shared_by_site "$wwid"
-        [ -z "$shared_place" ] || d_refusal="other machines use it, site.yml lists it in $shared_place"
+        [ -z "$shared_place" ] || d_refusal="other servers use it, site.yml lists it in $shared_place"
     done
     for path_name in $same_disk; do
         has_word "$medium_disks" "$path_name" && d_refusal='this installer runs from it' d_fixed=no
@@ -325,13 +325,13 @@ select_disk() {
     case $hits in
     '')
         list_of_disks
-        stop "The install disk of $NODE was not found: $selector_text." "This machine has:$disk_lines" \
-            "${disk_advice:-Correct disk: of this node in site.yml and build the medium again.}"
+        stop "The install disk of $NODE was not found: $selector_text." "This server has:$disk_lines" \
+            "${disk_advice:-Correct disk: of this node in site.yml and rebuild the USB key or ISO.}"
         ;;
     *' '*)
         list_of_disks
-        stop "Several disks match $selector_text: $hits." "This machine has:$disk_lines" \
-            'Name one of them in site.yml (by_id, by_path or serial) and build the medium again.'
+        stop "Several disks match $selector_text: $hits." "This server has:$disk_lines" \
+            'Name one of them in site.yml (by_id, by_path or serial) and rebuild the USB key or ISO.'
         ;;
     esac
     chosen_disk=$hits
@@ -345,7 +345,7 @@ select_disk() {
         stop "The disk of $NODE, $selector_text, is $chosen_disk: $d_shared." \
             "It is $d_model, serial $d_serial, $d_size." \
             "$d_risk. If only this node uses it, name exactly this disk in" \
-            'site.yml with by_id or serial, and build the medium again.'
+            'site.yml with by_id or serial, and rebuild the USB key or ISO.'
         ;;
     esac
     check_disk_size

@@ -81,7 +81,7 @@ take_disk() {
         has_word "$earlier_paths" "$chosen_disk" || continue
         stop "Disk $chosen_disk of $NODE is chosen twice: by $earlier_key and by $disk_key." \
             "It is $d_model, serial $d_serial, $d_size." \
-            'Name each disk once in site.yml, or make the rules narrower, and build the medium again.'
+            'Name each disk once in site.yml, or make the rules narrower, and rebuild the USB key or ISO.'
     done <"$W/chosen"
     echo "$GROUP $disk_key $same_disk" >>"$W/chosen"
     chosen_disks="$chosen_disks${chosen_disks:+ }$chosen_disk"
@@ -105,9 +105,9 @@ select_by_rule() {
         [ "$DISK_MAX" -eq 0 ] || selector_text="$selector_text, at most $readable_size"
         list_of_disks
         stop "The rule of $disk_key of $NODE must match $DISK_COUNT, but matches $#${1:+: $*}." \
-            "It is: $selector_text." "This machine has:$disk_lines" \
+            "It is: $selector_text." "This server has:$disk_lines" \
             'If a disk is missing, look at its cable and its controller. Otherwise correct rule: or count:' \
-            'in site.yml, or name the disks (by_id, by_path or serial), and build the medium again.'
+            'in site.yml, or name the disks (by_id, by_path or serial), and rebuild the USB key or ISO.'
     fi
     for candidate; do
         use_disk "$candidate"

@@ -1,7 +1,7 @@
 # --- The system image on the key ------------------------------------------------------------------
 # Anaconda compares its checksum as well, but only when the disk has already been erased.
-announce 'checking the system image on this key'
+announce 'checking the system image on this USB key'
 image_sum=$(sha256sum "$R$IMAGE") || :
 [ "${image_sum%% *}" = "$IMAGE_SHA256" ] ||
-    stop 'The system image on this key is damaged, or belongs to another key.' \
-        'Write the key again, or use another stick.'
+    stop 'The system image on this USB key is damaged, or belongs to another USB key.' \
+        'Write the USB key again, or use another one.'

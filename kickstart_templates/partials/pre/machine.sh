@@ -50,11 +50,11 @@ resolve_cards() {
         resolve_card "${card_pair%%=*}" "${card_pair#*=}"
         if [ -z "$kernel_name" ]; then
             record_machine
-            missing="This machine has no network card ${card_pair%%=*}"
+            missing="This server has no NIC ${card_pair%%=*}"
             [ -z "${card_pair#*=}" ] || missing="$missing with MAC address ${card_pair#*=}"
             stop "$missing." \
                 "It has: $(one_line "$W/cards")" \
-                'Correct nics: or macs: of this node in site.yml (b2ct discover does), and build the medium again.'
+                'Correct nics: or macs: of this node in site.yml (b2ct discover does), and rebuild the USB key or ISO.'
         fi
         [ "$kernel_name" = "${card_pair%%=*}" ] ||
             log "card ${card_pair%%=*} of the site file is called $kernel_name here"

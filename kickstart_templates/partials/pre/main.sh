@@ -2,7 +2,7 @@
 
 prepare_known() {
     kind=$NODE_KIND
-    announce "this machine is $NODE of site $SITE"
+    announce "this server is $NODE of site $SITE"
     # The cards come first: a machine that only has the serial number of this node is recorded there.
     # shellcheck disable=SC2086 # one word a card
     resolve_cards $NODE_CARDS

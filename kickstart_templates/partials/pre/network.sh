@@ -107,7 +107,7 @@ choose_card() {
         card_link='no link'
         [ "$value" != 1 ] || card_link='link up'
         if ! is_usual_card "$card_name"; then
-            card_link="$card_link, not a fixed Ethernet card"
+            card_link="$card_link, not a fixed Ethernet NIC"
         elif [ "$value" = 1 ] && [ "$card_link_seen" = no ]; then
             card_default=$card_number
             card_link_seen=yes
@@ -115,10 +115,10 @@ choose_card() {
         ! is_usual_card "$card_name" || card_default=${card_default:-$card_number}
         set -- "$@" "$card_name, MAC $card_mac, $card_link"
     done <"$W/cards"
-    [ $# -gt 0 ] || stop 'The installer found no network card in this machine.'
+    [ $# -gt 0 ] || stop 'The installer found no NIC in this server.'
     choice=$card_default
     if has_word "$ASK" network; then
-        choose "Card on network $NET_NAME:" "$card_default" "$@"
+        choose "NIC on network $NET_NAME:" "$card_default" "$@"
     fi
     install_card=$(sed -n "${choice}s/ .*//p" "$W/cards")
     install_mac=$(sed -n "${choice}s/.* //p" "$W/cards")
@@ -167,7 +167,7 @@ choose_address() {
         dns=$(printf '%s\n' "$reply" | sed 's/[ ,][ ,]*/,/g; s/,$//')
         are_ipv4 "$dns" && break
         [ "$timed_out" = no ] || stop 'site.yml names no IPv4 name server, and nobody typed one.'
-        tell 'Please type IPv4 addresses with commas between them: this machine gets no IPv6 address.'
+        tell 'Please type IPv4 addresses with commas between them: this server gets no IPv6 address.'
     done
 }
 
@@ -180,7 +180,7 @@ check_address() {
     suggested=$number
     if [ "$number" -le "$NET_FIRST" ] || [ "$number" -ge "$NET_LAST" ]; then
         suggested=0
-        tell "$1 is not an address for a machine on $NET_SUBNET."
+        tell "$1 is not an address for a host on $NET_SUBNET."
         return 1
     fi
     if is_taken "$number"; then
@@ -190,7 +190,7 @@ check_address() {
     tell "Asking the network whether $1 is in use ..."
     probe_address "$1" "$install_card"
     [ "$probe" != taken ] || {
-        tell "Another machine answers for $1."
+        tell "Another host answers for $1."
         return 1
     }
 }

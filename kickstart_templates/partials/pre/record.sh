@@ -142,9 +142,9 @@ record_machine() {
     hear_switches
     find_board
     if record_on "$LABEL" || record_on OEMDRV; then
-        announce "noted as $number on the key: switch it off and run 'b2ct discover', or go on here"
+        announce "recorded as $number on the USB key: switch it off and run 'b2ct discover', or go on here"
         return 0
     fi 2>>"$W/log"
     describe_lines
-    announce 'this machine could not be noted: its medium cannot be written to' "$machine_lines"
+    announce 'this server could not be recorded: the USB key or ISO is not writable' "$machine_lines"
 }

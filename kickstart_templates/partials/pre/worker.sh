@@ -10,16 +10,16 @@ shared_by_site() {
 read_context() {
     mkdir -p "$W/context"
     mount -o ro "$R/dev/disk/by-label/CONTEXT" "$W/context" ||
-        stop 'This is not a virtual machine of OpenNebula: it has no CD with the label CONTEXT.' \
-            'This medium makes an image for virtual workers. Use the medium of a node for a server.'
+        stop 'This is not an OpenNebula VM: it has no CD with the label CONTEXT.' \
+            'This ISO builds a worker image. For a server, use the USB key or ISO of its node.'
     for wanted in card=MAC address=IP netmask=MASK gateway=GATEWAY dns=DNS mtu=MTU; do
         value=$(sed -n "s/^ETH0_${wanted#*=}='\(.*\)'$/\1/p" "$W/context/context.sh" | sed 's/  */,/g')
         case $wanted$value in
         mtu=MTU) value=1500 ;;
         "$wanted")
-            stop "OpenNebula gives this machine no ETH0_${wanted#*=}." \
+            stop "OpenNebula gives this VM no ETH0_${wanted#*=}." \
                 'The installer needs an IPv4 address, a gateway and a name server. Use a network that has them,' \
-                'and write  CONTEXT = [ NETWORK = "YES" ]  into the template of the machine.'
+                'and write  CONTEXT = [ NETWORK = "YES" ]  into the template of the VM.'
             ;;
         esac
         fill_in "${wanted%%=*}" "$value"
@@ -33,11 +33,11 @@ find_empty_disk() {
     list_disks
     list_of_disks
     case $disks in
-    '' | *' '*) stop 'The machine must have exactly one disk, besides its CDs.' "It has:${disk_lines:- none}" ;;
+    '' | *' '*) stop 'The VM must have exactly one disk, besides its CDs.' "It has:${disk_lines:- none}" ;;
     esac
     examine_disk "$disks"
     [ "$content" = blank ] || stop "Disk $disks is not blank. On it: $content_text" \
-        'If this machine was installed already, let it start from its disk. Otherwise give it a new, empty one.'
+        'If this VM was installed already, let it start from its disk. Otherwise give it a new, empty one.'
 }
 
 worker_files() {

@@ -51,9 +51,9 @@ def test_what_is_filled_in(hardware: str, node: str, expected: ResolvedBoard | N
     ("board", "message"),
     [
         ('url: "http://bmc", user: b', "is not encrypted"),
-        ('url: "https://b:secret@bmc", user: b', "has a login"),
+        ('url: "https://b:secret@bmc", user: b', "contains credentials"),
         ('url: "https://bmc/redfish/v1", user: b', "without a path"),
-        ('url: "https://bmc:99999", user: b', "is not the address of a board"),
+        ('url: "https://bmc:99999", user: b', "is not the address of a BMC"),
         ('url: "https://bmc", user: b, fingerprint: "AB:CD"', "is not a SHA256 fingerprint"),
         (f'url: "https://bmc", user: b, fingerprint: {PRINT}, authority: a', "has both"),
         ("user: b", "has no url"),

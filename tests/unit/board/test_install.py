@@ -115,7 +115,7 @@ def test_erasing_needs_site_yml_and_the_option(room: Room) -> None:
 
 def test_another_machine_at_the_address_is_refused(room: Room) -> None:
     room.system("node1", "node1")
-    assert "its server is off, but another machine answers" in room.refusal("node1", *ALL_CONSENTS)
+    assert "its server is off, but another host answers" in room.refusal("node1", *ALL_CONSENTS)
     room.running("node1")
     room.system("node1", "node2")
     assert "node1: node2 answers at its address" in room.refusal("node1", *ALL_CONSENTS)
@@ -154,7 +154,7 @@ def test_a_link_to_plain_http_is_not_followed(room: Room) -> None:
     with socket.create_server(("127.0.0.1", 0)) as plain:
         link = f"http://127.0.0.1:{plain.getsockname()[1]}/cards"
         edit_answers(room, "Systems", EthernetInterfaces={"@odata.id": link})
-        assert "connection to the board has failed" in room.refusal("node1")
+        assert "connection to the BMC has failed" in room.refusal("node1")
         plain.setblocking(False)
         with pytest.raises(BlockingIOError):
             plain.accept()
@@ -202,7 +202,7 @@ def test_a_dry_run_changes_nothing(room: Room) -> None:
         ("node1", "idle"),
         ("node2", "off"),
     ]
-    assert "runs no machines" in room.install("node1", "--consent", "--dry-run").stdout
+    assert "runs no VMs" in room.install("node1", "--consent", "--dry-run").stdout
     assert room.boards.changes == []
 
 

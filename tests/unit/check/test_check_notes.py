@@ -17,7 +17,7 @@ NOTES = [
         "release: almalinux-9",
         "release: centos-7 #!\n  allow_legacy: true",
         "install.release: CentOS 7.9 has had no security updates for years;"
-        " keep such machines off public networks",
+        " keep such nodes off public networks",
     ),
     Apple(
         "stream_has_no_errata",
@@ -57,13 +57,13 @@ NOTES = [
         "      rule: {type: nvme, min_size: 900GB}\n",
         "      device: nvme0n1 #!\n      consent_to_unstable_name: true\n",
         "hardware.box.disk.device: 'nvme0n1' may be another disk at the next boot, even a USB"
-        " stick; by_id, by_path, serial and rule stay the same",
+        " key; by_id, by_path, serial and rule stay the same",
     ),
     Apple(
         "wide_rule",
         "rule: {type: nvme, min_size: 900GB}",
         "rule: {type: nvme} #!",
-        "hardware.box.disk.rule: the rule takes any nvme disk; a machine with two of them will"
+        "hardware.box.disk.rule: the rule takes any nvme disk; a server with two of them will"
         " refuse to install; add min_size and max_size",
     ),
     Apple(
@@ -92,7 +92,8 @@ NOTES = [
         "mount: /var/lib/one}",
         "mount: /var/lib/one, keep: true} #!",
         "hardware.box.volumes.images.keep: the installer of Enterprise Linux erases this volume,"
-        " because only keys with a system image keep data, and they install Debian; save the data"
+        " because only USB keys with a system image keep data, and they install Debian; "
+        "save the data"
         " elsewhere before you install such a server again",
     ),
     Apple(
@@ -153,8 +154,10 @@ def test_el_8_needs_an_older_ansible(
     for ours in ("2.17.0", "2.19.14"):
         monkeypatch.setattr("b2ct.check.machines.releases.version", lambda _, ours=ours: ours)
         assert notes(tmp_path, text) == [
-            f"{line}: note: install.release: media can be made, but ansible-core {ours} of this"
-            f" machine cannot manage the packages of {RELEASES[ReleaseId(release)].title}: its dnf"
+            f"{line}: note: install.release: install media can be built, but ansible-core "
+            f"{ours} on this"
+            " workstation cannot manage the packages of "
+            f"{RELEASES[ReleaseId(release)].title}: its dnf"
             " has Python 3.6; before you deploy: pip install 'ansible-core~=2.16.0' (no longer"
             " maintained); or choose EL 9"
         ]
@@ -185,7 +188,7 @@ def test_a_usb_disk_is_refused_by_id(tmp_path: Path) -> None:
     ).replace("    serial: SN0001\n", "    serial: SN0001\n    disk: {by_id: wwn-0x5-part1}\n")
     first, second = told(tmp_path, text)
     assert "'wwn-0x5-part1' is a partition; name the whole disk" in first
-    assert "'usb-Stick-0:0' is a USB device, like the install key" in second
+    assert "'usb-Stick-0:0' is a USB device, like the USB key" in second
 
 
 def test_a_role_that_no_release_supports(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -57,7 +57,7 @@ PLACES = [
         f"      ssh_keys: [{SSH_KEY}]",
         f"      ssh_keys: [{SSH_KEY}]\n    - name: ada #!\n      ssh_keys: [{SSH_KEY}]",
         "site.admins[1].name: 'ada' is already an admin, on line 10;"
-        " put all keys of one person in one entry",
+        " put all ssh keys of one person in one entry",
     ),
     Apple(
         "admin_is_a_system_account",
@@ -76,7 +76,7 @@ PLACES = [
         f"ssh_keys: [{SSH_KEY}]",
         f"ssh_keys: [{RSA_1024}] #!",
         "site.admins[0].ssh_keys[0]: an RSA key of 1024 bits, which sshd of EL 9 and later"
-        " refuses; make a new one with: ssh-keygen -t ed25519",
+        " refuses; create a new one with: ssh-keygen -t ed25519",
     ),
 ]
 
@@ -169,7 +169,7 @@ NETWORKS = [
         "{first: 10.30.1.0, last: 10.30.250.255}",
         "{first: 10.30.2.0, last: 10.30.1.0} #!",
         "networks.private.ipv4.vm_ranges[0]: the range 10.30.2.0 to 10.30.1.0 ends before it"
-        " begins; swap first and last",
+        " starts; swap first and last",
     ),
     Apple(
         "range_with_broadcast",
@@ -207,14 +207,14 @@ NETWORKS = [
         "dns: {servers: [192.0.2.53]}",
         "dns: {servers: [192.0.2.53, 10.30.1.1]} #!",
         "site.dns.servers[1]: 10.30.1.1 is in the VM range 10.30.1.0 to 10.30.250.255"
-        " on line 27; shorten the range, or a virtual machine will take the address",
+        " on line 27; shorten the range, or a VM will take the address",
     ),
     Apple(
         "time_server_in_vm_range",
         "time_servers: [ntp.example.org]",
         "time_servers: [ntp.example.org, 10.30.1.9] #!",
         "site.time_servers[1]: 10.30.1.9 is in the VM range 10.30.1.0 to 10.30.250.255"
-        " on line 27; shorten the range, or a virtual machine will take the address",
+        " on line 27; shorten the range, or a VM will take the address",
     ),
     Apple(
         "name_server_twice",
@@ -276,8 +276,8 @@ ADDRESSES = [
         "address_is_vip",
         "{service: 10.20.0.21}",
         "{service: 10.20.0.5} #!",
-        "nodes.node1.addresses.service: 10.20.0.5 is the service address 'control' of line 20;"
-        " service addresses move between nodes: choose a free one for the node",
+        "nodes.node1.addresses.service: 10.20.0.5 is the virtual IP 'control' of line 20;"
+        " virtual IPs move between nodes: choose a free one for the node",
     ),
     Apple(
         "address_in_vm_range",
@@ -322,8 +322,8 @@ ADDRESSES = [
         '    macs: {eno1: "52:54:00:20:01:11", ens1f0: "52:54:00:20:01:12",'
         ' ens1f1: "52:54:00:20:01:13"}\n    addresses: {service: 10.20.0.21}\n',
         "    nics: [eno1, ens1f0, ens1f1]\n    addresses: {service: dhcp} #!\n",
-        "nodes.node1.addresses.service: a DHCP server cannot reserve an address for a card whose"
-        " MAC address is unknown; add the card's MAC address to macs:, or write the node's"
+        "nodes.node1.addresses.service: a DHCP server cannot reserve an address for a NIC whose"
+        " MAC address is unknown; add the NIC's MAC address to macs:, or write the node's"
         " address",
     ),
     Apple(
@@ -349,14 +349,14 @@ IDENTITY = [
         "duplicate_mac",
         '"52:54:00:20:01:11"',
         '"52-54-00-20-00-13" #!\n      ',
-        "nodes.node1.macs.eno1: 52:54:00:20:00:13 is already the address of control1's card"
-        " ens1f1, on line 49; read each card's own with: ip link",
+        "nodes.node1.macs.eno1: 52:54:00:20:00:13 is already the address of control1's NIC"
+        " ens1f1, on line 49; read each NIC's MAC address with: ip link",
     ),
     Apple(
         "null_mac",
         '"52:54:00:20:01:11"',
         '"00:00:00:00:00:00" #!\n      ',
-        "nodes.node1.macs.eno1: 00:00:00:00:00:00 is not the address of a network card; read it"
+        "nodes.node1.macs.eno1: 00:00:00:00:00:00 is not the MAC address of a NIC; read it"
         " with: ip link",
     ),
     Apple(
@@ -364,13 +364,13 @@ IDENTITY = [
         "serial: SN0002",
         "serial: sn0001 #!",
         "nodes.node1.serial: 'sn0001' is already the serial number of control1, on line 48;"
-        " read each machine's own with: dmidecode -s system-serial-number",
+        " read each server's serial number with: dmidecode -s system-serial-number",
     ),
     Apple(
         "filler_serial",
         "serial: SN0002",
         "serial: NotSpecified #!",
-        "nodes.node1.serial: 'NotSpecified' is a placeholder that many machines have;"
+        "nodes.node1.serial: 'NotSpecified' is a placeholder that many servers have;"
         " remove it, and write the MAC addresses under macs:",
     ),
     Apple(
@@ -378,7 +378,7 @@ IDENTITY = [
         '    serial: SN0002\n    macs: {eno1: "52:54:00:20:01:11"',
         '    serial: SN0002\n    nics: [eno1]\n    macs: {eno11: "52:54:00:20:01:19", #!\n'
         '      eno1: "52:54:00:20:01:11"',
-        "nodes.node1.macs.eno11: unknown network card 'eno11' on node1; did you mean 'eno1'?"
+        "nodes.node1.macs.eno11: unknown NIC 'eno11' on node1; did you mean 'eno1'?"
         " Else list it in nics:",
     ),
     Apple(
@@ -399,8 +399,7 @@ IDENTITY = [
         "name_of_every_machine",
         "  node1:",
         "  localhost: #!",
-        "nodes.localhost: 'localhost' means the local machine on every machine; choose another"
-        " name",
+        "nodes.localhost: 'localhost' always means the local host; choose another name",
     ),
 ]
 
@@ -462,28 +461,27 @@ DEVICES = [
         "bond_member_twice",
         "members: [ens1f0, ens1f1]",
         "members: [ens1f0, ens1f0] #!\n     ",
-        "hardware.box.bonds.bond0.members[1]: card 'ens1f0' is already in bond0; remove one",
+        "hardware.box.bonds.bond0.members[1]: NIC 'ens1f0' is already in bond0; remove one",
     ),
     Apple(
         "bond_member_in_two_bonds",
         "      bond0: {members: [ens1f0, ens1f1], mode: active-backup}",
         "      bond0: {members: [ens1f0, ens1f1], mode: active-backup}\n"
         "      bond1: {members: [eno1, ens1f1]} #!",
-        "hardware.box.bonds.bond1.members[1]: card 'ens1f1' is already in bond0; remove one",
+        "hardware.box.bonds.bond1.members[1]: NIC 'ens1f1' is already in bond0; remove one",
     ),
     Apple(
         "bond_of_a_bond",
         "      bond0: {members: [ens1f0, ens1f1], mode: active-backup}",
         "      bond0: {members: [ens1f0, ens1f1], mode: active-backup}\n"
         "      bond1: {members: [bond0, eno1]} #!",
-        "hardware.box.bonds.bond1.members[0]: 'bond0' is a bond itself;"
-        " list the network cards themselves",
+        "hardware.box.bonds.bond1.members[0]: 'bond0' is a bond itself; list the NICs themselves",
     ),
     Apple(
         "bond_member_unknown",
         "members: [ens1f0, ens1f1]",
         "members: [ens1f0, ens1f9] #!\n     ",
-        "hardware.box.bonds.bond0.members[1]: unknown network card 'ens1f9' on"
+        "hardware.box.bonds.bond0.members[1]: unknown NIC 'ens1f9' on"
         " control1 and node1; did you mean 'ens1f1'? Else list it in nics: or give its MAC address"
         " in macs:",
     ),
@@ -497,7 +495,7 @@ DEVICES = [
         "attach_to_unknown_device",
         "service: {device: eno1}",
         "service: {device: eno2} #!",
-        "hardware.box.attach.service.device: unknown network card 'eno2' on control1 and"
+        "hardware.box.attach.service.device: unknown NIC 'eno2' on control1 and"
         " node1; did you mean 'eno1'? Else list it in nics: or give its MAC address in macs:",
     ),
     Apple(
@@ -519,7 +517,7 @@ DEVICES = [
         "private: {device: bond0, bridge: br-private}",
         "private: {device: eno1, tagged: false} #!",
         "hardware.box.attach.private.device: 'eno1' already carries 'service' untagged;"
-        " give one of the two networks a vlan:, or another card",
+        " give one of the two networks a vlan:, or another NIC",
     ),
     Apple(
         "bridge_twice",
@@ -532,7 +530,7 @@ DEVICES = [
         "bridge_has_a_cards_name",
         "bridge: br-private",
         "bridge: eno1 #!\n       ",
-        "hardware.box.attach.private.bridge: 'eno1' is a card or bond of the machine;"
+        "hardware.box.attach.private.bridge: 'eno1' is a NIC or bond of the server;"
         " choose another name",
     ),
     Apple(
@@ -556,7 +554,7 @@ DISKS = [
         "no_selector",
         "      rule: {type: nvme, min_size: 900GB}\n",
         "",
-        "hardware.box.disk: no key selects the disk; add by_id, by_path, serial or rule",
+        "hardware.box.disk: no setting selects the disk; add by_id, by_path, serial or rule",
     ),
     Apple(
         "two_selectors",
@@ -596,7 +594,7 @@ DISKS = [
         "      rule: {type: nvme, min_size: 900GB}\n",
         "      by_path: pci-0000:00:14.0-usb-0:4:1.0-scsi-0:0:0:0 #!\n",
         "hardware.box.disk.by_path: 'pci-0000:00:14.0-usb-0:4:1.0-scsi-0:0:0:0' is a USB"
-        " device, like the install key; name the fixed disk of the machine",
+        " device, like the USB key; name the fixed disk of the server",
     ),
     Apple(
         "shared_serial",
@@ -610,7 +608,7 @@ DISKS = [
         "    serial: SN0002\n",
         "    serial: SN0002\n    disk: {serial: X1} #!\n",
         "nodes.node1.disk.serial: the drive 'X1' already belongs to another node, on line 49;"
-        " read each machine's own with: lsblk -do +SERIAL",
+        " read each server's serial number with: lsblk -do +SERIAL",
     ),
     Apple(
         "rule_reversed",
@@ -688,13 +686,14 @@ VOLUMES = [
         "swap_mounted",
         "swap: {purpose: swap, size: 8GiB}",
         "swap: {purpose: swap, size: 8GiB, mount: /swap} #!",
-        "hardware.box.volumes.swap.mount: a swap volume is not mounted; remove this key",
+        "hardware.box.volumes.swap.mount: a swap volume is not mounted; remove this setting",
     ),
     Apple(
         "drbd_with_file_system",
         "swap: {purpose: swap, size: 8GiB}",
         "data: {purpose: drbd, size: 8GiB, filesystem: xfs} #!",
-        "hardware.box.volumes.data.filesystem: a drbd volume has no file system; remove this key",
+        "hardware.box.volumes.data.filesystem: a drbd volume has no file system; remove "
+        "this setting",
     ),
     Apple(
         "datastore_without_mount",
@@ -707,7 +706,7 @@ VOLUMES = [
         "boot_in_lvm",
         "mount: /var/lib/one",
         "mount: /boot #!\n       ",
-        "hardware.box.volumes.images.mount: b2ct makes /boot itself, outside of LVM,"
+        "hardware.box.volumes.images.mount: b2ct creates /boot itself, outside of LVM,"
         " where firmware can read it; remove this volume",
     ),
     Apple(
@@ -741,14 +740,15 @@ VOLUMES = [
         "kept_swap",
         "swap: {purpose: swap, size: 8GiB}",
         "swap: {purpose: swap, size: 8GiB, keep: true} #!",
-        "hardware.box.volumes.swap.keep: a swap volume is always created again; remove this key",
+        "hardware.box.volumes.swap.keep: a swap volume is always created again; remove "
+        "this setting",
     ),
     Apple(
         "kept_system",
         "mount: /var/lib/one}",
         "mount: /var/lib, keep: true} #!",
         "hardware.box.volumes.images.keep: /var/lib gets the files of the new system, so it cannot"
-        " keep the old ones; remove this key, and give the data a volume of their own, such as"
+        " keep the old ones; remove this setting, and give the data a volume of their own, such as"
         " /srv",
     ),
     Apple(

@@ -15,7 +15,7 @@ LOGIN = "server: 'smtp.example.org:587', user: b2ct"
 @pytest.mark.parametrize(
     ("section", "message"),
     [
-        ("{action: undeploy}", "cannot be told without a mail server"),
+        ("{action: undeploy}", "cannot be notified without a mail server"),
         ("{action: suspend}", "undeploy"),
         ("{days: 0}", "idle.days"),
         (f"{{mail: {{{LOGIN}, tls: false}}}}", "in the clear"),
@@ -24,7 +24,7 @@ LOGIN = "server: 'smtp.example.org:587', user: b2ct"
             "only one vault_mail_password",
         ),
         ("{wake: {window: night}}", "two times such as 22:00-05:00"),
-        ("{wake: {window: '23:30-0:30'}}", "has 60 minutes, and each machine runs for 90"),
+        ("{wake: {window: '23:30-0:30'}}", "has 60 minutes, and each VM runs for 90"),
     ],
 )
 def test_problem_is_told_with_its_line(tmp_path, section, message):

@@ -120,7 +120,7 @@ def test_a_reference_is_refused_before_qemu_img_runs(tmp_path, files, no_qemu, c
     for one in (path, pack(tmp_path / "pc.ova", files | {"a.vmdk": path.read_bytes()})):
         with pytest.raises(B2ctError, match="refers to other files") as error:
             read(one)
-        assert "make one file" in error.value.hint
+        assert "convert it to one file" in error.value.hint
 
 
 @pytest.mark.parametrize("href", ["{}/c.vmdk", "file://{}/c.vmdk", "../c.vmdk", "c.vmdk", "link"])
@@ -173,7 +173,7 @@ def test_a_bad_archive(tmp_path, files, no_qemu, more, words):
 
 def test_other_files(tmp_path, files, no_qemu, monkeypatch):
     ova = pack(tmp_path / "pc.ova", files)
-    with pytest.raises(B2ctError, match="an OVA is a whole machine"):
+    with pytest.raises(B2ctError, match="an OVA is a whole VM"):
         read(ova, ova)
     for size, words in ((9000, "unexpected end of data"), (0, "not a tar archive")):
         os.truncate(ova, size)
@@ -193,7 +193,7 @@ def test_other_files(tmp_path, files, no_qemu, monkeypatch):
     [
         ("<Envelope", "<!DOCTYPE Envelope><Envelope", "DOCTYPE"),
         ("</DiskSection>", "</Disks>", "mismatched tag: line 8"),
-        ("</Envelope>", "<VirtualSystem/></Envelope>", "describes 2 machines"),
+        ("</Envelope>", "<VirtualSystem/></Envelope>", "describes 2 VMs"),
         ('ovf:diskId="d2"', 'ovf:diskId="d2" ovf:parentRef="d1"', "refers to other files"),
         ('ovf:diskId="d2"', 'ovf:diskId="d1"', "described 2 times"),
         (">17<", ">15<", "has no disk"),

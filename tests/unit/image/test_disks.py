@@ -164,10 +164,10 @@ def test_without_the_publisher_the_age_is_told(
     name = kek.publish(disk(kek.tmp_path / "alma.qcow2"))
     site = kek.site(name)
     kek.web.files.clear()
-    assert "kek: this machine has never read its list (" in verified(site)
+    assert "kek: this workstation has never read its list (" in verified(site)
     # From a copy on a stick.
     told = b2ct("import", kek.folder, kek.tmp_path / "site", "--cloud").output
-    assert "Disk alma for virtual machines of " in told
+    assert "Disk alma for VMs of " in told
     assert published_image(name) is not None
 
     class Later(disks.datetime):
@@ -283,4 +283,4 @@ def test_wrong_arguments_are_named(kek: Publisher) -> None:
     assert "packages" not in b2ct("list", kek.folder).output
     kek.site(name)
     told = b2ct("import", kek.folder, kek.tmp_path / "site", code=2).output
-    assert "add --cloud for images of virtual machines" in told
+    assert "add --cloud for VM images" in told

@@ -104,7 +104,7 @@ def test_no_medium_without_the_right_key(tmp_path: Path, tls_web, vendor, strang
     out = tmp_path / "missing/worker.iso"
     done = make(with_key(tmp_path, f"{tls_web.url}/key", vendor), out)
     assert (done.exit_code, list(out.parent.iterdir())) == (2, [])
-    assert "the key of the CVMFS client's packages is missing" in done.stderr
+    assert "the signing key of the CVMFS client's packages is missing" in done.stderr
     assert "cvmfs.package_repository and cvmfs.gpg_key" in done.stderr
     tls_web.put("/key", stranger.public)
     out = tmp_path / "wrong/worker.iso"

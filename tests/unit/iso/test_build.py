@@ -257,7 +257,7 @@ def test_the_base_is_never_the_output(tmp_path):
 def test_files_of_the_base_are_not_replaced(tmp_path):
     plan = replace(PLAN, files={**PLAN.files, "/images/install.img": b"x", "/.discinfo/x": b"x"})
     message = refused(cached_base("el9"), tmp_path / "x.iso", plan).message
-    assert "/images/install.img is already on the base medium" in message
+    assert "/images/install.img is already on the base ISO" in message
     plan = replace(PLAN, files={**PLAN.files, "/.discinfo/x": b"x"})
     message = refused(cached_base("el9"), tmp_path / "x.iso", plan).message
     assert "/.discinfo/x would be in /.discinfo, which is a file" in message

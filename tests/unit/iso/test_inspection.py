@@ -163,7 +163,7 @@ def test_a_missing_kickstart_is_found(tmp_path, built):
         built("el9").out.read_bytes().replace(b"/b2ct/ks/node2.cfg", b"/b2ct/ks/node3.cfg")
     )
     problems = inspect_iso(iso).problems
-    assert any("/b2ct/ks/node3.cfg is not on the medium" in problem for problem in problems)
+    assert any("/b2ct/ks/node3.cfg is not on the ISO" in problem for problem in problems)
 
 
 def test_a_check_without_a_sum_is_found(tmp_path):

@@ -75,7 +75,7 @@ def test_networks_that_share_a_bond_share_a_wire() -> None:
 
 
 def test_another_release_is_refused() -> None:
-    with pytest.raises(B2ctError, match="control1 runs almalinux-9; a lab has machines of debian"):
+    with pytest.raises(B2ctError, match="control1 runs almalinux-9; a lab has VMs with debian"):
         plan(load_site(EXAMPLE), settings())
 
 
@@ -93,7 +93,7 @@ def test_an_unknown_node_is_refused() -> None:
          "lab.yml:3: luns.a.wwid: '3600a' is not valid; write 35 and 15 digits"),
         ("luns:\n  a: {size: 1, wwid: '350000b2c70000001'}\n",
          "lab.yml:2: luns.a.size: 1 has no unit"),
-        ("cpu: 2\n", "lab.yml:1: cpu: unknown key 'cpu'; did you mean 'cpus'?"),
+        ("cpu: 2\n", "lab.yml:1: cpu: unknown setting 'cpu'; did you mean 'cpus'?"),
         ("- 1\n", "has no settings"),
     ],
 )  # fmt: skip

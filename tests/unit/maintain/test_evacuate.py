@@ -137,7 +137,7 @@ def test_check_notes_a_pair_in_one_building(tmp_path):
     assert any("the building of node1 is not named" in one for one in notes(tmp_path, text))
     text = text.replace("roles: [hypervisor]", "roles: [hypervisor]\n    building: b")
     found = [one for one in notes(tmp_path, text) if "building" in one]
-    assert len(found) == 1 and "the loss of a takes down both nodes of the failover" in found[0]
+    assert len(found) == 1 and "the loss of a takes down both nodes of the HA" in found[0]
 
 
 @pytest.mark.parametrize(

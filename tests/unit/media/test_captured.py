@@ -90,4 +90,4 @@ def test_check_warns_of_an_old_one():
     put()
     told = " ".join(run("check", SITE).output.split())
     assert "this system image of AlmaLinux 9 lacks" in told
-    assert "make it again: b2ct image capture SITE NODE" in told
+    assert "rebuild it: b2ct image capture SITE NODE" in told

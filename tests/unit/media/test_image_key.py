@@ -73,7 +73,10 @@ def test_one_key_installs_all_releases_of_debian(tmp_path: Path) -> None:
     out = tmp_path / "key.img"
     told = make(out, "--all")
     assert "installs node3 (Debian 13)" in told and "installs cache1 (Debian 12)" in told
-    assert "another medium is needed for control1, control2, node1, node2 (AlmaLinux 9)" in told
+    assert (
+        "another USB key or ISO is needed for control1, control2, node1, node2 (AlmaLinux 9)"
+        in told
+    )
     assert "b2ct usb image SITE --all --release almalinux-9" in told
     files = read_key_folder(out, "/b2ct")
     # It boots the newest release, and has only the system of the others.
@@ -90,7 +93,7 @@ def test_one_key_installs_all_releases_of_debian(tmp_path: Path) -> None:
         assert preseed in archive
         assert KEY not in archive, "the deployment adds OpenNebula's key, by its fingerprint"
         assert f"IMAGE=/run/b2ct/key/b2ct/{release}/system.squashfs\n".encode() in archive
-        assert b"USUAL_RELEASE=debian-13\n" in archive, "install.release is not on the key"
+        assert b"USUAL_RELEASE=debian-13\n" in archive, "install.release is not on the USB key"
     report = inspect_key(out)
     assert not report.problems and len(report.texts) == 2
     manifest = json.loads(out.with_name("key.img.manifest.json").read_text())
@@ -105,7 +108,7 @@ def test_release_restricts_the_key(tmp_path: Path) -> None:
     build(ReleaseId.DEBIAN_12)
     told = make(tmp_path / "key.img", "--all", "--release", "debian-12")
     assert "installs cache1 (Debian 12)" in told
-    assert "another medium is needed for node3 (Debian 13)" in told
+    assert "another USB key or ISO is needed for node3 (Debian 13)" in told
     files = read_key_folder(tmp_path / "key.img", "/b2ct")
     assert files["/b2ct/debian-12/vmlinuz"] == b"vmlinuz of debian-12"
     assert not any("debian-13" in path for path in files)

@@ -70,7 +70,7 @@ def test_one_key_for_the_whole_site(base, tmp_path):
     assert "site.img: " in result.stdout
     assert "label B2CT-EXAMPL" in result.stdout
     assert "installs control1, control2, node1, node2" in result.stdout
-    assert "another medium is needed for node3 (Debian 13): b2ct usb image" in result.stderr
+    assert "another USB key or ISO is needed for node3 (Debian 13): b2ct usb image" in result.stderr
     beside = json.loads((tmp_path / "site.img.manifest.json").read_text())
     assert beside["sha256"] == sha256(out)
     assert beside["size"] == out.stat().st_size
@@ -158,7 +158,7 @@ def test_a_size_as_in_the_site_file(base, tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        ((), "say what the medium is for"),
+        ((), "say which nodes to install"),
         (("nodex",), "has no node nodex (did you mean node"),
         (("node3",), "is installed with debian-13"),
         (("--all",), "use several releases"),

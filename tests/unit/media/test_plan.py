@@ -70,7 +70,10 @@ def test_one_node_is_the_only_entry(site: Site) -> None:
             MediumRequest(everything=True, release=ReleaseId.DEBIAN_13),
             "b2ct usb image example --all --release debian-13",
         ),
-        (MediumRequest(("node1",)), "no medium of AlmaLinux 9 keeps them: save the data elsewhere"),
+        (
+            MediumRequest(("node1",)),
+            "no installer of AlmaLinux 9 keeps them: save the data elsewhere",
+        ),
     ],
 )
 def test_no_medium_that_erases_kept_data(site: Site, request_: MediumRequest, hint: str) -> None:
@@ -110,8 +113,8 @@ def test_no_dialog_where_unknown_servers_are_refused(site: Site) -> None:
 @pytest.mark.parametrize(
     ("names", "everything", "release", "said", "hint"),
     [
-        ([], False, None, "say what the medium is for", "--all"),
-        (["control1"], True, None, "say what the medium is for", "--all"),
+        ([], False, None, "say which nodes to install", "--all"),
+        (["control1"], True, None, "say which nodes to install", "--all"),
         (["contrl1"], False, None, "did you mean control1?", "it has: control1"),
         (["control1", "node3"], False, None, "several releases", "--release"),
         ([], True, None, "several releases: almalinux-9, debian-12, debian-13", "--release"),

@@ -208,8 +208,8 @@ def test_a_secret_that_a_role_will_want_is_asked_for_first(tmp_path: Path) -> No
         f" OpenNebula; add it {vault}",
         "vault_opennebula_db_password is too short: it has 7 characters; give one of 12 or more"
         f" {vault}",
-        "vault_fence_passwords.node2 is missing: the password of the boards that switch the"
-        f" machines off; add it {vault}",
+        "vault_fence_passwords.node2 is missing: the password of the BMCs that fence the"
+        f" nodes; add it {vault}",
     ):
         assert text.splitlines().count(f"vault.yml: {line}") == 1, text
     assert "hunter2" not in text

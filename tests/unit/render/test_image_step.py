@@ -180,7 +180,7 @@ def mixed():
         (
             ["52:54:00:20:01:11", "52:54:00:20:01:31"],
             "",
-            "stopped: This machine matches several nodes of site.yml: node1 node3.",
+            "stopped: This server matches several nodes of site.yml: node1 node3.",
         ),
     ],
 )
@@ -215,7 +215,7 @@ def test_a_server_is_not_called_ready_while_it_counts_as_unfinished(machine, ins
     console = machine.console("tty1")
     machine.cmdline("console=tty0 b2ct.node=node1")
     installer.start("image")
-    console.expect.expect_exact("install again from this key")
+    console.expect.expect_exact("install again from this USB key")
     console.expect.send("\n")
     assert machine.finish() == 1
     assert "could not be unmounted" in machine.log() and "is ready" not in machine.log()
@@ -320,7 +320,11 @@ def test_data_on_the_last_disk_stop_all_before_the_first_is_changed(machine, sev
         (5, "member", ""),
         (5, "blank", ""),
         (5, "stale", "runs without sdf, but that disk is not blank"),
-        (6, "member", "lie on RAID 5 of 4 disks, but this medium would install RAID 6 of 4 disks"),
+        (
+            6,
+            "member",
+            "lie on RAID 5 of 4 disks, but this installer would install RAID 6 of 4 disks",
+        ),
     ],
 )
 def test_a_raid_with_a_kept_volume_is_not_made_again(machine, several, level, last, refusal):

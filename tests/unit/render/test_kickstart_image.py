@@ -65,5 +65,5 @@ def test_a_damaged_or_missing_image_stops_before_a_disk_is_chosen(prepared, cont
         (machine.root / PATH).write_bytes(content)
     machine.start(script(with_image("almalinux-9", Kind.CONTROL), "%pre"))
     stopped(
-        machine, console, "No disk has been changed.", "The system image on this key is damaged"
+        machine, console, "No disk has been changed.", "The system image on this USB key is damaged"
     )

@@ -31,12 +31,12 @@ BAD = [
     ("skipx", "clearpart --all", "clearpart erases a disk that no script has checked"),
     ("skipx", "zerombr", "zerombr erases a disk that no script has checked"),
     ("skipx", "clearpart --all --drives=sda", "clearpart erases a disk that no script"),
-    ("skipx", "ignoredisk --only-use=sda", "--only-use=sda can be the install key"),
+    ("skipx", "ignoredisk --only-use=sda", "--only-use=sda can be the USB key"),
     ("skipx", "part /x --size=1 --ondisk=/dev/nvme0n1", "--ondisk=/dev/nvme0n1 can be the"),
     (
         "skipx",
         "part /x --size=1 --ondisk=disk/by-id/usb-Stick",
-        "is a USB device, like the install",
+        "is a USB device, like the USB",
     ),
     ("--only-use=@{disk}", "--only-use=sdb", "ignoredisk names another disk than the one"),
     ("--initlabel --drives=@{disk}", "--initlabel", "clearpart takes every disk"),
@@ -65,12 +65,12 @@ BAD = [
     (
         "=@{nic:eno1},@{nic:eno2}",
         "=@{nic:eno1},@{nic:eno9}",
-        "network card eno9 is not a card of this",
+        "eno9 is not a NIC of this",
     ),
     (
         "--device=bond0 --bondslaves",
         "--device=eth7 --bond",
-        "network card eth7 is not a card of this",
+        "eth7 is not a NIC of this",
     ),
     ("--onboot=yes --activate", "--onboot=yes", "no network line has --activate"),
     # packages
@@ -207,8 +207,8 @@ def test_foreign_kickstart():
     ("old", "new", "promised"),
     [
         ("> /tmp/part.ks", "> /tmp/other.ks", "their.ks:11: %include /tmp/part.ks: no %pre"),
-        ("bootloader", "clearpart --all", "clearpart takes every disk, the install key included"),
-        ("bootloader", "autopart", "autopart takes every disk, the install key included"),
+        ("bootloader", "clearpart --all", "clearpart takes every disk, the USB key included"),
+        ("bootloader", "autopart", "autopart takes every disk, the USB key included"),
         ("network --activate", "", "no network line has --activate"),
     ],
 )

@@ -146,15 +146,15 @@ def half_of(array):
 def test_a_key_that_was_left_in(server):
     installed(server.machine, server.insert(by_path=FIRST))
     message = server.refuses()
-    assert "This medium has already installed node1 on disk nvme0n1" in message
-    assert "Remove the medium and restart" in message and "empty the disk" not in message
+    assert "This installer has already installed node1 on disk nvme0n1" in message
+    assert "Remove the USB key or ISO and restart" in message and "empty the disk" not in message
 
 
 def test_a_key_that_was_left_in_asks_even_if_the_disk_has_got_a_further_partition(server):
     installed(server.machine, server.insert(by_path=FIRST, erase="anything"))
     server.machine.partition("nvme0n1", 3, 400000, content=b"data")
     server.start()
-    assert "This medium has already installed node1" in server.until("Your answer: ")
+    assert "This installer has already installed node1" in server.until("Your answer: ")
 
 
 @pytest.mark.parametrize(
@@ -196,7 +196,7 @@ def test_an_unknown_server_is_not_offered_the_members(server):
     server.become_unknown()
     server.start()
     shown = server.take_defaults("Press Enter to leave")
-    assert "No disk of this machine is suitable" in shown and "Delete the array" in shown
+    assert "No disk of this server is suitable" in shown and "Delete the array" in shown
     (record,) = server.machine.root.rglob("525400aabbcc.json")
     assert json.loads(record.read_text())["disks"] == []
 
@@ -214,7 +214,7 @@ def test_no_place_or_rule_chooses_a_removable_disk(server, disk):
     server.insert(**disk)
     message = server.refuses()
     assert "it calls itself removable" in message and "by_id or serial" in message
-    assert "Other machines" not in message
+    assert "Other servers" not in message
 
 
 def test_a_named_usb_disk_is_still_refused(server):
@@ -265,8 +265,8 @@ def test_the_usb_card_of_the_board_is_not_the_default(server, link):
     server.start()
     shown = server.take_defaults(r"Install\? ")
     assert "Install hypervisor-aabbcc." in shown
-    assert f"through card {'eno1' if link == 'never' else 'ens1f0'} " in shown
-    assert "eno0, MAC 02:00:00:00:00:01, link up, not a fixed Ethernet card" in shown
+    assert f"through NIC {'eno1' if link == 'never' else 'ens1f0'} " in shown
+    assert "eno0, MAC 02:00:00:00:00:01, link up, not a fixed Ethernet NIC" in shown
 
 
 def test_a_server_with_the_serial_number_of_a_node_is_recorded_whatever_is_on_its_disk(
@@ -278,7 +278,7 @@ def test_a_server_with_the_serial_number_of_a_node_is_recorded_whatever_is_on_it
     machine.disk("sda", 447, content=b"an old system")
     server = Server(machine, None)
     server.key = site_ks
-    assert "This machine has no network card eno1 with MAC address" in server.refuses()
+    assert "This server has no NIC eno1 with MAC address" in server.refuses()
     assert list(machine.records()) == ["525400aabbcc.json"]
 
 

@@ -51,7 +51,7 @@ def test_screen_without_chvt(unknown, site_ks):
     unknown.console("tty6")
     screen = unknown.console("tty1").expect
     unknown.start(script(site_ks, "%pre"), "dash", without=PROGRAMS)
-    screen.expect_exact("Which role should this machine have?")
+    screen.expect_exact("Which role should this server have?")
 
 
 @pytest.mark.parametrize("shell", SHELLS)
@@ -64,7 +64,7 @@ def test_the_console_where_enter_is_pressed(unknown, site_ks, shell, answering):
     for console in consoles.values():
         console.expect_exact("Press Enter on the console where you want to answer them.")
     consoles[answering].send("\n")
-    consoles[answering].expect_exact("Which role should this machine have?")
+    consoles[answering].expect_exact("Which role should this server have?")
     other = next(name for name in consoles if name != answering)
     with pytest.raises(Exception, match="Timeout"):
         consoles[other].expect_exact("Which role", timeout=0.2)
@@ -78,7 +78,7 @@ def test_nobody_presses_enter(unknown, site_ks):
     unknown.console("ttyS0")
     screen = unknown.console("tty1").expect
     unknown.start(brisk(site_ks))
-    screen.expect_exact("Which role should this machine have?")
+    screen.expect_exact("Which role should this server have?")
     assert unknown.finish() == 0, unknown.log()
 
 
@@ -158,11 +158,11 @@ def test_a_window_in_anacondas_tmux(unknown, site_ks, tmux):
     unknown.start(script(site_ks, "%pre"), TMUX_TMPDIR=str(sockets))
     console.expect_exact("Press Enter on the console")
     console.send("\r")
-    console.expect_exact("Which role should this machine have?")
+    console.expect_exact("Which role should this server have?")
     console.send("1\r")
     console.expect_exact("Host name")
     console.send("by-tmux\r")
-    for question in ("Card on network", "Address on network", "Disk to install on", "Install?"):
+    for question in ("NIC on network", "Address on network", "Disk to install on", "Install?"):
         console.expect_exact(question)
         console.send("\r")
     assert unknown.finish() == 0, unknown.log()

@@ -89,7 +89,7 @@ def test_every_answer_typed(machine, talk, site_ks, shell):
     blank_disk(machine)
     machine.disk("sda", 1000, rotational=True, model="ST1000", serial="Z1")
     machine.start(script(site_ks, "%pre"), shell)
-    talk.hears("This machine is not in the site file of example.", "serial number UNKNOWN01")
+    talk.hears("This server is not in the site file of example.", "serial number UNKNOWN01")
     talk.role("1")
     talk.name("head-7")
     talk.hears("eno1, MAC 52:54:00:aa:bb:cc, no link", "eno2, MAC 52:54:00:aa:bb:cd, link up")
@@ -102,7 +102,7 @@ def test_every_answer_typed(machine, talk, site_ks, shell):
                "2) sda: ST1000, serial Z1")  # fmt: skip
     talk("Number [", "2")
     talk.hears(
-        "Install head-7.cloud.example.org as control, on network service through card eno2",
+        "Install head-7.cloud.example.org as control, on network service through NIC eno2",
         "with address 10.20.0.77, gateway 10.20.0.254, name servers 192.0.2.1,192.0.2.2",
         "on disk sda, which is blank:",
         "model ST1000, serial Z1, 1000.0 GiB (1073 GB)",
@@ -188,16 +188,16 @@ def test_wrong_answers_are_asked_again(machine, talk, site_ks):
         talk.name(wrong)
         talk.hears("Use lower-case letters")
     talk.name("node1")
-    talk.hears("node1 is in site.yml, but this machine does not match it.", "b2ct.node=node1")
+    talk.hears("node1 is in site.yml, but this server does not match it.", "b2ct.node=node1")
     talk.name("x" * 63)
     talk.network("", "2")
     for wrong, said in (
         ("10.20.0", "is not an IPv4 address"),
         ("10.20.0.256", "is not an IPv4 address"),
         ("10.20.0.010", "is not an IPv4 address"),
-        ("10.20.1.5", "is not an address for a machine on 10.20.0.0/24"),
-        ("10.20.0.0", "is not an address for a machine on"),
-        ("10.20.0.255", "is not an address for a machine on"),
+        ("10.20.1.5", "is not an address for a host on 10.20.0.0/24"),
+        ("10.20.0.0", "is not an address for a host on"),
+        ("10.20.0.255", "is not an address for a host on"),
         ("10.20.0.1", "site.yml already uses 10.20.0.1 for something else"),
         ("10.20.0.5", "site.yml already uses 10.20.0.5 for something else"),
         ("10.20.0.21", "site.yml already uses 10.20.0.21 for something else"),
@@ -211,7 +211,7 @@ def test_wrong_answers_are_asked_again(machine, talk, site_ks):
     talk("Gateway", "none")
     for wrong in ("x", "1.2.3", "192.0.2.1,x", "2001:db8::1", "192.0.2.1, 2001:db8::1"):
         talk("Name servers", wrong)
-        talk.hears("Please type IPv4 addresses", "this machine gets no IPv6 address")
+        talk.hears("Please type IPv4 addresses", "this server gets no IPv6 address")
     talk("Name servers", "")
     talk.disk("")
     talk("Install?", "")
@@ -244,7 +244,7 @@ class TestProbe:
         machine.program("arping", 'case "$*" in *10.20.0.77) exit 1 ;; esac; exit 0')
         machine.start(script(site_ks, "%pre"))
         self.to_address(talk, "10.20.0.77")
-        talk.hears("Another machine answers for 10.20.0.77.")
+        talk.hears("Another host answers for 10.20.0.77.")
         talk("Address [10.20.0.78]: ")
         self.finish(machine, talk)
         assert "--ip=10.20.0.78 " in machine.written("network.ks")
@@ -257,7 +257,7 @@ class TestProbe:
         machine.start(script(site_ks, "%pre"), "dash", without=("arping", "ping"))
         self.to_address(talk, "10.20.0.77")
         if taken:
-            talk.hears("Another machine answers for 10.20.0.77.")
+            talk.hears("Another host answers for 10.20.0.77.")
             talk("Address [10.20.0.78]: ")
         self.finish(machine, talk)
         assert "ping -c 1 -W 2 -I eno2 10.20.0.77" in machine.calls()
@@ -291,7 +291,7 @@ def test_several_disks_and_nobody_there(machine, talk, site_ks):
 def test_no_disk_will_do(machine, talk, site_ks):
     machine.disk("sda", 10)
     machine.start(brisk(site_ks))
-    talk.hears("No disk of this machine is suitable;", "sda: ssd", "10.0 GiB",
+    talk.hears("No disk of this server is suitable;", "sda: ssd", "10.0 GiB",
                "sdz: ssd, Flash Voyager", "never: this installer runs from it")  # fmt: skip
 
 
@@ -301,7 +301,7 @@ def test_no_card(machine, site_ks):
     talk = Talk(machine.console("ttyS0"))
     machine.program("sleep", "exit 0")
     machine.start(brisk(site_ks))
-    talk.hears("The installer found no network card in this machine.")
+    talk.hears("The installer found no NIC in this server.")
 
 
 def asking(raw, *questions):
@@ -313,7 +313,7 @@ def asking(raw, *questions):
 def test_no_questions_allowed(machine, talk, raw):
     blank_disk(machine)
     machine.start(brisk(asking(raw)))
-    talk.hears("This machine is not in the site file of example, and install.ask allows no",
+    talk.hears("This server is not in the site file of example, and install.ask allows no",
                f"eno1 has MAC {MAC};", "Press Enter")  # fmt: skip
 
 
@@ -343,7 +343,7 @@ def test_a_known_machine_can_be_asked(machine, talk, site_ks):
     machine.cmdline("b2ct.ask=1 console=ttyS0")
     blank_disk(machine)
     machine.start(brisk(site_ks))
-    talk.hears("Which role should this machine have?")
+    talk.hears("Which role should this server have?")
     assert machine.finish() == 0, machine.log()
 
 

@@ -60,11 +60,11 @@ def test_what_was_typed_too_early_is_no_consent(machine, console, release):
     machine.partition("sda", 1, 900000)
     talk = Talk(console)
     machine.start(script(rendered(release, None), "%pre"))
-    talk.hears("Which role should this machine have?")
+    talk.hears("Which role should this server have?")
     # Role, name, card, method and disk as suggested; the next answer would be the consent.
     talk.console.send("\n" * 5 + "yes\n")
     talk("Type yes to ERASE this disk, anything else to begin again: ", "no")
-    talk.hears("Which role should this machine have?")
+    talk.hears("Which role should this server have?")
     assert not (machine.root / "tmp/b2ct/storage.ks").exists()
 
 
@@ -76,7 +76,7 @@ def test_no_consent_where_typing_cannot_be_dropped(machine, site_ks):
     machine.cmdline("console=ttyS0,115200n8")
     talk = Talk(machine.console("ttyS0"))
     machine.start(script(site_ks, "%pre"))
-    talk.hears("Which role should this machine have?")
+    talk.hears("Which role should this server have?")
     talk.console.send("\n" * 5)
     talk.hears("Keys that were typed before the question cannot be discarded on this console.")
     talk("Press Enter to leave the installer.")

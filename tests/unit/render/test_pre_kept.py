@@ -26,7 +26,7 @@ def test_a_known_server(machine, raw, release, erase):
     disk_with_data(machine)
     Begin(machine, raw)(release, {"rule": {"min_size": "400GB"}, "erase": erase})
     stopped(machine, console,
-            "Disk sda has data to keep on: images. This medium would erase them.",
+            "Disk sda has data to keep on: images. This installer would erase them.",
             "b2ct usb image example --all --from image",
             "vgchange --deltag b2ct-keep-VOLUME b2ct")  # fmt: skip
 

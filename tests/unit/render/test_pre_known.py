@@ -88,7 +88,7 @@ def test_missing_card_stops(machine, site_ks):
     machine.cmdline("console=tty0")
     machine.root.joinpath("dev/tty1").symlink_to("tty0")
     machine.start(script(site_ks, "%pre"))
-    stopped(machine, console, "This machine has no network card ens1f0.", "ens3 52:54:00:20:01:11")
+    stopped(machine, console, "This server has no NIC ens1f0.", "ens3 52:54:00:20:01:11")
 
 
 class TestDisk:
@@ -355,8 +355,8 @@ class TestWhichNode:
         control1(machine)
         machine.cmdline("b2ct.node=control9 console=ttyS0")
         machine.start(script(site_ks, "%pre"))
-        stopped(machine, console, "selects node control9, which is not on this medium",
-                "Nodes on this medium: control1 control2 node1 node2")  # fmt: skip
+        stopped(machine, console, "selects node control9, which is not on this USB key or ISO",
+                "Nodes on it: control1 control2 node1 node2")  # fmt: skip
 
     def test_node_argument_that_fits(self, machine, console, site_ks):
         control1(machine)
@@ -371,7 +371,7 @@ class TestWhichNode:
         machine.disk("sda", 447)
         machine.cmdline("b2ct.node=control2 console=ttyS0")
         machine.start(script(site_ks, "%pre"), shell)
-        console.expect.expect_exact("the hardware of this machine does not match it")
+        console.expect.expect_exact("the hardware of this server does not match it")
         console.expect.expect_exact("serial number CZ3001AAAB, MAC addresses 52:54:00:20:00:21")
         console.expect.expect_exact("serial number CZ3001AAAA")
         console.expect.expect_exact("It matches control1.")
@@ -394,16 +394,16 @@ class TestWhichNode:
         console.expect.expect_exact("anyway: ")
         if answer:
             console.expect.send(answer)
-        stopped(machine, console, "This machine is not control2.")
+        stopped(machine, console, "This server is not control2.")
 
     def test_a_nodes_own_medium_in_another_machine(self, machine, console, node_ks):
         machine.card("eno1", "52:54:00:99:99:99")
         machine.cmdline("console=ttyS0")
         machine.start(script(node_ks, "%pre"))
-        console.expect.expect_exact("This medium installs control1, but the hardware")
+        console.expect.expect_exact("This installer is for control1, but the hardware")
         console.expect.expect_exact("anyway: ")
         console.expect.send("no\n")
-        stopped(machine, console, "This machine is not control1.")
+        stopped(machine, console, "This server is not control1.")
 
     def test_two_nodes_at_once(self, machine, console, site_ks):
         machine.dmi("HPE", "DL380", "CZ3001AAAA")

@@ -102,7 +102,7 @@ def test_a_lun_of_the_site_is_refused(machine, console, raw):
     raw["san"]["luns"]["disk1"]["wwid"] = "35000c500a1b2c3d0"
     machine.two_paths("sda", "sdb")
     machine.start(script(with_disk(raw, {**BY_ID, "erase": "anything"}), "%pre"))
-    stopped(machine, console, "is sda: other machines use it, site.yml lists it in san.luns.disk1.")
+    stopped(machine, console, "is sda: other servers use it, site.yml lists it in san.luns.disk1.")
 
 
 @pytest.mark.parametrize("installer", ["el6", "el9"])
@@ -134,7 +134,7 @@ def test_the_dialog_offers_it_once(machine, raw, site_ks):
     talk.name()
     talk("Number [1]: ")
     talk("Number [1]: ")
-    talk.hears("1) sda: MODEL X, serial Z1", "[OTHER MACHINES MAY USE IT: it is seen on several")
+    talk.hears("1) sda: MODEL X, serial Z1", "[OTHER SERVERS MAY USE IT: it is seen on several")
     talk.hears("2) sdc: ")
     talk("Number [2]: ", "1")
     talk("anything else to begin again: ", "yes")

@@ -40,7 +40,7 @@ def boot(unknown, text, shell="bash"):
     """Run %pre up to the first question."""
     machine, talk = unknown
     process = machine.start(text, shell)
-    talk.hears("Which role should this machine have?")
+    talk.hears("Which role should this server have?")
     process.kill()
     process.wait()
     return talk.console.before
@@ -50,7 +50,7 @@ def boot(unknown, text, shell="bash"):
 def test_the_record_is_there_before_the_first_question(unknown, site_ks, shell):
     machine, talk = unknown
     machine.start(script(site_ks, "%pre"), shell)
-    talk.hears("b2ct: noted as 1 on the key", "Which role should this machine have?")
+    talk.hears("b2ct: recorded as 1 on the USB key", "Which role should this server have?")
     assert machine.records() == {
         "525400aabbcc.json": {
             "b2ct_server": 1,
@@ -127,7 +127,7 @@ def test_a_medium_that_cannot_be_written_to(unknown, site_ks):
     machine.program("mount", "echo 'wrong fs type' >&2; exit 32")
     machine.start(script(site_ks, "%pre"))
     talk.hears(
-        "this machine could not be noted: its medium cannot be written to",
+        "this server could not be recorded: the USB key or ISO is not writable",
         "serial number CZ3001ZZZZ; eno1 has MAC 52:54:00:aa:bb:cc; eno2 has MAC",
         "Which role",
     )
@@ -142,7 +142,7 @@ def test_a_full_key_keeps_the_old_record(unknown, site_ks):
     cut = text.replace('print_record "$number" >', 'print_record "$number" | head -c 300 >')
     assert cut != text
     machine.start(cut)
-    talk.hears("this machine could not be noted")
+    talk.hears("this server could not be recorded")
     assert machine.records() == before
 
 
@@ -165,9 +165,7 @@ def test_a_known_server_with_another_card_is_recorded(machine, site_ks):
     machine.cmdline("console=ttyS0")
     talk = Talk(machine.console("ttyS0"))
     machine.start(script(site_ks, "%pre"))
-    talk.hears(
-        "noted as 1", "This machine has no network card eno2 with MAC address 52:54:00:20:00:12"
-    )
+    talk.hears("recorded as 1", "This server has no NIC eno2 with MAC address 52:54:00:20:00:12")
     assert list(machine.records()) == ["525400200011.json"]
 
 

@@ -103,8 +103,8 @@ def shared_disks(machine):
     add("nvme6n1", 900, bus="pci0/nvme6", attributes={"wwid": NAMESPACE})
     only = "only if by_id or serial names it: it is seen"
     return {
-        "sda": "never: other machines use it, site.yml lists it in san.luns.disk1",
-        "sdb": "never: other machines use it, site.yml lists it in cluster.sbd.disks.pills",
+        "sda": "never: other servers use it, site.yml lists it in san.luns.disk1",
+        "sdb": "never: other servers use it, site.yml lists it in cluster.sbd.disks.pills",
         "sdc": f"{only} over a SAS expander",
         "sdd": f"{only} over Fibre Channel",
         "sde": f"{only} over iSCSI",
@@ -115,7 +115,7 @@ def shared_disks(machine):
         "nvme2n1": f"{only} over NVMe-oF (fc)",
         "nvme3n1": f"{only} over NVMe-oF (tcp)",
         "nvme4n1": f"{only} on several paths",
-        "nvme6n1": "never: other machines use it, site.yml lists it in san.luns.disk3",
+        "nvme6n1": "never: other servers use it, site.yml lists it in san.luns.disk3",
     }
 
 
@@ -171,7 +171,7 @@ def test_a_lun_of_the_site_is_refused_whatever_names_it(machine, console, begin,
     lun = {"device/wwid": f"naa.{LUN}"}
     machine.disk("sda", 900, serial="Z1", bus=ARRAY, attributes=lun)
     begin(release, {"serial": "Z1", "erase": "anything"})
-    stopped(machine, console, "is sda: other machines use it, site.yml lists it in san.luns.disk1.")
+    stopped(machine, console, "is sda: other servers use it, site.yml lists it in san.luns.disk1.")
 
 
 class TestUnknownMachine:
@@ -192,9 +192,9 @@ class TestUnknownMachine:
     def test_nobody_answers(self, machine, talk, raw, shell):
         machine.disk("sda", 900, bus=EXPANDER)
         machine.start(brisk(self.site(raw, EL)), shell)
-        talk.hears("1) sda: ", "[OTHER MACHINES MAY USE IT: it is seen over a SAS expander]",
+        talk.hears("1) sda: ", "[OTHER SERVERS MAY USE IT: it is seen over a SAS expander]",
                    "Number [none]: ",
-                   "removable or may be used by other machines, and nobody chose one.",
+                   "removable or may be used by other servers, and nobody chose one.",
                    "Press Enter to leave the installer.")  # fmt: skip
         talk.console.send("\n")
         assert machine.finish() == 1
@@ -204,7 +204,7 @@ class TestUnknownMachine:
         raw["install"]["ask"] = ["role"]
         machine.disk("sda", 900, bus=EXPANDER)
         machine.start(brisk(self.site(raw, EL)))
-        talk.hears("by other machines, and install.ask does not allow asking which one to use.")
+        talk.hears("by other servers, and install.ask does not allow asking which one to use.")
 
     def test_nobody_answers_debian(self, machine, talk, raw):
         ks = self.site(raw, DEBIAN)
@@ -214,7 +214,7 @@ class TestUnknownMachine:
         installer.act("early")
         machine.disk("sda", 900, bus=EXPANDER)
         installer.start("disk")
-        talk.hears("may be used by other machines", "Press Enter to leave the installer.")
+        talk.hears("may be used by other servers", "Press Enter to leave the installer.")
         talk.console.send("\n")
         assert machine.finish() == 1
         assert installer.given() is None
@@ -233,11 +233,11 @@ class TestUnknownMachine:
         machine.start(script(self.site(raw, EL), "%pre"))
         for answer in ("", "yes"):
             talk.disk("1")
-            talk.hears("on disk sda, which is blank:", "OTHER MACHINES MAY USE IT: it is seen")
+            talk.hears("on disk sda, which is blank:", "OTHER SERVERS MAY USE IT: it is seen")
             talk("anything else to begin again: ", answer)
         assert machine.finish() == 0, machine.log()
 
     def test_a_lun_of_the_site_is_not_offered(self, machine, talk, raw):
         machine.disk("sda", 900, bus=ARRAY, attributes={"device/wwid": f"naa.{LUN}"})
         machine.start(brisk(self.site(raw, EL)))
-        talk.hears("No disk of this machine is suitable;", "site.yml lists it in")
+        talk.hears("No disk of this server is suitable;", "site.yml lists it in")

@@ -54,7 +54,7 @@ ADDED = [
     ("d-i grub-installer/bootdev string /dev/nvme0n1", "names /dev/nvme0n1"),
     (
         "d-i partman-auto/disk string /dev/disk/by-id/usb-Ultra_4C53-0:0",
-        "can match the install key itself",
+        "can match the USB key itself",
     ),
     ("d-i partman/early_command string sh /x", "continues when partman/early_command fails"),
     ("d-i preseed/early_command string sh /x", "continues when preseed/early_command fails"),
@@ -121,9 +121,9 @@ REPLACED = [
     (
         "'card @{nic:eno1}'",
         "'card @{nic:eno7}'",
-        "network card eno7 is not among those of the node",
+        "NIC eno7 is not among those of the node",
     ),
-    ("@{mac:eno1}", "@{mac:eno8}", "network card eno8 is not among those of the node"),
+    ("@{mac:eno1}", "@{mac:eno8}", "NIC eno8 is not among those of the node"),
     ("URIs: https://own", "URIs: http://own", "reached without encryption"),
     (
         "'Signed-By: /etc/apt/keyrings/own.asc'",

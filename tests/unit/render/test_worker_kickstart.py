@@ -102,13 +102,13 @@ class TestPre:
         machine.cmdline("console=ttyS0")
         console = machine.console("ttyS0")
         machine.start(script(kickstart(), "%pre"))
-        stopped(machine, console, "This is not a virtual machine of OpenNebula")
+        stopped(machine, console, "This is not an OpenNebula")
 
     def test_a_network_without_name_servers(self, machine, kickstart):
         console = virtual(machine, ETH0_DNS="")
         machine.disk("vda", 8)
         machine.start(script(kickstart(), "%pre"))
-        stopped(machine, console, "gives this machine no ETH0_DNS", 'NETWORK = "YES"')
+        stopped(machine, console, "gives this VM no ETH0_DNS", 'NETWORK = "YES"')
 
     @pytest.mark.parametrize(
         ("disks", "said"),

@@ -49,7 +49,7 @@ def _cards(fragments: FragmentSet, lines: tuple[NumberedLine, ...]) -> Findings:
                 shown = card[1] if card else name
                 yield (
                     line.number,
-                    f"network card {shown} is not a card of this node in site.yml"
+                    f"{shown} is not a NIC of this node in site.yml"
                     + (f" ({', '.join(sorted(cards))})" if cards else ""),
                     "name it below nics: or macs:, or correct attach: and bonds:",
                 )

@@ -66,7 +66,7 @@ def _includes(parsed: ParsedKickstart) -> Findings:
             yield (
                 include.number,
                 f"%include {path}: no %pre script writes this file",
-                "write it in %pre, for every machine that may boot this",
+                "write it in %pre, for every server that may boot this",
             )
 
 

@@ -53,7 +53,7 @@ def _erasing(command: Command, limited: list[Command]) -> Findings:
     if not limited and not command.option("--drives"):
         yield (
             command.number,
-            f"{name} takes every disk, the install key included",
+            f"{name} takes every disk, the USB key included",
             "limit it: ignoredisk --only-use=DISK",
         )
 
@@ -66,13 +66,13 @@ def _placing(command: Command) -> Findings:
             if _KERNEL_NAME.fullmatch(disk):
                 yield (
                     command.number,
-                    f"{name}={disk} can be the install key: kernel names change between boots",
+                    f"{name}={disk} can be the USB key: kernel names change between boots",
                     "use a name below /dev/disk/by-id, or choose the disk in %pre",
                 )
             elif _USB.search(disk):
                 yield (
                     command.number,
-                    f"{name}={disk} is a USB device, like the install key",
+                    f"{name}={disk} is a USB device, like the USB key",
                     "name a fixed disk",
                 )
 
@@ -97,7 +97,7 @@ def _fragments(parsed: ParsedKickstart) -> Findings:
             if name in {"clearpart", "ignoredisk"} and not named:
                 yield (
                     line.number,
-                    f"{name} takes every disk, the install key included",
+                    f"{name} takes every disk, the USB key included",
                     "limit it to @{disk}",
                 )
             if name in {"part", "partition"} and not named:

@@ -71,7 +71,7 @@ PROBLEMS = [
         "one_node",
         HERE,
         "  address: control\n  nodes: [control1] #!\n",
-        "ha.nodes: a failover pair is two nodes, not 1; name the two under nodes; for three or"
+        "ha.nodes: an HA pair is two nodes, not 1; name the two under nodes; for three or"
         " more use OpenNebula's own high availability",
     ),
     Apple(
@@ -84,7 +84,7 @@ PROBLEMS = [
         "twice_the_same",
         HERE,
         "  address: control\n  nodes:\n    - control1\n    - control1 #!\n",
-        "ha.nodes[1]: 'control1' is named twice; name the other node of the pair",
+        "ha.nodes[1]: 'control1' is named twice; name the other node of the HA pair",
     ),
     Apple(
         "hypervisor",
@@ -96,8 +96,7 @@ PROBLEMS = [
         "no_such_address",
         HERE,
         "  address: controls #!\n",
-        "ha.address: the network 'service' has no service address 'controls';"
-        " did you mean 'control'?",
+        "ha.address: the network 'service' has no virtual IP 'controls'; did you mean 'control'?",
     ),
     Apple(
         "no_such_link",
@@ -193,7 +192,7 @@ PROBLEMS = [
         "  release: debian-12\nha:\n",
         "  release: almalinux-9\nha:\n  engine: heartbeat #!\n",
         "ha.engine: control1 runs AlmaLinux 9, for which Heartbeat is not packaged;"
-        " use pacemaker, or leave the key out",
+        " use pacemaker, or remove this setting",
     ),
     Apple(
         "two_families",
@@ -216,9 +215,9 @@ PROBLEMS = [
             "    fence:\n      - {agent: fence_ipmilan, options: {ip: 10.20.0.112}}\n"
             f"      - agent: {agent} #!\n",
             f"nodes.control2.fence[1].agent: {agent} leaves control2 running (it {does}): both"
-            " nodes of the failover pair would write to their own disks; use an agent that cuts the"
-            " power: that of the management board, such as fence_ipmilan or fence_redfish, or that"
-            " of the power outlet",
+            " nodes of the HA pair would write to their own disks; use an agent that cuts the"
+            " power: one for the BMC, such as fence_ipmilan or fence_redfish, or one"
+            " for the PDU",
         )
         for agent, does in (
             ("fence_scsi", "takes its right to write to shared disks"),
@@ -231,7 +230,7 @@ PROBLEMS = [
         "galera",
         "install:\n",
         "mariadb: {mode: galera, arbitrator: node1}\ninstall:\n",
-        "ha: a Galera cluster has its own copies on all nodes: a failover pair moves one server;"
+        "ha: a Galera cluster has its own copies on all nodes: an HA pair moves one server;"
         " write mariadb: {mode: single}, or remove this section",
     ),
 ]

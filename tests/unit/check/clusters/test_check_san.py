@@ -81,7 +81,7 @@ APPLES = [
         "board_without_address",
         "options: {ip: 'bmc-{node}.example.org'}",
         "\n       options: {username: b2ct} #!\n      ",
-        "hardware.box.fence[0].options: fence_ipmilan needs the address of the board;"
+        "hardware.box.fence[0].options: fence_ipmilan needs the address of the BMC;"
         " add ip: ADDRESS",
     ),
     Apple(
@@ -90,14 +90,14 @@ APPLES = [
         "    serial: SN0003\n"
         "    fence: [{agent: fence_ipmilan, options: {ip: bmc-node1.example.org}}] #!\n",
         "nodes.node2.fence[0].options: bmc-node1.example.org would switch off node1 as well as"
-        " node2; write each node's own board, or {node} in its name",
+        " node2; write each node's own BMC, or {node} in its name",
     ),
     Apple(
         "board_is_the_node",
         "    serial: SN0003\n",
         "    serial: SN0003\n    fence: [{agent: fence_redfish, options: {ip: 10.20.0.22}}] #!\n",
         "nodes.node2.fence[0].options: 10.20.0.22 is an address of node2 itself, which does not"
-        " answer when it must be switched off; write the address of its management board",
+        " answer when it must be switched off; write the address of its BMC",
     ),
     Apple(
         "nothing_before",
@@ -190,7 +190,8 @@ APPLES = [
         "consent_without_content",
         "  luns:\n",
         "  erase: [disk1] #!\n  luns:\n",
-        "san.erase: consent names what is lost, not only the disk; remove this key. Where a disk"
+        "san.erase: consent names what is lost, not only the disk; remove this setting. "
+        "Where a disk"
         " still holds something, b2ct deploy --stage storage refuses, and says what to write here",
     ),
     Apple(
@@ -257,7 +258,7 @@ APPLES = [
         "small_journals",
         "  luns:\n",
         "  filesystem: {journal_size: 16MiB} #!\n  luns:\n",
-        "san.filesystem.journal_size: gfs2_jadd, which adds journals for new members, cannot make"
+        "san.filesystem.journal_size: gfs2_jadd, which adds journals for new members, cannot create"
         " one of 16 MiB; write 32MiB to 1GiB; 128MiB is usual",
     ),
     Apple(
@@ -287,8 +288,8 @@ def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
         lines = text.splitlines()
         assert told(tmp_path, text) == [
             f"{lines.index(f'  {name}:') + 1}: nodes.{name}: no fencing: the members of the cluster"
-            f" cannot switch {name} off, and its data would stay locked, or two nodes would write"
-            " them; add fence: with its management board (docs/explanation/shared-storage.md), or"
+            f" cannot switch {name} off, so its data would stay locked, or two nodes would write"
+            " to it; add fence: with its BMC (docs/explanation/shared-storage.md), or"
             " remove the section cluster"
             for name in ("node1", "node2")
         ]
@@ -314,7 +315,7 @@ def test_logins_make_the_paths(tmp_path: Path) -> None:
     )
     line = text.splitlines().index(next(row for row in text.splitlines() if "disk1:" in row)) + 1
     assert told(tmp_path, text) == [
-        f"{number}: san.luns.{name}.paths: 1 login cannot make 2 paths; name another portal in"
+        f"{number}: san.luns.{name}.paths: 1 login cannot provide 2 paths; name another portal in"
         " san.iscsi, or write fewer paths"
         for number, name in ((line, "disk1"), (line + 1, "disk2"))
     ]
@@ -342,8 +343,8 @@ def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
         (
             "system: {tm_mad: qcow2}",
             "system: {tm_mad: dummy}\n    default: {tm_mad: dummy}",
-            "san.driver: no datastore of OpenNebula has the transfer driver shared or qcow2, so its"
-            " virtual machines do not use the SAN; add one under opennebula.datastores"
+            "san.driver: no OpenNebula datastore has the transfer driver shared or qcow2, so its"
+            " VMs do not use the SAN; add one under opennebula.datastores"
             " (docs/explanation/shared-storage.md)",
         ),
         (

@@ -100,8 +100,9 @@ APPLES = [
         "gives_up_too_early",
         "    disks:\n",
         "    msgwait: 100\n    fence_timeout: 120 #!\n    disks:\n",
-        "cluster.sbd.fence_timeout: Pacemaker would give up after 120 s, before a pill counts as"
-        " taken (100 s); write at least 121, or leave it out",
+        "cluster.sbd.fence_timeout: Pacemaker would give up after 120 s, before a poison "
+        "pill counts as"
+        " delivered (100 s); write at least 121, or leave it out",
     ),
     Apple(
         "watchdog_too_short",
@@ -196,8 +197,8 @@ def test_a_node_of_the_failover_pair_has_no_disks_of_the_cluster(tmp_path: Path)
               "    addresses: {service: 10.20.0.12}\n  node1:\n", 1)  # fmt: skip
     found = [line for line in told(tmp_path, text) if "fence_sbd" in line]
     assert [line.partition(": ")[2] for line in found] == [
-        f"hardware.box.fence[1].agent: fence_sbd is for members of the cluster, and {name} is one"
-        f" of the failover pair; give {name} a fence: of its own, with its management board"
+        f"hardware.box.fence[1].agent: fence_sbd is for members of the cluster, and {name} is in"
+        f" the HA pair; give {name} a fence: of its own, with its BMC"
         for name in ("control1", "control2")
     ]
 
@@ -213,8 +214,8 @@ def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
             f"      - {{{AGENT}}}\n",
             "",
             "cluster.sbd: control nodes see none of its disks and cannot switch off node1 and"
-            " node2: OpenNebula does not start their virtual machines elsewhere; write the"
-            " management board as the first entry of fence, and this as the second",
+            " node2: OpenNebula does not start their VMs elsewhere; write the"
+            " BMC as the first entry of fence, and this as the second",
         ),
         (
             "    serial: SN0003\n",

@@ -92,8 +92,7 @@ PROBLEMS = [
         "no_such_address",
         PROXY,
         "    proxy: {kind: squid, address: caches} #!\n",
-        "lvs.services.proxy.address: no network has a service address 'caches';"
-        " did you mean 'cache'?",
+        "lvs.services.proxy.address: no network has a virtual IP 'caches'; did you mean 'cache'?",
     ),
     Apple(
         "address_of_ipv6",
@@ -106,7 +105,7 @@ PROBLEMS = [
         "address_of_the_pair",
         "lvs:\n",
         "ha: {address: cache, volumes: {database: {mount: /var/lib/mysql}}}\nlvs:\n",
-        "lvs.services.proxy.address: 'cache' moves with the failover pair (line 26);"
+        "lvs.services.proxy.address: 'cache' moves with the HA pair (line 26);"
         " give this service an address of its own under service_addresses",
     ),
     Apple(
@@ -128,7 +127,7 @@ PROBLEMS = [
         PROXY,
         "    proxy: {kind: squid, address: cache, port: 80} #!\n",
         "lvs.services.proxy.port: squid listens on 3128, and direct routing leaves the port as it"
-        " is; remove this key",
+        " is; remove this setting",
     ),
     Apple(
         "unknown_server",
@@ -199,7 +198,7 @@ PROBLEMS = [
         "    portal: {kind: tcp, address: cache, port: 80, servers: [cache], check: {path: /x}}"
         " #!\n",
         "lvs.services.portal.check: the check of a service of kind tcp only opens a connection;"
-        " write kind: http or kind: https, or remove this key",
+        " write kind: http or kind: https, or remove this setting",
     ),
     Apple(
         "clients_of_squid",

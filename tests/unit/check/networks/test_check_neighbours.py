@@ -67,7 +67,7 @@ def test_a_deployed_queue_with_dhcp_keeps_its_subnet(tmp_path: Path) -> None:
     text = queue("ranges: [{type: ETHER, size: 4}]")
     ((refused, message),) = advice(tmp_path, text, "workers.")
     assert refused
-    assert "OpenNebula does not know the addresses of machines in 'batch'" in message
+    assert "OpenNebula does not know the addresses of VMs in 'batch'" in message
     variables = inventory(load_site(tmp_path)).host_variables["control1"]
     assert variables["batch_networks"] == ["10.30.0.0/16"]
 
@@ -96,7 +96,7 @@ def test_a_shared_network_is_refused_and_the_remedy_works(tmp_path: Path, networ
     text, line = altered(HERE, workers(f"started_by: slurm\nnetwork: {network} #!\n{LOCAL}"), site)
     ((refused, message),) = advice(tmp_path, text, "workers.")
     assert refused
-    assert f":{line}: note: workers.belle.network: every user of OpenNebula can start" in message
+    assert f":{line}: note: workers.belle.network: every OpenNebula user can start" in message
     assert advice(tmp_path, with_remedy(text, message), "workers.") == []
     names = inventory(load_site(tmp_path)).host_variables["control1"]["batch_networks"]
     assert sum(ip_network(one).num_addresses for one in names) == 4
@@ -117,7 +117,7 @@ def test_a_neighbour_that_can_forge_addresses_is_refused(
 ) -> None:
     ((refused, message),) = advice(tmp_path, queue(**change), "workers.")
     assert refused
-    assert f"a machine in {name!r} can take the address of a worker" in message
+    assert f"a VM in {name!r} can take the address of a worker" in message
 
 
 @pytest.mark.parametrize(

@@ -111,7 +111,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     (TWO_HALLS | {"nodes.node2.attach": None}, "has an address on 'hall2' but is not attached"),
     (
         TWO_HALLS | {"nodes.node2.roles": ["control"], "ha": PAIR},
-        "'service' has control1 and 'hall2' has node2: an address cannot move over a router",
+        "'service' has control1 and 'hall2' has node2: a virtual IP cannot move across a router",
     ),
     (TWO_HALLS | {"cluster": {"name": "one"}}, "b2ct does not set up a cluster over a router"),
     (
@@ -133,7 +133,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     (INFINIBAND | {"networks.ib.ipv4.vm_ranges": ["10.2.1.1-9"]}, "is not supported on InfiniBand"),
     (INFINIBAND | {"hardware.box.attach.ib.bridge": "br-ib"}, "a bridge cannot have an InfiniBand"),
     (INFINIBAND | {"hardware.box.attach.ib.device": "bond0"}, "bonds of InfiniBand are not"),
-    (INFINIBAND | {"hardware.box.attach.private.device": "ib0"}, "is the InfiniBand card of 'ib'"),
+    (INFINIBAND | {"hardware.box.attach.private.device": "ib0"}, "is the InfiniBand NIC of 'ib'"),
     (INFINIBAND | {"nodes.node1.macs.ib0": "52:54:00:00:00:01"}, "has no MAC address"),
     (
         INFINIBAND | {"networks.ib.infiniband.mode": "connected", "install.release": "debian-12"},
@@ -148,7 +148,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ),
     (
         INFINIBAND | {"opennebula.virtual_networks.fast": {"attributes": {"PHYDEV": "ib0"}}},
-        "virtual machines need Ethernet",
+        "VMs need Ethernet",
     ),
     ({"hardware.box.bonds.bond0.lacp_rate": "slow"}, "write it as options: {lacp_rate: …}"),
     ({OPTIONS: {"lacp_rate": "slow"}}, "has no effect in mode active-backup"),
@@ -157,7 +157,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ({OPTIONS: {"num_grat_arp": 256}}, "write a number from 0 to 255"),
     ({OPTIONS: {"primary": "eno1"}}, "write one of ens1f0, ens1f1"),
     ({OPTIONS: {"updelay": 250}}, "write a multiple of miimon, 100"),
-    ({OPTIONS: {"miimon": 0}}, "the bond would not notice a dead card"),
+    ({OPTIONS: {"miimon": 0}}, "the bond would not notice a dead NIC"),
     ({OPTIONS: {"arp_interval": 100}}, "has no address to ask"),
     ({OPTIONS: {"arp_ip_target": "10.20.0.1"}}, "has no effect without arp_interval"),
     ({OPTIONS: {"arp_interval": 100, "arp_ip_target": "gateway"}}, "different IPv4 addresses"),

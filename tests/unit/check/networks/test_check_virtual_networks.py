@@ -234,7 +234,7 @@ PROBLEMS: list[tuple[str, Edit, str]] = [
     (vlan("VLAN_ID: 9"), NO_EDIT, "needs a device"),
     (vlan("PHYDEV: bond1, VLAN_ID: 4095"), NO_EDIT, "VLAN_ID: is not a number from 1 to 4094"),
     (vlan("PHYDEV: eno3, VLAN_ID: 9"), NO_EDIT, "'eno3' is part of 'bond1'; write PHYDEV: bond1"),
-    (vlan("PHYDEV: eno2, VLAN_ID: 9, MTU: 9000"), NO_EDIT, "room for an MTU of 1500, not of 9000"),
+    (vlan("PHYDEV: eno2, VLAN_ID: 9, MTU: 9000"), NO_EDIT, "allows an MTU of 1500, not 9000"),
     (vlan("VLAN_ID: 75", "external"), NO_EDIT, "its network 'external' has VLAN 74"),
     (vlan("", "external"), ADDRESSED, "on kvm1, OpenNebula would put 'eno2.74' into a bridge"),
     (vlan("PHYDEV: eno2, VLAN_ID: 74"), BRIDGED, "take 'eno2.74' out of the bridge 'br-ext'"),
@@ -254,7 +254,7 @@ PROBLEMS: list[tuple[str, Edit, str]] = [
     ("external: {bridge: br0}", NO_EDIT, "'br0' is the bridge of 'service', not of 'external'"),
     (vxlan("PHYDEV: eno1"), NO_EDIT, "'eno1' has no IPv4 address"),
     (vxlan("PHYDEV: bond1"), NO_EDIT, "PHYDEV: has no IPv4 address"),
-    (vxlan("MTU: 1500"), NO_EDIT, "room for an MTU of 1450, not of 1500"),
+    (vxlan("MTU: 1500"), NO_EDIT, "allows an MTU of 1450, not 1500"),
     (vxlan("VLAN_ID: 100000"), ("br0", "br-service"), "'br-service.100000' has 17 characters"),
     (f"{vxlan('VLAN_ID: 9')}\n{vlan('PHYDEV: bond1, VLAN_ID: 9')}", NO_EDIT, "bridge 'onebr.9'"),
     # Security groups.
@@ -270,7 +270,7 @@ PROBLEMS: list[tuple[str, Edit, str]] = [
         "so SECURITY_GROUPS has no effect",
     ),
     ("service: {}", rule("protocol: icmp, ports: '1'"), "icmp has no ports"),
-    ("service: {}", rule("protocol: tcp, ports: '9:8'"), "ends before it begins"),
+    ("service: {}", rule("protocol: tcp, ports: '9:8'"), "ends before it starts"),
     ("service: {}", rule(f"protocol: tcp, ports: '{'1:2,' * 7}3:4'"), "more than 15 ports"),
     ("service: {}", rule("protocol: tcp, first: 10.0.0.1"), "first and size belong together"),
     ("service: {}", rule("protocol: tcp, first: 10.0.0.0/8, size: 1"), "is not an IP address"),
@@ -278,7 +278,7 @@ PROBLEMS: list[tuple[str, Edit, str]] = [
     (pool("type: IP4, ip: 192.0.2.20, size: 2"), NO_EDIT, "192.0.2.21, the address of kvm1"),
     (pool("type: IP4, ip: 192.0.2.20, size: 2", "t"), NO_EDIT, "192.0.2.21, the address of kvm1"),
     (pool("type: IP4, ip: 192.0.2.1, size: 2"), NO_EDIT, "192.0.2.1, the gateway"),
-    (pool("type: IP4, ip: 192.0.2.4, size: 2"), NO_EDIT, "the service address 'control'"),
+    (pool("type: IP4, ip: 192.0.2.4, size: 2"), NO_EDIT, "the virtual IP 'control'"),
     (pool("type: IP4, ip: 192.0.2.50, size: 9"), NO_EDIT, "192.0.2.53, a name server"),
     (pool("type: IP4, ip: 192.0.2.60, size: 9"), ("ntp.example.org", "192.0.2.68"), "time server"),
     (pool("type: IP4, ip: 192.0.2.120, size: 9"), NO_EDIT, "the fence device of kvm1"),
@@ -327,7 +327,7 @@ NOTES: list[tuple[str, Edit, str]] = [
     ("service: {security_groups: [default, ssh]}", NO_EDIT, "the other groups close nothing"),
     ("service: {security_groups: []}", NO_EDIT, "OpenNebula allows everything"),
     ("service: {security_groups: [ssh]}", ("outbound", "inbound"), "no rule is outbound"),
-    (f"{OVERLAY}\n{OVERLAY.replace('overlay', 'two')}", NO_EDIT, "no router or machine is on both"),
+    (f"{OVERLAY}\n{OVERLAY.replace('overlay', 'two')}", NO_EDIT, "no router or VM is on both"),
 ]
 
 

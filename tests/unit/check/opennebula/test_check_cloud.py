@@ -73,7 +73,7 @@ APPLES = [
     apple(
         "image_of_an_install_medium",
         "images: {debian: {cloud_image: debian-13}} #!",
-        "images.debian.cloud_image: 'debian-13' is an install medium;"
+        "images.debian.cloud_image: 'debian-13' is an installer, not a cloud image;"
         " did you mean 'debian-13-cloud'?",
     ),
     apple(

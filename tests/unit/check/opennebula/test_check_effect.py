@@ -34,7 +34,7 @@ def job(text: str) -> str:
 
 #: Parts of the section opennebula, and words of the only problem. Other commands take the site.
 FAULTS = {
-    template("NIC_DEFAULT: {NETWORK: private}"): "refuses every machine with this default",
+    template("NIC_DEFAULT: {NETWORK: private}"): "refuses every VM with this default",
     quota("vm: {VCPU: 80}"):
         "VCPU: limits nothing: OpenNebula 7.4 has no such quota; choose from: VMS",
     quota("clusters: {default: {RAM: 1}}"): "clusters.default.RAM: limits nothing",
@@ -70,7 +70,7 @@ NOTES = {
     "settings: {ONEGATE_ENDPOINT: 'http://169.254.16.9:5030'}":
         "does not set up OpenNebula's transparent proxy",
     "settings: {ONEGATE_ENDPOINT: 'http://gate.example.org:5030'}":
-        "opens port 5030 to no other machine",
+        "opens port 5030 to no other host",
     "users: {ada: {auth_driver: oidc}}":
         "no driver 'oidc', so nobody can log in with it; OpenID Connect is not supported",
     "settings: {DEFAULT_AUTH: ldp}": "did you mean 'ldap'?",

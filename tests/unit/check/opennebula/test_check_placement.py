@@ -124,7 +124,7 @@ def test_the_hosts_of_its_cluster_need_the_bridge(tmp_path: Path) -> None:
     site["nodes"]["node1"]["hardware"] = "plain"
     file.write_text(yaml.safe_dump(site))
     problems, _ = checked(file)
-    assert any("'private' has no bridge or card on node1" in one for one in problems), problems
+    assert any("'private' has no bridge or NIC on node1" in one for one in problems), problems
 
 
 def test_system_datastore_that_may_be_chosen_in_vain_gets_a_note(tmp_path: Path) -> None:

@@ -100,7 +100,7 @@ def test_a_cache_that_cannot_work_and_one_that_fails_starts(tmp_path) -> None:
     (problem,) = told(tmp_path, text("  version: '6.10'\n  image_cache_percent: 20\n"))
     assert "only the transfer driver local of OpenNebula 7 has a cache" in problem
     (note,) = notes(tmp_path, text("  datastores: {default: {attributes: {CACHE_ENABLE: true}}}\n"))
-    assert "fails the start of a machine when it is full" in note
+    assert "is full" in note
 
 
 def test_the_dispatcher_is_for_opportunistic_workers_and_for_many(tmp_path) -> None:

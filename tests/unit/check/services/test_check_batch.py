@@ -33,7 +33,8 @@ PROBLEMS = [
         "user_who_is_an_admin",
         HERE,
         f"{users('ada').rstrip()} #!\n{workers(SLURM)}",
-        "batch.users[0].name: 'ada' is an admin, whose home the workers do not have; choose another"
+        "batch.users[0].name: 'ada' is an admin, whose home directory the workers do not have; "
+        "choose another"
         " login name for submitting jobs",
     ),
     Apple(
@@ -65,7 +66,8 @@ PROBLEMS = [
         "image_without_slurm",
         HERE,
         workers(f"{SLURM}\nimage: vendor #!", cloud="\n    vendor: {cloud_image: debian-13-cloud}"),
-        "workers.belle.image: 'vendor' is a vendor's cloud image, without Slurm's daemon; name an"
+        "workers.belle.image: 'vendor' is a distribution's cloud image, without Slurm's "
+        "daemon; name an"
         " image with cloud_image: worker",
     ),
     Apple(
@@ -136,7 +138,7 @@ def test_a_published_image_may_have_slurm(tmp_path: Path) -> None:
 def test_advice(tmp_path: Path) -> None:
     text, _ = altered(HERE, users("phys") + workers(f"{SLURM}\nown_network: true"), DEBIAN)
     (note,) = (one for one in notes(tmp_path, text) if "batch" in one)
-    assert "which has no volume for them: they could fill the disk of the system" in note
+    assert "which has no volume for them: they could fill the system disk" in note
     text, _ = altered(HERE, f"{users('phys')}{workers()}", DEBIAN)
     (note,) = (one for one in notes(tmp_path, text) if "batch" in one)
     assert "Slurm starts no workers, so this section is not used" in note

@@ -45,29 +45,29 @@ PROBLEMS = [
         "cache_of_no_use",
         HERE,
         section("squid:\n  size: 512MiB #!"),
-        "squid.size: 512 MiB is too little for a disk cache; give 1GiB or more, or leave the key"
-        " out",
+        "squid.size: 512 MiB is too little for a disk cache; give 1GiB or more, or remove "
+        "this setting",
     ),
     Apple(
         "open_proxy",
         HERE,
         section("squid:\n  clients:\n    - 0.0.0.0/0 #!"),
         "squid.clients[0]: 0.0.0.0/0 is larger than any site: an open proxy is abused within hours;"
-        " name the networks of the machines that use the cache",
+        " name the networks of the nodes and VMs that use the cache",
     ),
     Apple(
         "open_proxy_of_version_6",
         HERE,
         section("squid:\n  clients:\n    - '2000::/3' #!"),
         "squid.clients[0]: 2000::/3 is larger than any site: an open proxy is abused within hours;"
-        " name the networks of the machines that use the cache",
+        " name the networks of the nodes and VMs that use the cache",
     ),
     Apple(
         "statistics_for_all",
         HERE,
         section("squid:\n  monitors: [0.0.0.0/1] #!"),
         "squid.monitors[0]: 0.0.0.0/1 is larger than any site: an open proxy is abused within"
-        " hours; name the networks of the machines that use the cache",
+        " hours; name the networks of the nodes and VMs that use the cache",
     ),
     Apple(
         "no_subnet",
@@ -100,7 +100,7 @@ PROBLEMS = [
         HERE,
         section("squid:\n  tunnels: true #!"),
         "squid.tunnels: no host is named that clients could tunnel to; name hosts in images,"
-        " packages or destinations, or remove this key",
+        " packages or destinations, or remove this setting",
     ),
     Apple(
         "frontier_on_debian",
@@ -133,8 +133,8 @@ PROBLEMS = [
         "database_away_from_opennebula",
         HERE,
         section("mariadb:\n  nodes: [node1] #!"),
-        "mariadb.nodes: control1 runs OpenNebula, which reaches the database on its own machine"
-        " only; add control1, or leave the key out",
+        "mariadb.nodes: control1 runs OpenNebula, which reaches the database on its own node"
+        " only; add control1, or remove this setting",
     ),
     Apple(
         "several_single_servers",

@@ -75,8 +75,7 @@ PROBLEMS = [
         workers(
             "image: login #!", cloud="\n    login: {path: /var/tmp/login.qcow2, persistent: true}"
         ),
-        "workers.belle.image: 'login' is persistent, so only one machine can use it;"
-        " name another image",
+        "workers.belle.image: 'login' is persistent, so only one VM can use it; name another image",
     ),
     Apple(
         "empty_image",
@@ -222,4 +221,4 @@ def test_workers_boot_from_an_image_made_by_hand(tmp_path: Path) -> None:
     images = inventory(load_site(tmp_path)).site_variables["opennebula_objects_images"]
     assert images == [{"name": "worker", "existing": True}]
     (problem,) = told(tmp_path, text.replace("existing: true", "existing: true, mode: 644"))
-    assert "images.worker.mode: b2ct neither makes nor changes an image with existing" in problem
+    assert "images.worker.mode: b2ct neither creates nor changes an image with existing" in problem
