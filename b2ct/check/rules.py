@@ -205,6 +205,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     shared_storage.moving_drivers,
     shared_storage.mixed_drivers,
     shared_storage.bridges,
+    shared_storage.only_members,
     shared_storage.lvm,
     cloud.images,
     virtual_networks.networks,

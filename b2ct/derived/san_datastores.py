@@ -74,7 +74,8 @@ def _with_attributes(site: Site, store: Datastore) -> Datastore:
 
 def _attributes(site: Site, store: Datastore) -> dict[str, str]:
     members = san_hosts(site, store)
-    if site.san is None or not members:
+    # The front-end itself reads the files for a VM's context.
+    if site.san is None or not members or store.type is DatastoreType.FILE:
         return {}
     bridges = {"BRIDGE_LIST": " ".join(members)}
     if store.has_volumes:

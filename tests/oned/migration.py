@@ -95,7 +95,8 @@ def _end(one: Any, events: list[Any], state: str, time: float) -> None:
         _fail(one, "Error migrating VM")
         _enter(events, one, "ACTIVE", f"{state}_FAILURE")
         return
-    if fails:  # it runs on where it was, and has no error
+    if fails:  # it runs on where it was, with the driver's reason as its error
+        _fail(one, "MIGRATE")
         _record(one, move["from"])
     _hand_over(one, time)
     one["move"] = None

@@ -93,6 +93,20 @@ def test_the_model_says_what_the_front_end_stores(tmp_path, san, on_front_end):
     assert found["system"].sharing == (("node1", "node2") if san == GFS2 else ())
 
 
+def test_a_file_datastore_stays_on_the_front_end(tmp_path):
+    cloud = "datastores: {context: {type: file, ds_mad: fs, tm_mad: shared}}"
+    assert deployed(san_site(tmp_path, GFS2, cloud))["context"] == ("shared", {})
+
+
+def test_a_host_without_the_san_is_refused_in_the_cluster_of_its_datastore(tmp_path):
+    third = (
+        "node3: {roles: [hypervisor], hardware: box, serial: SN4, addresses: {service: 10.20.0.23}}"
+    )
+    members = "{name: unit, nodes: [node1, node2]}"
+    problems, _ = checked(san_site(tmp_path, THICK, nodes=third, cluster=members))
+    assert "node3 would use that without access to the SAN" in "\n".join(problems)
+
+
 def bridged(names):
     return f"datastores: {{default: {{attributes: {{BRIDGE_LIST: '{names}'}}}}}}"
 

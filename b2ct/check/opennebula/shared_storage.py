@@ -137,10 +137,10 @@ def bridges(report: Report) -> None:
                 "remove it; only the system datastore needs it",
             )
         elif san_hosts(site, store) and store.tm_mad in (*SHARED_FOLDER, *LVM):
-            _only_members(report, where, store)
+            _bridges_are_members(report, where, store)
 
 
-def _only_members(report: Report, where: YamlPath, store: Datastore) -> None:
+def _bridges_are_members(report: Report, where: YamlPath, store: Datastore) -> None:
     site = report.site
     members = [site.resolved[name] for name in site.cluster_nodes if name in site.resolved]
     known = {word for node in members for word in (node.name, node.fqdn, node.address)}
@@ -161,6 +161,26 @@ def _only_members(report: Report, where: YamlPath, store: Datastore) -> None:
             "remove BRIDGE_LIST to use all members",
             depends_on=_STORAGE,
         )
+
+
+def only_members(report: Report) -> None:
+    """The system datastore that the SAN's volume group names has no host without the SAN."""
+    site = report.site
+    if site.san is None or site.san.driver is not SanDriver.LVM:
+        return
+    for name, store in datastores(site).items():
+        outside = [host for host in store.hosts if host not in site.cluster_nodes]
+        is_named = (
+            store.type is DatastoreType.SYSTEM and store.volume_group == site.san.volume_group
+        )
+        if is_named and store.keeps_tm_mad and 0 < len(outside) < len(store.hosts):
+            report.fault(
+                ("san", "volume_group"),
+                f"it belongs to the datastore {name!r}, but {short_list(outside)} would use that"
+                " without access to the SAN",
+                "add these hosts to cluster.nodes, or move them to another OpenNebula cluster",
+                depends_on=_STORAGE,
+            )
 
 
 def lvm(report: Report) -> None:

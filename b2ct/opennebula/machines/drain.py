@@ -243,6 +243,8 @@ class Mover:
                 self.oned.call("one.vm.recover", number, _RETRY)
                 continue
             del self._moving[number]
+            if one and one.live_risk and move.how is How.LIVE:
+                continue  # the storage guard has refused it; the next plan has a cold migration
             if one and one.state is not State.GONE and one.host == move.source.number:
                 new = one.error if one.error != move.machine.error else ""
                 self._fail(move, new or f"see /var/log/one/{number}.log on the front-end")

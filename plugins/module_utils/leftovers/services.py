@@ -252,6 +252,7 @@ SERVICES = {
         units=("b2ct-drbd-verify.timer",), files=("/etc/modules-load.d/b2ct-drbd.conf",)),
     "san": Service(
         "san", f"{_UNITS}/pacemaker.service.d/b2ct-san.conf",
+        files=(f"{_UNITS}/pacemaker.service.d/b2ct-mount-point.conf",),
         busy=(("/proc/mounts", " gfs2 ", "GFS2 is mounted; let Pacemaker unmount it here"),)),
     "nfs": Service("nfs_client", "/usr/libexec/b2ct/nfs-probe", by_prune=True),
     "ceph": Service(

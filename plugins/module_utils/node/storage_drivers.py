@@ -16,6 +16,8 @@ LVM = ("fs_lvm", "fs_lvm_ssh", "lvm")
 DISK_CLEARS_FOLDER = ("local", "ssh", "fs_lvm_ssh", "lvm")
 #: The same happens if the system datastore has such a driver.
 SYSTEM_CLEARS_FOLDER = (*DISK_CLEARS_FOLDER, "ceph")
+#: How the program storage_step begins its refusal, which oned keeps as the VM's error.
+REFUSED = "live migration is refused"
 
 
 def system_driver(vm: Machine) -> str:
@@ -50,4 +52,7 @@ def live_migration_risk(vm: Machine) -> str:
     clearing = folder_clearing_drivers(vm)
     if clearing and system_driver(vm) in SHARED_FOLDER:
         return f"a disk with the driver {clearing[0]} on a shared file system"
+    # A VM's description does not say whether the hosts share the folder of any other datastore.
+    if clearing and REFUSED in vm.attribute("ERROR"):
+        return f"the driver {clearing[0]} on a shared file system"
     return ""

@@ -26,7 +26,9 @@
   when:
     - __opennebula_frontend_installed.stat.exists
     # The role san gives this mode to a mount point, which must stay closed while its file system is not mounted.
-    - item.key != opennebula_frontend_datastore_folder or __opennebula_frontend_datastores.stat.mode | default('') != '0500'
+    - >-
+      item.key != opennebula_frontend_datastore_folder or 'san' not in group_names
+      or __opennebula_frontend_datastores.stat.mode | default('') != '0500'
 
 # The package generates this key on most systems. Its ssh agent uses it for connections to hypervisors.
 - name: Generate oneadmin's key if the package did not

@@ -26,7 +26,7 @@
   loop_control:
     label: "{{ item.item }}"
   # The role san gives this mode to a mount point, which must stay closed while its file system is not mounted.
-  when: item.stat.mode | default('') != '0500'
+  when: item.stat.mode | default('') != '0500' or 'san' not in group_names
 
 - name: Remove a former cache of images
   ansible.builtin.file:

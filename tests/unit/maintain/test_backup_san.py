@@ -199,6 +199,18 @@ def test_an_old_memory_image_is_not_restored_beside_newer_disks(day, gfs2_day, t
     assert [file.exists() for file in checkpoints] == [False, True]
 
 
+def test_an_old_memory_image_is_not_restored_beside_a_newer_persistent_image(day, gfs2_day, take):
+    gfs2_day.image("persistent")
+    stopped = gfs2_day.vm()
+    (gfs2_day.folder / f"0/{stopped}/disk.1").symlink_to(f"/{STORES}/1/persistent")
+    checkpoint = gfs2_day.put(f"0/{stopped}/checkpoint", "memory")
+    take()
+    checkpoint.unlink()
+    gfs2_day.put("1/persistent", "newer")
+    assert "the disks are newer" in run(day, "--only", "san")
+    assert not checkpoint.exists()
+
+
 def test_the_reconciliation_does_not_take_a_bare_mount_point_for_an_empty_san(day, gfs2_day):
     vms = {gfs2_day.vm(), gfs2_day.vm(state="off")}
     lost = gfs2_day.image("b" * 32)

@@ -256,3 +256,13 @@ def test_a_vm_that_must_not_migrate_live_is_offered_a_cold_migration(bench, syst
     refused = bench.b2ct("node drain", "node1", "--dry-run", code=1)
     assert f"it has {cause}, and would be paused; allow that with --interrupt" in refused.output
     assert ", paused" in bench.b2ct("node drain", "node1", "--dry-run", "--interrupt").stdout
+
+
+@pytest.mark.parametrize("interrupt", [False, True])
+def test_a_live_migration_that_the_guard_refuses_becomes_a_cold_one(bench, planned, interrupt):
+    refusal = "b2ct: live migration is refused: node1 and node2 share its folder"
+    number = bench.stage.machine("node1", failing_moves=1, words=refusal)
+    work = planned(interrupt=interrupt)
+    work.perform()
+    assert (bench.stage.places()[number][0] != "node1") == interrupt
+    assert ("allow that with --interrupt" in " ".join(work.problems)) != interrupt

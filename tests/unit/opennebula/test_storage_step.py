@@ -196,11 +196,21 @@ def test_a_persistent_volume_is_active_while_it_is_copied_back(site):
     ]
 
 
-def test_an_image_is_not_emptied_if_its_volume_cannot_be_activated(site):
-    folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
+@pytest.mark.parametrize(("host", "member"), [("front", "node2"), ("node1", "node1")])
+def test_an_image_is_not_emptied_if_its_volume_cannot_be_activated(site, host, member):
+    folder = site.vm("fs_lvm_ssh", bridges="node2")
     (site.hosts / "sudo.fails").touch()
-    assert site.run("tm/fs_lvm_ssh/mvds", f"front:{folder}/disk.0", "/image", 0, 1).returncode == 1
-    assert site.calls() == ["node2 sudo -n lvchange -K -ay vg-one-0/lv-one-0-0"]
+    assert site.run("tm/fs_lvm_ssh/mvds", f"{host}:{folder}/disk.0", "/image", 0, 1).returncode == 1
+    assert site.calls() == [f"{member} sudo -n lvchange -K -ay vg-one-0/lv-one-0-0"]
+
+
+@pytest.mark.parametrize(("lcm", "is_marked"), [(8, True), (30, False)])
+def test_a_moved_folder_names_the_host_that_activates_its_volumes(site, lcm, is_marked):
+    folder = site.vm("fs_lvm_ssh")
+    site.cloud.oned.world.get("vm", 0)["lcm"] = lcm
+    (site.hosts / "node2/0/0").mkdir(parents=True)
+    assert site.run("tm/fs_lvm_ssh/mv", f"node1:{folder}", f"node2:{folder}", 0, 0).returncode == 0
+    assert (site.hosts / "node2/0/0/.host").exists() == is_marked
 
 
 def test_the_link_to_a_volume_goes_to_the_member_and_stays_until_the_volume_is_deleted(site):

@@ -27,7 +27,7 @@ from typing import IO, Any
 
 CHUNK = 1 << 20
 PART = ".b2ct-restore.part"
-VM_FOLDER = re.compile(r"(.*/[0-9]+/[0-9]+)/disk\.")
+CHECKPOINT = re.compile(r".*/[0-9]+/[0-9]+/checkpoint")
 
 
 class BlockedError(Exception):
@@ -110,10 +110,13 @@ class Unpacker:
         self.survivors = {os.path.normpath("/" + os.fsdecode(one).lstrip("/")) for one in names}
         written.seek(0)
         self.ours = set(written.read().split(b"\0"))
+        self.checkpoints: list[str] = []  # novermin
         self.done: dict[str, Any] = {"differ": [], "replaced": {}, "blocked": []}  # novermin
 
     def put(self, member: tarfile.TarInfo, path: str) -> None:
         """Put a member at a path, or note why not."""
+        if CHECKPOINT.fullmatch(path):
+            self.checkpoints.append(path)
         try:
             if member.isdir():
                 with folder(path) as place:
@@ -165,12 +168,22 @@ class Unpacker:
         """
         self.written.seek(0)
         ours = set(self.written.read().split(b"\0"))
-        for found in filter(None, map(VM_FOLDER.match, self.done["differ"])):
-            path = f"{found.group(1)}/checkpoint"
-            with contextlib.suppress(FileNotFoundError), folder(found.group(1)) as place:
-                if identity(path, os.lstat("checkpoint", dir_fd=place)) in ours:
+        for path in self.checkpoints:
+            above = str(Path(path).parent)
+            with contextlib.suppress(FileNotFoundError), folder(above) as place:
+                is_restored = identity(path, os.lstat("checkpoint", dir_fd=place)) in ours
+                if is_restored and self._has_newer_disk(above, place):
                     os.unlink("checkpoint", dir_fd=place)
                     self.done.setdefault("stale", []).append(path)
+
+    def _has_newer_disk(self, vm_folder: str, place: int) -> bool:
+        disks = [f"{vm_folder}/disk."]
+        for name in os.listdir(place):
+            # A persistent disk is a link to its image.
+            if name.startswith("disk.") and stat.S_ISLNK(os.lstat(name, dir_fd=place).st_mode):
+                target = Path(vm_folder, os.readlink(name, dir_fd=place))
+                disks.append(os.path.normpath(target).partition(".snap/")[0])
+        return any(path.startswith(tuple(disks)) for path in self.done["differ"])
 
     def _content(self, member: tarfile.TarInfo) -> "IO[bytes]":
         source = self.tar.extractfile(member) if member.isreg() else None

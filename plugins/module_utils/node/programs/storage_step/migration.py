@@ -5,12 +5,14 @@ import sys
 from pathlib import Path
 
 from ...machines import Machine, read_machine
-from ...storage_drivers import folder_clearing_drivers, has_thin_volumes
+from ...storage_drivers import LVM, REFUSED, folder_clearing_drivers, has_thin_volumes
 from ...user_text import read_xml
 from .step import Step, StepError, is_true_on, location, oned, run_on
 
 #: PROLOG_MIGRATE_UNKNOWN and its failure: the source host is dead, and the drivers move nothing.
 _FROM_DEAD_HOST = (60, 61)
+#: EPILOG_STOP, EPILOG_UNDEPLOY and their failures.
+_TO_FRONT_END = (10, 30, 41, 42)
 
 
 def live(step: Step) -> int:
@@ -24,10 +26,8 @@ def live(step: Step) -> int:
     if step.action == "failmigrate":
         # It follows a refusal, too, and that of lvm deletes the folder on the target.
         return 0
-    raise StepError(
-        f"live migration is refused: {danger}. Use a cold migration: onevm migrate {vm.number}"
-        f" {target}"
-    )
+    command = f"onevm migrate {vm.number} {target}"
+    raise StepError(f"{REFUSED}: {danger}. Use a cold migration: {command}")
 
 
 def _danger(vm: Machine, source: str, target: str, folder: Path) -> str:
@@ -40,6 +40,25 @@ def _danger(vm: Machine, source: str, target: str, folder: Path) -> str:
 
 
 def cold(step: Step) -> int:
+    """Run ``mv``."""
+    return _move_links(step) if step.driver in LVM else _move_files(step)
+
+
+def _move_links(step: Step) -> int:
+    """Run ``mv`` of an LVM driver, which loses the file .host when it moves the VM's folder.
+
+    Without that file, the target does not activate the VM's volumes after a reboot.
+    """
+    code = step.run()
+    target, path = location(step.arguments[1])
+    if code or path.name.startswith("disk."):
+        return code
+    if read_machine(oned(), int(step.arguments[2])).lcm not in _TO_FRONT_END:
+        run_on(target, "sh", "-c", '[ ! -d "$0" ] || hostname -f >"$0/.host" || :', path)
+    return 0
+
+
+def _move_files(step: Step) -> int:
     """Run ``mv`` of the driver local, which would delete a folder that both hosts share."""
     source, source_path = location(step.arguments[0])
     target, path = location(step.arguments[1])

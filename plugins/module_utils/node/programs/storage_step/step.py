@@ -47,6 +47,9 @@ class Step:
         if self.driver == "lvm" and self.action in _FIXED_LVM_ACTIONS:
             command = ["ruby", f"-r{Path(sys.argv[0]).with_name('lvm_fixes.rb')}", *command]
         environment = dict(os.environ, B2CT_BRIDGE=bridge)
+        if (self.driver, self.action) == ("fs_lvm_ssh", "mvds"):
+            # Otherwise it removes the volume although it could not read it.
+            environment["SHELLOPTS"] = "pipefail"
         return subprocess.run(command, input=feed, env=environment, check=False).returncode
 
 

@@ -32,6 +32,10 @@ def run(step: Step) -> int:
         return step.run(host=host)
     if is_front_end and driver in LVM and step.driver in LVM:
         return _with_volumes(step, choose(system, bridges_of(system) or hosts_of(system)), path)
+    if (step.driver, step.action) == ("fs_lvm_ssh", "mvds"):
+        # The volume is inactive after a reboot of its host.
+        with activated(host, path):
+            return step.run()
     return step.run(bridge="" if is_front_end else host)
 
 
