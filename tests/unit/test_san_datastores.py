@@ -99,9 +99,8 @@ def test_a_file_datastore_stays_on_the_front_end(tmp_path):
 
 
 def test_a_host_without_the_san_is_refused_in_the_cluster_of_its_datastore(tmp_path):
-    third = (
-        "node3: {roles: [hypervisor], hardware: box, serial: SN4, addresses: {service: 10.20.0.23}}"
-    )
+    third = """node3: {roles: [hypervisor], hardware: box, nics: [eno1, ens1f0, ens1f1],
+                       addresses: {service: 10.20.0.23}}"""
     members = "{name: unit, nodes: [node1, node2]}"
     problems, _ = checked(san_site(tmp_path, THICK, nodes=third, cluster=members))
     assert "node3 would use that without access to the SAN" in "\n".join(problems)
