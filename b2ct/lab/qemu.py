@@ -15,7 +15,8 @@ PROGRAM: Final = "qemu-system-x86_64"
 #: Sockets of a guest, below the lab's folder of sockets: monitor, console, virtio-serial port.
 QMP, CONSOLE, PORT = "qmp", "console", "port"
 #: An old CPU is cheap to emulate; with its SVM a guest can run virtual machines itself.
-_CPU: Final = {"tcg": "qemu64,+npt", "kvm": "host"}
+#: QEMU 7.2 can corrupt the flags in CMPXCHG16B, and Debian 13's kernel then dies of a double fault.
+_CPU: Final = {"tcg": "qemu64,+npt,-cx16", "kvm": "host"}
 _ACCEL: Final = {"tcg": "tcg,thread=multi", "kvm": "kvm"}
 #: UEFI for virtual machines, from Debian's package ovmf: its code, and its variables when new.
 OVMF_CODE: Final = Path("/usr/share/OVMF/OVMF_CODE_4M.fd")
