@@ -35,8 +35,9 @@ CHOSEN_SLOW := tests/contract/test_ansible_lint.py tests/contract/test_targets.p
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
 QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[heartbeat]')
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
+REAL_CLOUD := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(QUICK_PYTHON) $(BIN)/python -m tests.lab.cloud
 
-.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-sites-test real-starts-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-sites-test real-starts-test real-san-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -163,6 +164,12 @@ real-sites-test: setup-test ## Join two sites, and let the queue of one overflow
 
 real-starts-test: setup-test ## Let workers give way, and fill a cache of images, with the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_starts
+
+real-san-test: setup-test ## Run VMs on a SAN with the same packages, as root: DRIVER=gfs2, lvm or fs_lvm_ssh; default all
+	for driver in $(or $(DRIVER),gfs2 lvm fs_lvm_ssh); do $(REAL_CLOUD) $$driver; done
+
+reference-site-test: setup-test ## Run the reference site with the same packages, as root: ENGINE=heartbeat or pacemaker
+	$(REAL_CLOUD) $(or $(ENGINE),heartbeat)
 
 # tests/cvmfs/README.md describes its variables.
 real-cvmfs-test: setup-test ## Read software through the cache with the real CVMFS client, also on workers in QEMU

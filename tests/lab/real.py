@@ -15,6 +15,8 @@ from contextlib import contextmanager
 from http.server import ThreadingHTTPServer
 from pathlib import Path
 
+import yaml
+
 from b2ct.image.archive import read_archive
 from b2ct.image.bootstrap import bootstrap, mmdebstrap, workplace
 from b2ct.image.service_packages import service_packages
@@ -38,11 +40,14 @@ _UNUSED = re.compile(
     r"corosync|crmsh|dlm-.*|fence-agents|gfs2-.*|lvm2-lockd|multipath-.*|open-iscsi|pacemaker|sbd"
     r"|sg3-utils|tgt|ipvsadm|keepalived|libvirt-.*|qemu-system-.*|nginx-light|mariadb-server"
 )
+#: The same for a site with hypervisors.
+_UNUSED_BY_CLOUD = re.compile(r"tgt|ipvsadm|keepalived|nginx-light|mariadb-server")
+_OF_FRONT_END = ("opennebula", "opennebula-fireedge", "opennebula-flow", "opennebula-gate")
 _OF_MARIADB = ("mariadb-server-core", "galera-4", "gawk", "libdbi-perl", "lsof")
 
 
-def _dependencies(site: Site) -> set[str]:
-    """Return the packages of Debian that the front-end's packages depend on."""
+def _dependencies(site: Site, *packages: str) -> set[str]:
+    """Return the packages of Debian that packages of OpenNebula depend on."""
     folder = which.folder()
     index = (
         f"{folder.as_uri() if folder else which.answer('address')}/{site.opennebula.version}"
@@ -51,19 +56,24 @@ def _dependencies(site: Site) -> set[str]:
     with urllib.request.urlopen(index, timeout=60) as answer:
         text = answer.read().decode()
     depends = dict(re.findall(r"^Package: (\S+)\n(?:.+\n)*?Depends: (.+)", text, re.M))
-    names = ["opennebula", "opennebula-fireedge", "opennebula-flow", "opennebula-gate"]
+    names = list(packages)
     for name in names:
         names += set(re.findall(r"(?:^|, )([\w.+-]+)", depends.get(name, ""))) - set(names)
     return {name for name in names if not name.startswith("opennebula")}
 
 
-def _image(site: Site) -> image.Image:
+def site_image(site: Site) -> image.Image:
     """Return a disk with Debian's packages for the site, because apt is slow in emulation.
 
     It has nothing of OpenNebula: each node must make its own keys, as a server does.
     """
-    wanted = {*image.packages(), *service_packages(site, RELEASE)[Role.CONTROL], *_OF_MARIADB}
-    packages = sorted(one for one in wanted | _dependencies(site) if not _UNUSED.fullmatch(one))
+    wanted = {*image.packages(), *_OF_MARIADB, *_dependencies(site, *_OF_FRONT_END)}
+    wanted.update(*service_packages(site, RELEASE).values())
+    unused = _UNUSED
+    if site.with_role(Role.HYPERVISOR):
+        wanted |= {*_dependencies(site, "opennebula-node-kvm"), "thin-provisioning-tools"}
+        unused = _UNUSED_BY_CLOUD
+    packages = sorted(name for name in wanted if not unused.fullmatch(name))
     digest = hashlib.sha256(f"{image.recipe_hash()} {packages}".encode()).hexdigest()
     folder = image.cache_folder() / f"image-{RELEASE.suite}-{digest[:16]}"
     if not folder.is_dir():
@@ -86,12 +96,12 @@ def _image(site: Site) -> image.Image:
     return image.Image(folder)
 
 
-def new_lab(site: Path, folder: Path) -> Lab:
+def new_lab(site: Path, folder: Path, disk: image.Image | None = None) -> Lab:
     """Return a lab whose machines are as after their installation, and still off."""
     loaded = read_site(site)
     planned = plan(loaded.site, read_settings(loaded.path), [RELEASE.id])
     make.require_memory(planned)
-    disk = _image(loaded.site)
+    disk = disk or site_image(loaded.site)
     accel = accelerator(disk.kernel, told)
     return Lab(
         folder,
@@ -99,6 +109,23 @@ def new_lab(site: Path, folder: Path) -> Lab:
             loaded.site, loaded.path, planned, image=disk, folder=folder, accel=accel, saved={}
         ),
     )
+
+
+def add_repositories(inventory: Path, backups: Path, packages: str, authorities: list[str]) -> None:
+    """Write them into the lab's own site file, because a lab takes no `backup` from its site."""
+    file = inventory / "site.yml"
+    site = yaml.safe_load(file.read_text())
+    # The host may reach Debian's mirror through a proxy with an authority of its own.
+    of_host = sorted(Path("/usr/local/share/ca-certificates").rglob("*.crt"))
+    site["site"]["trust"] = [*authorities, *map(Path.read_text, of_host)]
+    site["backup"] = {"repository": str(backups)}
+    key = f"{packages}/repo2.key" if authorities else which.answer("key")
+    site["opennebula"] |= {
+        "repository": packages,
+        "gpg_key": key,
+        "gpg_fingerprint": which.fingerprint(),
+    }
+    file.write_text(yaml.safe_dump(site, sort_keys=False))
 
 
 @contextmanager

@@ -22,7 +22,6 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-import yaml
 
 from b2ct.lab.inventory import FOLDER
 from b2ct.lab.lab import Lab
@@ -174,23 +173,6 @@ def installed(folder: Path) -> Lab:
     return lab
 
 
-def add_repositories(cloud: Cloud, packages: str, authorities: list[str]) -> None:
-    """Write them into the lab's own site file, because a lab takes no `backup` from its site."""
-    file = cloud.site / "site.yml"
-    site = yaml.safe_load(file.read_text())
-    # The host may reach Debian's mirror through a proxy with an authority of its own.
-    of_host = sorted(Path("/usr/local/share/ca-certificates").rglob("*.crt"))
-    site["site"]["trust"] = [*authorities, *map(Path.read_text, of_host)]
-    site["backup"] = {"repository": str(cloud.folder / "backups")}
-    key = f"{packages}/repo2.key" if authorities else which.answer("key")
-    site["opennebula"] |= {
-        "repository": packages,
-        "gpg_key": key,
-        "gpg_fingerprint": which.fingerprint(),
-    }
-    file.write_text(yaml.safe_dump(site, sort_keys=False))
-
-
 @pytest.fixture(scope="module")
 def cloud(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cloud]:
     kept = os.environ.get("B2CT_TEST_KEEP")
@@ -204,7 +186,7 @@ def cloud(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cloud]:
         found = Cloud(folder, Lab.at(folder / "lab") or installed(folder))
         if not kept:
             stack.callback(lambda: found.lab.down())  # noqa: PLW0108 - a test replaces the lab
-        add_repositories(found, *packages)
+        real.add_repositories(found.site, folder / "backups", *packages)
         yield found
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 from tests.debs import unpack
 
 _PACKAGES = ("qemu-guest-agent", "dropbear-bin", "liburing2", "libtomcrypt1", "libtommath1")
-_MODULES = "virtio_pci virtio_net virtio_console virtio_scsi ahci ata_piix sr_mod isofs"
+_MODULES = "virtio_pci virtio_blk virtio_net virtio_console virtio_scsi ahci ata_piix sr_mod isofs"
 _INIT = f"""#!/bin/busybox sh
 /bin/busybox --install -s /bin
 for kind in proc:proc sysfs:sys devtmpfs:dev tmpfs:run devpts:dev/pts; do

@@ -1,0 +1,151 @@
+"""Create, start and stop the machines of a variant. All that they store is in one folder."""
+
+from __future__ import annotations
+
+import dataclasses
+import hashlib
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import yaml
+
+from b2ct.image.rocci import rocci_system
+from b2ct.lab import running
+from b2ct.lab.image import Image
+from b2ct.lab.inventory import write_inventory
+from b2ct.lab.lab import Lab
+from b2ct.lab.plan import plan
+from b2ct.lab.settings import read_settings
+from b2ct.load import read_site
+from b2ct.vendor.store import Store
+from tests.lab import real
+from tests.lab.cloud import container, network
+from tests.lab.cloud.variants import HOSTS, REFERENCE, USER, Variant
+from tests.lab.runs import b2ct, until
+from tests.opennebula import patience, small_guest
+
+PASSWORDS = {"oneadmin": "of-the-admin-123", USER: "of-the-user-1234"}
+_VAULT = {
+    "vault_opennebula_db_password": "of-the-database-12",
+    "vault_oneadmin_password": PASSWORDS["oneadmin"],
+    "vault_opennebula_user_passwords": {USER: PASSWORDS[USER]},
+    "vault_backup_password": "of-the-backups-12345",
+}
+_FRONT_END = "control1"
+
+
+def environment(folder: Path) -> dict[str, str]:
+    """Return the variables that keep b2ct's own files in the folder."""
+    return {
+        "ANSIBLE_VAULT_PASSWORD_FILE": str(folder / "vault-password"),
+        "B2CT_BASE_DIR": str(folder / "base"),
+        "XDG_STATE_HOME": str(folder / "state"),
+    }
+
+
+def write_site(variant: Variant, folder: Path) -> Path:
+    """Write the site, and return its folder. Settings in changes.yml override the variant's."""
+    site = folder / "site"
+    site.mkdir(exist_ok=True)
+    data = variant.site()
+    if (folder / "changes.yml").exists():
+        data = _merged(data, yaml.safe_load((folder / "changes.yml").read_text()))
+    (site / "site.yml").write_text(yaml.safe_dump(data, sort_keys=False))
+    (site / "lab.yml").write_text(yaml.safe_dump(variant.lab_settings()))
+    if not (site / "vault.yml").exists():
+        (folder / "vault-password").write_text("of-the-vault\n")
+        encrypt = ["ansible-vault", "encrypt", "--output", str(site / "vault.yml"), "-"]
+        subprocess.run(encrypt, input=yaml.safe_dump(_VAULT), text=True, check=True)
+    return site
+
+
+def _merged(old: object, new: object) -> object:
+    if isinstance(old, dict) and isinstance(new, dict):
+        return old | {key: _merged(old.get(key), value) for key, value in new.items()}
+    return new
+
+
+def write_lab_site(lab: Lab, packages: str, authorities: list[str]) -> Path:
+    """Write the lab's inventory, with the repositories of packages and backups; return it."""
+    inventory = write_inventory(lab.folder, lab.running)
+    real.add_repositories(inventory, lab.folder.parent / "backups", packages, authorities)
+    return inventory
+
+
+def _add_media(folder: Path) -> None:
+    """Put a small guest in the place of Debian's cloud image."""
+    guest = folder / "guest.qcow2"
+    small_guest.build(guest)
+    subprocess.run(["qemu-img", "resize", "-q", guest, "256M"], check=True)
+    sha256 = hashlib.sha256(guest.read_bytes()).hexdigest()
+    done = b2ct("base", "add", str(guest), "--id", "debian-13-cloud", "--sha256", sha256)
+    assert done.returncode == 0, done.stderr
+
+
+def add_rocci(inventory: Path) -> None:
+    """Copy the system that B2CT_TEST_ROCCI names; without that variable, build one."""
+    if built := os.environ.get("B2CT_TEST_ROCCI"):
+        store = Store().root / "rocci"
+        store.mkdir(exist_ok=True)
+        shutil.copy2(built, store)
+    elif rocci_system() is None:
+        done = b2ct("image", "build", str(inventory), "--rocci")
+        assert done.returncode == 0, done.stderr
+
+
+def _create(site: Path, folder: Path) -> Lab:
+    _add_media(folder)
+    # All variants have the same image.
+    image = real.site_image(read_site(REFERENCE).site)
+    (folder / "image").unlink(missing_ok=True)
+    (folder / "image").symlink_to(image.folder)
+    lab = real.new_lab(site, folder / "lab", image)
+    lab = Lab(lab.folder, network.with_taps(lab.running))
+    running.write(lab.folder, lab.running)
+    return lab
+
+
+def _guests_of(variant: Variant, lab: Lab) -> Lab:
+    """Return the lab without its container."""
+    guests = lab.running.guests
+    if variant.native_front_end:
+        guests = tuple(guest for guest in guests if guest.name != _FRONT_END)
+    return Lab(lab.folder, dataclasses.replace(lab.running, guests=guests))
+
+
+def start(variant: Variant, folder: Path) -> None:
+    """Start the machines in a new session; create them if the folder has none."""
+    site = write_site(variant, folder)
+    lab = Lab.at(folder / "lab") or _create(site, folder)
+    loaded = read_site(site)
+    planned = plan(loaded.site, read_settings(loaded.path), [real.RELEASE.id])
+    network.create(planned)
+    lab.running.sockets.mkdir(mode=0o700, exist_ok=True)
+    for guest in lab.running.guests:
+        guest.sockets.mkdir(exist_ok=True)
+    lab.start_keeper()
+    front_end = lab.running.guest(_FRONT_END)
+    if variant.native_front_end:
+        container.start(planned.guests[0], front_end, Image(folder / "image"), lab.running.user)
+    _guests_of(variant, lab).begin(lambda *_: None)
+    if variant.native_front_end:
+        until("the front-end answers", lambda: lab.run(_FRONT_END, "true").returncode == 0)
+        return
+    for name in loaded.site.nodes.keys() - HOSTS:
+        done = lab.run(name, "sh -e", stdin=patience.script())
+        assert done.returncode == 0, done.stderr
+
+
+def stop(variant: Variant, folder: Path) -> None:
+    """Shut the machines down, the front-ends first: they would fence the hosts."""
+    lab = Lab.at(folder / "lab")
+    if lab is None or lab.keeper is None:
+        return
+    if variant.native_front_end:
+        container.stop(_FRONT_END)
+    for guest in _guests_of(variant, lab).running.guests:
+        if lab.process(guest.name) is not None:
+            lab.run(guest.name, "systemctl poweroff")
+            until(f"{guest.name} is off", lambda name=guest.name: lab.process(name) is None, 900)
