@@ -7,10 +7,12 @@ import hashlib
 import os
 import shutil
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
 import yaml
 
+from b2ct.errors import B2ctError
 from b2ct.image.rocci import rocci_system
 from b2ct.lab import running
 from b2ct.lab.image import Image
@@ -20,6 +22,7 @@ from b2ct.lab.plan import plan
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
 from b2ct.vendor.store import Store
+from iso_builder.progress import silent
 from tests.lab import real
 from tests.lab.cloud import container, network
 from tests.lab.cloud.variants import HOSTS, REFERENCE, USER, Variant
@@ -115,6 +118,15 @@ def _guests_of(variant: Variant, lab: Lab) -> Lab:
     return Lab(lab.folder, dataclasses.replace(lab.running, guests=guests))
 
 
+def _boot(lab: Lab) -> None:
+    """On a busy host, udev in a new guest can miss its time limit. Another attempt continues."""
+    for _ in range(3):
+        with suppress(B2ctError):
+            lab.begin(silent)
+            return
+    lab.begin(silent)
+
+
 def start(variant: Variant, folder: Path) -> None:
     """Start the machines in a new session; create them if the folder has none."""
     site = write_site(variant, folder)
@@ -129,7 +141,7 @@ def start(variant: Variant, folder: Path) -> None:
     front_end = lab.running.guest(_FRONT_END)
     if variant.native_front_end:
         container.start(planned.guests[0], front_end, Image(folder / "image"), lab.running.user)
-    _guests_of(variant, lab).begin(lambda *_: None)
+    _boot(_guests_of(variant, lab))
     if variant.native_front_end:
         until("the front-end answers", lambda: lab.run(_FRONT_END, "true").returncode == 0)
         return
