@@ -25,6 +25,7 @@ def test_the_tutorial_reaches_the_reference_site(tmp_path):
     (command,) = re.findall(r"(?s)b2ct new torino (.*?)\n```", PAGE.read_text())
     options = shlex.split(command.replace("\\\n", ""))
     answers = ["--yes", "--admin", "ada", "--ssh-key", expected.site.admins[0].ssh_keys[0]]
+    answers += ["--vm-range", "10.20.0.200-10.20.0.249"]
     done = CliRunner().invoke(main, ["new", str(tmp_path / "torino"), *options, *answers])
     assert done.exit_code == 0, done.output
     file = tmp_path / "torino/site.yml"

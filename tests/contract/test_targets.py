@@ -39,7 +39,10 @@ def collected_files(script):
 def named_files(script):
     modules = re.findall(r"-m (tests\.[\w.]+)", script)
     files = re.findall(r"\btests/\S+?\.py", script)
-    return {*files, *(f"{module.replace('.', '/')}.py" for module in modules)}
+    paths = [module.replace(".", "/") for module in modules]
+    # A package runs the files in it.
+    files += [str(file.relative_to(ROOT)) for path in paths for file in ROOT.glob(f"{path}/*.py")]
+    return {*files, *(f"{path}.py" for path in paths)}
 
 
 def scenario_files(script):

@@ -53,10 +53,6 @@ class Run:
             self.command(sys.executable, "-m", __package__, self.name, "--inside=stop")
         self.session.stop()
 
-    def passed(self) -> list[str]:
-        file = self.folder / "passed"
-        return [line.split()[0] for line in file.read_text().splitlines()] if file.exists() else []
-
     def stages(self, names: list[str]) -> int:
         for name in names:
             begun = time.monotonic()
@@ -66,7 +62,7 @@ class Run:
                 return code
             with (self.folder / "passed").open("a") as file:
                 file.write(f"{name} {time.monotonic() - begun:.0f} s\n")
-        print(f"{self.name}: passed {', '.join(dict.fromkeys(self.passed()))}")
+        print(f"{self.name}: passed {', '.join(dict.fromkeys(machines.passed(self.folder)))}")
         return 0
 
 
@@ -84,7 +80,8 @@ def main() -> int:
         return 0
     if os.geteuid() != 0 or not which.is_real():
         sys.exit(f"this needs root, and {which.VARIABLE}: see tests/opennebula/README.md")
-    stages = options.stages or [name for name in variant.stages if name not in run.passed()]
+    passed = machines.passed(run.folder)
+    stages = options.stages or [name for name in variant.stages if name not in passed]
     if not stages:
         print(f"all stages have passed; to run them again, remove {run.folder}")
         return 0

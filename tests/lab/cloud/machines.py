@@ -27,7 +27,7 @@ from tests.lab import real
 from tests.lab.cloud import container, network
 from tests.lab.cloud.variants import HOSTS, REFERENCE, USER, Variant
 from tests.lab.runs import b2ct, until
-from tests.opennebula import patience, small_guest
+from tests.opennebula import patience, small_guest, which
 
 PASSWORDS = {"oneadmin": "of-the-admin-123", USER: "of-the-user-1234"}
 _VAULT = {
@@ -127,6 +127,23 @@ def _boot(lab: Lab) -> None:
     lab.begin(silent)
 
 
+def _prepare(lab: Lab, name: str) -> None:
+    """Adapt a new guest to emulation, where update-ca-certificates would take minutes."""
+    commands = []
+    if which.folder():
+        commands += [": >/etc/ca-certificates.conf", "find /etc/ssl/certs -type l -delete"]
+    if name not in HOSTS:
+        commands.append(patience.script())
+    done = lab.run(name, "sh -e", stdin="\n".join(commands))
+    assert done.returncode == 0, done.stderr
+
+
+def passed(folder: Path) -> list[str]:
+    """Return the stages that have passed. Their file also has the time that each took."""
+    file = folder / "passed"
+    return [line.split()[0] for line in file.read_text().splitlines()] if file.exists() else []
+
+
 def start(variant: Variant, folder: Path) -> None:
     """Start the machines in a new session; create them if the folder has none."""
     site = write_site(variant, folder)
@@ -141,13 +158,13 @@ def start(variant: Variant, folder: Path) -> None:
     front_end = lab.running.guest(_FRONT_END)
     if variant.native_front_end:
         container.start(planned.guests[0], front_end, Image(folder / "image"), lab.running.user)
-    _boot(_guests_of(variant, lab))
+    guests = _guests_of(variant, lab)
+    _boot(guests)
+    if "deploy" not in passed(folder):
+        for guest in guests.running.guests:
+            _prepare(lab, guest.name)
     if variant.native_front_end:
         until("the front-end answers", lambda: lab.run(_FRONT_END, "true").returncode == 0)
-        return
-    for name in loaded.site.nodes.keys() - HOSTS:
-        done = lab.run(name, "sh -e", stdin=patience.script())
-        assert done.returncode == 0, done.stderr
 
 
 def stop(variant: Variant, folder: Path) -> None:
