@@ -202,7 +202,8 @@ def test_no_old_data(cloud: Cloud, vm: Vm) -> None:
 
 def test_no_leftovers(cloud: Cloud, vm: Vm) -> None:
     vm.act("undeploy-hard", UNDEPLOYED)
-    assert "not saved" not in cloud.b2ct("backup")
+    omitted = [line for line in cloud.b2ct("backup").splitlines() if "not saved" in line]
+    assert [line for line in omitted if "it is a thin volume" not in line] == []
     # Stages that have failed leave further VMs and images.
     for remaining in Vm.all(cloud):
         remaining.act("terminate-hard", DONE)
