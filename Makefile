@@ -29,7 +29,8 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 QUICK_SCENARIOS := base
 QUICK_BOOT := tests/boot/test_site_boot.py::test_key_of_the_example_site
 # Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
-CHOSEN_SLOW := tests/contract/test_ansible_lint.py tests/contract/test_targets.py tests/unit/test_galera_guard.py
+CHOSEN_SLOW := tests/contract/test_ansible_lint.py tests/contract/test_targets.py tests/unit/test_galera_guard.py \
+	tests/unit/lab/test_ipv6.py $(patsubst %,tests/unit/test_%.py,secrets variable_files load_vault vault_command)
 
 # The tests of the failover pair that are in `make lab-quick-test`.
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
