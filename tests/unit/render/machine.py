@@ -185,7 +185,7 @@ class Machine:
 
     def last_years_disk(self, name: str = "sdb", **how: Any) -> None:
         """A disk of another server with a volume group of the name that b2ct gives."""
-        self.disk(name, 300, model="OLD", serial="LASTYEAR", **how)
+        self.disk(name, 365, model="OLD", serial="LASTYEAR", **how)
         self.partition(name, 1, 1024)
         self.partition(name, 2, 300000, content=real_pv())
 

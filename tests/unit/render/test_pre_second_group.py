@@ -41,7 +41,7 @@ def test_another_disk_has_the_group(machine, console, begin, release, shell):
     begin(release, shell=shell)
     stopped(machine, console,
             "Another disk, sdb, holds a volume group b2ct already, on sdb2.",
-            "It is OLD, serial LASTYEAR, 300.0 GiB",
+            "It is OLD, serial LASTYEAR, 365.0 GiB",
             "Take sdb out of the server.", "wipefs --all", "vgrename b2ct old")  # fmt: skip
     assert not (machine.root / "given").exists()
     with (machine.root / "dev/sda").open("rb") as device:
