@@ -176,7 +176,7 @@ class TestPlace:
 
     def test_a_volume_that_takes_the_rest(self, begin, raw):
         volumes = raw["hardware"]["control"]["volumes"]
-        volumes["images"]["size"] = "50GiB"
+        del volumes["images"]
         volumes["database"]["size"] = "rest"
         volumes["meta"] = {"purpose": "drbd", "size": "1GiB"}
         site = Site.model_validate(raw)
