@@ -24,8 +24,9 @@ if TYPE_CHECKING:
     from b2ct.remote.silence import Silence
 
 _EXIT_CODES = (
-    "The exit code is 0 on success, 1 if a step has failed (with --dry-run: if something is in the"
-    " way), 2 if nothing was begun, and 130 after Ctrl-C. Then you can run the command again."
+    "The exit code is 0 on success, 1 if a step failed (with --dry-run: if something blocks the"
+    " operation), 2 if nothing was started, and 130 after Ctrl-C. After a failure or an"
+    " interruption, you can run the command again."
 )
 
 

@@ -300,7 +300,7 @@ SectionName = Annotated[
     str,
     matching(
         r"^[a-z][a-z0-9_]{0,31}$",
-        "a name of small letters, digits and _, 32 at most, a letter first",
+        "a name of lower-case letters, digits and _, 32 at most, a letter first",
     ),
 ]
 MountPoint = Annotated[

@@ -6,11 +6,11 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: datastore_folder
-short_description: Links the folder of OpenNebula's datastores to a volume
+short_description: Links OpenNebula's datastore directory to a volume
 version_added: "0.3.0"
 description:
-  - Makes O(path) a link to the folder C(datastores) on a volume that is mounted elsewhere.
-  - Never moves or hides an image or a disk. If the folder holds one, if it already is a link or
+  - Makes O(path) a link to the directory C(datastores) on a volume that is mounted elsewhere.
+  - Never moves or hides an image or a disk. If O(path) holds one, if it already is a link or
     a mount point, or if the volume is not mounted, the module changes nothing and warns.
 extends_documentation_fragment:
   - b2ct.cloud.attributes
@@ -36,7 +36,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 target:
-  description: The folder on the volume.
+  description: The directory on the volume.
   type: str
   returned: success
 """

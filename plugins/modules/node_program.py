@@ -20,7 +20,7 @@ options:
     type: str
     required: true
   dest:
-    description: The path of the script. Its folder must exist, and root owns it.
+    description: The path of the script. Its directory must exist, and root owns it.
     type: str
     required: true
   interpreter:

@@ -10,7 +10,7 @@ module: opennebula_backup_job
 short_description: Manages a backup job in OpenNebula
 version_added: "0.1.0"
 description:
-  - Creates, changes and removes the jobs that back up virtual machines. Removing a job keeps its
+  - Creates, changes and removes the jobs that back up VMs. Removing a job keeps its
     backups.
 author:
   - The b2ct maintainers
@@ -24,7 +24,7 @@ options:
     type: str
   machines:
     description:
-      - IDs of all its virtual machines, in the order of their backups. One that is terminated is
+      - IDs of all its VMs, in backup order. One that is terminated is
         left out with a warning.
       - Not changed when omitted.
     type: list

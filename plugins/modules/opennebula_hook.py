@@ -29,7 +29,7 @@ options:
     choices: [VM, HOST, IMAGE, NET]
   event:
     description:
-      - Event of a virtual machine, such as C(RUNNING), or C(CUSTOM) with C(resource_state) and
+      - VM event, such as C(RUNNING), or C(CUSTOM) with C(resource_state) and
         C(lcm_state).
     type: str
     choices: [PROLOG, RUNNING, SHUTDOWN, STOP, DONE, UNKNOWN, CUSTOM]
@@ -37,13 +37,13 @@ options:
     description: State that triggers the hook, such as C(ERROR) of a host.
     type: str
   lcm_state:
-    description: Life-cycle state of a virtual machine, with C(event=CUSTOM).
+    description: VM life-cycle state, with C(event=CUSTOM).
     type: str
   call:
     description: API call that triggers the hook, such as C(one.vm.allocate).
     type: str
   command:
-    description: Command to run, as an absolute path or relative to the front-end's folder of hooks.
+    description: Command to run, as an absolute path or relative to the front-end's hooks directory.
     type: str
   arguments:
     description: Arguments of the command, such as C($TEMPLATE -m -p 5).
@@ -65,7 +65,7 @@ options:
 """
 
 EXAMPLES = r"""
-- name: Start virtual machines of a lost host elsewhere
+- name: Restart a failed host's VMs elsewhere
   b2ct.cloud.opennebula_hook:
     name: host_error
     type: state

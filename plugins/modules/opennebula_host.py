@@ -58,7 +58,7 @@ options:
     type: str
   status:
     description:
-      - C(enabled), C(disabled) (gets no new virtual machines) or C(offline) (is not monitored
+      - C(enabled), C(disabled) (gets no new VMs) or C(offline) (is not monitored
         either). Not changed when omitted. A host that C(b2ct node drain) has disabled stays so.
     type: str
     choices: [enabled, disabled, offline]

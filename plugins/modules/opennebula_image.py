@@ -37,7 +37,7 @@ options:
     description: Format of a new empty image, such as C(qcow2).
     type: str
   persistent:
-    description: Whether the image keeps the changes that a virtual machine makes.
+    description: Whether the image keeps the changes that a VM makes.
     type: bool
   existing:
     description: Fail unless the image is there already, and belongs to O(owner) if that is given.

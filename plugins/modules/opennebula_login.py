@@ -34,7 +34,7 @@ options:
     default: http://127.0.0.1:2633/RPC2
   auth_file:
     description:
-      - File with C(user:password) on its first line. It gets the owner of its folder, and other
+      - File with C(user:password) on its first line. It gets the owner of its directory, and other
         users cannot read it.
     type: path
     default: /var/lib/one/.one/one_auth

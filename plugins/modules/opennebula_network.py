@@ -12,7 +12,7 @@ version_added: "0.1.0"
 description:
   - Creates, changes and removes virtual networks, with their clusters, security groups and address
     ranges.
-  - An address range is identified by its type and first address. Its size and further attributes
+  - An address range is identified by its type and first address. Its size and other attributes
     are changed in place; missing ranges are added.
 author:
   - The b2ct maintainers
@@ -49,7 +49,7 @@ options:
       - Address ranges of the network, each a mapping with C(type) (C(IP4), C(IP6), C(IP4_6),
         C(IP6_STATIC),
         C(IP4_6_STATIC) or C(ETHER)), C(size), and as the type demands C(ip), C(ip6),
-        C(prefix_length), C(mac), C(global_prefix), C(ula_prefix) and further attributes.
+        C(prefix_length), C(mac), C(global_prefix), C(ula_prefix) and other attributes.
     type: list
     elements: dict
   purge_address_ranges:

@@ -34,7 +34,7 @@ options:
     choices: [true]
   vm:
     description:
-      - Limits for virtual machines, such as C(VMS), C(CPU), C(MEMORY) (in MB), C(RUNNING_VMS) and
+      - Limits for VMs, such as C(VMS), C(CPU), C(MEMORY) (in MB), C(RUNNING_VMS) and
         C(SYSTEM_DISK_SIZE) (in MB).
     type: dict
   clusters:

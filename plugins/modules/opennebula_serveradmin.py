@@ -19,7 +19,7 @@ options:
     type: str
     default: http://127.0.0.1:2633/RPC2
   auth_file:
-    description: File with oneadmin's login. The services' files are in the same folder.
+    description: File with oneadmin's credentials. The services' files are in the same directory.
     type: path
     default: /var/lib/one/.one/one_auth
 extends_documentation_fragment: [b2ct.cloud.attributes]

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: opennebula_template
-short_description: Manages a virtual machine template in OpenNebula
+short_description: Manages a VM template in OpenNebula
 version_added: "0.1.0"
 description:
-  - Creates, changes and removes templates of virtual machines. No attribute of a template is
+  - Creates, changes and removes VM templates. No attribute of a template is
     required.
 author:
   - The b2ct maintainers

@@ -53,7 +53,7 @@ options:
     type: dict
     default: {}
   mounts:
-    description: Folders on which a volume must be mounted.
+    description: Directories on which a volume must be mounted.
     type: list
     elements: str
     default: []
@@ -95,7 +95,7 @@ options:
     type: int
     default: 0
   free_mb:
-    description: Free space in MiB that a folder's file system must have, by folder.
+    description: Free space in MiB that a directory's file system must have, by directory.
     type: dict
     default: {}
   timeout:

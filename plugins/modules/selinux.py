@@ -9,7 +9,7 @@ module: selinux
 short_description: Adapts SELinux's policy to a role's services
 version_added: "0.2.0"
 description:
-  - Switches booleans on, labels ports and folders, installs policy modules and restores labels.
+  - Switches booleans on, labels ports and directories, installs policy modules and restores labels.
   - Changes nothing when SELinux is disabled or not installed, as on Debian.
 extends_documentation_fragment:
   - b2ct.cloud.attributes
@@ -29,14 +29,14 @@ options:
     default: {}
   folders:
     description:
-      - Types of folders and of all files in them, by folder. Needs the program C(semanage).
-      - The files of running virtual machines keep the labels that libvirt gave them.
+      - Types of directories and all files in them, by directory. Needs C(semanage).
+      - The files of running VMs keep the labels that libvirt gave them.
     type: dict
     default: {}
   paths:
     description:
-      - Folders that must have the default labels of their path, such as the mount point of a new
-        file system. When the folder's own label is wrong, the labels of all files in it are
+      - Directories that must have the default labels of their path, such as the mount point of a
+        new file system. If the directory's own label is wrong, the labels of all files in it are
         restored, too.
       - Files may be named, too. A path that does not exist is ignored.
     type: list

@@ -12,8 +12,8 @@ module: ssh_key_logins
 short_description: Finds out which users can log in over ssh with a key
 description:
   - Checks everything that C(sshd) checks for a login with a key, without logging in. These are the
-    account, its shell and expiry, sshd's settings for that user, owner and mode of the home folder
-    and of C(authorized_keys), and the keys in it.
+    account, its shell and expiry, sshd's settings for that user, owner and mode of the home
+    directory and of C(authorized_keys), and the keys in it.
   - Use it before password logins are disabled. Changes nothing.
 author:
   - The b2ct maintainers

@@ -16,7 +16,7 @@ extends_documentation_fragment:
   - b2ct.cloud.attributes.no_diff
 options:
   path:
-    description: The file with the password. Its folder must exist.
+    description: The file with the password. Its directory must exist.
     type: path
     required: true
   group:

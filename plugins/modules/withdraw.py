@@ -7,7 +7,7 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: withdraw
-short_description: Withdraws the access that b2ct gave, and that is no longer granted
+short_description: Revokes access that b2ct granted, once the site no longer grants it
 description:
   - Locks former admins and former users of the batch queue, removes former keys of admins, and
     stops services that have left the node. Deletes no account and no data.
@@ -33,13 +33,13 @@ options:
     type: list
     elements: str
   gateway:
-    description: Whether the node is a gateway of virtual machines.
+    description: Whether the node is a NAT gateway for VMs.
     type: bool
     default: true
   pair_units:
     description: >-
-      The units that the node's failover pair shall start. Former services among the others leave
-      the pair; without O(groups), all others do.
+      The units that the node's HA pair should start. Other units are removed from the HA pair if
+      their service has left the node. Without O(groups), all other units are removed.
     type: list
     elements: str
   login:

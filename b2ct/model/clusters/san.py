@@ -57,7 +57,7 @@ Wwid = Annotated[
 ]
 _IqnText = matching(
     r"^(iqn\.[0-9]{4}-[0-9]{2}\.[a-z0-9.:{}_-]+|eui\.[0-9A-Fa-f]{16}|naa\.[0-9A-Fa-f]{16,32})$",
-    "a name such as iqn.2003-01.org.example:disk1, in small letters",
+    "a name such as iqn.2003-01.org.example:disk1, in lower-case letters",
 )
 Iqn = Annotated[str, _IqnText]
 _Portal = Annotated[

@@ -29,7 +29,7 @@ def _beside(name: str, info: ValidationInfo) -> str:
 #: Written from the site's folder; the loader gives that as ``folder`` of the context.
 OwnFile = Annotated[
     str,
-    matching(r"^[\w.][\w.+/ -]*$", "the path of a file from the folder of site.yml, not its text"),
+    matching(r"^[\w.][\w.+/ -]*$", "the path of a file relative to site.yml, not its text"),
     AfterValidator(_beside),
 ]
 

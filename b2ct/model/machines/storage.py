@@ -23,7 +23,7 @@ DiskName = Annotated[
     str,
     matching(
         r"^[a-z][a-z0-9_]{0,19}$",
-        "a name such as data: small letters, digits and _, 20 at most, a letter first",
+        "a name such as data: lower-case letters, digits and _, 20 at most, a letter first",
     ),
 ]
 
