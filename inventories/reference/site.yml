@@ -71,7 +71,7 @@ san:
 
 squid:
   size: 10GiB
-  packages: [deb.debian.org]
+  packages: [.debian.org]
 
 rocci:
   enabled: true

@@ -34,7 +34,7 @@ def prepared_disk(path: Path, progress: Progress = silent) -> Iterator[Image]:
     if not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", name):
         raise B2ctError(
             f"{path}: the image would get the name {name!r}",
-            f"rename the file: small letters, digits and -, such as alma-belle{_SUFFIX}",
+            f"rename the file: lowercase letters, digits and -, such as alma-belle{_SUFFIX}",
         )
     try:
         size = _disk_size(path)

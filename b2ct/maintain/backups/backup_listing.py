@@ -118,7 +118,7 @@ def _add_image(
     if state == _USED_PERSISTENT:
         users = image.findall("VMS/ID")
         writer = stored.get(number_of(users[0], ".")) if len(users) == 1 else None
-        unfit = "" if writer else "a machine writes to it"
+        unfit = "" if writer else "a VM writes to it"
     if source:
         parts[part].add(source, owner, unfit, writer)
 

@@ -32,7 +32,7 @@ class Backup(Model):
         str,
         matching(
             r"^(/|(sftp|rest|s3|swift|b2|azure|gs|rclone):)[^\x00-\x1f]+$",
-            "a folder of the workstation from /, or an address such as sftp:HOST:/FOLDER",
+            "an absolute path on the workstation, or an address such as sftp:HOST:/FOLDER",
         ),
     ] = Field(description="A directory on the workstation, or a location such as sftp:HOST:/FOLDER")
     keep: Retention = section(Retention, "Retention policy")

@@ -54,7 +54,7 @@ STEPS: Final = (
     (
         "placed by the scheduler",
         "the scheduler does not place it",
-        "onehost list: is a host on that has free CPU and memory, and meets the template's"
+        "onehost list: does an enabled host have free CPU and memory, and meet the template's"
         " requirements?",
     ),
     (

@@ -152,7 +152,7 @@ def test_sqlite_is_dumped_while_oned_writes(bench):
         ("sftp://10.20.0.11:22//srv", "is on control1"),
         ("rest:https://node1.example.org:8000/", "is on node1"),
         ("rest:https://ada:secret@backup.example.org/", "the address holds a password"),
-        ("backups", "a folder of the workstation from /"),
+        ("backups", "an absolute path on the workstation"),
     ],
 )
 def test_a_repository_on_a_node_or_with_a_password_is_refused(tmp_path, address, words):

@@ -104,7 +104,7 @@ def test_a_stored_vm_is_saved_with_its_backing_and_persistent_images(nights, gfs
         "1/data": "data of data",
     }
     (saved,) = nights.listed()
-    assert saved.about.missing == (f"the image {busy} is not saved: a machine writes to it",)
+    assert saved.about.missing == (f"the image {busy} is not saved: a VM writes to it",)
     nights.configure(images=False)
     nights.backup()
     assert "san" not in nights.listed()[-1].snapshots

@@ -110,7 +110,7 @@ APPLES = [
         "name_too_long",
         "  name: unit\nsan",
         "  name: the-whole-institute #!\nsan",
-        "cluster.name: 'the-whole-institute' is not valid; write small letters, digits and -,"
+        "cluster.name: 'the-whole-institute' is not valid; write lowercase letters, digits and -,"
         " 15 characters at most, a letter first",
     ),
     Apple(
