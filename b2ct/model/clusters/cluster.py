@@ -96,7 +96,8 @@ class Cluster(Model):
         str,
         matching(
             r"^[a-z][a-z0-9-]{0,14}$",
-            f"lowercase letters, digits and -, {CLUSTER_NAME_MAX} characters at most, a letter first",
+            f"lowercase letters, digits and -, {CLUSTER_NAME_MAX} characters at most,"
+            " a letter first",
         ),
     ] = Field(description="Cluster name; permanent, because each GFS2 file system stores it")
     nodes: tuple[HostName, ...] = Field((), description="Cluster members; default: all hypervisors")
