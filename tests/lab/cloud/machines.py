@@ -128,9 +128,11 @@ def _boot(lab: Lab) -> None:
 
 
 def _prepare(lab: Lab, name: str) -> None:
-    """Adapt a new guest to emulation, where update-ca-certificates would take minutes."""
-    commands = []
+    """Adapt a new guest to emulation."""
+    # Each login would start a service manager for its user.
+    commands = ["sed -i /pam_systemd/d /etc/pam.d/common-session"]
     if which.folder():
+        # With the public CAs, update-ca-certificates takes minutes.
         commands += [": >/etc/ca-certificates.conf", "find /etc/ssl/certs -type l -delete"]
     if name not in HOSTS:
         commands.append(patience.script())

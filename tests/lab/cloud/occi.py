@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import urllib.request
 import uuid
+from urllib.error import HTTPError
 
 from tests.containers.session import admin_public_key
 from tests.lab.cloud.cloud import PATIENCE_S, Cloud
@@ -18,9 +19,6 @@ Category: small; scheme="http://schemas.ogf.org/occi/infrastructure/compute/temp
 Category: ssh_key; scheme="http://schemas.ogf.org/occi/infrastructure/credentials#"; class="mixin"
 X-OCCI-Attribute: occi.core.id="{id}"
 X-OCCI-Attribute: occi.core.title="through-occi"
-X-OCCI-Attribute: occi.compute.memory=0.25
-X-OCCI-Attribute: occi.compute.speed=0.2
-X-OCCI-Attribute: occi.compute.ephemeral_storage.size=0.25
 X-OCCI-Attribute: occi.credentials.ssh.publickey="{key}"
 """  # noqa: E501
 
@@ -28,13 +26,17 @@ X-OCCI-Attribute: occi.credentials.ssh.publickey="{key}"
 def request(cloud: Cloud, method: str, path: str, body: str | None = None) -> str:
     login = base64.b64encode(f"{USER}:{PASSWORDS[USER]}".encode()).decode()
     headers = {"Authorization": f"Basic {login}", "Content-Type": "text/plain"}
-    headers["Accept"] = "text/plain" if path == "/-/" else "text/uri-list"
+    headers["Accept"] = "text/plain"
     address = f"https://{cloud.address}:{cloud.model.rocci.port}{path}"
     prepared = urllib.request.Request(address, body and body.encode(), headers, method=method)
     direct = urllib.request.ProxyHandler({})
     opener = urllib.request.build_opener(direct, urllib.request.HTTPSHandler(context=cloud.tls))
-    with opener.open(prepared, timeout=PATIENCE_S) as response:
-        return response.read().decode()
+    try:
+        with opener.open(prepared, timeout=PATIENCE_S) as response:
+            return response.read().decode()
+    except HTTPError as error:
+        error.add_note(error.read().decode())
+        raise
 
 
 def create_vm(cloud: Cloud) -> int:

@@ -56,6 +56,9 @@ def test_deploy(cloud: Cloud) -> None:
         machines.add_rocci(cloud.site)
     cloud.b2ct("deploy")
     assert "OpenNebula 7.4." in cloud.cli("oned --version")
+    # A new OpenNebula polls public marketplaces.
+    for market in cloud.read("marketpool.info"):
+        cloud.call("market.enable", int(market.findtext("ID", "")), False)
     cloud.await_image(cloud.id_of("imagepool", TEMPLATE, -2, -1, -1))
     baseline = cloud.folder / "disks-without-vms"
     if not baseline.exists():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import copy
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -45,7 +46,7 @@ class Variant:
 
     def lab_settings(self) -> dict[str, Any]:
         # With two emulated processors of QEMU 7.2, Debian 13's kernel can die in "Oops: int3".
-        luns = {"disk1": {"size": "8GiB", "nodes": list(HOSTS)}}
+        luns = {"disk1": {"size": "16GiB", "nodes": list(HOSTS)}}
         return {"memory": 2560, "cpus": 1, "self_test": 15, "luns": luns}
 
 
@@ -65,6 +66,9 @@ def _fit_into_lab(site: SiteData, images: str) -> None:
             "images": {"purpose": "drbd", "size": "512MiB"},
         }
     cloud = site["opennebula"]
+    # rOCCI's smallest size has a whole CPU and 2 GiB, of which the guest uses little.
+    overcommitted = {"attributes": {"RESERVED_CPU": -200, "RESERVED_MEM": -(2 << 20)}}
+    cloud["hosts"] = {name: copy.deepcopy(overcommitted) for name in HOSTS}
     key = {"SSH_PUBLIC_KEY": admin_public_key()}
     cloud["users"]["oneadmin"]["attributes"] = key
     cloud["users"][USER] = {"attributes": key}
