@@ -107,7 +107,7 @@ OLD_NAMES: Final[tuple[OldName, ...]] = (
     *_check(
         "cluster",
         "test_starts_with_the_machine",
-        "Pacemaker runs, and starts with the machine",
+        "Pacemaker runs, and starts at boot",
         "test_starts_at_boot",
     ),
     *_check(
@@ -125,20 +125,20 @@ OLD_NAMES: Final[tuple[OldName, ...]] = (
     *_check(
         "ha",
         "test_group_is_whole",
-        "Address, volumes and services are on one node, all together",
+        "The VIP, volumes and services are all on one node",
         "test_pair[address and volumes are together on one node]",
         "test_pair[the services run on the active node only]",
     ),
     *_check(
         "ha",
         "test_heartbeat_sees_the_other_node",
-        "Heartbeat runs, starts with the machine, and sees the other node on every link",
+        "Heartbeat runs, starts at boot, and sees the other node on every link",
         "test_pair[the engine runs, and sees the other node on every link]",
     ),
     *_check(
         "ha",
         "test_the_other_node_can_be_fenced",
-        "The other node's power can be asked for, so it can be switched off",
+        "The other node's power state can be queried, so it can be fenced",
         "test_pair[each node can fence the other one]",
     ),
     *_check(
@@ -150,13 +150,13 @@ OLD_NAMES: Final[tuple[OldName, ...]] = (
     *_check(
         "san",
         "test_paths",
-        "Every disk of the SAN is seen on as many paths as it should be",
+        "Every LUN is seen on as many paths as it should be",
         "test_member[every disk is seen on all its paths]",
     ),
     *_check(
         "san",
         "test_room",
-        "The shared file system has room",
+        "The shared file system has free space",
         "test_member[there is free space for images]",
     ),
     *_check(

@@ -351,7 +351,7 @@ def host_fencing(report: Report) -> None:
             "use a fence agent that cuts the power, such as fence_ipmilan",
             depends_on=depends_on,
         )
-    elif setting:
+    elif setting and site.with_role(Role.HYPERVISOR):
         hint = "add fence: with its BMC to each hypervisor"
         report.problem(path, "no hypervisor can be fenced", hint, depends_on=depends_on)
 

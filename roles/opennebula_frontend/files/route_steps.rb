@@ -10,7 +10,7 @@ if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb].include?(File.basename($PROGRA
             \A\S+/remotes/(
                 datastore/(fs|lvm)/(cp|clone|mkfs|rm|monitor|snap_\w+)
               | tm/\w+/(pre|fail)migrate
-              | tm/(local|lvm|fs_lvm_ssh)/mv
+              | tm/(local|shared|qcow2|ceph|lvm|fs_lvm|fs_lvm_ssh)/mv
               | tm/fs_lvm_ssh/(clone|ln)
               | tm/(shared|qcow2|lvm|fs_lvm|fs_lvm_ssh)/(delete|mvds|cpds|monitor)
               | tm/(fs_lvm|fs_lvm_ssh)/resize

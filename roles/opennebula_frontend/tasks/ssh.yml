@@ -5,6 +5,12 @@
     volume: "{{ opennebula_frontend_datastore_volume }}"
   when: opennebula_frontend_datastore_volume | length > 0
 
+- name: Check whether the role san protects a mount point here
+  ansible.builtin.stat:
+    path: /etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf
+    get_checksum: false
+  register: __opennebula_frontend_protected
+
 - name: Inspect the folder of the datastores
   ansible.builtin.stat:
     path: "{{ opennebula_frontend_datastore_folder }}"
@@ -27,7 +33,7 @@
     - __opennebula_frontend_installed.stat.exists
     # The role san gives this mode to a mount point, which must stay closed while its file system is not mounted.
     - >-
-      item.key != opennebula_frontend_datastore_folder or 'san' not in group_names
+      item.key != opennebula_frontend_datastore_folder or not __opennebula_frontend_protected.stat.exists
       or __opennebula_frontend_datastores.stat.mode | default('') != '0500'
 
 # The package generates this key on most systems. Its ssh agent uses it for connections to hypervisors.

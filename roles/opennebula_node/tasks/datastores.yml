@@ -6,6 +6,12 @@
   register: __opennebula_node_link
   when: opennebula_node_datastore_volume | length > 0
 
+- name: Check whether the role san protects a mount point here
+  ansible.builtin.stat:
+    path: /etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf
+    get_checksum: false
+  register: __opennebula_node_protected
+
 - name: Inspect the folders of the datastores
   ansible.builtin.stat:
     path: "{{ item }}"
@@ -26,7 +32,7 @@
   loop_control:
     label: "{{ item.item }}"
   # The role san gives this mode to a mount point, which must stay closed while its file system is not mounted.
-  when: item.stat.mode | default('') != '0500' or 'san' not in group_names
+  when: item.stat.mode | default('') != '0500' or not __opennebula_node_protected.stat.exists
 
 - name: Remove a former cache of images
   ansible.builtin.file:

@@ -140,9 +140,7 @@ def test_a_revoked_image_is_found_where_it_is_used(
     assert verified(site) == "passed"
     kek.revoke(name, "its sshd has a hole")
     told = verified(site)
-    assert (
-        "The image 'belle' was revoked: its sshd has a hole. 2 machines run from it: 0 1." in told
-    )
+    assert "The image 'belle' was revoked: its sshd has a hole. 2 VMs run from it: 0 1." in told
     assert "oneimage delete 'belle'" in told
     # What is known stays known without the publisher.
     kek.web.files.clear()

@@ -32,7 +32,7 @@ class Site:
         for place in (self.hosts / "node1", self.hosts / "node2", self.datastores, folder / "bin"):
             place.mkdir(parents=True)
         (folder / "bin/ssh").symlink_to(DOUBLES / "ssh")
-        for tool in ("sudo", "blockdev", "ruby"):
+        for tool in ("sudo", "blockdev", "ruby", "pgrep"):
             (folder / "bin" / tool).symlink_to(DOUBLES / "record")
 
     def share(self):
@@ -145,6 +145,20 @@ def test_the_driver_local_moves_only_a_folder_that_is_not_shared(site, is_shared
         site.share()
     assert site.run("tm/local/mv", f"node1:{folder}", f"node2:{folder}", 0, 0).returncode == 0
     assert site.calls() == ([] if is_shared else ["front mv node1:DS/0/0 node2:DS/0/0 0 0"])
+
+
+@pytest.mark.parametrize("source", ["runs the VM", "has rebooted", "is dead"])
+def test_a_vm_in_the_state_unknown_moves_only_if_its_host_does_not_run_it(site, source):
+    disk = site.vm("qcow2") / "disk.0"
+    site.cloud.oned.world.get("vm", 0)["lcm"] = 60
+    if source == "is dead":
+        shutil.rmtree(site.hosts / "node1")
+    elif source == "has rebooted":
+        (site.hosts / "pgrep.fails").touch()
+    done = site.run("tm/qcow2/mv", f"node1:{disk}", f"node2:{disk}", 0, 1)
+    is_moved = "front mv node1:DS/0/0/disk.0 node2:DS/0/0/disk.0 0 1" in site.calls()
+    assert is_moved == (source != "runs the VM")
+    assert ("the VM still runs on node1" in done.stderr) != is_moved
 
 
 @pytest.mark.parametrize("fault", ["dead", "unmounted", "disabled", "in error"])

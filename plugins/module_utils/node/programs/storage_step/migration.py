@@ -5,12 +5,12 @@ import sys
 from pathlib import Path
 
 from ...machines import Machine, read_machine
-from ...storage_drivers import LVM, REFUSED, folder_clearing_drivers, has_thin_volumes
+from ...storage_drivers import REFUSED, folder_clearing_drivers, has_thin_volumes
 from ...user_text import read_xml
 from .step import Step, StepError, is_true_on, location, oned, run_on
 
-#: PROLOG_MIGRATE_UNKNOWN and its failure: the source host is dead, and the drivers move nothing.
-_FROM_DEAD_HOST = (60, 61)
+#: PROLOG_MIGRATE_UNKNOWN and its failure: the drivers leave the source host alone.
+_FROM_UNKNOWN = (60, 61)
 #: EPILOG_STOP, EPILOG_UNDEPLOY and their failures.
 _TO_FRONT_END = (10, 30, 41, 42)
 
@@ -40,33 +40,34 @@ def _danger(vm: Machine, source: str, target: str, folder: Path) -> str:
 
 
 def cold(step: Step) -> int:
-    """Run ``mv``."""
-    return _move_links(step) if step.driver in LVM else _move_files(step)
-
-
-def _move_links(step: Step) -> int:
-    """Run ``mv`` of an LVM driver, which loses the file .host when it moves the VM's folder.
-
-    Without that file, the target does not activate the VM's volumes after a reboot.
-    """
-    code = step.run()
-    target, path = location(step.arguments[1])
-    if code or path.name.startswith("disk."):
-        return code
-    if read_machine(oned(), int(step.arguments[2])).lcm not in _TO_FRONT_END:
-        run_on(target, "sh", "-c", '[ ! -d "$0" ] || hostname -f >"$0/.host" || :', path)
-    return 0
-
-
-def _move_files(step: Step) -> int:
-    """Run ``mv`` of the driver local, which would delete a folder that both hosts share."""
+    """Run ``mv``, unless that would start a VM twice or delete its folder."""
     source, source_path = location(step.arguments[0])
     target, path = location(step.arguments[1])
-    if path != source_path or path.name.startswith("disk.") or not is_true_on(target, "-d", path):
+    vm = read_machine(oned(), int(step.arguments[2]))
+    if vm.lcm in _FROM_UNKNOWN:
+        _refuse_if_running(vm, source)
+    if path.name.startswith("disk."):
         return step.run()
-    if read_machine(oned(), int(step.arguments[2])).lcm in _FROM_DEAD_HOST:
-        return step.run()
-    return 0 if _is_shared(source, target, path) else step.run()
+    stays_in_datastore = path == source_path and vm.lcm not in _FROM_UNKNOWN
+    if step.driver == "local" and stays_in_datastore and _is_shared(source, target, path):
+        return 0  # the driver would delete the folder
+    code = step.run()
+    if code == 0 and step.driver in ("lvm", "fs_lvm_ssh") and vm.lcm not in _TO_FRONT_END:
+        # These drivers lose the file by which a rebooted host finds the volumes of its VMs.
+        run_on(target, "sh", "-c", '[ ! -d "$0" ] || hostname -f >"$0/.host" || :', path)
+    return code
+
+
+def _refuse_if_running(vm: Machine, host: str) -> None:
+    """Oned takes a VM in the state UNKNOWN for dead, even if only its host's probes have failed."""
+    try:
+        run_on(host, "pgrep", "-f", f"[g]uest=one-{vm.number},")
+    except StepError:
+        return  # it does not run there, or the host is down
+    raise StepError(
+        f"the VM still runs on {host}. Shut it down there with virsh, and then run: onevm recover"
+        f" --retry {vm.number}"
+    )
 
 
 def _is_shared(source: str, target: str, folder: Path) -> bool:

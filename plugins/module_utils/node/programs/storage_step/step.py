@@ -12,7 +12,7 @@ from ...user_text import printable
 #: A shared connection to a host that has died would hang without a time limit.
 _SSH = (
     *("ssh", "-n", "-oControlMaster=no", "-oControlPath=none", "-oForwardAgent=no"),
-    *("-oBatchMode=yes", "-oConnectTimeout=60", "-oServerAliveInterval=30", "--"),
+    *("-oBatchMode=yes", "-oConnectTimeout=30", "-oServerAliveInterval=30", "--"),
 )
 #: The scripts of the driver lvm that need lvm_fixes.rb. They are written in Ruby.
 _FIXED_LVM_ACTIONS = ("cp", "clone", "mkfs", "cpds", "mvds", "delete")
