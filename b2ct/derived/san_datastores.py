@@ -15,6 +15,8 @@ from b2ct.node.storage_drivers import LVM, SHARED_FOLDER
 
 #: Its volumes are thick, so they can be migrated live, and it needs no shared file system.
 SAFE_LVM_DRIVER: Final = "fs_lvm_ssh"
+#: Each node gets the datastores among its variables, which must not grow with the site.
+_MOST_BRIDGES: Final = 32
 
 
 def with_san(site: Site, stores: Mapping[str, Datastore]) -> dict[str, Datastore]:
@@ -77,7 +79,7 @@ def _attributes(site: Site, store: Datastore) -> dict[str, str]:
     # The front-end itself reads the files for a VM's context.
     if site.san is None or not members or store.type is DatastoreType.FILE:
         return {}
-    bridges = {"BRIDGE_LIST": " ".join(members)}
+    bridges = {"BRIDGE_LIST": " ".join(members[:_MOST_BRIDGES])}
     if store.has_volumes:
         return bridges | {"DISK_TYPE": "BLOCK"}
     front_end_is_member = set(site.with_role(Role.CONTROL)) <= set(site.cluster_nodes)

@@ -21,7 +21,14 @@ from b2ct.node.hypervisors import HostError
 from b2ct.node.programs import host_failure, host_recovery
 
 NODE_ROLE = Path(__file__).parents[2] / "roles/opennebula_node"
-NOW = int(time.time())
+NOW = 1_790_000_000
+
+
+@pytest.fixture(autouse=True)
+def _clock(monkeypatch):
+    monkeypatch.setattr(time, "time", lambda: float(NOW))
+
+
 #: As Pacemaker 2.1.5 prints it.
 EVENT = (
     '<fence_event action="{action}" target="{target}" client="stonith_admin.42" origin="node2"'

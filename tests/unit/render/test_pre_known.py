@@ -165,7 +165,7 @@ class TestDisk:
         machine.disk("sda", 100, by_id="wwn-1", model="TINY")
         machine.start(script(ks, "%pre"))
         stopped(
-            machine, console, "Disk sda (TINY", "has 100.0 GiB (107 GB); the volumes need 210.6"
+            machine, console, "Disk sda (TINY", "has 100.0 GiB (107 GB); the volumes need 359.6"
         )
 
 
