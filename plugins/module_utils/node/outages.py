@@ -18,7 +18,7 @@ FENCED_AT = "B2CT_FENCED_AT"
 #: It must match the sudo rule of the role opennebula_node.
 _HISTORY = "date +%s; sudo -n /usr/sbin/stonith_admin --history '*' --output-as=xml"
 #: The process list also works while libvirt is down. The brackets keep grep from finding itself.
-_SURVEY = "cat /proc/uptime; ps -eww -o args= | grep -o '[g]uest=one-[0-9]*' || :"
+_SURVEY = "cat /proc/uptime; ps -eww -o args= | grep -o 'guest=[o]ne-[0-9]*' || :"
 _COMPLETED = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)? ?(?:Z|([+-])(\d\d):(\d\d))")
 
 

@@ -61,7 +61,7 @@ def cold(step: Step) -> int:
 def _refuse_if_running(vm: Machine, host: str) -> None:
     """Oned takes a VM in the state UNKNOWN for dead, even if only its host's probes have failed."""
     try:
-        run_on(host, "pgrep", "-f", f"[g]uest=one-{vm.number},")
+        run_on(host, "pgrep", "-f", f"guest=[o]ne-{vm.number},")
     except StepError:
         return  # it does not run there, or the host is down
     raise StepError(
