@@ -142,6 +142,10 @@ class Shell:
             need(target.on, "off", 2)
         return "on" * target.on
 
+    def quorum(self):
+        need("pacemaker" in self.node.active, "crm_node: Could not connect to the cluster", 102)
+        return str(int(self.world.has_quorum()))
+
     def cluster(self):
         world = self.world
         need("pacemaker" in self.node.active, "crm_mon: Connection to cluster failed", 102)
@@ -221,6 +225,7 @@ _SCRIPTS = {
     r"^systemctl reboot$": Shell.restart,
     r"^\S+/b2ct-fence (\S+) (off|status)$": Shell.fence,
     r"^crm_mon ": Shell.cluster,
+    r"^crm_node --quorum$": Shell.quorum,
     r"^ip -oneline address": lambda it: "inet" * (it.node is it.world.holder),
     r"^systemctl show \S+ (.*)": Shell.units,
     r"^echo \$\(drbdadm role": Shell.volume,
