@@ -164,6 +164,11 @@ class Session:
 
     def _write_files(self) -> None:
         values = {"folder": self.folder, "images": IMAGES / "graph"}
+        # Podman needs these even if no image has been built yet.
+        for kind in ("images", "layers"):
+            lock = IMAGES / f"graph/overlay-{kind}/{kind}.lock"
+            lock.parent.mkdir(parents=True, exist_ok=True)
+            lock.touch()
         (self.folder / "containers.conf").write_text(_CONTAINERS_CONF.format(**values))
         (self.folder / "storage.conf").write_text(_STORAGE_CONF.format(**values))
         (self.folder / "networks").mkdir()

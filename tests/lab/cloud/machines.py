@@ -131,6 +131,9 @@ def _prepare(lab: Lab, name: str) -> None:
     """Adapt a new guest to emulation."""
     # Each login would start a service manager for its user.
     commands = ["sed -i /pam_systemd/d /etc/pam.d/common-session"]
+    # systemd starts each generator at every reload, and a deployment has dozens of reloads.
+    generators = "/usr/lib/systemd/system-generators"
+    commands.append(f"find {generators} -type f ! -name '*fstab*' ! -name '*sysv*' -delete")
     if which.folder():
         # With the public CAs, update-ca-certificates takes minutes.
         commands += [": >/etc/ca-certificates.conf", "find /etc/ssl/certs -type l -delete"]

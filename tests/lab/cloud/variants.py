@@ -47,7 +47,8 @@ class Variant:
     def lab_settings(self) -> dict[str, Any]:
         # With two emulated processors of QEMU 7.2, Debian 13's kernel can die in "Oops: int3".
         luns = {"disk1": {"size": "16GiB", "nodes": list(HOSTS)}}
-        return {"memory": 2560, "cpus": 1, "self_test": 15, "luns": luns}
+        memory = 2560 if "rocci" in self.site() else 1536
+        return {"memory": memory, "cpus": 1, "self_test": 15, "luns": luns}
 
 
 def _fit_into_lab(site: SiteData, images: str) -> None:
