@@ -141,6 +141,9 @@ def _prepare(lab: Lab, name: str) -> None:
         commands.append(patience.script())
     done = lab.run(name, "sh -e", stdin="\n".join(commands))
     assert done.returncode == 0, done.stderr
+    install = "install -D -m 0644 /dev/stdin /usr/local/lib/site_ruby/rubygems.rb"
+    done = lab.run(name, install, stdin=Path(__file__).with_name("ruby_cache.rb").read_text())
+    assert done.returncode == 0, done.stderr
 
 
 def passed(folder: Path) -> list[str]:
