@@ -14,6 +14,8 @@ description:
     C(RESTRICTED_DIRS), C(SAFE_DIRS) and those that oned derives from the drivers are kept.
   - With C(NFS_AUTO_ENABLE), a datastore without images gets C(NFS_AUTO_OPTS) with C(nosuid,nodev),
     unless it has that attribute.
+  - Refuses to change a driver, the type, or an attribute that says where the data is, such as
+    C(POOL_NAME), if that would strand VMs or images.
 author:
   - The b2ct maintainers
 extends_documentation_fragment:
@@ -89,17 +91,16 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import re
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.datastore_changes import (
+    TYPES,
+    guarded_changes,
+    strandings,
+    type_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
 
-_TYPES = ("image", "system", "file", "backup")
 _DISK_TYPES = {0: "FILE", 1: "CD_ROM", 2: "BLOCK", 3: "RBD"}
-
-
-def _type(element: Element) -> str:
-    return f"{_TYPES[number_of(element, 'TYPE', 0)].upper()}_DS"
-
-
 #: What oned derives once for each driver of TM_MAD_SYSTEM.
 _BY_MODE = ("LN_TARGET", "CLONE_TARGET", "DISK_TYPE")
 
@@ -118,7 +119,7 @@ class Datastore(Clustered):
 
     def template(self, element: Element) -> dict[str, Any]:
         attributes = super().template(element)
-        attributes["TYPE"] = _type(element)
+        attributes["TYPE"] = type_of(element)
         disk = number_of(element, "DISK_TYPE", 0)
         attributes["DISK_TYPE"] = _DISK_TYPES.get(disk, attributes.get("DISK_TYPE", ""))
         return attributes
@@ -143,7 +144,7 @@ class Datastore(Clustered):
     def requested_changes(self, element: Element) -> dict[str, Any]:
         requested = self.requested_template()
         # A backup datastore has no transfer driver, whatever it is told.
-        if _type(element) == "BACKUP_DS" or self._keeps_driver(element):
+        if type_of(element) == "BACKUP_DS" or self._keeps_driver(element):
             for key in ("TM_MAD", *self._of_driver()):
                 requested.pop(key, None)
         # The default replaces nothing, and oned refuses it for a datastore with images.
@@ -192,10 +193,10 @@ class Datastore(Clustered):
     def refuse(self, element: Element) -> None:
         images = element.findall("IMAGES/ID")
         requested = self.requested_template()
-        fixed = number_of(element, "ID") == 0 or _type(element) == "BACKUP_DS"
-        if fixed and requested.get("TYPE", _type(element)) != _type(element):
+        fixed = number_of(element, "ID") == 0 or type_of(element) == "BACKUP_DS"
+        if fixed and requested.get("TYPE", type_of(element)) != type_of(element):
             raise OneError(
-                f"{self.label} is a {_type(element)}, and oned never changes its type",
+                f"{self.label} is a {type_of(element)}, and oned never changes its type",
                 "correct type, or create another datastore",
             )
         for key in ("TYPE", "LVM_THIN_ENABLE"):
@@ -205,6 +206,21 @@ class Datastore(Clustered):
                     f"{self.label} contains {len(images)} images, so its {key} cannot be changed",
                     "create another datastore, or move the images first",
                 )
+        self._refuse_stranding(element)
+
+    def _refuse_stranding(self, element: Element) -> None:
+        def fail(_: int, reason: str) -> None:
+            raise OneError(f"{self.label} may be in use: {reason}", "repair or terminate that VM")
+
+        requested = self.requested_template()
+        if self.params["update_tm_mad"] != "always":
+            requested.pop("TM_MAD", None)
+        if not guarded_changes(element, requested):
+            return
+        vms = list(read_machines(self.client, fail, extended=False))
+        refused = strandings(element, requested, vms)
+        if refused:
+            raise OneError(f"{self.label}: {'; '.join(map(str, refused))}", refused[0].procedure)
 
     def allocation(self) -> tuple[Any, ...]:
         return (*super().allocation(), self.first_cluster())
@@ -215,7 +231,7 @@ def main() -> None:
     run(
         Datastore,
         {
-            "type": {"type": "str", "choices": list(_TYPES)},
+            "type": {"type": "str", "choices": list(TYPES)},
             "ds_mad": {"type": "str"},
             "tm_mad": {"type": "str"},
             "update_tm_mad": {

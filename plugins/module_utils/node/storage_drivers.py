@@ -12,6 +12,8 @@ from .user_text import text_of
 SHARED_FOLDER = ("shared", "qcow2")
 #: They keep each disk in a logical volume of a shared volume group.
 LVM = ("fs_lvm", "fs_lvm_ssh", "lvm")
+#: They read their images from files in the image datastore's folder.
+IMAGES_AS_FILES = ("local", "ssh", *SHARED_FOLDER, "fs_lvm", "fs_lvm_ssh")
 #: A live migration deletes the VM's folder on one of the two hosts if any disk has such a driver.
 DISK_CLEARS_FOLDER = ("local", "ssh", "fs_lvm_ssh", "lvm")
 #: The same happens if the system datastore has such a driver.

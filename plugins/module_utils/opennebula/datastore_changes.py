@@ -1,0 +1,127 @@
+"""Finds the changes of a datastore that would strand its VMs or images. oned accepts them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+from xml.etree.ElementTree import Element
+
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Machine
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
+    IMAGES_AS_FILES,
+    system_driver,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
+
+#: The types of datastores, in the order of oned's numbers.
+TYPES = ("image", "system", "file", "backup")
+#: The attributes that say where the data is, each with the drivers' default if there is one.
+LOCATIONS = {
+    "POOL_NAME": "one",
+    "NFS_AUTO_ENABLE": "NO",
+    "NFS_AUTO_HOST": "",
+    "NFS_AUTO_PATH": "",
+    "ISCSI_HOST": "",
+    "GLUSTER_VOLUME": "",
+    "RSYNC_HOST": "",
+    "RESTIC_BACKEND": "SFTP",
+    "RESTIC_SFTP_SERVER": "",
+    "RESTIC_S3_BUCKET": "",
+}
+_ANY_CASE = ("TYPE", "NFS_AUTO_ENABLE", "RESTIC_BACKEND")
+_MOST_LISTED = 10
+
+
+@dataclass(frozen=True)
+class Stranding:
+    """A change of one attribute, and the IDs of the VMs and images that need the old value."""
+
+    key: str
+    old: str
+    new: str
+    vms: tuple[int, ...]
+    images: tuple[int, ...]
+
+    def __str__(self) -> str:
+        return f"changing {self.key} from {self.old} to {self.new} would strand {self.users}"
+
+    @property
+    def users(self) -> str:
+        """What needs the old value, such as ``VMs 3, 4 and image 0``."""
+        kinds = (("VM", self.vms), ("image", self.images))
+        return " and ".join(_listed(noun, numbers) for noun, numbers in kinds if numbers)
+
+    @property
+    def procedure(self) -> str:
+        """What the admin can do instead."""
+        return (
+            f"keep {self.old}, and add another datastore"
+            " (see docs/explanation/shared-storage.md, Change a datastore that is in use)"
+        )
+
+
+def _listed(noun: str, numbers: Sequence[int]) -> str:
+    shown = ", ".join(map(str, numbers[:_MOST_LISTED]))
+    more = f" ({len(numbers)} in all)" if len(numbers) > _MOST_LISTED else ""
+    return f"{noun}{'s' if len(numbers) > 1 else ''} {shown}{more}"
+
+
+def type_of(store: Element) -> str:
+    """Return a datastore's type as its template names it, such as ``IMAGE_DS``."""
+    return f"{TYPES[number_of(store, 'TYPE', 0)].upper()}_DS"
+
+
+def guarded_changes(store: Element, requested: Mapping[str, Any]) -> dict[str, tuple[str, str]]:
+    """Return the old and new value of each changed attribute that data can depend on.
+
+    :param store: the datastore as oned describes it, with its whole template.
+    :param requested: its new attributes, including ``TYPE``, ``DS_MAD`` and ``TM_MAD`` if they are
+        to be set. A driver with ``update_tm_mad`` other than ``always`` does not belong here.
+    """
+    present = {"TYPE": type_of(store)}
+    present.update({key: text_of(store, key) for key in ("DS_MAD", "TM_MAD")})
+    for key, default in LOCATIONS.items():
+        present[key] = text_of(store, f"TEMPLATE/{key}") or default
+    changes = {}
+    for key, value in present.items():
+        old = _as_stored(key, value)
+        new = _as_stored(key, requested.get(key, value))
+        if old not in (new, "", "-"):
+            changes[key] = (old, new)
+    return changes
+
+
+def _as_stored(key: str, value: object) -> str:
+    if isinstance(value, bool):
+        return "YES" if value else "NO"
+    text = str(value).strip()
+    return text.upper() if key in _ANY_CASE else text
+
+
+def strandings(
+    store: Element, requested: Mapping[str, Any], vms: Sequence[Machine]
+) -> list[Stranding]:
+    """Return those of the :func:`guarded_changes` that must be refused.
+
+    :param vms: all VMs that are not terminated; oned's short descriptions are enough.
+    """
+    number = number_of(store, "ID")
+    stored_images = sorted(int(image.text or 0) for image in store.findall("IMAGES/ID"))
+    residents = [vm for vm in vms if number_of(vm.last, "DS_ID") == number]
+    disk = f"TEMPLATE/DISK[DATASTORE_ID='{number}']"
+    with_disks = [vm for vm in vms if vm.element.find(disk) is not None]
+    refused = []
+    for key, (old, new) in guarded_changes(store, requested).items():
+        stranded = residents + with_disks
+        images = stored_images
+        if key == "TM_MAD":
+            # Each VM records its drivers. A change to the one that it runs with is a repair.
+            stranded = [vm for vm in residents if system_driver(vm) != new]
+            stranded += [vm for vm in with_disks if system_driver(vm) in (old, "")]
+            if old in IMAGES_AS_FILES and new in IMAGES_AS_FILES:
+                images = []
+        if stranded or images:
+            numbers = sorted({vm.number for vm in stranded})
+            refused.append(Stranding(key, old, new, tuple(numbers), tuple(images)))
+    return refused

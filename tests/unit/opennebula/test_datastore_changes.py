@@ -1,0 +1,60 @@
+"""No change of a datastore strands its VMs or images."""
+
+import pytest
+
+from tests.oned.stage import Stage
+
+CEPH = {"DISK_TYPE": "RBD", "BRIDGE_LIST": "node1"}
+
+
+def add_image(cloud, datastore="default"):
+    cloud.done("image", name="disk", datastore=datastore, type="datablock", size=1)
+
+
+def add_vm(cloud, state="running", driver="local"):
+    add_image(cloud)
+    Stage(cloud.oned, "node1").machine("node1", more="DISK=[IMAGE_ID=0]", state=state)
+    cloud.oned.world.get("vm", 0)["history"][-1]["TM_MAD"] = driver
+
+
+@pytest.mark.parametrize("state", ["running", "undeployed"])
+@pytest.mark.parametrize("name", ["system", "default"])
+def test_the_driver_of_a_vm_is_kept(cloud, name, state):
+    add_vm(cloud, state)
+    for check in (True, False):
+        message = cloud.fails("datastore", name=name, tm_mad="qcow2", check=check)
+        assert "changing TM_MAD from local to qcow2 would strand VM 0" in message
+    assert cloud.attributes("datastore", name)["TM_MAD"] == "local"
+
+
+@pytest.mark.parametrize("name", ["system", "default"])
+def test_a_datastore_can_get_the_driver_that_its_vms_run_with(cloud, name):
+    add_vm(cloud, driver="qcow2")
+    assert cloud.done("datastore", name=name, tm_mad="qcow2")["changed"]
+
+
+def test_files_do_not_become_images_of_ceph(cloud):
+    add_image(cloud)
+    message = cloud.fails("datastore", name="default", ds_mad="ceph", tm_mad="ceph", template=CEPH)
+    assert "changing DS_MAD from fs to ceph would strand image 0" in message
+    assert "changing TM_MAD from local to ceph would strand image 0" in message
+
+
+def test_a_pool_changes_only_while_it_is_empty(cloud):
+    cloud.done("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=CEPH)
+    cloud.done("datastore", name="rbd", template={"POOL_NAME": "ssd"})
+    add_image(cloud, "rbd")
+    message = cloud.fails("datastore", name="rbd", template={"POOL_NAME": "one"})
+    assert "changing POOL_NAME from ssd to one would strand image 0" in message
+
+
+def test_an_export_does_not_hide_the_folders_of_vms(cloud):
+    add_vm(cloud)
+    message = cloud.fails("datastore", name="system", template={"NFS_AUTO_ENABLE": True})
+    assert "changing NFS_AUTO_ENABLE from NO to YES would strand VM 0" in message
+
+
+def test_defaults_and_other_attributes_can_be_written_at_any_time(cloud):
+    add_vm(cloud)
+    attributes = {"NFS_AUTO_ENABLE": "no", "POOL_NAME": "one", "BRIDGE_LIST": "a", "LIMIT_MB": 9}
+    assert cloud.done("datastore", name="system", template=attributes)["changed"]
