@@ -14,6 +14,7 @@ import click
 
 from b2ct.collection.stages import OWN_STAGES, PRECHECK, STAGES
 from b2ct.commands._options import (
+    consent_option,
     dry_run_option,
     json_option,
     login_options,
@@ -35,11 +36,12 @@ from b2ct.text.console import human_count, human_time, say
 @nodes_argument()
 @stage_options
 @dry_run_option("Only show what would change, like b2ct plan.")
+@consent_option("Apply the disruptive changes that b2ct plan lists.")
 @json_option("Report as JSON, one object per line.")
 @login_options
 @vault_options
 @needs_nodes
-def command(*, dry_run: bool, **options: Any) -> None:  # noqa: ANN401 - those of deploy()
+def command(*, dry_run: bool, consent: bool, **options: Any) -> None:  # noqa: ANN401 - those of deploy()
     """Configure a site's nodes according to site.yml.
 
     NODE is a node, a group, or an Ansible host pattern such as 'all:!node2'. The default is the
@@ -48,6 +50,9 @@ def command(*, dry_run: bool, **options: Any) -> None:  # noqa: ANN401 - those o
     This is equivalent to ansible-playbook -i SITE/site.yml b2ct.cloud.site, with a progress display
     for each stage and host. Roles that are unchanged since their last run are skipped, unless you
     pass --full or select their stage. Missing cloud images are downloaded first.
+
+    Before it changes any node, it compares site.yml with the nodes and with OpenNebula, and refuses
+    a new value for a setting that is fixed while in use.
 
     If a stage fails on any host, the run ends. Fix the cause and run the command again: it resumes
     at that stage. An unreachable node is skipped and reported as unfinished, unless it is a control
@@ -70,7 +75,7 @@ def command(*, dry_run: bool, **options: Any) -> None:  # noqa: ANN401 - those o
         show_plan(**options)
         return
     with reported_as_stage(PRECHECK):
-        if not deploy(**options):
+        if not deploy(consent=consent, **options):
             click.get_current_context().exit(EXIT_PROBLEMS)
 
 
@@ -82,6 +87,7 @@ def deploy(
     nodes: tuple[str, ...] = (),
     *,
     full: bool = False,
+    consent: bool = False,
     as_json: bool = False,
     verbose: int = 0,
 ) -> bool:
@@ -107,7 +113,7 @@ def deploy(
         interrupted = f"Interrupted; Ansible has ended. {again}"
         full, search = full or bool(names), chosen != (PRECHECK,)
         outcome = session.stages(
-            chosen, shown, full=full, interrupted=interrupted, leftovers=search
+            chosen, shown, full=full, interrupted=interrupted, leftovers=search, consent=consent
         )
         for one in outcome.unfinished:
             say(f"Not done: {one.host}: {one.message.strip()}")

@@ -35,9 +35,9 @@ def command(*, exit_code: bool, **options: Any) -> None:  # noqa: ANN401 - those
     depend on earlier changes, especially on a new node. It lists those tasks, and anything that
     b2ct created and site.yml no longer lists.
 
-    Like a deployment, the plan stops if the precheck finds a problem or a control node is
-    unreachable, and skips other unreachable nodes. It also skips unchanged roles, unless you pass
-    --full or select their stage.
+    Like a deployment, the plan stops if a changed setting is fixed while in use, the precheck finds
+    a problem or a control node is unreachable. It skips other unreachable nodes. It also skips
+    unchanged roles, unless you pass --full or select their stage.
 
     The exit code is 0 whether or not there are changes; with --exit-code, changes give 3. It is 1
     if a host's plan is incomplete, 2 for bad input and 130 after Ctrl-C.
@@ -94,5 +94,6 @@ def show_plan(
     click.echo(output, nl=False)
     if plan.unknown:
         click.echo(f"Log: {session.log}", err=True)
+    if plan.unknown or plan.stopped:
         click.get_current_context().exit(EXIT_PROBLEMS)
     return bool(plan.changes)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import TextIO
 
+from b2ct.changes.report import ChangedSetting
 from b2ct.deploy.description import SERVICES, describe
 from b2ct.deploy.events import Diff, Event, Item, Notified, Result, Status, Task
 from b2ct.deploy.run import Failure, Outcome, StageEnd
@@ -31,10 +32,12 @@ class Risk(IntEnum):
 
 #: The risk of a module, for tasks without a tag ``risk_…``.
 _NETWORKING = frozenset({"nmcli", "network_apply", "firewalld", "iptables", "nftables", "hostname"})
+#: Pacemaker restarts a resource whose parameters change.
+_RESTARTING = frozenset({"reboot", "pacemaker_configuration"})
 _DATA = frozenset(
     {
         *("filesystem", "parted", "lvg", "lvol", "mdadm", "mysql_db", "mysql_user"),
-        *("drbd", "luks_device", "gluster_volume"),
+        *("drbd", "luks_device", "gluster_volume", "san_volume"),
     }
 )
 
@@ -77,6 +80,8 @@ class Plan:
     leftovers: tuple[leftover.Leftover, ...] = ()
     not_searched: tuple[leftover.Unknown, ...] = ()
     notes: tuple[str, ...] = ()
+    #: The changed settings that a deployment refuses, or applies only with a consent.
+    settings: tuple[ChangedSetting, ...] = ()
 
     def of(self, host: str) -> tuple[Change, ...]:
         """Return the changes of one host."""
@@ -85,7 +90,10 @@ class Plan:
     def risk(self, host: str | None = None) -> Risk:
         """Return the highest risk of a host, or of all hosts."""
         found = self.changes if host is None else self.of(host)
-        return max((change.risk for change in found), default=Risk.NONE)
+        risks = [change.risk for change in found]
+        if host is None:
+            risks += [Risk[changed.risk.upper()] for changed in self.settings]
+        return max(risks, default=Risk.NONE)
 
 
 class Planner(Live):
@@ -132,7 +140,8 @@ class Planner(Live):
         failures = [one for end in outcome.ends for one in end.failures]
         unknown = _unknown([*failures, *(one for one in outcome.unfinished if one.host in hosts)])
         unfinished = _unknown(outcome.unfinished)
-        return Plan(hosts, changes, unknown, outcome.stopped, unfinished, notes=self._notes)
+        plan = Plan(hosts, changes, unknown, outcome.stopped, unfinished)
+        return replace(plan, notes=self._notes, settings=outcome.settings)
 
     def _changes(self, stage: str, result: Result) -> Iterator[Change]:
         task = result.task
@@ -166,7 +175,7 @@ def risk_of(task: Task) -> Risk:
     if task.module in _NETWORKING or task.role == "network":
         return Risk.NETWORK
     stops = task.module in SERVICES and task.arguments.get("state") in {"restarted", "stopped"}
-    return Risk.RESTART if stops or task.module == "reboot" else Risk.NONE
+    return Risk.RESTART if stops or task.module in _RESTARTING else Risk.NONE
 
 
 def diff_text(diff: Diff) -> str:

@@ -28,6 +28,9 @@ def text(plan: Plan, *, diffs: bool = False) -> str:
     lines = [line for host in hosts for line in _host(plan, host, diffs=diffs)]
     lines += [f"Not planned: {one.host}: {one.message.strip()}" for one in plan.unfinished]
     lines += [f"note: {note}" for note in plan.notes]
+    lines += [f"{changed.problem}  [{changed.risk}]" for changed in plan.settings]
+    if any(changed.is_fixed for changed in plan.settings):
+        return "\n".join([*lines, f"A deployment is refused. {_highest_risk(plan)}"]) + "\n"
     if plan.stopped:
         return "\n".join([*lines, *_stopped(plan)]) + "\n"
     for unknown in plan.unknown:
@@ -56,8 +59,12 @@ def summary(plan: Plan) -> str:
         parts.append(f"{len(plan.unknown)} that cannot be foreseen")
     if not plan.changes:
         return f"{'; '.join(parts)}."
+    return f"{'; '.join(parts)}. {_highest_risk(plan)}"
+
+
+def _highest_risk(plan: Plan) -> str:
     risk = plan.risk()
-    return f"{'; '.join(parts)}. Highest risk: {risk.word} ({_MEANING[risk]})."
+    return f"Highest risk: {risk.word} ({_MEANING[risk]})."
 
 
 def _stopped(plan: Plan) -> Iterator[str]:
@@ -75,7 +82,8 @@ def json_text(plan: Plan) -> str:
     """Write a plan as JSON."""
     shown = {
         "stopped": plan.stopped or None,
-        "risk": None if plan.stopped else plan.risk().word,
+        "risk": None if plan.stopped and not plan.settings else plan.risk().word,
+        "settings": [asdict(changed) for changed in plan.settings],
         "hosts": [
             {
                 "host": host,

@@ -24,6 +24,7 @@ from b2ct.text.console import say
 from b2ct.text.redact import Redactor
 
 if TYPE_CHECKING:
+    from b2ct.changes.report import ChangedSetting
     from b2ct.leftovers.sources import Found
 
 #: Ansible's code for a run that a Ctrl-C ended.
@@ -83,6 +84,8 @@ class Outcome:
     checks: tuple[Failure, ...] = ()
     #: What site.yml no longer has, if that was searched for.
     leftovers: Found | None = None
+    #: The changed settings that are not safe.
+    settings: tuple[ChangedSetting, ...] = ()
 
     @property
     def unfinished(self) -> list[Failure]:

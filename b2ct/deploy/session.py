@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
+from b2ct.changes.report import ChangedSetting, refuse
 from b2ct.collection.stages import PRECHECK, STAGES, select_stages
 from b2ct.deploy import installed, lock, playbook, site_lock, state, unfinished
 from b2ct.deploy.checks import Checks
@@ -62,6 +63,8 @@ class Session:
     held: bool = False
     #: Gets the notes of each run instead of the view, if that work shows them at its own end.
     notes: list[str] | None = None
+    #: Whether that work is a restore, which fills empty nodes.
+    restoring: bool = False
 
     def play(
         self, name: str, *extra: str, as_json: bool, interrupted: str, hosts: Sequence[str] = ()
@@ -85,10 +88,13 @@ class Session:
         full: bool,
         interrupted: str,
         leftovers: bool = False,
+        consent: bool = False,
     ) -> Outcome:
         """Run the roles of some stages that are due, and say why; with ``full`` all of them.
 
         :param leftovers: search for them after the last stage.
+        :param consent: apply disruptive changes.
+        :raises ProblemsError: a changed setting is refused; no node was changed.
         """
         with socket_folder() as sockets, self._runner(self.call, view, interrupted) as runner:
             runner.hosts = self.selected.hosts
@@ -97,7 +103,12 @@ class Session:
             checks = None
             if set(names) != {PRECHECK} and not (full and self.call.check):
                 checks = self._read_receipts(runner, names, sockets, full=full)
-            outcome = runner.run(names)
+            settings = self._changed_settings(runner, sockets)
+            if not self.call.check:
+                refuse(settings, consent=consent)
+            elif any(changed.is_fixed for changed in settings):
+                return Outcome((), PRECHECK, settings=settings)
+            outcome = replace(runner.run(names), settings=settings)
             if outcome.stopped:
                 return outcome
             if checks and runner.receipts and not self.call.check:
@@ -116,6 +127,15 @@ class Session:
                 found = search_selected(self.loaded.site, self.selected, outcome.silent, shared)
                 outcome = replace(outcome, leftovers=found)
             return outcome
+
+    def _changed_settings(self, runner: Runner, sockets: Path) -> tuple[ChangedSetting, ...]:
+        """Compare the site with what is deployed, unless no role is going to run."""
+        if runner.receipts and not any(runner.due.values()):
+            return ()
+        from b2ct.changes.compare import compare  # it needs Ansible's loader of collections
+
+        unreachable = {name for name in self.selected.hosts if HEARD.get(name)}
+        return compare(self.loaded, self.selected, sockets, unreachable, restoring=self.restoring)
 
     def _read_receipts(
         self, runner: Runner, names: Sequence[str], sockets: Path, *, full: bool

@@ -142,7 +142,8 @@ class RunningSite:
         chosen = stages_of(loaded.site, stages)
         with self._session(loaded, "deploy", nodes, images="opennebula" in chosen) as session:
             shown = view(sys.stderr, chosen, as_json=False)
-            outcome = session.stages(chosen, shown, full=full, interrupted=_AGAIN)
+            step = replace(session, restoring=self.job("restore").is_begun)
+            outcome = step.stages(chosen, shown, full=full, interrupted=_AGAIN)
         return _failures(outcome.ends)
 
     def play(self, name: str, nodes: Iterable[str], *extra: str) -> list[str]:

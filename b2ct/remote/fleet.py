@@ -90,6 +90,8 @@ class SelectedHosts:
     fleet: Callable[[], Fleet] = field(repr=False)
     #: Returns the connection to any host of the site, selected or not.
     connection_to: Callable[[str], Connection] = field(repr=False)
+    #: Returns any host of the site with its variables.
+    target: Callable[[str], Target] = field(repr=False)
 
 
 def fleet(
@@ -128,6 +130,7 @@ def select_hosts(
         passwords,
         lambda: site.fleet(hosts, login or Login()),
         partial(site.connection, login=login or Login()),
+        partial(site.target, login=login or Login()),
     )
 
 
@@ -225,7 +228,8 @@ class _Site:
         return [name for name in hosts if name in chosen]
 
     def target(self, name: str, login: Login) -> Target:
-        variables, secrets = self.expanded(name)
+        with _ansible_errors():
+            variables, secrets = self.expanded(name)
         unknown = frozenset(key for key, value in variables.items() if value is _UNKNOWN)
         clear = {
             key: value

@@ -47,6 +47,13 @@ options:
     elements: str
     default: []
     version_added: "0.4.0"
+  addresses:
+    description:
+      - The addresses of O(hosts) by name. A new host is refused if C(/etc/hosts) has its address
+        for a registered host that is not listed, because that is the same server.
+    type: dict
+    default: {}
+    version_added: "0.5.0"
   cluster:
     description: Cluster of the host. Not changed when omitted; a new host is in C(default).
     type: str
@@ -111,6 +118,7 @@ from xml.etree.ElementTree import Element
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.programs.deployed import state
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
@@ -120,6 +128,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
     manage,
     run,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.host_changes import renamed
 
 _STATUS = {"enabled": 0, "disabled": 1, "offline": 2}
 #: States of a host: monitored, in error, disabled, offline; in any other state it waits for
@@ -194,11 +203,22 @@ def _one_of_several(every: Kind, entry: dict[str, Any]) -> Host:
     return Host(every.client, params, every.directory)
 
 
+def _refuse_renamed(subject: Kind) -> None:
+    registered = subject.directory.every("host")
+    new_names = renamed(registered, state.etc_hosts(), subject.params["addresses"])
+    if new_names:
+        raise OneError(
+            "; ".join(f"{new} has the address of the host {old}" for old, new in new_names.items()),
+            "see docs/how-to/change-a-fixed-setting.md, Rename a node",
+        )
+
+
 def _manage(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, Any]:
     """Manage one host, or several with one list of oned's hosts and one wait."""
     params = subject.params
     if params["hosts"] is None:
         return manage(module, subject, done)
+    _refuse_renamed(subject)
     problems, diffs, awaited, changes, names = {}, [], {}, [], []
     for entry in params["hosts"]:
         name, host = entry["name"], _one_of_several(subject, entry)
@@ -250,6 +270,7 @@ def main() -> None:
         **own,
         "fail_on_error": {"type": "bool", "default": False},
         "hosts": {"type": "list", "elements": "dict", "options": entry},
+        "addresses": {"type": "dict", "default": {}},
         "not_ready": {"type": "list", "elements": "str", "default": []},
         "wait_for": {"type": "list", "elements": "str", "default": []},
     }

@@ -36,7 +36,8 @@ CASES = {
     "new": ("uninstalled empty", {}, None),
     "data_first": ("single empty", {}, None),
     "data_chosen": ("empty single", {"mariadb_galera_bootstrap_from": "data_chosen-single"}, None),
-    "data_last": ("uninstalled single", {}, "single holds data"),
+    "data_last": ("uninstalled single", {}, None),
+    "wrong": ("empty single", {"mariadb_galera_bootstrap_from": "wrong-empty"}, "single holds"),
     "data_twice": ("single wiki", {}, "single, data_twice-wiki holds data"),
     "half_converted": ("empty unsynced", {}, "unsynced holds data"),
     "never_started": ("running configured", {}, "configured holds data"),
@@ -57,12 +58,15 @@ def play(case, hosts):
     guard = {"name": "b2ct.cloud.mariadb", "tasks_from": "protect_data.yml"}
     variables = {"mariadb_galera": True, "mariadb_galera_servers": dict.fromkeys(hosts, "")}
     verdict = {"msg": "VERDICT {{ inventory_hostname }} {{ ansible_failed_result.msg }}"}
+    seed = {"msg": "SEED {{ inventory_hostname }} {{ __mariadb_seed | default(None) }}"}
     return {
         "hosts": hosts,
         "gather_facts": False,
         "vars": variables | CASES[case][1],
         "environment": {"DATA": "{{ __mariadb_data }}"},
-        "tasks": [{"block": [{"import_role": guard}], "rescue": [{"debug": verdict}]}],
+        "tasks": [
+            {"block": [{"import_role": guard}, {"debug": seed}], "rescue": [{"debug": verdict}]}
+        ],
     }
 
 
@@ -112,3 +116,9 @@ def test_all_servers_come_to_the_expected_verdict(case, output):
         else:
             assert f"ok: [{case}-{kind}]" in output
             assert f"VERDICT {case}-{kind} " not in output
+
+
+def test_a_new_cluster_starts_where_the_tables_are(output):
+    assert "SEED data_last-uninstalled data_last-single" in output
+    assert "SEED data_last-single data_last-single" in output
+    assert "SEED new-empty new-uninstalled" in output

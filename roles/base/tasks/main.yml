@@ -2,6 +2,9 @@
 - name: Know the distribution
   ansible.builtin.import_tasks: distribution.yml
 
+- name: Refuse changes that would harm a running site
+  ansible.builtin.import_tasks: protect.yml
+
 - name: Set the way to the package repositories
   ansible.builtin.import_tasks: access.yml
 

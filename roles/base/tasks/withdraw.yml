@@ -7,11 +7,6 @@
     batch_users: "{{ batch_users | default([]) if __base_of_site else omit }}"
     gateway: "{{ vm_network_gateway | default('') | length > 0 }}"
     pair_units: "{{ pair_heartbeat_units | default(pair_pacemaker_units) | default(omit) }}"
-  vars:
-    # Only the inventory of a site tells which services belong on a node.
-    __base_of_site: "{{ b2ct_site | default('') | length > 0 }}"
-    # Not the node's own list of them: the whole role would run again after any change of that.
-    __base_groups: "{{ groups | dict2items | selectattr('value', 'contains', inventory_hostname) | map(attribute='key') | list }}"
   register: __base_withdrawn
   tags: [risk_restart]
 

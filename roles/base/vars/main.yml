@@ -18,3 +18,7 @@ __base_updates_begin: >-
   {%- set minutes = start[0] * 60 + start[1] + base_updates_turn * 2 * base_updates_window_minutes -%}
   {{ '%02d:%02d' | format(minutes // 60 % 24, minutes % 60) }}
 __base_fstab: /etc/fstab
+# Only the inventory of a site tells which services belong on a node.
+__base_of_site: "{{ b2ct_site | default('') | length > 0 }}"
+# Not the node's own list of them: the whole role would run again after any change of that.
+__base_groups: "{{ groups | dict2items | selectattr('value', 'contains', inventory_hostname) | map(attribute='key') | list }}"

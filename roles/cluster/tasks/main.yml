@@ -5,6 +5,9 @@
 - name: Check the settings
   ansible.builtin.include_tasks: validate.yml
 
+- name: Compare the settings with what is deployed
+  ansible.builtin.include_tasks: protect.yml
+
 - name: Write the configuration before the packages start their services
   ansible.builtin.include_tasks: configure.yml
 

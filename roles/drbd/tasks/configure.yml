@@ -36,6 +36,7 @@
   loop_control:
     label: "{{ item.name }}"
   diff: false
+  tags: [risk_network]  # DRBD may reconnect
   when: __drbd_installed.stat.exists
   no_log: "{{ drbd_secure_logging }}"
 

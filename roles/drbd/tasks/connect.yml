@@ -19,6 +19,7 @@
     label: "{{ item.item.name }}"
   when: item.stdout | trim != ''
   changed_when: true  # there was a difference
+  tags: [risk_network]
   no_log: "{{ drbd_secure_logging }}"
 
 - name: Start DRBD's unit

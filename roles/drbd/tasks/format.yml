@@ -43,7 +43,7 @@
 
 - name: Check whether the volume has a file system already
   ansible.builtin.command:
-    argv: [blkid, --probe, "/dev/drbd{{ __drbd_new.item.minor }}"]
+    argv: [blkid, --probe, "/dev/drbd{{ __drbd_minors[__drbd_new.item.name] }}"]
   register: __drbd_probed
   changed_when: false  # it only looks
   # 2: no file system was found. Existing data are never overwritten. An earlier run may have stopped right after it formatted the volume.
@@ -51,8 +51,9 @@
 
 - name: Create the file system
   ansible.builtin.command:
-    argv: ["mkfs.{{ __drbd_new.item.filesystem }}", -q, "/dev/drbd{{ __drbd_new.item.minor }}"]
+    argv: ["mkfs.{{ __drbd_new.item.filesystem }}", -q, "/dev/drbd{{ __drbd_minors[__drbd_new.item.name] }}"]
   changed_when: true  # there was none
+  tags: [risk_data]
   when: ansible_check_mode or __drbd_probed.rc == 2
 
 # The cluster starts a service as soon as it has mounted the volume. The mount is in a namespace of its own, so it ends with a killed run.
@@ -63,7 +64,7 @@
       - -c
       - '! selinuxenabled 2>/dev/null || unshare --mount sh -ec "$0" "$@"'
       - 'mount -o X-mount.mkdir "$0" "$1"; restorecon -R "$1/"; umount "$1"'
-      - /dev/drbd{{ __drbd_new.item.minor }}
+      - /dev/drbd{{ __drbd_minors[__drbd_new.item.name] }}
       - "{{ __drbd_new.item.mount }}"
   changed_when: true  # a new file system has none
 

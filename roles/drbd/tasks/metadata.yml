@@ -84,6 +84,7 @@
     - item.stdout | trim != ''
     - "'drbd' not in item.stdout.split()"
   changed_when: true  # there was something
+  tags: [risk_data]
 
 - name: Write DRBD's metadata
   ansible.builtin.command:
@@ -93,3 +94,4 @@
     label: "{{ item.item.name }}"
   when: "'drbd' not in item.stdout.split()"
   changed_when: true  # there were none
+  tags: [risk_data]

@@ -8,3 +8,13 @@ __drbd_here: "{{ drbd_nodes | selectattr('host', 'eq', inventory_hostname) | fir
 __drbd_peer: "{{ drbd_nodes | rejectattr('host', 'eq', inventory_hostname) | first | default({}) }}"
 # Folder with one file for each volume that a run has initialized but not formatted yet.
 __drbd_unformatted: /var/lib/b2ct/drbd/unformatted
+# Volumes keep their minors and ports, and hosts their IDs, in any order. A reinstalled machine takes those of the other one.
+__drbd_states_of_both: "{{ [hostvars[__drbd_peer.host].__drbd_deployed | default({}), __drbd_deployed | default({})] }}"
+__drbd_minors: >-
+  {{ drbd_resources | items2dict(key_name='name', value_name='minor')
+     | b2ct.cloud.keep_numbers(__drbd_states_of_both | map(attribute='drbd_minors', default={}) | list | combine) }}
+__drbd_ports: "{{ dict(drbd_resources | map(attribute='minor') | map('int') | zip(drbd_resources | map(attribute='port'))) }}"
+__drbd_node_ids: >-
+  {{ dict(drbd_nodes | map(attribute='name') | zip([0, 1]))
+     | b2ct.cloud.keep_numbers(__drbd_states_of_both | map(attribute='drbd_node_ids', default={}) | list | combine
+                               | dict2items | selectattr('key', 'in', drbd_nodes | map(attribute='name') | list) | items2dict) }}

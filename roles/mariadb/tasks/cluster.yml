@@ -76,19 +76,20 @@
   ansible.builtin.command:
     argv: [galera_new_cluster]
   changed_when: true  # it runs only where there is no cluster
+  tags: [risk_data]  # the others replace their data with this server's
   when:
     - __mariadb_up | length == 0
-    - inventory_hostname == (mariadb_galera_bootstrap_from or (mariadb_galera_servers.keys() | first))
+    - inventory_hostname == __mariadb_seed
 
 - name: Join the cluster
   ansible.builtin.systemd_service:
     name: "{{ __mariadb_service }}"
     state: restarted
   throttle: 1  # each takes a copy of all data from another one
+  tags: [risk_data]
   when:
     - not __mariadb_was_primary
-    - __mariadb_up | length > 0 or
-      inventory_hostname != (mariadb_galera_bootstrap_from or (mariadb_galera_servers.keys() | first))
+    - __mariadb_up | length > 0 or inventory_hostname != __mariadb_seed
 
 - name: Wait until this server is synchronized
   ansible.builtin.command:

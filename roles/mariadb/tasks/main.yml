@@ -9,6 +9,12 @@
 - name: Refuse changes that would lose data
   ansible.builtin.include_tasks: protect_data.yml
 
+- name: Prepare a single server for Galera
+  ansible.builtin.include_tasks: convert.yml
+  when:
+    - mariadb_member == 'server'
+    - mariadb_galera
+
 - name: Set up TLS between the members
   ansible.builtin.include_tasks: certificate.yml
   when: mariadb_galera

@@ -33,8 +33,19 @@
     __mariadb_servers: "{{ __mariadb_nodes | selectattr('host', 'in', mariadb_galera_servers) | list }}"
     __mariadb_members: "{{ __mariadb_servers | selectattr('kind', 'eq', 'member') | list }}"
     __mariadb_filled: "{{ __mariadb_servers | rejectattr('kind', 'eq', 'empty') | map(attribute='host') | list }}"
-    __mariadb_seed: "{{ mariadb_galera_bootstrap_from or (mariadb_galera_servers.keys() | first) }}"
   block:
+    - name: Refuse another name for a running cluster
+      b2ct.cloud.deployed:
+        galera_name: "{{ mariadb_galera_name }}"
+      when: __mariadb_held.primary
+      any_errors_fatal: true
+
+    - name: Choose the server from which a new cluster starts
+      ansible.builtin.set_fact:
+        __mariadb_seed: "{{ mariadb_galera_bootstrap_from or (__mariadb_singles + mariadb_galera_servers | list) | first }}"
+      vars:
+        __mariadb_singles: "{{ __mariadb_servers | selectattr('kind', 'eq', 'standalone') | map(attribute='host') | list }}"
+
     - name: Refuse a new cluster while the data of a server are unknown
       ansible.builtin.fail:
         msg: >-
@@ -51,8 +62,8 @@
       ansible.builtin.fail:
         msg: >-
           {{ __mariadb_at_risk | join(', ') }} holds data that are not part of the Galera cluster, and the cluster would replace
-          them. No database was changed. To keep them, that node must be the first server (mariadb.nodes in site.yml,
-          mariadb_galera_servers in the role) and the only one with data.
+          them. No database was changed. To keep them, that node must be a server (mariadb.nodes in site.yml,
+          mariadb_galera_servers in the role), the only one with data, and the one to bootstrap from.
           Servers with data: {{ __mariadb_filled | join(', ') or 'none' }}; see docs/reference/database.md, Change the mode
       vars:
         # An unsynced server has only an old or partial copy, if the others are members.

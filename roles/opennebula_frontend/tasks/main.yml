@@ -6,6 +6,9 @@
 - name: Check the settings, and install the packages
   ansible.builtin.import_tasks: install.yml
 
+- name: Refuse changes that would lose data
+  ansible.builtin.import_tasks: protect.yml
+
 - name: Guard the storage drivers
   ansible.builtin.import_tasks: storage_steps.yml
 

@@ -24,6 +24,9 @@
   b2ct.cloud.opennebula_host:
     hosts: "{{ __opennebula_objects_host_entries }}"
     not_ready: "{{ __opennebula_objects_not_ready }}"
+    addresses: >-
+      {{ dict(__opennebula_objects_machines
+              | zip(__opennebula_objects_machines | map('extract', hostvars) | map(attribute='ansible_host', default=''))) }}
     wait: false
   register: __opennebula_objects_managed
   when: __opennebula_objects_differing.changed_hosts | default([]) | length > 0

@@ -1,4 +1,7 @@
 ---
+- name: Compare the settings with what is deployed
+  ansible.builtin.include_tasks: protect.yml
+
 - name: Connect the disks
   ansible.builtin.include_tasks: connect.yml
 

@@ -2,6 +2,9 @@
 - name: Load the variables of this distribution
   ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
 
+- name: Keep the site CA
+  ansible.builtin.import_tasks: protect.yml
+
 - name: Install openssl and b2ct-tls
   ansible.builtin.import_tasks: tools.yml
 

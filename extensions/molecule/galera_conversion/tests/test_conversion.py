@@ -7,7 +7,7 @@ import pytest
 
 from tests.containers.galera import await_size, node, sql
 from tests.containers.kills import B2CT
-from tests.containers.places import SCENARIOS
+from tests.containers.places import ROOT, SCENARIOS
 
 SCENARIO = SCENARIOS / "galera_conversion"
 NODES = ("control1", "node1", "node2")
@@ -64,15 +64,10 @@ def precious(name):
     return sql(name, "SELECT a FROM opennebula.precious")
 
 
-def test_plan_shows_the_refusal(site):
-    code, output = run(B2CT, "plan", site(EMPTY_FIRST), "--stage", "database")
-    assert OWN_DATA in output
-    assert code == 1
-
-
-def test_an_empty_first_server_is_refused(site):
-    assert_refused(OWN_DATA, site(EMPTY_FIRST))
-    assert precious("control1") == "42"
+def test_plan_shows_the_dump_and_the_risk(site):
+    _, output = run(B2CT, "plan", site(EMPTY_FIRST), "--stage", "database")
+    assert "dump the database before it becomes a cluster" in output
+    assert "Highest risk: data" in output
 
 
 def test_bootstrapping_from_an_empty_server_is_refused(site):
@@ -101,19 +96,16 @@ def test_an_unreachable_server_is_not_taken_for_empty(site):
         node("control1").check_output("systemctl start ssh.service")
 
 
-def test_a_stopped_server_is_not_taken_for_empty(site):
+def test_the_how_to_keeps_the_data_of_a_stopped_server_that_is_not_listed_first(site):
+    page = (ROOT / "docs/how-to/convert-the-database-to-galera.md").read_text()
+    assert f"mariadb: {EMPTY_FIRST}" in page
     node("control1").check_output("systemctl stop mariadb")
-    try:
-        assert_refused(OWN_DATA, site(EMPTY_FIRST))
-    finally:
-        node("control1").check_output("systemctl start mariadb")
-
-
-def test_the_cluster_starts_from_the_first_server_with_its_data(site):
-    deploy(site(DATA_FIRST))
+    deploy(site(EMPTY_FIRST))
     for name in NODES:
         await_size(name, 3)
         assert precious(name) == "42"
+    dump = node("control1").check_output("zcat /var/backups/b2ct/database/*-before-galera-*.gz")
+    assert "(42)" in dump
 
 
 def test_a_member_without_its_state_file_joins_again_in_any_order(site):

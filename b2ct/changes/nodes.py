@@ -1,0 +1,132 @@
+"""Run the node program ``deployed`` with the variables that the roles would get."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+from pydantic import BaseModel
+
+from b2ct.derived.datastore_folders import location, nfs_mounts
+from b2ct.errors import B2ctError
+from b2ct.model import Site
+from b2ct.node.packing import script
+from b2ct.node.programs.deployed.rules import THIS_NODE, Edit
+from b2ct.node.user_text import printable
+from b2ct.remote.fleet import Target
+from b2ct.remote.hosts import RemoteHosts
+from b2ct.text.console import say
+
+_COROSYNC: Final = {"cluster_name": "cluster_name", "cluster_members": "cluster_members"}
+#: For each group, the program's options and the variables that have their values.
+_OPTIONS: Final = {
+    "all": {"hostname": "base_hostname"},
+    "control": {"db_backend": "opennebula_frontend_db_backend"},
+    "ha": {"drbd_resources": "drbd_resources"},
+    "cluster": _COROSYNC,
+    "pair_pacemaker": {"pair_volumes": "pair_pacemaker_volumes", **_COROSYNC},
+    "pair_heartbeat": {
+        "pair_volumes": "pair_heartbeat_volumes",
+        "heartbeat_links": "pair_heartbeat_links",
+    },
+}
+_SAN: Final = {
+    "driver": "san_driver",
+    "volume_group": "san_volume_group",
+    "name": "san_filesystem",
+    "mount": "san_mount",
+}
+
+
+class NodeState(BaseModel, frozen=True):
+    """A node's answer; see the functions of the same names in the program."""
+
+    edits: tuple[Edit, ...]
+    ca_key: str
+    is_site_ca: bool
+    has_cloud: bool
+    runs_oned: bool
+    database: str
+    has_batch_homes: bool
+    has_drbd_data: bool
+    etc_hosts: dict[str, str]
+    vms: str
+
+
+@dataclass
+class Nodes:
+    """The nodes of a site. One without an entry in ``states`` is unknown, not empty."""
+
+    site: Site
+    target_of: Callable[[str], Target]
+    sockets: Path
+    unreachable: set[str]
+    targets: dict[str, Target] = field(default_factory=dict)
+    states: dict[str, NodeState] = field(default_factory=dict)
+
+    @property
+    def hosts(self) -> RemoteHosts:
+        """The connections to the nodes that were asked."""
+        connections = {name: target.connection for name, target in self.targets.items()}
+        return RemoteHosts(self.site, connections, self.sockets)
+
+    def ask(self, names: Collection[str], *, find_vms: bool = False) -> None:
+        """Read the state of some nodes."""
+        commands = {}
+        for name in self.site.nodes:
+            if name not in names or name in self.unreachable:
+                continue
+            try:
+                self.targets[name] = self.target_of(name)
+            except B2ctError:  # only Ansible can reach it, and the roles have their own guards
+                continue
+            commands[name] = self._command(self.targets[name], find_vms=find_vms)
+        for name, answer in self.hosts.run_each(commands).items():
+            last_line = answer.text.rpartition("\n")[2]
+            if answer.error:
+                self.unreachable.add(name)
+            elif answer.code:
+                self.unreachable.add(name)
+                say(f"note: {name} is not compared with site.yml: {printable(last_line)}")
+            else:
+                self.states[name] = NodeState.model_validate_json(last_line)
+
+    def _command(self, target: Target, *, find_vms: bool) -> str:
+        wanted = _wanted(self.site, target)
+        if find_vms:
+            wanted["find_vms"] = location(self.site)
+        interpreter = str(target.variables.get("ansible_python_interpreter", ""))
+        python = interpreter if interpreter.startswith("/") else "python3"
+        return shlex.join([python, "-ISc", script("deployed"), json.dumps(wanted)])
+
+    def edits(self) -> Iterator[Edit]:
+        """Yield what each node refuses by itself."""
+        for name, state in self.states.items():
+            for edit in state.edits:
+                setting = tuple(name if key == THIS_NODE else key for key in edit.setting)
+                yield edit._replace(setting=setting, used_by=f"{edit.used_by} on {name}")
+
+
+def _wanted(site: Site, target: Target) -> dict[str, Any]:
+    """Return the program's options. A variable is missing if only a playbook can expand it."""
+    variables = target.variables
+    wanted: dict[str, Any] = {"groups": target.groups}
+    for group in target.groups:
+        wanted |= {option: variables.get(name) for option, name in _OPTIONS.get(group, {}).items()}
+    if "san" in target.groups and target.unknown.isdisjoint(_SAN.values()):
+        wanted["san"] = {key: variables.get(name) for key, name in _SAN.items()}
+    if variables.get("mariadb_galera"):
+        wanted["galera_name"] = variables.get("mariadb_galera_name")
+    settings = variables.get("opennebula_frontend_settings")
+    if "control" in target.groups and settings is not None:
+        wanted["datastore_location"] = settings.get("DATASTORE_LOCATION", "")
+    names = {path: name for name, path in nfs_mounts(site)[target.name].items()}
+    wanted["nfs_mounts"] = [
+        {**mount, "name": names.get(mount["path"], "NAME")}
+        for mount in variables.get("nfs_client_mounts", ())
+    ]
+    return wanted

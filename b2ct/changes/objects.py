@@ -1,0 +1,161 @@
+"""Compare OpenNebula's objects with the site's, by the rules that the modules apply later."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+from xml.etree.ElementTree import Element
+
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Machine
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
+    datastore_changes,
+    host_changes,
+    network_changes,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
+
+from b2ct.changes.nodes import Nodes
+from b2ct.errors import B2ctError
+from b2ct.model import Role, Site
+from b2ct.model.clusters.ceph import CONFIGURATION
+from b2ct.node.programs.deployed.rules import Edit
+from b2ct.node.programs.deployed.state import vm_list
+from b2ct.node.user_text import number_of, printable, text_of
+from b2ct.opennebula.frontend import Frontend
+from b2ct.opennebula.objects import probe, read_answer
+from b2ct.opennebula.oned import Oned, open_oned
+from b2ct.text.console import say
+
+Variables = Mapping[str, Any]
+_DRIVER_KEYS: Final = ("TYPE", "DS_MAD", "TM_MAD")
+
+
+def edits(nodes: Nodes) -> list[Edit]:
+    """Return the edits that oned's objects do not allow. A deployment may have to repair oned."""
+    control = nodes.site.with_role(Role.CONTROL)
+    fronts = [name for name in control if name in nodes.states and nodes.states[name].has_cloud]
+    running = [name for name in fronts if nodes.states[name].runs_oned]
+    failure = ""
+    for name in running or fronts:
+        try:
+            return list(_edits_on(nodes, name))
+        except (B2ctError, OneError) as error:
+            failure = error.message
+    if failure:
+        say(f"note: OpenNebula's objects are compared only in the stage opennebula: {failure}")
+    return []
+
+
+def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
+    variables = nodes.targets[name].variables
+    front = Frontend.of(name, variables)
+    command = ["python3", "-c", probe(), front.endpoint, front.auth_file, front.ca_file]
+    answer = nodes.hosts.run(name, shlex.join(command))
+    if answer.code:
+        raise B2ctError(printable(answer.reason.rpartition("\n")[2]))
+    pools = Pools(read_answer(answer.text))
+    yield from _hosts(nodes.site, pools, variables, nodes.states[name].etc_hosts)
+    yield from _images(pools, variables)
+    yield from _networks(pools, variables)
+    if variables.get("opennebula_objects_datastores"):
+        with open_oned(nodes.hosts, front) as oned:
+            yield from _datastores(nodes.site, oned, variables)
+
+
+def _vms_of(element: Element) -> str:
+    return vm_list([text_of(number, ".") for number in element.findall("VMS/ID")])
+
+
+def _hosts(
+    site: Site, pools: Pools, variables: Variables, etc_hosts: Mapping[str, str]
+) -> Iterator[Edit]:
+    hosts = {text_of(host, "NAME"): host for host in pools.every("host").values()}
+    addresses = {name: site.resolved[name].address for name in site.with_role(Role.HYPERVISOR)}
+    renamed = host_changes.renamed(hosts.values(), etc_hosts, addresses)
+    for old, new in renamed.items():
+        yield Edit(("nodes", new), old, new, f"OpenNebula's host {old}")
+    lines = (*variables.get("base_hosts", ()), *variables.get("base_hosts_extra", ()))
+    staying = {*site.nodes, *renamed, *(name for line in lines for name in line["names"])}
+    for name, host in hosts.items():
+        was_node = f"{name}.{site.site.domain}" in etc_hosts
+        if was_node and name not in staying and _vms_of(host):
+            yield Edit(("nodes",), f"a site with {name}", "one without it", _vms_of(host))
+
+
+def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:
+    for wanted in variables.get("opennebula_objects_images", ()):
+        image = pools.find("image", wanted["name"], wanted.get("owner") or "")
+        if image is None:
+            continue
+        section = ("opennebula", "images", wanted["name"])
+        vms = _vms_of(image)
+        # An image's file decides its format.
+        for key in ("datastore", "path", *([] if text_of(image, "PATH") else ["format"])):
+            old, new = text_of(image, key.upper()), wanted.get(key)
+            if new and old != new:
+                yield Edit((*section, key), old or "none", new, f"image {text_of(image, 'ID')}")
+        is_persistent = number_of(image, "PERSISTENT") == 1
+        if vms and wanted.get("persistent", is_persistent) != is_persistent:
+            old, new = ("true", "false") if is_persistent else ("false", "true")
+            yield Edit((*section, "persistent"), old, new, vms)
+
+
+def _networks(pools: Pools, variables: Variables) -> Iterator[Edit]:
+    wanted = variables.get("opennebula_objects_networks", ())
+    for refusal in network_changes.refusals(pools, wanted):
+        setting = ("opennebula", "virtual_networks", refusal.network, *refusal.setting)
+        used_by = ", ".join(refusal.users[:10]) or f"network {refusal.network}"
+        explanation = f"{refusal.message}; {refusal.hint}"
+        yield Edit(setting, refusal.old, refusal.new, used_by, explanation)
+
+
+def _datastores(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
+    stores = {text_of(store, "NAME"): store for store in oned.pool("one.datastorepool.info")}
+    for wanted in variables["opennebula_objects_datastores"]:
+        store = stores.get(wanted["name"])
+        if store is None:
+            continue
+        requested = _requested(wanted)
+        yield from _ceph_cluster(site, store, requested)
+        if not datastore_changes.guarded_changes(store, requested):
+            continue
+        vms = [Machine(vm) for vm in oned.pool("one.vmpool.info")]
+        for change in datastore_changes.strandings(store, requested, vms):
+            setting = _datastore_setting(site, wanted["name"], change.key)
+            yield Edit(setting, change.old, change.new, change.users)
+
+
+def _requested(datastore: Variables) -> dict[str, Any]:
+    """Return the attributes that the module would set. It alone compares those from the vault."""
+    secret = datastore.get("secret_attributes", ())
+    attributes = datastore.get("attributes", {})
+    requested = {key.upper(): value for key, value in attributes.items() if key not in secret}
+    if "type" in datastore:
+        requested["TYPE"] = f"{datastore['type']}_DS"
+    if "ds_mad" in datastore:
+        requested["DS_MAD"] = datastore["ds_mad"]
+    if "tm_mad" in datastore and datastore.get("update_tm_mad", "always") == "always":
+        requested["TM_MAD"] = datastore["tm_mad"]
+    return requested
+
+
+def _datastore_setting(site: Site, name: str, key: str) -> tuple[str, ...]:
+    section = site.opennebula.datastores.get(name)
+    if key == "POOL_NAME" and section and key not in section.attributes:
+        return ("ceph", "pool")
+    below = (key.lower(),) if key in _DRIVER_KEYS else ("attributes", key)
+    return ("opennebula", "datastores", name, *below)
+
+
+def _ceph_cluster(site: Site, store: Element, requested: Variables) -> Iterator[Edit]:
+    """A datastore has the cluster's ID only as part of the UUID of libvirt's secret."""
+    files = {text_of(store, "TEMPLATE/CEPH_CONF"), requested.get("CEPH_CONF")}
+    if site.ceph is None or files != {CONFIGURATION} or store.find("IMAGES/ID") is None:
+        return
+    secret = text_of(store, "TEMPLATE/CEPH_SECRET")
+    with_old_user = site.ceph.model_copy(update={"user": text_of(store, "TEMPLATE/CEPH_USER")})
+    if secret not in (with_old_user.secret, requested.get("CEPH_SECRET")):
+        used_by = f"the images of the datastore {text_of(store, 'NAME')}"
+        yield Edit(("ceph", "fsid"), "the ID in " + CONFIGURATION, site.ceph.fsid, used_by)

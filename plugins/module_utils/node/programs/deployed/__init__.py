@@ -1,0 +1,42 @@
+"""Compare settings with what this node runs, and print the result as JSON. It changes nothing.
+
+Its argument is a JSON object with the options of the module ``b2ct.cloud.deployed``.
+"""
+
+import json
+import sys
+from typing import Any
+
+from . import numbers, rules, state
+
+
+def compare(wanted: "dict[str, Any]") -> "dict[str, Any]":
+    """Return the edits that must be refused, and what is compared with other nodes."""
+    edits = [
+        edit._asdict()
+        for option, rule in rules.BY_OPTION.items()
+        if wanted.get(option) is not None
+        for edit in rule(wanted[option])
+    ]
+    vm_folder = wanted.get("find_vms")
+    return {
+        "edits": edits,
+        "ca_key": state.ca_key(),
+        "is_site_ca": state.is_site_ca(),
+        "has_cloud": state.has_cloud(),
+        "runs_oned": state.runs_oned(),
+        "database": state.database(),
+        "has_batch_homes": state.has_batch_homes(),
+        "has_drbd_data": state.has_drbd_data(wanted.get("drbd_resources") or []),
+        "etc_hosts": state.etc_hosts() if state.has_cloud() else {},
+        "vms": state.vms(vm_folder) if vm_folder else "",
+        "drbd_minors": state.drbd_minors(),
+        "drbd_node_ids": state.drbd_node_ids(),
+        "cluster_ids": numbers.cluster_ids(wanted.get("cluster_members") or {}),
+        "pair_volumes": numbers.pair_volumes(wanted.get("pair_volumes") or []),
+    }
+
+
+def main() -> None:
+    """Run the program."""
+    print(json.dumps(compare(json.loads(sys.argv[1]))))

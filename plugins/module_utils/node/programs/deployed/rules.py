@@ -1,0 +1,192 @@
+"""The edits that one node can judge by itself. Each rule takes one option of the module."""
+
+import json
+import os
+import re
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple
+
+from . import numbers, state
+
+PROCEDURES = "docs/how-to/change-a-fixed-setting.md"
+#: In the path of a setting, the name of this node.
+THIS_NODE = "NODE"
+_PAIR = "the running HA pair"
+_CLUSTER = "the running cluster"
+
+
+class Edit(NamedTuple):
+    """A setting of site.yml whose deployed value is in use."""
+
+    setting: "tuple[str, ...]"
+    old: str
+    new: str
+    used_by: str
+    #: Replaces the usual sentence.
+    explanation: str = ""
+
+    def __str__(self) -> str:
+        change = f"{'.'.join(self.setting)} changes from {self.old} to {self.new}"
+        return self.explanation or f"{change}, but the old value is in use by {self.used_by}"
+
+
+def _hostname(new: str) -> "Iterator[Edit]":
+    old = state.hostname()
+    if new.lower() in ("", old.lower()):
+        return
+    old_name, _, old_domain = old.lower().partition(".")
+    new_name, _, new_domain = new.lower().partition(".")
+    pair = state.pair_engine() and _PAIR
+    if old_name != new_name:
+        used_by = state.vms() or pair or (state.corosync_conf() and _CLUSTER)
+        if used_by:
+            yield Edit(("nodes", THIS_NODE), old_name, new_name, used_by)
+    elif pair and f"on {new} {{" not in state.read("/etc/drbd.d/*.res"):
+        yield Edit(("site", "domain"), old_domain or "none", new_domain or "none", pair)
+
+
+def _pair_engine(new: str) -> "Iterator[Edit]":
+    old = state.pair_engine()
+    if old not in ("", new):
+        yield Edit(("ha", "engine"), old, new, _PAIR)
+
+
+def _groups(groups: "list[str]") -> "Iterator[Edit]":
+    """The firewall closes the ports of a cluster that the node leaves, and the others fence it."""
+    engines = [engine for engine in ("heartbeat", "pacemaker") if f"pair_{engine}" in groups]
+    yield from _pair_engine(engines[0] if engines else "none")
+    is_member = state.corosync_conf() and state.pair_engine() != "pacemaker"
+    if is_member and not {"cluster", "pair_pacemaker"}.intersection(groups):
+        yield Edit(("cluster", "nodes"), "member", "no member", _CLUSTER)
+    elif "san" not in groups:
+        yield from _san({"driver": "none"})
+
+
+def _heartbeat_links(links: "list[dict[str, str]]") -> "Iterator[Edit]":
+    old = re.findall(r"^ucast (\S+) (\S+)", state.heartbeat_conf(), re.MULTILINE)
+    interfaces = [link["interface"] for link in links]
+    peers = [link["peer"] for link in links]
+    stays = any(interface in interfaces or peer in peers for interface, peer in old)
+    if old and not stays:
+        yield Edit(("ha", "links"), ", ".join(dict(old)), ", ".join(interfaces), _PAIR)
+
+
+def _pair_volumes(volumes: "list[dict[str, str]]") -> "Iterator[Edit]":
+    deployed = state.pair_mounts()
+    for volume in volumes:
+        name = volume["resource"]
+        for key, old in zip(("mount", "filesystem"), deployed.get(name, ())):
+            if old != volume[key]:
+                yield Edit(("ha", "volumes", name, key), old, volume[key], _PAIR)
+
+
+def _drbd_resources(resources: "list[dict[str, Any]]") -> "Iterator[Edit]":
+    """The firewall opens only the ports of the wanted minors."""
+    wanted = {resource["name"]: int(resource["minor"]) for resource in resources}
+    deployed = state.drbd_minors()
+    kept = numbers.keep_numbers(wanted, deployed)
+    if set(kept.values()) != set(wanted.values()):
+        yield Edit(("ha", "volumes"), _devices(deployed), _devices(wanted), "DRBD")
+
+
+def _devices(minors: "dict[str, int]") -> str:
+    return ", ".join(f"{name} (drbd{minor})" for name, minor in minors.items())
+
+
+def _cluster_name(new: str) -> "Iterator[Edit]":
+    old = state.first_match(r"cluster_name: (\S+)", state.corosync_conf())
+    if old not in ("", new):
+        section = "site" if state.pair_engine() == "pacemaker" else "cluster"
+        yield Edit((section, "name"), old, new, _CLUSTER)
+
+
+def _cluster_members(members: "dict[str, Any]") -> "Iterator[Edit]":
+    """A running Corosync can add and remove links, but cannot give one another address."""
+    name = state.hostname().partition(".")[0]
+    _, old = state.corosync_members().get(name, (0, []))
+    new = members.get(name, {}).get("addresses", [])
+    if state.corosync_conf() and old[: len(new)] != new[: len(old)]:
+        section = "ha" if state.pair_engine() == "pacemaker" else "cluster"
+        yield Edit((section, "links"), ", ".join(old), ", ".join(new), _CLUSTER)
+
+
+def _san(new: "dict[str, str]") -> "Iterator[Edit]":
+    resource = state.pacemaker_resources().get("shared-files")
+    if resource is None:
+        return
+    mount = resource["directory"]
+    volume_group, name = resource["device"].split("/")[-2:]
+    old = {"driver": "gfs2"}
+    if new["driver"] == "gfs2":
+        old = {"volume_group": volume_group, "name": name, "mount": mount}
+    changed = [key for key, value in old.items() if value != new[key]]
+    if not changed or (mount in state.mounts("gfs2") and state.is_empty(mount)):
+        return
+    for key in changed:
+        section = ("san", "filesystem") if key in ("name", "mount") else ("san",)
+        yield Edit((*section, key), old[key], new[key], f"the files on GFS2 in {mount}")
+
+
+def _galera_name(new: str) -> "Iterator[Edit]":
+    text = state.read("/etc/mysql/mariadb.conf.d/*b2ct.cnf") + state.read("/etc/my.cnf.d/*b2ct.cnf")
+    old = state.first_match(r"^wsrep-cluster-name = (\S+)", text)
+    # Galera has this file while it is a member.
+    if old not in ("", new) and state.at("/var/lib/mysql/gvwstate.dat").exists():
+        yield Edit(("site", "name"), old, new, "the running Galera cluster")
+
+
+def _db_backend(new: str) -> "Iterator[Edit]":
+    pattern = r'^\s*DB\s*=[^\]]*?BACKEND\s*=\s*"?([a-z]+)'
+    old = state.first_match(pattern, state.read("/etc/one/oned.conf"))
+    # A reinstalled node can have the package's oned.conf beside a kept /var/lib/one.
+    has_data = old != "sqlite" or state.at("/var/lib/one/one.db").exists()
+    if state.has_cloud() and has_data and old not in ("", new):
+        old, new = (backend.replace("mysql", "mariadb") for backend in (old, new))
+        yield Edit(("opennebula", "database"), old, new, "OpenNebula's data")
+
+
+def _datastore_location(new: str) -> "Iterator[Edit]":
+    text = state.read("/etc/one/oned.conf")
+    # Until b2ct has changed it, the file may be that of a package that was just installed.
+    if not state.has_cloud() or not ("# Changed by b2ct" in text or state.runs_oned()):
+        return
+    old = state.first_match(r'^\s*DATASTORE_LOCATION\s*=\s*"?([^"\s#]+)', text) or state.DATASTORES
+    new = new or _without_setting(text, old)
+    if os.path.realpath(state.at(old)) == os.path.realpath(state.at(new)):
+        return
+    if any(state.at("/var/lib/one/vms").glob("[0-9]*")) or not state.is_empty(old):
+        yield Edit(("opennebula", "settings", "DATASTORE_LOCATION"), old, new, "images or VMs")
+
+
+def _without_setting(oned_conf: str, present: str) -> str:
+    """Return DATASTORE_LOCATION after the module oned_conf has undone its change, if it made one."""
+    note = state.first_match(r'^# Changed by b2ct[^:]*: (\["DATASTORE_LOCATION".*)', oned_conf)
+    if not note:
+        return present
+    return str(json.loads(note)[1] or state.DATASTORES).strip('"')
+
+
+def _nfs_mounts(mounts: "list[dict[str, str]]") -> "Iterator[Edit]":
+    mounted = state.mounts("nfs", "nfs4")
+    for mount in mounts:
+        old = mounted.get(mount["path"], mount["source"])
+        if old != mount["source"]:
+            setting = ("nfs", mount.get("name", "NAME"), "source")
+            yield Edit(setting, old, mount["source"], f"the mount at {mount['path']}")
+
+
+BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
+    "hostname": _hostname,
+    "groups": _groups,
+    "pair_engine": _pair_engine,
+    "heartbeat_links": _heartbeat_links,
+    "pair_volumes": _pair_volumes,
+    "drbd_resources": _drbd_resources,
+    "cluster_name": _cluster_name,
+    "cluster_members": _cluster_members,
+    "san": _san,
+    "galera_name": _galera_name,
+    "db_backend": _db_backend,
+    "datastore_location": _datastore_location,
+    "nfs_mounts": _nfs_mounts,
+}

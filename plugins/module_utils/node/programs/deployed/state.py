@@ -1,0 +1,210 @@
+"""What a node runs, read from the services' own files, which every release has written."""
+
+import hashlib
+import os
+import re
+import subprocess
+from pathlib import Path
+from xml.etree.ElementTree import Element
+
+from ...user_text import UnreadableError, printable, read_xml
+
+DATASTORES = "/var/lib/one/datastores"
+#: The end of b2ct's corosync.conf. Debian's package starts Corosync with a file of its own.
+_OUR_COROSYNC = "no\n    timestamp: off\n}"
+_MOST_LISTED = 10
+
+
+def at(path: str) -> Path:
+    """Return a path of the node, which in tests is a folder."""
+    return Path(os.environ.get("B2CT_NODE_ROOT", "/"), path.lstrip("/"))
+
+
+def read(pattern: str) -> str:
+    """Return the text of all files that match a pattern."""
+    return "".join(_text(file) for file in sorted(at("/").glob(pattern.lstrip("/"))))
+
+
+def _text(file: Path) -> str:
+    try:
+        return file.read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""
+
+
+def first_match(pattern: str, text: str) -> str:
+    """Return the group of a pattern's first match, or an empty text."""
+    match = re.search(pattern, text, re.MULTILINE)
+    return match.group(1) if match else ""
+
+
+def _runs(program: str) -> bool:
+    processes = at("/proc").glob("[0-9]*")
+    return any(_text(process / "comm").strip() == program for process in processes)
+
+
+def _output(*argv: str) -> "tuple[int, str]":
+    limited = ["timeout", "--signal=KILL", "20", *argv]  # shared storage may hang
+    done = subprocess.run(
+        limited, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, cwd="/", check=False
+    )
+    return done.returncode, done.stdout.decode(errors="replace")
+
+
+def _find(folder: str, *tests: str) -> "tuple[int, str]":
+    # An NFS server may refuse root.
+    as_owner = ["runuser", "-u", "oneadmin", "--"] if "\noneadmin:" in read("/etc/passwd") else []
+    return _output(*as_owner, "find", "-L", str(at(folder)), *tests)
+
+
+def is_empty(folder: str) -> bool:
+    """Whether a datastore folder is known to have no files but those of OpenNebula's probes."""
+    skipped = ("-name", "lost+found", "-prune", "-o", "!", "-name", ".monitor")
+    code, file = _find(folder, *skipped, "!", "-type", "d", "-print", "-quit")
+    return not file and (code == 0 or (code == 1 and not at(folder).exists()))
+
+
+def vms(folder: str = DATASTORES) -> str:
+    """Return the VMs that run here, or else those with files here, such as ``VMs 3, 4``."""
+    names = "\n".join(file.name for file in at("/run/libvirt/qemu").glob("one-*.xml"))
+    ids = re.findall(r"one-(\d+)\.xml", names)
+    if not ids:
+        _, files = _find(folder, "-mindepth", "3", "-maxdepth", "3")
+        ids = re.findall(r"/\d+/(\d+)/(?:disk|deployment)\.\d+$", files, re.MULTILINE)
+    return vm_list(ids)
+
+
+def vm_list(ids: "list[str]") -> str:
+    """Return some VM IDs for a message; an empty text for none."""
+    ordered = sorted(set(ids), key=int)
+    shown = ", ".join(ordered[:_MOST_LISTED])
+    more = f" ({len(ordered)} in all)" if len(ordered) > _MOST_LISTED else ""
+    return shown and f"{'VMs' if len(ordered) > 1 else 'VM'} {shown}{more}"
+
+
+def hostname() -> str:
+    """Return the kernel's host name."""
+    return read("/proc/sys/kernel/hostname").strip()
+
+
+def etc_hosts() -> "dict[str, str]":
+    """Return the first address of each name in /etc/hosts."""
+    rows = [line.partition("#")[0].split() for line in read("/etc/hosts").splitlines()]
+    return {name: row[0] for row in reversed(rows) for name in row[1:]}
+
+
+def mounts(*types: str) -> "dict[str, str]":
+    """Return the sources of the mounted file systems of some types, by mount point."""
+    rows = [line.split() for line in read("/proc/mounts").splitlines()]
+    return {row[1]: printable(row[0]) for row in rows if row[2] in types}
+
+
+def ca_key() -> str:
+    """Return a digest of the CA's key, if this node has one."""
+    key = read("/etc/b2ct/ca/key.pem")
+    return key and hashlib.sha256(key.encode()).hexdigest()
+
+
+def is_site_ca() -> bool:
+    """Whether this is a control node whose CA is the trusted one."""
+    is_trusted = read("/etc/b2ct/ca/ca.pem").strip() == read("/etc/b2ct/tls/ca.pem").strip()
+    return bool(ca_key()) and is_trusted and at("/etc/b2ct/tls/opennebula").exists()
+
+
+def has_cloud() -> bool:
+    """Whether the files of oned's first start are here."""
+    return os.path.exists(at("/var/lib/one/.one/oneflow_auth"))  # noqa: PTH110 - Path may raise
+
+
+def runs_oned() -> bool:
+    """Whether oned runs here, or will after the next boot."""
+    enabled = at("/etc/systemd/system/multi-user.target.wants/opennebula.service").is_symlink()
+    return has_cloud() and (enabled or _runs("oned"))
+
+
+def database() -> str:
+    """Return ``single`` or ``galera`` if MariaDB has tables of OpenNebula here."""
+    if not any(at("/").glob("var/lib/mysql/opennebula/*.frm")):
+        return ""
+    return "galera" if at("/var/lib/mysql/galera.cache").exists() else "single"
+
+
+def has_batch_homes() -> bool:
+    """Whether this node exports home directories in which users have stored something."""
+    exports = bool(read("/etc/exports.d/b2ct-batch.exports"))
+    return exports and any(at("/srv/batch").glob("*/[!.]*"))
+
+
+def heartbeat_conf() -> str:
+    """Return ha.cf, if it is b2ct's and Heartbeat runs."""
+    text = read("/etc/ha.d/ha.cf")
+    return text if "external/b2ct" in text and _runs("heartbeat") else ""
+
+
+def corosync_conf() -> str:
+    """Return corosync.conf, if it is b2ct's and Corosync runs."""
+    text = read("/etc/corosync/corosync.conf")
+    return text if _OUR_COROSYNC in text and _runs("corosync") else ""
+
+
+def corosync_members() -> "dict[str, tuple[int, list[str]]]":
+    """Return ID and addresses of each member in corosync.conf, also while Corosync is stopped."""
+    text = read("/etc/corosync/corosync.conf")
+    blocks = re.findall(r"node \{\s+name: (\S+)\s+nodeid: (\d+)([^}]*)", text)
+    return {name: (int(number), re.findall(r"_addr: (\S+)", rest)) for name, number, rest in blocks}
+
+
+def pacemaker_resources() -> "dict[str, dict[str, str]]":
+    """Return the parameters of each resource. A stopped member's copy may be old: it has none."""
+    try:
+        cib = read_xml(corosync_conf() and read("/var/lib/pacemaker/cib/cib.xml"))
+    except UnreadableError:
+        return {}
+    return {resource.get("id", ""): _parameters(resource) for resource in cib.iter("primitive")}
+
+
+def _parameters(resource: Element) -> "dict[str, str]":
+    pairs = resource.findall("instance_attributes/nvpair")
+    return {pair.get("name", ""): pair.get("value", "") for pair in pairs}
+
+
+def pair_engine() -> str:
+    """Return the engine that runs the HA pair, if any."""
+    if heartbeat_conf():
+        return "heartbeat"
+    return "pacemaker" if "b2ct-address" in pacemaker_resources() else ""
+
+
+def pair_mounts() -> "dict[str, tuple[str, str]]":
+    """Return mount point and file system of each volume of a running HA pair."""
+    if heartbeat_conf():
+        pattern = r"drbddisk::(\S+) \S*Filesystem::[^:]+::(\S+)::(\w+)"
+        volumes = re.findall(pattern, read("/etc/ha.d/haresources"))
+        return {name: (mount, filesystem) for name, mount, filesystem in volumes}
+    return {
+        name[len("b2ct-fs-") :]: (parameters.get("directory", ""), parameters.get("fstype", ""))
+        for name, parameters in pacemaker_resources().items()
+        if name.startswith("b2ct-fs-")
+    }
+
+
+def drbd_minors() -> "dict[str, int]":
+    """Return the minor of each configured DRBD resource."""
+    pattern = r"^resource (\S+) \{\s+device /dev/drbd(\d+);"
+    resources = re.findall(pattern, read("/etc/drbd.d/*.res"), re.MULTILINE)
+    return {name: int(minor) for name, minor in resources}
+
+
+def drbd_node_ids() -> "dict[str, int]":
+    """Return DRBD 9's ID of each host, which the volumes' metadata record."""
+    hosts = re.findall(r"on (\S+) \{[^}]*node-id (\d+);", read("/etc/drbd.d/*.res"))
+    return {name: int(number) for name, number in hosts}
+
+
+def has_drbd_data(resources: "list[dict[str, str]]") -> bool:
+    """Whether DRBD is set up, or its volumes have survived a reinstallation."""
+    if drbd_minors():
+        return True
+    disks = [str(at(resource["disk"])) for resource in resources]
+    listing = ("wipefs", "--no-act", "--noheadings", "--output", "TYPE")
+    return any("drbd" in _output(*listing, disk)[1].split() for disk in disks)

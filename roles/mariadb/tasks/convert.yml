@@ -1,0 +1,29 @@
+---
+# Fatal for all servers: without the dump, none of them is configured for Galera.
+- name: Dump the single server's database
+  any_errors_fatal: true
+  when: __mariadb_held.kind == 'standalone' and __mariadb_held.cloud
+  block:
+    # After an interrupted conversion, a stopped server would wait for a cluster. That run has made the dump.
+    - name: Check whether the server is configured for Galera
+      ansible.builtin.command:
+        argv: [grep, --quiet, --no-messages, ^wsrep-on, "{{ __mariadb_configuration }}"]
+      register: __mariadb_converted
+      changed_when: false  # it only reads
+      failed_when: false  # an adopted server has no such file
+      check_mode: false
+
+    - name: Install the program that dumps it
+      ansible.builtin.import_tasks: backup_programs.yml
+
+    - name: Start the single server
+      ansible.builtin.systemd_service:
+        name: "{{ __mariadb_service }}"
+        state: started
+      when: __mariadb_converted.rc != 0
+
+    - name: Dump the database before it becomes a cluster
+      ansible.builtin.command:
+        argv: [/usr/local/sbin/b2ct-database-backup, before-galera]
+      changed_when: true  # it writes a dump
+      when: __mariadb_converted.rc != 0
