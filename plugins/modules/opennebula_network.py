@@ -14,6 +14,11 @@ description:
     ranges.
   - An address range is identified by its type and first address. Its size and other attributes
     are changed in place; missing ranges are added.
+  - Refuses to change the driver or the bridge while NICs use the network, except between C(fw),
+    C(bridge) and C(dummy). Also refuses a range that would lose leases, and a bridge or VLAN
+    interface that another network uses in another way.
+  - A change from C(802.1Q) or C(vxlan) to one of those drivers clears C(PHYDEV), C(VLAN_ID) and
+    C(MTU), and the reverse change resets the bridge, unless the task sets them.
 author:
   - The b2ct maintainers
 extends_documentation_fragment:
@@ -38,6 +43,11 @@ options:
   vlan_id:
     description: VLAN ID; C(automatic) lets oned choose one when it creates the network.
     type: str
+  reserved_ids:
+    description: VLAN IDs that are used otherwise. The module fails if oned has chosen one of them.
+    type: list
+    elements: int
+    default: []
   security_groups:
     description:
       - Names of all security groups of the network. Not changed when omitted; a new network has
@@ -96,7 +106,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
@@ -104,6 +114,10 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
     WAITING,
     Plan,
     run,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_changes import (
+    Change,
+    unchanged,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.ranges import Ranges
 
@@ -144,6 +158,29 @@ class Network(Clustered):
         if "AR" in requested:
             raise OneError("template contains AR", "write its ranges into address_ranges")
         return requested
+
+    def requested_changes(self, element: Element) -> dict[str, Any]:
+        return {**self._change(element).resets(), **self.requested_template()}
+
+    def plan(self, element: Element | None) -> Plan:
+        plan = super().plan(element)
+        change = self._change(element)
+        ranges = Ranges(self.label, self.params).requested
+        refused = change.refusals(ranges, self.params["reserved_ids"])
+        # Networks that share a bridge are changed one by one; opennebula_record compares them all.
+        if change.is_new or change.is_automatic or change.before.bridge != change.after.bridge:
+            others = unchanged(self.directory.every(self.noun))
+            refused += change.collisions(one for one in others if one.before != change.before)
+        if refused:
+            raise OneError(refused[0].message, refused[0].hint)
+        return plan
+
+    def _change(self, element: Element | None) -> Change:
+        names = self.params["clusters"] or ()
+        known = self.directory.every("cluster") if names else ()
+        ids = {text_of(cluster, "NAME"): number_of(cluster, "ID") for cluster in known}
+        clusters = [ids.get(name, -1) for name in names]
+        return Change(self.params["name"], element, self.requested_template(), clusters)
 
     def refuse(self, element: Element) -> None:
         failure = self.failed(element)
@@ -189,6 +226,7 @@ def main() -> None:
             "bridge": {"type": "str"},
             "phydev": {"type": "str"},
             "vlan_id": {"type": "str"},
+            "reserved_ids": {"type": "list", "elements": "int", "default": []},
             "security_groups": {"type": "list", "elements": "str"},
             "address_ranges": {"type": "list", "elements": "dict"},
             "purge_address_ranges": {"type": "bool", "default": False},

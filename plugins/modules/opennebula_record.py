@@ -16,6 +16,8 @@ description:
     memberships and address ranges. It fails for a range that is in use, for one that would overlap
     that of another network, for an image that has the data of another cloud image, and for an ACL
     rule that would replace one of somebody else.
+  - It fails for the changes that M(b2ct.cloud.opennebula_network) refuses, and for networks that
+    would be joined after all changes.
   - It also disables banned users whom somebody has enabled.
   - Afterwards, it enables the users that it has disabled and that are listed again.
 author:
@@ -29,6 +31,16 @@ options:
     required: true
   vlan_ids:
     description: The VLAN ID of each network in O(objects), or an empty text.
+    type: list
+    elements: str
+    default: []
+  phydevs:
+    description: The attribute C(PHYDEV) of each network in O(objects), or an empty text.
+    type: list
+    elements: str
+    default: []
+  bridges:
+    description: The attribute C(BRIDGE) of each network in O(objects), or an empty text.
     type: list
     elements: str
     default: []
@@ -64,7 +76,11 @@ from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import conflicts, lost
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
+    conflicts,
+    lost,
+    network_changes,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     CONNECTION,
     Step,
@@ -88,11 +104,13 @@ def _before(compared: Comparison, warn: Callable[[str], None]) -> Iterator[Step]
     yield from _renewed_bans(compared.pools)
     for words in compared.pools.left_out.values():
         warn(words)
+    refusals = network_changes.refusals(compared.pools, compared.objects("network"))
     problems = [
         *conflicts.used_ranges(compared),
         *conflicts.overlaps(compared, new=True),
         *conflicts.other_origins(compared),
         *conflicts.foreign_rules(compared),
+        *(f"{refusal.message}: {refusal.hint}" for refusal in refusals),
     ]
     if problems:
         raise OneError("\n".join(problems))
@@ -140,6 +158,8 @@ def main() -> None:
     options = {
         "objects": {"type": "dict", "required": True},
         "vlan_ids": {"type": "list", "elements": "str", "default": []},
+        "phydevs": {"type": "list", "elements": "str", "default": []},
+        "bridges": {"type": "list", "elements": "str", "default": []},
         "moment": {"type": "str", "choices": ["before", "after"], "required": True},
         **{key: option for key, option in CONNECTION.items() if key != "state"},
     }
@@ -150,8 +170,10 @@ def main() -> None:
         unknown = sorted(set(lists) - set(LISTS))
         if unknown:
             raise OneError(f"objects has the key {unknown[0]!r}", f"known are {', '.join(LISTS)}")
-        for network, vlan in zip(lists.get("networks", ()), params["vlan_ids"]):
-            network["attributes"] = {"VLAN_ID": vlan}
+        for option, key in (("vlan_ids", "VLAN_ID"), ("phydevs", "PHYDEV"), ("bridges", "BRIDGE")):
+            for network, value in zip(lists.get("networks", ()), params[option]):
+                if value:
+                    network.setdefault("attributes", {})[key] = value
         client = connect(
             params["endpoint"], params["auth_file"], params["ca_file"], params["timeout"]
         )

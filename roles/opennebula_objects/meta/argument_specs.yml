@@ -71,7 +71,9 @@ argument_specs:
       opennebula_objects_networks:
         type: list
         elements: dict
-        description: Virtual networks, each with name, vn_mad, bridge, clusters, security_groups, ranges, owner, group, mode and attributes.
+        description:
+          - Virtual networks, each with name, vn_mad, bridge, clusters, security_groups, ranges, owner, group, mode and attributes.
+          - The role fails if the automatic VLAN ID of a network is in its list reserved_ids.
       opennebula_objects_images:
         type: list
         elements: dict

@@ -41,6 +41,7 @@
     name: "{{ item.name }}"
     vn_mad: "{{ item.vn_mad | default(omit) }}"
     bridge: "{{ item.bridge | default(omit) }}"
+    reserved_ids: "{{ item.reserved_ids | default(omit) }}"
     clusters: "{{ item.clusters | default(omit) }}"
     security_groups: "{{ item.security_groups | default(omit) }}"
     address_ranges: "{{ item.ranges | default(omit) }}"
