@@ -17,6 +17,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
 
 from b2ct.changes.nodes import Nodes
+from b2ct.derived.datastores import datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
 from b2ct.model.clusters.ceph import CONFIGURATION
@@ -117,6 +118,7 @@ def _datastores(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
         store = stores.get(wanted["name"])
         if store is None:
             continue
+        yield from _reordered(site, stores, wanted)
         requested = _requested(wanted)
         yield from _ceph_cluster(site, store, requested)
         if not datastore_changes.guarded_changes(store, requested):
@@ -125,6 +127,25 @@ def _datastores(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
         for change in datastore_changes.strandings(store, requested, vms):
             setting = _datastore_setting(site, wanted["name"], change.key)
             yield Edit(setting, change.old, change.new, change.users)
+
+
+def _reordered(site: Site, stores: Mapping[str, Element], wanted: Variables) -> Iterator[Edit]:
+    """The position of a datastore is taken for its ID, which decides whether it is on a mount."""
+    name = wanted["name"]
+    declared = datastores(site)
+    is_derived = name in declared and wanted.get("update_tm_mad") == "while_unused"
+    if not is_derived or wanted["tm_mad"] == text_of(stores[name], "TM_MAD"):
+        return
+    mounts = [export.mount for export in site.nfs.values()]
+    if site.san:
+        mounts.append(site.san.filesystem.mount)
+    if declared[name].folder not in mounts:
+        return
+    number = declared[name].number
+    for other in (declared.keys() & stores.keys()) - {name}:
+        if number_of(stores[other], "ID") == number:
+            new = f"{name} in the position of ID {number}"
+            yield Edit(("opennebula", "datastores"), other, new, declared[name].folder)
 
 
 def _requested(datastore: Variables) -> dict[str, Any]:

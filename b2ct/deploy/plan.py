@@ -37,7 +37,7 @@ _RESTARTING = frozenset({"reboot", "pacemaker_configuration"})
 _DATA = frozenset(
     {
         *("filesystem", "parted", "lvg", "lvol", "mdadm", "mysql_db", "mysql_user"),
-        *("drbd", "luks_device", "gluster_volume", "san_volume"),
+        *("drbd", "luks_device", "gluster_volume", "san_volume", "sbd_disks"),
     }
 )
 

@@ -109,8 +109,10 @@ def balanced_services(site: Site) -> tuple[BalancedService, ...]:
     section = site.lvs
     if section is None or not set(section.directors) <= set(site.resolved):
         return ()
+    kinds = {name: list(LvsKind).index(service.kind) for name, service in section.services.items()}
+    marked = sorted(kinds, key=lambda name: (kinds[name], name))
     found = []
-    for position, (name, service) in enumerate(section.services.items()):
+    for name, service in section.services.items():
         network = network_of(site, service.address)
         address = site.networks[network].service_addresses[service.address] if network else None
         port = service.port or default_port(site, service.kind)
@@ -126,7 +128,7 @@ def balanced_services(site: Site) -> tuple[BalancedService, ...]:
                 port,
                 tuple(server for server in servers if server is not None),
                 health_check(service),
-                FIRST_MARK + position,
+                FIRST_MARK + marked.index(name),
             )
         )
     return tuple(found)

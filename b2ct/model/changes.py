@@ -95,7 +95,7 @@ DECLARED: Final[dict[OnChange, list[str]]] = {
     _fixed("NFS mounts"): _in("nfs.NAME", "source mount"),
     _fixed("The datastore directory"): ["opennebula.settings.DATASTORE_LOCATION"],
     _fixed("Datastores"): [
-        *_in("ceph", "pool fsid"),
+        "opennebula.datastores", *_in("ceph", "pool fsid"),
         *_in(_DATASTORE, "type ds_mad tm_mad"),
         *_in(f"{_DATASTORE}.attributes", "POOL_NAME ISCSI_HOST GLUSTER_VOLUME LVM_THIN_ENABLE"),
         *_in(f"{_DATASTORE}.attributes", "NFS_AUTO_ENABLE NFS_AUTO_HOST NFS_AUTO_PATH RSYNC_HOST"),

@@ -59,14 +59,13 @@ def play(case, hosts):
     variables = {"mariadb_galera": True, "mariadb_galera_servers": dict.fromkeys(hosts, "")}
     verdict = {"msg": "VERDICT {{ inventory_hostname }} {{ ansible_failed_result.msg }}"}
     seed = {"msg": "SEED {{ inventory_hostname }} {{ __mariadb_seed | default(None) }}"}
+    block = [{"import_role": guard}, {"debug": seed}]
     return {
         "hosts": hosts,
         "gather_facts": False,
         "vars": variables | CASES[case][1],
         "environment": {"DATA": "{{ __mariadb_data }}"},
-        "tasks": [
-            {"block": [{"import_role": guard}, {"debug": seed}], "rescue": [{"debug": verdict}]}
-        ],
+        "tasks": [{"block": block, "rescue": [{"debug": verdict}]}],
     }
 
 

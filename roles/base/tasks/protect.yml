@@ -1,8 +1,15 @@
 ---
-# Fatal for all nodes: the others would rewrite their firewalls and /etc/hosts.
-- name: Refuse a host name or firewall that would cut off VMs or split a cluster
+- name: Compare host name and clusters with what is deployed
   b2ct.cloud.deployed:
     hostname: "{{ base_hostname }}"
     groups: "{{ __base_groups if __base_of_site else omit }}"
     heartbeat_links: "{{ pair_heartbeat_links | default(omit, true) }}"
+  register: __base_deployed
+  failed_when: false  # with any_errors_fatal here, an unreachable node would end the run, too
+
+# Fatal for all nodes: the others would rewrite their firewalls and /etc/hosts.
+- name: Refuse a change that would cut off VMs or split a cluster
+  ansible.builtin.fail:
+    msg: "{{ __base_deployed.msg }}"
+  when: __base_deployed.has_cloud is not defined
   any_errors_fatal: true

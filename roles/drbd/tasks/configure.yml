@@ -32,7 +32,7 @@
     group: root
     mode: "0600"
     validate: drbdadm --config-file %s dump
-  loop: "{{ drbd_resources }}"
+  loop: "{{ __drbd_resources }}"
   loop_control:
     label: "{{ item.name }}"
   diff: false

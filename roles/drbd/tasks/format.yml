@@ -43,7 +43,7 @@
 
 - name: Check whether the volume has a file system already
   ansible.builtin.command:
-    argv: [blkid, --probe, "/dev/drbd{{ __drbd_minors[__drbd_new.item.name] }}"]
+    argv: [blkid, --probe, "/dev/drbd{{ __drbd_new.item.minor }}"]
   register: __drbd_probed
   changed_when: false  # it only looks
   # 2: no file system was found. Existing data are never overwritten. An earlier run may have stopped right after it formatted the volume.
@@ -51,7 +51,7 @@
 
 - name: Create the file system
   ansible.builtin.command:
-    argv: ["mkfs.{{ __drbd_new.item.filesystem }}", -q, "/dev/drbd{{ __drbd_minors[__drbd_new.item.name] }}"]
+    argv: ["mkfs.{{ __drbd_new.item.filesystem }}", -q, "/dev/drbd{{ __drbd_new.item.minor }}"]
   changed_when: true  # there was none
   tags: [risk_data]
   when: ansible_check_mode or __drbd_probed.rc == 2
@@ -64,7 +64,7 @@
       - -c
       - '! selinuxenabled 2>/dev/null || unshare --mount sh -ec "$0" "$@"'
       - 'mount -o X-mount.mkdir "$0" "$1"; restorecon -R "$1/"; umount "$1"'
-      - /dev/drbd{{ __drbd_minors[__drbd_new.item.name] }}
+      - /dev/drbd{{ __drbd_new.item.minor }}
       - "{{ __drbd_new.item.mount }}"
   changed_when: true  # a new file system has none
 

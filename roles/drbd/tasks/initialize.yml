@@ -3,7 +3,7 @@
 - name: Wait for the state of the other machine's copy
   ansible.builtin.command:
     argv: [drbdadm, dstate, "{{ item.name }}"]
-  loop: "{{ drbd_resources }}"
+  loop: "{{ __drbd_resources }}"
   loop_control:
     label: "{{ item.name }}"
   register: __drbd_states

@@ -13,7 +13,11 @@ __drbd_states_of_both: "{{ [hostvars[__drbd_peer.host].__drbd_deployed | default
 __drbd_minors: >-
   {{ drbd_resources | items2dict(key_name='name', value_name='minor')
      | b2ct.cloud.keep_numbers(__drbd_states_of_both | map(attribute='drbd_minors', default={}) | list | combine) }}
-__drbd_ports: "{{ dict(drbd_resources | map(attribute='minor') | map('int') | zip(drbd_resources | map(attribute='port'))) }}"
+__drbd_slots: "{{ drbd_resources | map('dict2items') | map('selectattr', 'key', 'in', ['minor', 'port']) | map('list') | map('items2dict') | list }}"
+__drbd_slot_of_minor: "{{ dict(drbd_resources | map(attribute='minor') | map('int') | zip(__drbd_slots)) }}"
+__drbd_resources: >-
+  {{ drbd_resources | zip(drbd_resources | map(attribute='name') | map('extract', __drbd_minors) | map('extract', __drbd_slot_of_minor))
+     | map('list') | map('combine') | list }}
 __drbd_node_ids: >-
   {{ dict(drbd_nodes | map(attribute='name') | zip([0, 1]))
      | b2ct.cloud.keep_numbers(__drbd_states_of_both | map(attribute='drbd_node_ids', default={}) | list | combine

@@ -1,7 +1,6 @@
 ---
-# Fatal for all servers: without the dump, none of them is configured for Galera.
+# If the dump fails, this server leaves the play, and the others refuse to bootstrap without it.
 - name: Dump the single server's database
-  any_errors_fatal: true
   when: __mariadb_held.kind == 'standalone' and __mariadb_held.cloud
   block:
     # After an interrupted conversion, a stopped server would wait for a cluster. That run has made the dump.

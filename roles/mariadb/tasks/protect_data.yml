@@ -38,7 +38,6 @@
       b2ct.cloud.deployed:
         galera_name: "{{ mariadb_galera_name }}"
       when: __mariadb_held.primary
-      any_errors_fatal: true
 
     - name: Choose the server from which a new cluster starts
       ansible.builtin.set_fact:

@@ -12,7 +12,7 @@
   block:
     - name: Find the nodes that a front-end has used
       b2ct.cloud.peer:
-        path: /var/lib/one/.ssh/known_hosts
+        path: "{{ __opennebula_frontend_peer_file }}"
         close: "{{ opennebula_frontend_peers | length > 60 and item not in ansible_play_hosts_all }}"
       delegate_to: "{{ item }}"
       loop: "{{ opennebula_frontend_peers }}"

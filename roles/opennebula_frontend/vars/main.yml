@@ -68,3 +68,5 @@ __opennebula_frontend_pci:
   any: '^:filter:.*(?:\n(?:[ \t]*(?:#.*)?\n)*[ \t]*- .*)*'
   own: "^:filter: .* # b2ct: passthrough$"
 __opennebula_frontend_recovered_hosts: "{{ opennebula_frontend_fenced_hosts + opennebula_frontend_cluster_hosts + opennebula_frontend_lvm_hosts }}"
+# Each node of a cloud has it.
+__opennebula_frontend_peer_file: /var/lib/one/.ssh/known_hosts

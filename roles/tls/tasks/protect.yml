@@ -1,7 +1,7 @@
 ---
 - name: Check whether this machine has the key of a CA
   ansible.builtin.stat:
-    path: /etc/b2ct/ca/key.pem
+    path: "{{ __tls_key_file }}"
     get_checksum: false
   register: __tls_own_key
   when: not __tls_is_authority

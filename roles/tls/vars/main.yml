@@ -9,3 +9,4 @@ __tls_certificate_known: >-
   {{ __tls_made.stdout is defined and (__tls_made.stdout | from_json).certificate != '' }}
 __tls_authority_certificates: "{{ tls_certificates | rejectattr('certificate', 'defined') }}"
 __tls_admin_certificates: "{{ tls_certificates | selectattr('certificate', 'defined') }}"
+__tls_key_file: /etc/b2ct/ca/key.pem

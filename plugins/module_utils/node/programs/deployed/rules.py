@@ -36,6 +36,9 @@ def _hostname(new: str) -> "Iterator[Edit]":
         return
     old_name, _, old_domain = old.lower().partition(".")
     new_name, _, new_domain = new.lower().partition(".")
+    known = state.etc_hosts()
+    if new_name in known and old_name not in known:  # the node was renamed by hand, not in site.yml
+        return
     pair = state.pair_engine() and _PAIR
     if old_name != new_name:
         used_by = state.vms() or pair or (state.corosync_conf() and _CLUSTER)
@@ -60,6 +63,8 @@ def _groups(groups: "list[str]") -> "Iterator[Edit]":
         yield Edit(("cluster", "nodes"), "member", "no member", _CLUSTER)
     elif "san" not in groups:
         yield from _san({"driver": "none"})
+    if "control" not in groups and state.runs_oned():
+        yield Edit(("nodes", THIS_NODE, "roles"), "control", "other roles", "oned")
 
 
 def _heartbeat_links(links: "list[dict[str, str]]") -> "Iterator[Edit]":
@@ -159,7 +164,7 @@ def _datastore_location(new: str) -> "Iterator[Edit]":
 
 
 def _without_setting(oned_conf: str, present: str) -> str:
-    """Return DATASTORE_LOCATION after the module oned_conf has undone its change, if it made one."""
+    """Return DATASTORE_LOCATION after the module oned_conf has undone its own change, if any."""
     note = state.first_match(r'^# Changed by b2ct[^:]*: (\["DATASTORE_LOCATION".*)', oned_conf)
     if not note:
         return present

@@ -1,0 +1,157 @@
+"""A deployed site whose nodes are folders, with the files that the roles' templates give them."""
+
+from __future__ import annotations
+
+import copy
+import json
+import shutil
+from pathlib import Path
+from typing import Any
+
+import yaml
+from jinja2 import ChainableUndefined, Environment
+
+from b2ct.inventory import inventory
+from b2ct.load import load_site
+from tests.unit.deploy.conftest import ROOT
+from tests.unit.deploy.folder_node import Node
+
+REFERENCE = yaml.safe_load((ROOT / "inventories/reference/site.yml").read_text())
+STORES = "/var/lib/one/datastores"
+
+
+def pair_site(engine: str = "heartbeat") -> dict[str, Any]:
+    """Return the reference site: an HA pair, and two hypervisors with GFS2."""
+    data = copy.deepcopy(REFERENCE)
+    data["opennebula"] = {"version": "7.4"}
+    data["ha"]["engine"] = engine
+    return data
+
+
+def small_site() -> dict[str, Any]:
+    """Return a site with a front-end, a spare control node and two hypervisors."""
+    data = pair_site()
+    for section in ("ha", "cluster", "san", "squid", "rocci"):
+        del data[section]
+    for name in ("control1", "control2"):
+        data["nodes"][name]["roles"] = ["control"]
+        del data["nodes"][name]["volumes"]
+    return data
+
+
+def render(role: str, file: str, variables: dict[str, Any]) -> str:
+    environment = Environment(trim_blocks=True, undefined=ChainableUndefined)
+    environment.filters["comment"] = lambda _: "# Ansible managed"
+    environment.tests["version"] = lambda *_: True  # DRBD 9
+    template = (ROOT / "roles" / role / "templates" / f"{file}.j2").read_text()
+    return environment.from_string(template).render(variables) + "\n"
+
+
+def cib(resources: dict[str, dict[str, str]]) -> str:
+    primitives = ""
+    for name, parameters in resources.items():
+        pairs = "".join(f'<nvpair name="{key}" value="{it}"/>' for key, it in parameters.items())
+        primitives += f'<primitive id="{name}"><instance_attributes>{pairs}</instance_attributes>'
+        primitives += "</primitive>"
+    return f"<cib><configuration><resources>{primitives}</resources></configuration></cib>"
+
+
+class DeployedSite:
+    """A server keeps its folder when its node is renamed, because it is found by its address."""
+
+    def __init__(self, folder: Path, data: dict[str, Any]) -> None:
+        self.folder = folder
+        self.data = data
+        self._servers: dict[str, Node] = {}
+        self.variables: dict[str, Any] = {"opennebula_objects_auth_file": str(folder / "none")}
+        self.save()
+
+    def node(self, name: str) -> Node:
+        address = self.data["nodes"][name]["addresses"]["service"]
+        if address not in self._servers:
+            self._servers[address] = Node(self.folder.parent / "nodes" / address)
+            self._servers[address].write("proc/sys/kernel/hostname", f"{name}\n")
+        return self._servers[address]
+
+    def reinstall(self, name: str) -> None:
+        shutil.rmtree(self._servers.pop(self.node(name).root.name).root)
+        self.node(name)
+
+    def save(self) -> None:
+        (self.folder / "site.yml").write_text(yaml.safe_dump(self.data, sort_keys=False))
+        (self.folder / "host_vars").mkdir(exist_ok=True)
+        for name in self.data["nodes"]:
+            own = {"ansible_python_interpreter": self.node(name).python, **self.variables}
+            (self.folder / f"host_vars/{name}.yml").write_text(json.dumps(own))
+
+    def edit(self, setting: str, value: Any) -> None:
+        """Set a dotted setting; None removes it."""
+        *sections, key = setting.split(".")
+        section = self.data
+        for name in sections:
+            section = section.setdefault(name, {})
+        section[key] = value
+        if value is None:
+            del section[key]
+
+    def list_first(self, name: str) -> None:
+        self.data["nodes"] = {name: self.data["nodes"][name], **self.data["nodes"]}
+
+    def rename(self, old: str, new: str) -> None:
+        self.data["nodes"][new] = self.data["nodes"].pop(old)
+
+    def stop_clusters(self) -> None:
+        for server in self._servers.values():
+            (server.root / "proc/7/comm").unlink(missing_ok=True)
+
+    def deploy(self) -> DeployedSite:
+        """Write what a deployment leaves, with control1 as the front-end and VM 7 on node1."""
+        self.save()
+        described = inventory(load_site(self.folder))
+        lines = described.site_variables["base_hosts"]
+        for name, variables in described.host_variables.items():
+            node = self.node(name)
+            node.write("proc/sys/kernel/hostname", variables["base_hostname"])
+            node.write("etc/hosts", render("base", "etc/hosts", {"__base_lines_of_hosts": lines}))
+            node.write("etc/b2ct/tls/ca.pem", "the CA")
+            _write_clusters(node, {**variables, "__cluster_first": name})
+        _write_front_end(self.node("control1"))
+        self.node("node1").write(f"{STORES}/0/7/disk.0")
+        return self
+
+
+def _write_front_end(node: Node) -> None:
+    node.write("etc/b2ct/ca/ca.pem", "the CA")
+    node.write("etc/one/oned.conf", 'DB = [ BACKEND = "mysql",\n  SERVER = "localhost" ]\n')
+    for file in (
+        *("etc/b2ct/ca/key.pem", "etc/b2ct/tls/opennebula/cert.pem", f"{STORES}/1/image"),
+        *("var/lib/one/.one/oneflow_auth", "var/lib/mysql/opennebula/vm_pool.frm"),
+    ):
+        node.write(file)
+    node.write("proc/8/comm", "oned\n")
+
+
+def _write_clusters(node: Node, variables: dict[str, Any]) -> None:
+    for resource in variables.get("drbd_resources", ()):
+        own = {"item": resource, "__drbd_handlers_pacemaker": {}}
+        text = render("drbd", "etc/drbd.d/resource.res", variables | own)
+        node.write(f"etc/drbd.d/{resource['name']}.res", text)
+    if "pair_heartbeat_volumes" in variables:
+        for file in ("etc/ha.d/ha.cf", "etc/ha.d/haresources"):
+            node.write(file, render("pair_heartbeat", file, variables))
+        node.write("proc/7/comm", "heartbeat\n")
+    if "cluster_name" not in variables:
+        return
+    file = "etc/corosync/corosync.conf"
+    node.write(file, render("cluster", file, variables))
+    node.write("proc/7/comm", "corosync\n")
+    resources = {}
+    for volume in variables.get("pair_pacemaker_volumes", ()):
+        parameters = {"directory": volume["mount"], "fstype": volume["filesystem"]}
+        resources |= {"b2ct-address": {}, f"b2ct-fs-{volume['resource']}": parameters}
+    if mount := variables.get("san_mount"):
+        device = f"/dev/{variables['san_volume_group']}/{variables['san_filesystem']}"
+        resources["shared-files"] = {"device": device, "directory": mount}
+        node.write("proc/mounts", f"{device} {mount} gfs2 rw 0 0\n")
+        node.write(f"{mount}/0/7/disk.0")
+    node.write("var/lib/pacemaker/cib/cib.xml", cib(resources))

@@ -1,0 +1,340 @@
+"""`b2ct deploy` and `b2ct plan` compare site.yml with the nodes and oned before the first stage."""
+
+from __future__ import annotations
+
+import json
+import shutil
+
+import pytest
+
+from b2ct.deploy.run import Outcome, Runner
+from b2ct.remote.hosts import CommandResult, RemoteHosts
+from tests.oned import Oned
+from tests.oned.stage import Stage
+from tests.unit.deploy.deployed_site import STORES, DeployedSite, pair_site, small_site
+from tests.unit.opennebula.conftest import Cloud
+
+pytestmark = pytest.mark.slow
+CEPH = {"monitors": ["10.20.0.90"], "fsid": "11111111-2222-3333-4444-555555555555"}
+
+
+@pytest.fixture
+def refusal(b2ct, monkeypatch):
+    """Return a function that deploys one stage, and returns the refusal; empty if Ansible began."""
+    begun = []
+    monkeypatch.setattr(Runner, "prepare", lambda *_: None)
+    monkeypatch.setattr(Runner, "run", lambda *_: begun.append(True) or Outcome(()))
+    monkeypatch.setattr("b2ct.deploy.session.search_selected", lambda *_: None)
+
+    def deploy(deployed, *words):
+        deployed.save()
+        begun.clear()
+        done = b2ct("deploy", "--stage", "base", *words)
+        assert done.exit_code == (0 if begun else 2), (done.output, done.exception)
+        assert "is not compared" not in done.output
+        assert begun or "change-a-fixed-setting.md" in done.output, done.output
+        return "" if begun else done.output
+
+    return deploy
+
+
+@pytest.fixture
+def small(site):
+    return DeployedSite(site, small_site()).deploy()
+
+
+@pytest.fixture
+def cloud(small, tmp_path):
+    login = tmp_path / "one_auth"
+    login.touch(mode=0o600)
+    login.write_text("oneadmin:correct-horse\n")
+    with Oned(login) as oned:
+        small.variables["opennebula_objects_endpoint"] = oned.endpoint
+        small.variables["opennebula_objects_auth_file"] = str(login)
+        cloud = Cloud(oned, login)
+        cloud.stage = Stage(oned, "node1", "node2")
+        yield cloud
+
+
+@pytest.mark.parametrize("engine", ["", "heartbeat", "pacemaker"])
+def test_a_first_deploy_an_unchanged_one_and_reinstalled_nodes_pass(site, refusal, engine):
+    deployed = DeployedSite(site, pair_site(engine) if engine else small_site())
+    assert not refusal(deployed)
+    assert not refusal(deployed.deploy())
+    deployed.reinstall("node2")
+    # The other node of a pair has the data, even while its volumes are not mounted.
+    deployed.reinstall("control1" if engine else "control2")
+    assert not refusal(deployed)
+
+
+@pytest.mark.parametrize(
+    ("engine", "setting", "value", "expected"),
+    [
+        ("heartbeat", "ha.engine", "pacemaker", "heartbeat to pacemaker"),
+        ("pacemaker", "ha.engine", "heartbeat", "pacemaker to heartbeat"),
+        ("heartbeat", "ha.volumes.images.filesystem", "xfs", "ext4 to xfs"),
+        ("pacemaker", "ha.volumes.images.mount", STORES, f"/var/lib/one to {STORES}"),
+        ("pacemaker", "ha.links", ["service"], "10.21.0.11, 10.20.0.11 to 10.20.0.11"),
+        ("pacemaker", "site.name", "other", "reference-ha to other-ha"),
+        ("heartbeat", "cluster.name", "other", "reference to other"),
+        ("heartbeat", "san.filesystem.mount", f"{STORES}/0", f"{STORES} to {STORES}/0"),
+        ("heartbeat", "san.filesystem.name", "other", "one to other"),
+    ],
+)
+def test_an_edit_is_refused_while_the_cluster_runs(site, refusal, engine, setting, value, expected):
+    deployed = DeployedSite(site, pair_site(engine)).deploy()
+    deployed.edit(setting, value)
+    assert f"{setting} changes from {expected}" in refusal(deployed)
+    deployed.stop_clusters()
+    assert not refusal(deployed)
+
+
+def test_removed_sections_are_refused_with_only_one_hypervisor_selected(site, refusal):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.data = small_site()
+    output = refusal(deployed, "node2")
+    assert "ha.engine changes from heartbeat to none" in output
+    assert "cluster.nodes changes from member to no member" in output
+
+
+def test_clusters_that_b2ct_does_not_manage_are_left_alone(small, refusal):
+    small.node("node1").write("etc/corosync/corosync.conf", "totem { cluster_name: debian }")
+    small.node("node1").write("proc/7/comm", "corosync\n")
+    assert not refusal(small)
+
+
+def test_heartbeat_needs_one_link_that_stays(site, refusal):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.edit("ha.links", ["replica"])
+    assert not refusal(deployed)
+    deployed.deploy().edit("ha.links", ["service"])
+    assert "ha.links changes from eno2 to eno1" in refusal(deployed)
+
+
+def test_the_domain_is_fixed_only_where_drbd_knows_it(site, refusal):
+    deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
+    deployed.edit("site.domain", "new.example.org")
+    assert not refusal(deployed)
+    deployed.variables["base_hostname"] = "{{ inventory_hostname }}.new.example.org"
+    deployed.node("control1").write("proc/sys/kernel/hostname", "control1.cloud.example.org")
+    assert "site.domain changes from cloud.example.org to new.example.org" in refusal(deployed)
+
+
+def test_an_empty_gfs2_may_move(site, refusal):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    for name in ("node1", "node2"):
+        shutil.rmtree(deployed.node(name).root / f".{STORES}/0/7")
+        deployed.node(name).write(f"{STORES}/0/.monitor")
+    deployed.edit("san.filesystem.mount", f"{STORES}/0")
+    assert not refusal(deployed)
+
+
+def test_plan_shows_line_values_users_procedure_and_risk(site, b2ct):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.edit("ha.engine", "pacemaker")
+    deployed.save()
+    line = (site / "site.yml").read_text().splitlines().index("  engine: pacemaker") + 1
+    done = b2ct("plan", "--stage", "cache")
+    assert done.exit_code == 1
+    assert done.stdout.splitlines() == [
+        f"{site}/site.yml:{line}: ha.engine changes from heartbeat to pacemaker, but the old value"
+        " is in use by the running HA pair on control1 and the running HA pair on control2; this"
+        " is fixed while in use: see docs/how-to/change-a-fixed-setting.md, The HA pair  [data]",
+        "A deployment is refused. Highest risk: data (data may be lost).",
+    ]
+    plan = json.loads(b2ct("plan", "--json").stdout)
+    assert (plan["risk"], plan["settings"][0]["change_class"]) == ("data", "fixed")
+
+
+def test_another_first_control_node_is_refused_also_with_consent(small, refusal):
+    small.list_first("control2")
+    output = refusal(small, "node2", "--consent")
+    assert "from control1 to control2 as the first control node" in output
+    assert "mariadb.nodes changes from control1 to control2" in output
+
+
+def test_a_pair_in_another_order_keeps_its_ca(site, refusal):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.list_first("control2")
+    assert "in use by the site CA on control1" in refusal(deployed)
+    deployed.node("control2").write("etc/b2ct/ca/key.pem")  # as a restore does
+    assert not refusal(deployed)
+
+
+def test_a_stolen_ca_can_be_replaced(small, refusal):
+    shutil.rmtree(small.node("control1").root / "etc/b2ct/ca")
+    assert not refusal(small)
+
+
+def test_an_empty_cloud_is_refused_while_a_node_outside_the_run_has_vms(small, refusal):
+    small.edit("nodes.control1", None)
+    assert "in use by VM 7 on node1" in refusal(small, "control2")
+    shutil.rmtree(small.node("node1").root / f".{STORES}/0")
+    assert not refusal(small, "control2")
+
+
+def test_an_unreachable_front_end_is_not_taken_for_empty(small, refusal, monkeypatch):
+    run = RemoteHosts.run
+
+    def without_control1(hosts, name, *words, **options):
+        if name == "control1":
+            return CommandResult(-1, "", "No route to host")
+        return run(hosts, name, *words, **options)
+
+    monkeypatch.setattr(RemoteHosts, "run", without_control1)
+    assert not refusal(small, "node1")
+
+
+def test_galera_takes_one_database_in_any_order_and_keeps_its_name(small, refusal):
+    small.edit("mariadb", {"mode": "galera", "nodes": ["node1", "control2", "control1"]})
+    assert not refusal(small)
+    node = small.node("node1")
+    node.write("var/lib/mysql/opennebula/vm_pool.frm")
+    node.write("var/lib/mysql/gvwstate.dat")
+    node.write("etc/my.cnf.d/z-b2ct.cnf", "wsrep-cluster-name = old\n")
+    output = refusal(small)
+    assert "separate databases on control1 and node1" in output
+    assert "site.name changes from old to reference" in output
+
+
+def test_backend_datastore_directory_and_nfs_source_are_reported_together(small, refusal):
+    small.edit("opennebula.database", "sqlite")
+    small.edit("opennebula.settings.DATASTORE_LOCATION", "/var/lib/one/new")
+    small.edit("nfs.data", {"source": "new:/data", "mount": "/srv/data"})
+    small.node("node1").write("proc/mounts", "old:/data /srv/data nfs4 rw 0 0\n")
+    output = refusal(small)
+    assert "opennebula.database changes from mariadb to sqlite" in output
+    assert f"DATASTORE_LOCATION changes from {STORES} to /var/lib/one/new" in output
+    assert "nfs.data.source changes from old:/data to new:/data" in output
+
+
+def test_a_removed_datastore_directory_differs_from_an_adopted_one(small, refusal):
+    from plugins.module_utils.oned_conf import only
+
+    front = small.node("control1")
+    front.write("srv/stores/1/image")
+    front.write("etc/one/oned.conf", "DATASTORE_LOCATION = /srv/stores\n")
+    assert not refusal(small)
+    front.write("etc/one/oned.conf", only("PORT = 1\n", {"DATASTORE_LOCATION": "/srv/stores"}))
+    assert f"from /srv/stores to {STORES}" in refusal(small)
+
+
+def test_a_hypervisor_is_renamed_in_opennebula_and_on_the_node_first(small, cloud, refusal):
+    small.rename("node1", "node9")
+    assert "from node1 to node9, but the old value is in use by OpenNebula's host node1" in refusal(
+        small, "control1"
+    )
+    cloud.stage.host("node1")["name"] = "node9"
+    assert "in use by VM 7 on node9" in refusal(small)
+    small.node("node9").write("proc/sys/kernel/hostname", "node9\n")
+    assert not refusal(small)
+
+
+def test_the_module_registers_no_server_twice(small, cloud, monkeypatch):
+    monkeypatch.setenv("B2CT_NODE_ROOT", str(small.node("control1").root))
+    hosts = [{"name": "node9"}]
+    failure = cloud.fails("host", hosts=hosts, addresses={"node9": "10.20.0.21"})
+    assert "node9 has the address of the host node1" in failure
+    assert cloud.one("host", "node9") is None
+    cloud.done("host", hosts=hosts, addresses={"node9": "10.20.0.29"}, wait=False)
+
+
+def test_dropping_a_hypervisor_needs_consent_only_if_it_has_vms(small, cloud, refusal):
+    small.edit("nodes.node2", None)
+    assert not refusal(small)
+    cloud.stage.machine("node2")
+    assert "in use by VM 0; deploy needs --consent" in refusal(small)
+    assert not refusal(small, "--consent")
+
+
+def test_moving_the_slurm_controller_away_from_its_homes_needs_consent(small, refusal):
+    size = {"cpu": 1, "memory": "4GiB", "disk": "80GiB"}
+    workers = {"organisation": "belle", "image": "worker", "network": "service", "size": size}
+    small.edit("workers.jobs", {"started_by": "slurm", "number": 1, **workers})
+    small.edit("opennebula.images.worker", {"existing": True})
+    small.edit("nodes.control2.roles", ["control", "cache"])
+    small.edit("squid.size", "1GiB")
+    small.edit("batch.node", "control2")
+    small.node("control1").write("etc/exports.d/b2ct-batch.exports")
+    small.node("control1").write("srv/batch/ada/.profile")
+    assert not refusal(small)
+    small.node("control1").write("srv/batch/ada/thesis.tex")
+    assert "batch.node changes from control1 to control2" in refusal(small)
+
+
+def test_objects_are_fixed_only_while_a_vm_uses_them(small, cloud, refusal):
+    ranges = [{"type": "IP4", "ip": "10.20.0.200", "size": 50}]
+    cloud.done("network", name="service", vn_mad="fw", bridge="br-service", address_ranges=ranges)
+    cloud.done("image", name="data", datastore="default", type="datablock", size=1)
+    small.edit("opennebula.datastores.system", {"tm_mad": "ssh"})
+    small.edit("opennebula.images.data", {"type": "datablock", "size": "1MiB", "persistent": True})
+    small.edit("hardware.server.attach.service.bridge", "br-new")
+    small.edit("networks.service.ipv4.vm_ranges", [{"first": "10.20.0.200", "last": "10.20.0.209"}])
+    assert not refusal(small)
+    cloud.stage.machine("node1", more="DISK=[IMAGE_ID=0]\nNIC=[NETWORK_ID=0,IP=10.20.0.240]")
+    output = refusal(small, "node2")
+    assert "system.tm_mad changes from local to ssh, but the old value is in use by VM 0" in output
+    assert "data.persistent changes from false to true" in output
+    assert "from 'br-service' to 'br-new'" in output
+    assert "ranges of network 'service' cannot change" in output
+
+
+def test_a_new_driver_and_a_reused_vlan_id_are_refused(small, cloud, refusal):
+    ranges = [{"type": "IP4", "ip": "10.74.0.1", "size": 5}]
+
+    def network(vlan_id):
+        attributes = {"PHYDEV": "eno1", "VLAN_ID": vlan_id}
+        own = [{"type": "IP4", "ip": f"10.{vlan_id}.0.1", "size": 5}]
+        return {"vn_mad": "802.1Q", "attributes": attributes, "ranges": own}
+
+    tagged = {"vn_mad": "802.1Q", "phydev": "eno1", "vlan_id": "75", "bridge": "onebr.74"}
+    cloud.done("network", name="a", **tagged)
+    cloud.done("network", name="c", vn_mad="fw", bridge="br-c", address_ranges=ranges)
+    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=1]")
+    networks = {"a": network(75), "b": network(74), "c": network(76)}
+    small.edit("opennebula.virtual_networks", networks)
+    output = refusal(small)
+    assert "from 'fw' to '802.1Q'" in output
+    assert "network 'b' needs eno1.74" in output
+
+
+def test_ceph_keeps_the_pool_and_cluster_of_its_images(small, cloud, refusal):
+    from b2ct.derived.datastores import ceph_datastores
+    from b2ct.load import load_site
+
+    small.edit("ceph", dict(CEPH))
+    small.edit("opennebula.datastores.rbd", {"ds_mad": "ceph"})
+    small.save()
+    template = ceph_datastores(load_site(small.folder))["rbd"]
+    cloud.done("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=template)
+    cloud.done("image", name="data", datastore="rbd", type="datablock", size=1)
+    small.edit("ceph.user", "other")
+    assert not refusal(small)
+    small.edit("ceph.pool", "other")
+    small.edit("ceph.fsid", CEPH["fsid"].replace("1", "9"))
+    output = refusal(small)
+    assert "ceph.pool changes from one to other, but the old value is in use by image 0" in output
+    assert "ceph.fsid changes" in output
+
+
+def test_a_run_without_due_roles_compares_nothing(small, b2ct, monkeypatch):
+    monkeypatch.setattr("b2ct.deploy.receipts.Receipts._difference", lambda *_: "")
+    monkeypatch.setattr(Runner, "run", lambda *_: Outcome(()))
+    monkeypatch.setattr("b2ct.changes.compare.compare", None)
+    assert b2ct("plan").exit_code == 0
+
+
+def test_a_host_name_that_was_changed_by_hand_is_repaired(small, refusal):
+    small.node("node1").write("proc/sys/kernel/hostname", "typo\n")
+    assert not refusal(small)
+
+
+def test_reordered_datastores_do_not_swap_their_mounts(small, cloud, refusal):
+    cloud.done("datastore", name="a", type="system", tm_mad="qcow2")
+    cloud.done("datastore", name="b", type="system", tm_mad="local")
+    small.data |= {section: pair_site()[section] for section in ("cluster", "san")}
+    small.edit("san.filesystem.mount", f"{STORES}/100")
+    small.edit("opennebula.datastores", {name: {"type": "system"} for name in "ab"})
+    assert not refusal(small)
+    small.edit("opennebula.datastores", {name: {"type": "system"} for name in "ba"})
+    assert "from a to b in the position of ID 100" in refusal(small)

@@ -1,0 +1,129 @@
+"""The roles' own guards under plain ansible-playbook, on nodes that are folders."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.unit.deploy.conftest import PASSWORD, ROOT
+from tests.unit.deploy.deployed_site import DeployedSite, pair_site, small_site
+
+pytestmark = pytest.mark.slow
+AFTERWARDS = {"hosts": "all", "tasks": [{"debug": {"msg": "WENT ON"}}]}
+
+
+def guard(role, hosts, *tasks):
+    protect = {"import_role": {"name": f"b2ct.cloud.{role}", "tasks_from": "protect.yml"}}
+    return {"hosts": hosts, "tasks": [protect, *tasks]}
+
+
+def template(role, file, dest):
+    source = str(ROOT / "roles" / role / "templates" / f"{file}.j2")
+    return {
+        "template": {
+            "src": source,
+            "dest": f"{{{{ scratch }}}}/{{{{ inventory_hostname }}}}-{dest}",
+        }
+    }
+
+
+def play(deployed, *plays):
+    deployed.save()
+    file = deployed.folder / "play.json"
+    file.write_text(json.dumps([*plays, AFTERWARDS]))
+    argv = [Path(sys.executable).with_name("ansible-playbook"), "--vault-password-file", PASSWORD]
+    settings = {"ANSIBLE_GATHERING": "explicit", "ANSIBLE_PIPELINING": "true"}
+    done = subprocess.run(
+        [*argv, "-i", "site.yml", file],
+        cwd=deployed.folder,
+        env=os.environ | settings | {"ANSIBLE_HOME": str(deployed.folder.parent / "ansible")},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    return done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(
+    ("role", "hosts", "setting", "value"),
+    [
+        ("base", "all", "ha.engine", "pacemaker"),
+        ("drbd", "ha", "ha.engine", "pacemaker"),
+        ("pair_heartbeat", "ha", "ha.volumes.images.filesystem", "xfs"),
+        ("cluster", "cluster", "cluster.name", "other"),
+        ("san", "san", "san.filesystem.name", "other"),
+    ],
+)
+def test_a_refusal_ends_the_run_on_all_nodes(site, role, hosts, setting, value):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.edit(setting, value)
+    output = play(deployed, guard(role, hosts))
+    assert f"{setting} changes from" in output
+    assert "WENT ON" not in output
+
+
+@pytest.mark.parametrize("engine", ["heartbeat", "pacemaker"])
+def test_reordered_volumes_and_nodes_keep_their_numbers(site, scratch, engine):
+    deployed = DeployedSite(site, pair_site(engine)).deploy()
+    deployed.edit("ha.volumes", dict(reversed(deployed.data["ha"]["volumes"].items())))
+    deployed.edit("ha.nodes", ["control2", "control1"])
+    deployed.reinstall("control2")
+    deployed.variables |= {"__drbd_password": "x", "__drbd_read": {"stdout": ""}}
+    resources = template("drbd", "etc/drbd.d/resource.res", "{{ item.name }}")
+    of_el = {"include_vars": str(ROOT / "roles/drbd/vars/RedHat.yml")}
+    file = "etc/ha.d/haresources" if engine == "heartbeat" else "resources.json"
+    group = template(f"pair_{engine}", file, "group") | {"vars": {"__pair_pacemaker_units": []}}
+    output = play(
+        deployed,
+        guard("base", "all"),
+        guard("drbd", "ha", of_el, resources | {"loop": "{{ __drbd_resources }}"}),
+        guard(f"pair_{engine}", "control1", group),
+    )
+    assert "WENT ON" in output and "fatal" not in output, output
+    numbers = re.compile(r"/dev/drbd\d|on \S+ \{[^}]*\}")
+    for volume in ("database", "images"):
+        before = numbers.findall(deployed.node("control1").read(f"etc/drbd.d/{volume}.res"))
+        for name in ("control1", "control2"):
+            assert {*numbers.findall((scratch / f"{name}-{volume}").read_text())} == {*before}
+    mounts = re.findall(r"/dev/drbd\d|/var/lib/\w+", (scratch / "control1-group").read_text())
+    assert mounts == ["/dev/drbd0", "/var/lib/mysql", "/dev/drbd1", "/var/lib/one"]
+
+
+def test_members_keep_their_corosync_ids(site, scratch):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.reinstall("node1")
+    deployed.variables["cluster_members"] = {
+        "node1": {"id": 22, "addresses": ["10.20.0.21"]},
+        "node2": {"id": 21, "addresses": ["10.20.0.22"]},
+    }
+    written = template("cluster", "etc/corosync/corosync.conf", "conf")
+    output = play(deployed, guard("cluster", "cluster", written), guard("san", "san"))
+    assert "WENT ON" in output, output
+    assert re.findall(r"nodeid: (\d+)", (scratch / "node1-conf").read_text()) == ["21", "22"]
+
+
+@pytest.mark.parametrize(
+    ("role", "hosts", "message"),
+    [
+        ("tls", "all", "The site CA is on control1, but control2 would create a new one"),
+        ("opennebula_frontend", "control", "there are VMs or a front-end on control1, node1."),
+    ],
+)
+def test_a_new_first_control_node_gets_no_ca_and_no_cloud(site, role, hosts, message):
+    deployed = DeployedSite(site, small_site())
+    # The tasks that preselect nodes look at this machine, and not into the nodes' folders.
+    preselected = {"__tls_key_file": "/", "__opennebula_frontend_peer_file": "/"}
+    protected = guard(role, hosts)
+    protected["tasks"].insert(0, {"set_fact": preselected})
+    assert "WENT ON" in play(deployed, protected)
+    deployed.deploy().list_first("control2")
+    output = play(deployed, protected)
+    assert message in output
+    assert "WENT ON" not in output

@@ -1,0 +1,63 @@
+"""Follow docs/how-to/move-the-front-end.md, with the real tar and SQLite, and without Ansible."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from pathlib import Path
+
+from b2ct.deploy.run import Outcome, Runner
+from b2ct.deploy.session import Session
+from b2ct.maintain.site import RunningSite
+from tests.unit.maintain.test_restore import STORES, Day, Shelf, restored
+
+PAGE = Path(__file__).parents[3] / "docs/how-to/move-the-front-end.md"
+
+
+def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_checks, monkeypatch):
+    assert re.findall(r"(?m)^ +b2ct (.*)", PAGE.read_text()) == ["backup torino", "restore torino"]
+    real_deploy = RunningSite.deploy
+    del bench.data["nodes"]["node2"], bench.data["nodes"]["node3"]
+    day = Day(bench, monkeypatch)
+    # The restore's deployments go through the comparison of changed settings.
+    monkeypatch.setattr(RunningSite, "deploy", real_deploy)
+    monkeypatch.setattr(Session, "_read_receipts", lambda *_, **__: None)
+    monkeypatch.setattr(Runner, "run", lambda *_: Outcome(()))
+    monkeypatch.setattr("b2ct.deploy.session.search_selected", lambda *_: None)
+    for name in ("control2", "node1"):  # all nodes have the host name of this machine
+        bench.write(bench.folder / f"host_vars/{name}.yml", 'base_hostname: ""\n')
+    vm = day.machine("node1")
+    disk = bench.put("node1", f"{STORES}/0/{vm}/disk.0", "a thesis")
+    day.save()
+
+    bench._add("control2", "10.20.0.12")
+    new = bench.nodes / "control2"
+    for folder in ("domains", "var/log", "etc/alternatives"):
+        shutil.copytree(day.control / folder, new / folder, symlinks=True)
+    for file in ("passwd", "group", "ld.so.cache"):
+        shutil.copy(day.control / "etc" / file, new / "etc")
+
+    with bench.running() as running:
+        shelf = Shelf(running)
+    monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: shelf)
+
+    bench.put("control1", "down")
+    day.oned.world.pool("vm").clear()
+
+    entry = bench.data["nodes"].pop("control1")
+    bench.data["nodes"]["control2"] = entry | {"addresses": {"service": "10.20.0.12"}}
+    bench.save()
+    assert f"in use by VM {vm} on node1" in bench.b2ct("deploy", code=2).output
+
+    day.control = new
+    day.file = new / "var/lib/one/one.db"
+    bench.put("control2", "var/lib/one/remotes/VERSION", "7.4.1\n")
+    (new / STORES).mkdir()
+    bench.b2ct("restore")
+
+    restored(day)
+    assert day.stage.places() == {vm: ("node1", "RUNNING")}
+    assert not day.locked()
+    assert day.new() > vm
+    assert disk.read_text() == "a thesis"
+    bench.b2ct("deploy")
