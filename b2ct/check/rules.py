@@ -202,6 +202,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     datastores.images,
     datastores.storage,
     shared_storage.reachable,
+    shared_storage.front_end_mounts,
     shared_storage.moving_drivers,
     shared_storage.mixed_drivers,
     shared_storage.bridges,

@@ -27,6 +27,8 @@ class Datastore:
     hosts: tuple[str, ...]
     #: The section ``san`` has decided the transfer driver.
     follows_san: bool = False
+    #: It is on NFS, and has got the transfer driver of its system datastore.
+    follows_nfs: bool = False
     #: The names of the attributes that follow from the section ``san``.
     san_attributes: tuple[str, ...] = ()
 
@@ -39,6 +41,11 @@ class Datastore:
     def mounts_nfs(self) -> bool:
         """Whether OpenNebula itself mounts an NFS export at its folder."""
         return self.is_enabled("NFS_AUTO_ENABLE")
+
+    @property
+    def has_image_files(self) -> bool:
+        """Whether it stores disk images as files."""
+        return self.type is DatastoreType.IMAGE and self.ds_mad == "fs"
 
     @property
     def has_volumes(self) -> bool:

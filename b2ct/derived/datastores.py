@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from dataclasses import replace
 from itertools import count
 from typing import Any, Final
 
 from b2ct.derived.datastore import Datastore
 from b2ct.derived.datastore_folders import location
 from b2ct.derived.once import once
-from b2ct.derived.san_datastores import with_san
+from b2ct.derived.san_datastores import has_nfs, with_san
 from b2ct.model.clusters.ceph import CONFIGURATION, OWN_ACCESS
 from b2ct.model.opennebula.cloud import CloudDatastore, DatastoreType
 from b2ct.model.site import Site
 from b2ct.model.types import Role
+from b2ct.node.storage_drivers import BLOCK_ONLY, SHARED_FOLDER
 
 #: What oned creates at its first start (its DatastorePool).
 BUILT_IN: Final = {
@@ -40,7 +43,69 @@ def datastores(site: Site) -> dict[str, Datastore]:
         name: _resolved(site, name, section, numbers[name])
         for name, section in (sections | site.opennebula.datastores).items()
     }
-    return with_san(site, declared)
+    stores = with_san(site, declared)
+    stores = {name: _with_nfs(site, store, stores.values()) for name, store in stores.items()}
+    return {name: _with_staging(site, name, store) for name, store in stores.items()}
+
+
+def _drivers_beside(store: Datastore, stores: Iterable[Datastore]) -> set[str]:
+    """Return the drivers of the system datastores in a datastore's clusters."""
+    return {
+        other.tm_mad
+        for other in stores
+        if other.type is DatastoreType.SYSTEM and set(other.clusters) & set(store.clusters)
+    }
+
+
+def _with_nfs(site: Site, store: Datastore, stores: Iterable[Datastore]) -> Datastore:
+    """Give images on NFS the driver of their shared system datastore, if no other takes them."""
+    if not store.has_image_files or not store.keeps_tm_mad or store.follows_san:
+        return store
+    systems = _drivers_beside(store, stores)
+    shared = systems.intersection(SHARED_FOLDER)
+    if not shared or store.tm_mad in systems:
+        return store
+    nodes = (*store.hosts, *site.with_role(Role.CONTROL))
+    if store.mounts_nfs or all(has_nfs(site, node, store) for node in nodes):
+        return replace(store, tm_mad=min(shared), follows_nfs=True)
+    return store
+
+
+def _with_staging(site: Site, name: str, store: Datastore) -> Datastore:
+    """Let imports pass through a hypervisor's datastore volume, and not its small /var/tmp."""
+    stages = store.has_image_files or (store.ds_mad == "ceph" and name in ceph_datastores(site))
+    if not stages or not store.bridges:
+        return store
+    if not set(store.bridges) <= set(site.with_role(Role.HYPERVISOR)):
+        return store
+    attributes = {"STAGING_DIR": location(site)} | store.section.attributes
+    return replace(store, section=store.section.model_copy(update={"attributes": attributes}))
+
+
+def excluded_system_drivers(site: Site, name: str) -> list[str]:
+    """Return the drivers of the system datastores that ``COMPATIBLE_SYS_DS`` should leave out.
+
+    Only datastores of files get that list: oned never migrates a VM whose disks have lists with
+    nothing in common, so a second one would pin each VM with an attached Ceph disk to its host.
+    """
+    stores = datastores(site)
+    store = stores[name]
+    if not store.has_image_files or "COMPATIBLE_SYS_DS" in store.section.attributes:
+        return []
+    unfit = _drivers_beside(store, stores.values()).intersection(BLOCK_ONLY)
+    return sorted(unfit.difference(system_drivers(site, store), _forced_drivers(site, name)))
+
+
+def _forced_drivers(site: Site, name: str) -> set[str]:
+    """Return the values of ``TM_MAD_SYSTEM`` in the templates that use a datastore's images."""
+    images = [key for key, image in site.opennebula.images.items() if image.datastore == name]
+    forced = set()
+    for template in site.opennebula.templates.values():
+        written = template.attributes.get("DISK")
+        disks = written if isinstance(written, list) else [written]
+        if any(isinstance(disk, dict) and disk.get("IMAGE") in images for disk in disks):
+            forced.add(str(template.attributes.get("TM_MAD_SYSTEM", "")).strip())
+    return forced
 
 
 def cluster_of(site: Site, host: str) -> str:

@@ -40,10 +40,11 @@ class Placement:
 @once
 def placements(site: Site) -> Mapping[str, Placement]:
     """Return the placement of each datastore, by name."""
-    return {name: _placement(site, store) for name, store in datastores(site).items()}
+    return {name: placement_of(site, store) for name, store in datastores(site).items()}
 
 
-def _placement(site: Site, store: Datastore) -> Placement:
+def placement_of(site: Site, store: Datastore) -> Placement:
+    """Return the placement of one datastore."""
     front_ends = site.with_role(Role.CONTROL)
     nodes = dict.fromkeys([*store.hosts, *front_ends])
     on_nfs = tuple(node for node in nodes if store.mounts_nfs or has_nfs(site, node, store))

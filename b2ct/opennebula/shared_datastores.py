@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 from uuid import uuid4
 
+from b2ct.node.storage_drivers import NEED_SHARED_FOLDER
 from b2ct.opennebula.frontend import ASK_ONED
 from b2ct.remote.hosts import RemoteHosts
 
@@ -35,8 +36,6 @@ print(json.dumps([
     for one in ask("one.datastorepool.info").findall("DATASTORE") if one.findtext("STATE") == "0"
 ]))
 """
-#: Transfer drivers that link or copy within one file system, where the others use ssh.
-_SHARING: Final = frozenset({"shared", "qcow2", "fs_lvm"})
 #: The drivers make the folder of a system datastore when its first machine starts.
 _WRITE: Final = '{ test -d "$1" || { mkdir "$1" && echo made; }; } && echo "$2" >"$1/$2"'
 #: NFS may remember that a name did not exist; reading the folder makes it ask again.
@@ -71,7 +70,7 @@ class SharedDatastore:
 def shared(datastores: Sequence[Mapping[str, Any]], frontend: str) -> Iterator[SharedDatastore]:
     """Yield the shared ones among the datastores that :data:`DATASTORES` prints."""
     for one in datastores:
-        if one["driver"] in _SHARING and one["hosts"]:
+        if one["driver"] in NEED_SHARED_FOLDER and one["hosts"]:
             # Images are imported by the front-end, unless other machines are named for that.
             importers = [] if one["system"] else one["bridges"] or [frontend]
             machines = tuple(dict.fromkeys([*importers, *sorted(one["hosts"])]))

@@ -54,6 +54,21 @@ options:
     type: dict
     default: {}
     version_added: "0.5.0"
+  only_registered_bridges:
+    description:
+      - Leave the names that are not hosts of OpenNebula out of C(BRIDGE_LIST), unless none would
+        remain. The drivers would try to use them.
+    type: bool
+    default: false
+    version_added: "0.5.0"
+  excluded_system_drivers:
+    description:
+      - Set C(COMPATIBLE_SYS_DS) to the system datastores that have none of these drivers, and to
+        those on which a VM already uses this datastore. A value that someone else set is kept.
+    type: list
+    elements: str
+    default: []
+    version_added: "0.5.0"
 """
 
 EXAMPLES = r"""
@@ -94,6 +109,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered im
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.datastore_changes import (
     TYPES,
     guarded_changes,
+    has_disk_from,
     strandings,
     type_of,
 )
@@ -101,6 +117,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
 
 _DISK_TYPES = {0: "FILE", 1: "CD_ROM", 2: "BLOCK", 3: "RBD"}
+#: A copy of the ``COMPATIBLE_SYS_DS`` that this module has set, to tell it from an admin's.
+_DERIVED_SYSTEMS = "B2CT_COMPATIBLE_SYS_DS"
 #: What oned derives once for each driver of TM_MAD_SYSTEM.
 _BY_MODE = ("LN_TARGET", "CLONE_TARGET", "DISK_TYPE")
 
@@ -139,6 +157,10 @@ class Datastore(Clustered):
             requested.setdefault("NFS_AUTO_OPTS", "nosuid,nodev")
         if requested.get("TYPE") == "SYSTEM_DS" and "DS_MAD" in requested:
             raise OneError(f"{self.label} is a system datastore, which has no ds_mad", "remove it")
+        if self.params["only_registered_bridges"] and "BRIDGE_LIST" in requested:
+            hosts = {text_of(host, "NAME") for host in self.directory.every("host")}
+            registered = [name for name in requested["BRIDGE_LIST"].split() if name in hosts]
+            requested["BRIDGE_LIST"] = " ".join(registered) or requested["BRIDGE_LIST"]
         return requested
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
@@ -151,7 +173,22 @@ class Datastore(Clustered):
         settled = element.find("IMAGES/ID") is not None or "NFS_AUTO_OPTS" in self.template(element)
         if settled and "NFS_AUTO_OPTS" not in super().requested_template():
             requested.pop("NFS_AUTO_OPTS", None)
-        return requested
+        return {**self._compatible_systems(element), **requested}
+
+    def _compatible_systems(self, element: Element) -> dict[str, str]:
+        excluded = self.params["excluded_system_drivers"]
+        present = text_of(element, "TEMPLATE/COMPATIBLE_SYS_DS")
+        if not excluded or present not in ("", text_of(element, f"TEMPLATE/{_DERIVED_SYSTEMS}")):
+            return {}
+        vms = read_machines(self.client, lambda _, why: self.directory.warn(why), extended=False)
+        in_use = {number_of(vm.last, "DS_ID") for vm in vms if has_disk_from(vm, element)}
+        numbers = sorted(
+            number_of(store, "ID")
+            for store in self.directory.every("datastore")
+            if type_of(store) == "SYSTEM_DS"
+            and (text_of(store, "TM_MAD") not in excluded or number_of(store, "ID") in in_use)
+        )
+        return dict.fromkeys(("COMPATIBLE_SYS_DS", _DERIVED_SYSTEMS), ",".join(map(str, numbers)))
 
     def _of_driver(self) -> dict[str, Any]:
         return texts.normalised(self.params["driver_template"])
@@ -167,8 +204,8 @@ class Datastore(Clustered):
             self.directory.warn(
                 f"{self.label} keeps the driver {present} instead of {wanted}, because there are"
                 f" images or VMs in {', '.join(self._used)}. To consent, set tm_mad: {wanted} for"
-                " it; first see docs/explanation/shared-storage.md, Move existing datastores to"
-                " the SAN"
+                " it; first see docs/explanation/shared-storage.md, Change a datastore that is in"
+                " use"
             )
         return bool(self._used)
 
@@ -241,6 +278,8 @@ def main() -> None:
             },
             "change_with": {"type": "list", "elements": "str", "default": []},
             "driver_template": {"type": "dict", "default": {}},
+            "only_registered_bridges": {"type": "bool", "default": False},
+            "excluded_system_drivers": {"type": "list", "elements": "str", "default": []},
         },
     )
 

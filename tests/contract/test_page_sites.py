@@ -69,7 +69,6 @@ READINGS = {
     "explanation/shared-storage.md": Reading(
         notes={
             "its volumes are thin": "The VM has thin LVM volumes",
-            "the scheduler may choose": "the scheduler may choose `san_system`",
         }
     ),
     "how-to/back-up-and-restore.md": Reading(
@@ -119,7 +118,6 @@ READINGS = {
     ),
     "how-to/use-ceph-for-datastores.md": Reading(
         notes={
-            "the scheduler may choose": "the scheduler may still choose that datastore",
             "are on the network over which": "VMs are on the nodes' storage network",
             "no node is of this family": "Debian has Ceph's client",
         }

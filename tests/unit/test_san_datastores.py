@@ -59,6 +59,7 @@ def test_both_datastores_of_the_driver_lvm_get_bridges_and_block_disks(tmp_path)
     assert deployed(san_site(tmp_path, THIN, LVM_STORES)) == {
         "a": ("lvm", block),
         "b": ("lvm", block),
+        "default": (None, {}),
     }
 
 
@@ -152,13 +153,6 @@ def test_thin_volumes_get_a_warning(tmp_path):
     problems, (note,) = checked(san_site(tmp_path, THICK, cloud))
     assert problems == []
     assert "live migration is refused" in note
-
-
-def test_a_second_image_datastore_on_nfs_needs_the_shared_driver(tmp_path):
-    stores = "{system: {tm_mad: qcow2}, default: {tm_mad: qcow2}, data: {ds_mad: fs}}"
-    (problem,), _ = checked(write_site(tmp_path, f"datastores: {stores}", nfs=NFS))
-    assert problem.startswith("opennebula.datastores.data: its driver 'local' does not fit")
-    assert "write tm_mad: qcow2 for 'data'" in problem
 
 
 def test_lvm_that_copies_folders_is_refused_on_nfs(tmp_path):

@@ -126,8 +126,9 @@ def test_datastores_get_their_attributes_from_the_section_ceph(tmp_path: Path) -
         "CEPH_CONF": "/etc/ceph/b2ct.conf",
     }
     assert [one["attributes"] for one in stores] == [
-        *[expected] * 2,
-        expected | {"POOL_NAME": "ssd"},
+        expected,
+        expected | {"STAGING_DIR": PLACE},
+        expected | {"STAGING_DIR": PLACE, "POOL_NAME": "ssd"},
     ]
     assert variables(file)["ceph_client_pools"] == ["one", "ssd"]
     assert "ceph_client_key" not in variables(file, "control1")

@@ -19,6 +19,7 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
 from b2ct.model.clusters.ceph import OWN_ACCESS
 from b2ct.model.opennebula.cloud import DatastoreType
+from b2ct.node.storage_drivers import stays_compressed
 from b2ct.text.suggest import did_you_mean
 
 _CLOUD: Final = "opennebula"
@@ -135,7 +136,7 @@ def _subscription_driver(report: Report, path: YamlPath, store: Datastore) -> No
 
 
 def images(report: Report) -> None:
-    """Each image is in a datastore for its type."""
+    """Each image is in a datastore for its type, whose driver can read its file."""
     stores = datastores(report.site)
     for name, image in report.site.opennebula.images.items():
         path: YamlPath = (_CLOUD, "images", name, "datastore")
@@ -155,6 +156,14 @@ def images(report: Report) -> None:
                 f"{image.datastore!r} is of type {store.type}, and oned puts an image of type"
                 f" {image.type} only into one of type {needed}",
                 f"write for example datastore: {fitting[0]}" if fitting else "add such a datastore",
+                depends_on=[(_CLOUD,)],
+            )
+        elif stays_compressed(store.ds_mad, image.path or ""):
+            report.fault(
+                (_CLOUD, "images", name, "path"),
+                f"the driver {store.ds_mad!r} of {image.datastore!r} does not decompress images,"
+                " so no VM could use this one",
+                "name a decompressed file, or a datastore with ds_mad: fs",
                 depends_on=[(_CLOUD,)],
             )
 

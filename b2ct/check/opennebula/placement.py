@@ -17,7 +17,13 @@ from typing import Any, Final
 from b2ct.check.report import Report, short_list
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.derived.datastore import Datastore
-from b2ct.derived.datastores import DEFAULT_CLUSTER, cluster_of, datastores, system_drivers
+from b2ct.derived.datastores import (
+    DEFAULT_CLUSTER,
+    cluster_of,
+    datastores,
+    excluded_system_drivers,
+    system_drivers,
+)
 from b2ct.derived.wiring import hypervisors_of
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
@@ -200,7 +206,10 @@ class _Machine:
         chosen = {"TM_MAD_SYSTEM", "SCHED_DS_REQUIREMENTS"} & self._attributes.keys() or any(
             "COMPATIBLE_SYS_DS" in store.section.attributes for store in self._disks.values()
         )
-        return set() if chosen else unfit
+        excluded = {
+            driver for name in self._disks for driver in excluded_system_drivers(self._site, name)
+        }
+        return set() if chosen else {name for name in unfit if systems[name] not in excluded}
 
 
 def _kept(hosts: list[str], kept: list[str], reason: str, remedy: str) -> list[str]:

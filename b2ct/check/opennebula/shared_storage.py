@@ -7,16 +7,22 @@ from typing import Final
 from b2ct.check.opennebula.datastores import listed
 from b2ct.check.report import Report, short_list
 from b2ct.derived.datastore import Datastore
-from b2ct.derived.datastore_folders import gfs2_mounts, location, nested, nfs_mounts
+from b2ct.derived.datastore_folders import gfs2_mounts, inside, location, nfs_mounts
 from b2ct.derived.datastores import datastores
-from b2ct.derived.san_datastores import SAFE_LVM_DRIVER, san_hosts
+from b2ct.derived.san_datastores import SAFE_LVM_DRIVER, has_nfs, san_hosts
 from b2ct.derived.storage import placements
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
 from b2ct.model.clusters.san import SanDriver
 from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.paths import DATASTORES
-from b2ct.node.storage_drivers import DISK_CLEARS_FOLDER, LVM, SHARED_FOLDER, SYSTEM_CLEARS_FOLDER
+from b2ct.node.storage_drivers import (
+    DISK_CLEARS_FOLDER,
+    LVM,
+    NEED_SHARED_FOLDER,
+    SHARED_FOLDER,
+    SYSTEM_CLEARS_FOLDER,
+)
 from b2ct.text.suggest import did_you_mean
 
 _CLOUD: Final = "opennebula"
@@ -61,11 +67,27 @@ def _without_storage(site: Site, store: Datastore) -> list[str]:
         return []
     members = site.cluster_nodes if site.san is not None and site.san.driver is kind else ()
     hosts = [host for host in store.hosts if host not in members]
-    return [host for host in hosts if kind is SanDriver.LVM or not _has_nfs(site, host)]
+    return [host for host in hosts if kind is SanDriver.LVM or not has_nfs(site, host, store)]
 
 
-def _has_nfs(site: Site, node: str) -> bool:
-    return any(nested(mount, location(site)) for mount in nfs_mounts(site)[node].values())
+def front_end_mounts(report: Report) -> None:
+    """The front-end has each NFS folder in which it imports images or deletes a VM's files."""
+    site = report.site
+    for name, placement in placements(site).items():
+        store = placement.store
+        if store.tm_mad not in NEED_SHARED_FOLDER or store.bridges or not placement.on_nfs:
+            continue
+        lacking = [node for node in site.with_role(Role.CONTROL) if node not in placement.sharing]
+        if lacking:
+            mounts = nfs_mounts(site)[placement.on_nfs[0]]
+            entry = next(key for key, mount in mounts.items() if inside(store.folder, mount))
+            report.fault(
+                ("nfs", entry, "nodes"),
+                f"without this mount, {short_list(lacking)} would use a local disk for the"
+                f" datastore {name!r}",
+                "add the control nodes, or remove nodes",
+                depends_on=_STORAGE,
+            )
 
 
 def moving_drivers(report: Report) -> None:
@@ -83,7 +105,8 @@ def moving_drivers(report: Report) -> None:
             f"write {name}: {{tm_mad: qcow2}} under opennebula.datastores, and the same driver for"
             " its image datastores"
             if has_files
-            else "mount the shared file system only at the folders of the datastores that need it"
+            else "use one mount for each datastore that needs the shared file system"
+            " (see docs/how-to/use-nfs-for-datastores.md, Together with Ceph or LVM)"
         )
         sharing = max(placement.on_nfs, placement.on_gfs2, key=len)
         is_on_export = has_files and sharing == placement.on_nfs and not store.mounts_nfs
@@ -196,7 +219,7 @@ def lvm(report: Report) -> None:
 
 def _lvm_storage(report: Report, path: YamlPath, store: Datastore, volume_group: str) -> None:
     site = report.site
-    unshared = [host for host in store.hosts if not _has_nfs(site, host)]
+    unshared = [host for host in store.hosts if not has_nfs(site, host, store)]
     if store.tm_mad == "fs_lvm" and unshared and len(site.nodes) > 1:
         report.note(
             (*path, "tm_mad"),

@@ -6,6 +6,7 @@ from typing import Any
 
 from b2ct.derived import host_failure, starts
 from b2ct.derived.datastore_folders import folders, linked_volume, location, nfs_mounts
+from b2ct.derived.datastores import datastores
 from b2ct.derived.once import once
 from b2ct.derived.pair import front_end_pair, front_url
 from b2ct.derived.sources import direct, opennebula_source
@@ -107,10 +108,8 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             variables["opennebula_node_fence_history"] = True
         if starts.cache_percent(site):
             variables["opennebula_node_image_cache"] = True
-        if nfs_mounts(site)[node.name] or any(
-            str(store.attributes.get("NFS_AUTO_ENABLE")).upper() in {"YES", "TRUE"}
-            for store in site.opennebula.datastores.values()
-        ):
+        on_demand = any(store.mounts_nfs for store in datastores(site).values())
+        if nfs_mounts(site)[node.name] or on_demand:
             variables["opennebula_node_nfs"] = True
     return variables
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from b2ct.derived import host_failure
 from b2ct.derived.cloud_resolved import virtual_networks
-from b2ct.derived.datastores import BUILT_IN, datastores
+from b2ct.derived.datastores import BUILT_IN, datastores, excluded_system_drivers
 from b2ct.derived.pair import front_end_pair
 from b2ct.derived.starts import THROUGH_CACHE, cache_percent, cached_datastores
 from b2ct.derived.workers_resolved import own_networks, with_workers
@@ -139,7 +139,9 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
     stores, found = datastores(site), []
     cached = cached_datastores(site) if cache_percent(site) else []
     on_san = [name for name, store in stores.items() if store.follows_san]
-    for name in dict.fromkeys([*site.opennebula.datastores, *cached, *on_san]):
+    excluded = {name: excluded_system_drivers(site, name) for name in stores}
+    derived = [name for name, store in stores.items() if store.follows_nfs or excluded[name]]
+    for name in dict.fromkeys([*site.opennebula.datastores, *cached, *on_san, *derived]):
         store = stores[name]
         one = _plain(name, store.section, _OWNED | {"clusters"})
         if name in cached:
@@ -153,12 +155,23 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
             attributes = one.get("attributes", {})
             one["driver_attributes"] = {key: attributes.pop(key) for key in store.san_attributes}
             one |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused", "change_with": on_san}
+        elif store.follows_nfs:
+            one |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused"}
         elif not store.keeps_tm_mad:
             one["tm_mad"] = store.tm_mad
         elif name not in BUILT_IN:
             one |= {"tm_mad": store.tm_mad, "update_tm_mad": "on_create"}
+        if excluded[name]:
+            one["excluded_system_drivers"] = excluded[name]
+        if store.bridges and not _has_own_bridges(site, name):
+            one["only_registered_bridges"] = True
         found.append(one)
     return found
+
+
+def _has_own_bridges(site: Site, datastore: str) -> bool:
+    section = site.opennebula.datastores.get(datastore)
+    return section is not None and "BRIDGE_LIST" in section.attributes
 
 
 def _user(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:

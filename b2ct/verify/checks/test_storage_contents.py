@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
-from b2ct.check.report import short_list
 from b2ct.node.machines import Machine
-from b2ct.node.storage_drivers import live_migration_risk
+from b2ct.node.storage_drivers import LVM, SHARED_FOLDER
 from b2ct.opennebula import storage_contents
 from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.storage_contents import Storage
+from b2ct.opennebula.vms_at_risk import vms_at_risk
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
 
@@ -38,6 +38,14 @@ def storages(oned_datastores: list[dict[str, Any]]) -> list[Storage]:
 
 
 @pytest.fixture(scope="module")
+def shared_storage(oned_datastores: list[dict[str, Any]], job: Job) -> None:
+    """Skip a check on a site that has only local disks."""
+    drivers = {store["driver"] for store in oned_datastores}
+    if drivers.isdisjoint((*SHARED_FOLDER, *LVM, "ceph")) and not (job.site.nfs or job.site.san):
+        pytest.skip("no datastore is on shared storage")
+
+
+@pytest.fixture(scope="module")
 def hosts(storages: list[Storage], job: Job) -> Iterator[RemoteHosts]:
     """Return connections to the nodes that have them."""
     names = {node for storage in storages for node in storage.nodes}
@@ -45,7 +53,7 @@ def hosts(storages: list[Storage], job: Job) -> Iterator[RemoteHosts]:
         yield opened
 
 
-@pytest.mark.usefixtures("storages")
+@pytest.mark.usefixtures("shared_storage")
 def test_drivers_are_guarded(host: Host) -> None:
     """The storage drivers run through b2ct's guard, which refuses unsafe migrations"""
     number = host.check_output("systemctl show --value --property=MainPID opennebula")
@@ -85,12 +93,12 @@ def test_disks_and_images(storages: list[Storage], hosts: RemoteHosts, oned: One
     assert not problems, "\n".join(problems)
 
 
-@pytest.mark.usefixtures("storages")
-def test_vms_can_migrate_live(oned: Oned, warn: Callable[[str], None]) -> None:
-    """VMs that cannot be migrated live are listed"""
-    by_risk: dict[str, list[str]] = {}
-    for vm in map(Machine, oned.pool("one.vmpool.infoextended")):
-        if risk := live_migration_risk(vm):
-            by_risk.setdefault(risk, []).append(str(vm.number))
-    for risk, numbers in by_risk.items():
-        warn(f"live migration is refused for VMs with {risk}: {short_list(numbers)}")
+@pytest.mark.usefixtures("shared_storage")
+def test_vms_can_migrate_live(job: Job, oned: Oned, warn: Callable[[str], None]) -> None:
+    """VMs that cannot be migrated live or rescheduled are listed"""
+    vms = map(Machine, oned.pool("one.vmpool.infoextended"))
+    for risk, numbers in vms_at_risk(job.site, oned.info("one.datastorepool.info"), vms).items():
+        warn(
+            f"{risk}: {' '.join(map(str, numbers))}"
+            " (see docs/explanation/shared-storage.md, VMs at risk)"
+        )

@@ -10,16 +10,28 @@ from .user_text import text_of
 
 #: They expect the same folder on all hosts of a datastore, and never move a VM's files.
 SHARED_FOLDER = ("shared", "qcow2")
+#: They link or copy within one file system, where the others use ssh.
+NEED_SHARED_FOLDER = (*SHARED_FOLDER, "fs_lvm")
+#: They keep images outside of any file system, and take none from a datastore of files.
+BLOCK_ONLY = ("ceph", "lvm")
 #: They keep each disk in a logical volume of a shared volume group.
 LVM = ("fs_lvm", "fs_lvm_ssh", "lvm")
 #: They read their images from files in the image datastore's folder.
-IMAGES_AS_FILES = ("local", "ssh", *SHARED_FOLDER, "fs_lvm", "fs_lvm_ssh")
+IMAGES_AS_FILES = ("local", "ssh", *NEED_SHARED_FOLDER, "fs_lvm_ssh")
 #: A live migration deletes the VM's folder on one of the two hosts if any disk has such a driver.
 DISK_CLEARS_FOLDER = ("local", "ssh", "fs_lvm_ssh", "lvm")
 #: The same happens if the system datastore has such a driver.
 SYSTEM_CLEARS_FOLDER = (*DISK_CLEARS_FOLDER, "ceph")
 #: How the program storage_step begins its refusal, which oned keeps as the VM's error.
 REFUSED = "live migration is refused"
+
+
+def stays_compressed(ds_mad: "str | None", path: str) -> bool:
+    """Return whether a driver would store a compressed file as if it were a raw disk."""
+    name = path.partition("?")[0].lower()
+    # Ceph's own backups have this form.
+    is_backup = ds_mad == "ceph" and name.endswith(".tar.gz")
+    return ds_mad in BLOCK_ONLY and name.endswith((".xz", ".bz2", ".gz")) and not is_backup
 
 
 def system_driver(vm: Machine) -> str:
@@ -47,14 +59,31 @@ def folder_clearing_drivers(vm: Machine) -> "list[str]":
     return sorted(clearing)
 
 
-def live_migration_risk(vm: Machine) -> str:
-    """Return why a live migration would damage a VM's disks, or an empty string."""
+def has_files_beside_ceph(vm: Machine) -> bool:
+    """Return whether a VM on Ceph has a disk in its folder, which is copied only once."""
+    disks = vm.element.findall("TEMPLATE/DISK")
+    return system_driver(vm) == "ceph" and any(map(_needs_block_copy, disks))
+
+
+def _needs_block_copy(disk: Element) -> bool:
+    if text_of(disk, "TM_MAD") in SHARED_FOLDER:
+        return text_of(disk, "CLONE") == "YES" and text_of(disk, "READONLY") != "YES"
+    return text_of(disk, "TM_MAD") in DISK_CLEARS_FOLDER
+
+
+def live_migration_risk(vm: Machine, *, is_shared: bool = False) -> str:
+    """Return why a live migration would damage a VM's disks, or an empty string.
+
+    :param is_shared: the hosts are known to share its folder.
+    """
     if has_thin_volumes(vm):
         return "thin LVM volumes"
+    if has_files_beside_ceph(vm):
+        return "a file disk on a Ceph system datastore"
     clearing = folder_clearing_drivers(vm)
     if clearing and system_driver(vm) in SHARED_FOLDER:
         return f"a disk with the driver {clearing[0]} on a shared file system"
     # A VM's description does not say whether the hosts share the folder of any other datastore.
-    if clearing and REFUSED in vm.attribute("ERROR"):
+    if clearing and (is_shared or REFUSED in vm.attribute("ERROR")):
         return f"the driver {clearing[0]} on a shared file system"
     return ""

@@ -72,6 +72,11 @@ def type_of(store: Element) -> str:
     return f"{TYPES[number_of(store, 'TYPE', 0)].upper()}_DS"
 
 
+def has_disk_from(vm: Machine, store: Element) -> bool:
+    """Return whether a VM has a disk from a datastore."""
+    return vm.element.find(f"TEMPLATE/DISK[DATASTORE_ID='{number_of(store, 'ID')}']") is not None
+
+
 def guarded_changes(store: Element, requested: Mapping[str, Any]) -> dict[str, tuple[str, str]]:
     """Return the old and new value of each changed attribute that data can depend on.
 
@@ -109,8 +114,7 @@ def strandings(
     number = number_of(store, "ID")
     stored_images = sorted(int(image.text or 0) for image in store.findall("IMAGES/ID"))
     residents = [vm for vm in vms if number_of(vm.last, "DS_ID") == number]
-    disk = f"TEMPLATE/DISK[DATASTORE_ID='{number}']"
-    with_disks = [vm for vm in vms if vm.element.find(disk) is not None]
+    with_disks = [vm for vm in vms if has_disk_from(vm, store)]
     refused = []
     for key, (old, new) in guarded_changes(store, requested).items():
         stranded = residents + with_disks

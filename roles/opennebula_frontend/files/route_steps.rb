@@ -9,6 +9,8 @@ if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb].include?(File.basename($PROGRA
         SCRIPTS = %r{
             \A\S+/remotes/(
                 datastore/(fs|lvm)/(cp|clone|mkfs|rm|monitor|snap_\w+)
+              | datastore/ceph/(cp|mkfs)
+              | tm/ceph/delete
               | tm/\w+/(pre|fail)migrate
               | tm/(local|shared|qcow2|ceph|lvm|fs_lvm|fs_lvm_ssh)/mv
               | tm/fs_lvm_ssh/(clone|ln)

@@ -64,6 +64,7 @@ argument_specs:
           - Datastores, each with name, type, ds_mad, tm_mad, clusters, owner, group, mode and attributes.
           - With update_tm_mad set to on_create, an existing datastore keeps its transfer driver.
           - With while_unused, it gets tm_mad and driver_attributes only while it and the datastores in change_with hold no images or VMs.
+          - The keys only_registered_bridges and excluded_system_drivers are options of the module opennebula_datastore.
       opennebula_objects_security_groups:
         type: list
         elements: dict

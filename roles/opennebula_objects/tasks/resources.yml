@@ -8,6 +8,8 @@
     update_tm_mad: "{{ item.update_tm_mad | default(omit) }}"
     change_with: "{{ item.change_with | default(omit) }}"
     driver_template: "{{ item.driver_attributes | default(omit) }}"
+    only_registered_bridges: "{{ item.only_registered_bridges | default(omit) }}"
+    excluded_system_drivers: "{{ item.excluded_system_drivers | default(omit) }}"
     clusters: "{{ item.clusters | default(omit) }}"
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
@@ -18,6 +20,16 @@
   loop_control:
     index_var: __opennebula_objects_index
     label: "{{ item.name }}"
+  register: __opennebula_objects_stored
+
+- name: Add new system datastores to the lists of compatible ones  # noqa: no-handler - images and VMs follow
+  b2ct.cloud.opennebula_datastore:
+    name: "{{ item.name }}"
+    excluded_system_drivers: "{{ item.excluded_system_drivers }}"
+  loop: "{{ opennebula_objects_datastores | map('combine', __opennebula_objects_no_attributes) | selectattr('excluded_system_drivers', 'defined') }}"
+  loop_control:
+    label: "{{ item.name }}"
+  when: __opennebula_objects_stored is changed and not ansible_check_mode
 
 - name: Manage the security groups
   b2ct.cloud.opennebula_security_group:

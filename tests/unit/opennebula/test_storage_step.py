@@ -94,6 +94,8 @@ def site(cloud, tmp_path):
         ("shared", {"TM_MAD": "ssh"}, True, "which the driver ssh would delete"),
         ("local", {"TM_MAD": "local"}, True, "which the driver local would delete"),
         ("ceph", {"TM_MAD": "ceph"}, True, "which the driver ceph would delete"),
+        ("ceph", {"TM_MAD": "local"}, False, "its disks that are files"),
+        ("ceph", {"TM_MAD": "qcow2", "CLONE": "YES"}, False, "its disks that are files"),
         ("fs_lvm_ssh", {}, True, "which the driver fs_lvm_ssh would delete"),
         ("lvm", {}, False, "thin LVM volumes"),
         ("local", {"TM_MAD": "lvm"}, False, "thin LVM volumes"),
@@ -118,6 +120,8 @@ def test_an_unsafe_live_migration_runs_no_script(site, system, disk, is_shared, 
     [
         ("qcow2", "qcow2", True),
         ("qcow2", "ceph", True),
+        ("ceph", "ceph", False),
+        ("ceph", "qcow2", False),
         ("local", "local", False),
         ("fs_lvm_ssh", "fs_lvm_ssh", False),
     ],
@@ -294,6 +298,8 @@ def test_an_import_fails_while_all_bridges_are_drained(site):
         ("one_tm.rb", "tm/local/clone.b2ct", False),
         ("one_datastore.rb", "datastore/lvm/mkfs", True),
         ("one_datastore.rb", "datastore/fs/stat", False),
+        ("one_datastore.rb", "datastore/ceph/cp", True),
+        ("one_tm.rb", "tm/ceph/delete", True),
         ("onevm", "tm/qcow2/delete", False),
     ],
 )
@@ -305,3 +311,44 @@ def test_the_drivers_start_their_scripts_through_the_program(tmp_path, program, 
         ["ruby", tmp_path / program, command], env=variables, text=True
     )
     assert started == (f"{FILES}/storage_step {command}" if is_routed else command)
+
+
+@pytest.mark.parametrize(
+    ("host", "file", "runs_on"),
+    [("front", "", ["node2", "front"]), ("node1", "", ["node1"]), ("front", "/disk.0", ["front"])],
+)
+def test_the_checkpoint_of_a_stopped_vm_is_deleted_by_a_client_of_ceph(site, host, file, runs_on):
+    folder = site.vm("ceph", "undeployed", bridges="node2")
+    assert site.run("tm/ceph/delete", f"{host}:{folder}{file}", 0, 0).returncode == 0
+    assert site.calls() == [f"front delete {name}:DS/0/0{file} 0 0" for name in runs_on]
+
+
+def import_into_ceph(site, path):
+    attributes = {
+        "BRIDGE_LIST": "node2 later",
+        "DISK_TYPE": "RBD",
+        "STAGING_DIR": str(site.datastores),
+    }
+    site.cloud.done("datastore", name="rbd", ds_mad="ceph", tm_mad="ceph", template=attributes)
+    store = site.client.call("one.datastore.info", 100)
+    feed = (
+        f"<DS_DRIVER_ACTION_DATA><IMAGE><PATH>{path}</PATH></IMAGE>{store}</DS_DRIVER_ACTION_DATA>"
+    )
+    return site.run("datastore/ceph/cp", 7, feed=feed)
+
+
+@pytest.mark.parametrize("code", [0, 1])
+def test_an_import_into_ceph_leaves_nothing_on_its_bridge(site, code):
+    (site.hosts / "node2/0").mkdir()
+    if code:
+        (site.hosts / "cp.fails").touch()
+    assert import_into_ceph(site, "/var/tmp/a.qcow2").returncode == code
+    attributes = ElementTree.parse(site.hosts / "input").find("DATASTORE/TEMPLATE")
+    assert attributes.findtext("BRIDGE_LIST") == "node2"
+    assert Path(attributes.findtext("STAGING_DIR")).parent == site.datastores
+    assert [path.name for path in (site.hosts / "node2").iterdir()] == ["0"]
+
+
+def test_a_compressed_file_does_not_become_an_image_of_ceph(site):
+    assert "does not decompress" in import_into_ceph(site, "/var/tmp/a.qcow2.xz").stderr
+    assert site.calls() == []

@@ -9,7 +9,7 @@ that would lose data, and gives a step that needs the shared storage a host that
 import sys
 
 from ...client import OneError
-from . import bridges, migration, stored_vms, volumes
+from . import bridges, imports, migration, stored_vms, volumes
 from .step import Step, StepError
 
 #: What runs each script of a transfer driver. route_steps.rb says for which drivers.
@@ -25,12 +25,19 @@ _TRANSFER_ACTIONS = {
     "mvds": stored_vms.run,
     "cpds": stored_vms.run,
 }
+_CEPH_ACTIONS = {
+    "cp": imports.into_ceph,
+    "mkfs": imports.into_ceph,
+    "delete": stored_vms.delete_from_ceph,
+}
 
 
 def main() -> int:
     """Run the program, and return the exit code."""
     step = Step(sys.argv[1], sys.argv[2:])
     run = bridges.run_on_live_bridge if step.is_of_datastore else _TRANSFER_ACTIONS[step.action]
+    if step.driver == "ceph":
+        run = _CEPH_ACTIONS.get(step.action, run)
     try:
         return run(step)
     except (StepError, OneError) as error:

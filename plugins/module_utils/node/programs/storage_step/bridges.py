@@ -61,22 +61,40 @@ def obstacle(host: str, datastore: Element) -> str:
 
 
 def _has_storage(host: str, datastore: Element) -> bool:
-    if text_of(datastore, "TM_MAD") in LVM:
-        # LVM itself fails without the volume group; only a dead host would go unnoticed.
+    if text_of(datastore, "TM_MAD") in (*LVM, "ceph"):
+        # Their own tools fail without the storage; only a dead host would go unnoticed.
         return is_true_on(host, "-d", "/dev")
     # A mount point without its file system is not writable.
     folder = Path(text_of(datastore, "BASE_PATH"))
     return is_true_on(host, "-w", folder, "-o", "!", "-e", folder, "-a", "-w", folder.parent)
 
 
-def run_on_live_bridge(step: Step) -> int:
-    """Run a script that gets its datastore on standard input, with one usable bridge in it."""
-    feed = sys.stdin.buffer.read()
-    action = read_xml(base64.b64decode(feed).decode("utf-8", "replace"))
-    # The image comes first, and its owner can write elements into it.
-    datastore = action.findall("DATASTORE")[-1]
+def read_action(feed: bytes) -> Element:
+    """Return the document that a datastore's script gets on standard input."""
+    return read_xml(base64.b64decode(feed).decode("utf-8", "replace"))
+
+
+def encoded(action: Element) -> bytes:
+    """Return such a document as the script expects it."""
+    return base64.b64encode(tostring(action, "utf-8"))
+
+
+def datastore_of(action: Element) -> Element:
+    """Return its datastore. The image comes first, and its owner can write elements into it."""
+    return action.findall("DATASTORE")[-1]
+
+
+def use_live_bridge(datastore: Element) -> None:
+    """Reduce a datastore's ``BRIDGE_LIST`` to one usable host."""
     bridge_list = datastore.find("TEMPLATE/BRIDGE_LIST")
     if bridge_list is not None and bridges_of(datastore):
         bridge_list.text = choose(datastore, bridges_of(datastore))
-        feed = base64.b64encode(tostring(action, "utf-8"))
-    return step.run(feed=feed)
+
+
+def run_on_live_bridge(step: Step) -> int:
+    """Run a script that gets its datastore on standard input, with one usable bridge in it."""
+    feed = sys.stdin.buffer.read()
+    action = read_action(feed)
+    datastore = datastore_of(action)
+    use_live_bridge(datastore)
+    return step.run(feed=encoded(action) if bridges_of(datastore) else feed)

@@ -62,3 +62,16 @@ def _with_volumes(step: Step, member: str, path: Path) -> int:
     elif path.is_dir():
         shutil.rmtree(path)
     return 0
+
+
+def delete_from_ceph(step: Step) -> int:
+    """Run ``delete`` of ceph. It uses a bridge for disks, but not for a stopped VM's checkpoint."""
+    host, path = location(step.arguments[0])
+    if path.name.startswith("disk."):
+        return step.run()
+    system = oned().info("one.datastore.info", int(step.arguments[2]), False)
+    bridges = bridges_of(system)
+    if not bridges or host in (*bridges, *hosts_of(system)):
+        return step.run()
+    # The second run removes the VM's folder from the front-end.
+    return step.run(host=choose(system, bridges)) or step.run()

@@ -1,0 +1,52 @@
+"""Find the VMs whose recorded drivers do not fit their datastores."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from xml.etree.ElementTree import Element
+
+from b2ct.derived.datastores import datastores
+from b2ct.derived.storage import placement_of
+from b2ct.model import Site
+from b2ct.node.machines import Machine
+from b2ct.node.storage_drivers import live_migration_risk
+from b2ct.node.user_text import number_of, numbers_in, text_of
+
+
+def vms_at_risk(
+    site: Site, pool: Iterable[Element], vms: Iterable[Machine]
+) -> dict[str, list[int]]:
+    """Return the IDs of the VMs for each risk; ``pool`` has oned's datastores."""
+    stores = {number_of(store, "ID"): store for store in pool}
+    shared = {number for number, store in stores.items() if _is_shared(site, store)}
+    by_risk: dict[str, list[int]] = {}
+    for vm in sorted(vms, key=lambda vm: vm.number):
+        system = number_of(vm.last, "DS_ID")
+        risks = list(_scheduling_risks(vm, system, stores)) if system in stores else []
+        if cause := live_migration_risk(vm, is_shared=system in shared):
+            risks.append(f"live migration is refused for VMs with {cause}")
+        for risk in risks:
+            by_risk.setdefault(risk, []).append(vm.number)
+    return by_risk
+
+
+def _is_shared(site: Site, store: Element) -> bool:
+    """Return whether the site's mounts share the folder that a datastore really has."""
+    declared = datastores(site)
+    model = declared.get(text_of(store, "NAME"), declared["system"])
+    placement = placement_of(site, replace(model, folder=text_of(store, "BASE_PATH")))
+    return len(set(placement.sharing) & set(model.hosts)) > 1
+
+
+def _scheduling_risks(vm: Machine, system: int, stores: Mapping[int, Element]) -> Iterator[str]:
+    """Yield why oned's automatic requirements exclude the VM's own system datastore."""
+    effect = "the scheduler cannot resume or reschedule VMs"
+    recorded = text_of(vm.element, "TEMPLATE/TM_MAD_SYSTEM").strip()
+    if recorded not in ("", text_of(stores[system], "TM_MAD")):
+        yield f"{effect} whose system datastore has changed its driver"
+    sources = {number_of(disk, "DATASTORE_ID") for disk in vm.element.findall("TEMPLATE/DISK")}
+    for source in sorted(sources & stores.keys()):
+        compatible = numbers_in(text_of(stores[source], "TEMPLATE/COMPATIBLE_SYS_DS"))
+        if compatible and system not in compatible:
+            yield f"{effect} that COMPATIBLE_SYS_DS of datastore {source} excludes"
