@@ -59,10 +59,16 @@ def folder_clearing_drivers(vm: Machine) -> "list[str]":
     return sorted(clearing)
 
 
-def has_files_beside_ceph(vm: Machine) -> bool:
-    """Return whether a VM on Ceph has a disk in its folder, which is copied only once."""
+def ceph_mismatch(vm: Machine) -> str:
+    """Return how a VM mixes Ceph with files so that it cannot be migrated live, if it does."""
     disks = vm.element.findall("TEMPLATE/DISK")
-    return system_driver(vm) == "ceph" and any(map(_needs_block_copy, disks))
+    # Its folder is copied only once, while it runs.
+    if system_driver(vm) == "ceph" and any(map(_needs_block_copy, disks)):
+        return "a file disk on a Ceph system datastore"
+    # vmm/kvm/migrate takes each of its disks for a file.
+    if system_driver(vm) == "local" and any(text_of(disk, "TM_MAD") == "ceph" for disk in disks):
+        return "a Ceph disk on a local system datastore"
+    return ""
 
 
 def _needs_block_copy(disk: Element) -> bool:
@@ -78,8 +84,9 @@ def live_migration_risk(vm: Machine, *, is_shared: bool = False) -> str:
     """
     if has_thin_volumes(vm):
         return "thin LVM volumes"
-    if has_files_beside_ceph(vm):
-        return "a file disk on a Ceph system datastore"
+    mismatch = ceph_mismatch(vm)
+    if mismatch:
+        return mismatch
     clearing = folder_clearing_drivers(vm)
     if clearing and system_driver(vm) in SHARED_FOLDER:
         return f"a disk with the driver {clearing[0]} on a shared file system"

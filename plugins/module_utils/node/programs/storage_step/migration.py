@@ -7,8 +7,8 @@ from pathlib import Path
 from ...machines import Machine, read_machine
 from ...storage_drivers import (
     REFUSED,
+    ceph_mismatch,
     folder_clearing_drivers,
-    has_files_beside_ceph,
     has_thin_volumes,
 )
 from ...user_text import read_xml
@@ -41,9 +41,8 @@ def _danger(vm: Machine, source: str, target: str, folder: Path) -> str:
     drivers = folder_clearing_drivers(vm)
     if drivers and _is_shared(source, target, folder):
         return f"{source} and {target} share its folder, which the driver {drivers[0]} would delete"
-    if has_files_beside_ceph(vm):
-        return "the driver ceph cannot move its disks that are files while it runs"
-    return ""
+    mismatch = ceph_mismatch(vm)
+    return f"it has {mismatch}" if mismatch else ""
 
 
 def cold(step: Step) -> int:
