@@ -96,6 +96,7 @@ def test_the_size_of_another_disk_is_a_wrong_capacity(oned):
 
 
 def test_the_storages_come_from_oned(double):
+    double.oned.world.get("vm", 0)["history"][-1]["TM_MAD"] = "qcow2"
     double.done("datastore", name="system", tm_mad="qcow2", template={"BRIDGE_LIST": "node2"})
     double.done("datastore", name="images", ds_mad="fs", tm_mad="fs_lvm_ssh")
     double.done("datastore", name="volumes", type="system", tm_mad="fs_lvm_ssh")
