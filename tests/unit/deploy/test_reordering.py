@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from b2ct.changes.compare import compare
-from b2ct.inventory import inventory
+from b2ct.inventory import Secret, inventory
 from b2ct.load import VaultOptions, read_site
 from b2ct.load.site import check_text
 from b2ct.model import Role
@@ -33,6 +33,8 @@ def shuffled(value, chance, key=""):
 
 
 def unordered(value):
+    if isinstance(value, Secret):
+        value = vars(value)
     if isinstance(value, dict):
         return {key: unordered(part) for key, part in value.items()}
     if isinstance(value, list | tuple):
