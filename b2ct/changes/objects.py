@@ -4,17 +4,8 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 from xml.etree.ElementTree import Element
-
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Machine
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import (
-    datastore_changes,
-    host_changes,
-    network_changes,
-)
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
 
 from b2ct.changes.nodes import Nodes
 from b2ct.derived.datastores import datastores
@@ -29,12 +20,17 @@ from b2ct.opennebula.objects import probe, read_answer
 from b2ct.opennebula.oned import Oned, open_oned
 from b2ct.text.console import say
 
+if TYPE_CHECKING:
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
+
 Variables = Mapping[str, Any]
 _DRIVER_KEYS: Final = ("TYPE", "DS_MAD", "TM_MAD")
 
 
 def edits(nodes: Nodes) -> list[Edit]:
     """Return the edits that oned's objects do not allow. A deployment may have to repair oned."""
+    from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
+
     control = nodes.site.with_role(Role.CONTROL)
     fronts = [name for name in control if name in nodes.states and nodes.states[name].has_cloud]
     running = [name for name in fronts if nodes.states[name].runs_oned]
@@ -50,6 +46,8 @@ def edits(nodes: Nodes) -> list[Edit]:
 
 
 def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import Pools
+
     variables = nodes.targets[name].variables
     front = Frontend.of(name, variables)
     command = ["python3", "-c", probe(), front.endpoint, front.auth_file, front.ca_file]
@@ -72,6 +70,8 @@ def _vms_of(element: Element) -> str:
 def _hosts(
     site: Site, pools: Pools, variables: Variables, etc_hosts: Mapping[str, str]
 ) -> Iterator[Edit]:
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import host_changes
+
     hosts = {text_of(host, "NAME"): host for host in pools.every("host").values()}
     addresses = {name: site.resolved[name].address for name in site.with_role(Role.HYPERVISOR)}
     renamed = host_changes.renamed(hosts.values(), etc_hosts, addresses)
@@ -104,6 +104,8 @@ def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:
 
 
 def _networks(pools: Pools, variables: Variables) -> Iterator[Edit]:
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import network_changes
+
     wanted = variables.get("opennebula_objects_networks", ())
     for refusal in network_changes.refusals(pools, wanted):
         setting = ("opennebula", "virtual_networks", refusal.network, *refusal.setting)
@@ -113,6 +115,9 @@ def _networks(pools: Pools, variables: Variables) -> Iterator[Edit]:
 
 
 def _datastores(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:
+    from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Machine
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import datastore_changes
+
     stores = {text_of(store, "NAME"): store for store in oned.pool("one.datastorepool.info")}
     for wanted in variables["opennebula_objects_datastores"]:
         store = stores.get(wanted["name"])

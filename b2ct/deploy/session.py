@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
+from b2ct.changes.compare import compare
 from b2ct.changes.report import ChangedSetting, refuse
 from b2ct.collection.stages import PRECHECK, STAGES, select_stages
 from b2ct.deploy import installed, lock, playbook, site_lock, state, unfinished
@@ -132,8 +133,6 @@ class Session:
         """Compare the site with what is deployed, unless no role is going to run."""
         if runner.receipts and not any(runner.due.values()):
             return ()
-        from b2ct.changes.compare import compare  # it needs Ansible's loader of collections
-
         unreachable = {name for name in self.selected.hosts if HEARD.get(name)}
         return compare(self.loaded, self.selected, sockets, unreachable, restoring=self.restoring)
 

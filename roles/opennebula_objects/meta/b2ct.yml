@@ -1,2 +1,2 @@
 hosts: together
-reads: [groups, opennebula_frontend_fenced_hosts]
+reads: [ansible_host, groups, opennebula_frontend_fenced_hosts]
