@@ -7,7 +7,6 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from b2ct.lab.image import RELEASE
 from b2ct.lab.lab import Lab
 from tests.containers import apt
 
@@ -27,7 +26,8 @@ def install(lab: Lab, node: str, *names: str) -> None:
         for name in ("lists", "archives"):
             (folder / name / "partial").mkdir(parents=True)
         (folder / "status").write_text(lab.run(node, "cat /var/lib/dpkg/status").stdout)
-        (folder / "sources.list").write_text(apt.sources(str(RELEASE.suite)))
+        suite = lab.run(node, '. /etc/os-release; echo "$VERSION_CODENAME"').stdout.strip()
+        (folder / "sources.list").write_text(apt.sources(suite))
         settings = {
             "Dir::State": folder,
             "Dir::State::status": folder / "status",

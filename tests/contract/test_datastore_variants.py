@@ -1,0 +1,35 @@
+"""The lab's sites with local, NFS and Ceph datastores are valid, and their stages exist."""
+
+import inspect
+import re
+
+import pytest
+import yaml
+
+from b2ct.lab.plan import plan
+from b2ct.lab.settings import read_settings
+from b2ct.lab.site import lab_site
+from b2ct.load import read_site
+from tests.lab import real
+from tests.lab.cloud import datastore_stages
+from tests.lab.cloud.datastore_variants import VARIANTS
+from tests.unit.cloud_sites import checked
+
+
+@pytest.mark.parametrize("name", VARIANTS)
+def test_a_variant_passes_check_and_keeps_its_storage_in_the_lab(name, tmp_path):
+    variant = VARIANTS[name]
+    (tmp_path / "site.yml").write_text(yaml.safe_dump(variant.site(), sort_keys=False))
+    (tmp_path / "lab.yml").write_text(yaml.safe_dump(variant.lab_settings()))
+    problems, notes = checked(tmp_path / "site.yml")
+    assert problems == []
+    assert [note for note in notes if "scheduler" in note or "tm_mad" in note] == []
+    loaded = read_site(tmp_path)
+    assert len(plan(loaded.site, read_settings(loaded.path), [real.RELEASE.id]).guests) == 3
+    assert lab_site(loaded, loaded.site.nodes, rehearsal=False).cut_off == ()
+    assert all(hasattr(datastore_stages, f"test_{stage}") for stage in variant.stages)
+
+
+def test_the_how_to_has_the_commands_that_the_stages_follow():
+    starts = re.findall(r'documented\("(.+?)"\)', inspect.getsource(datastore_stages))
+    assert starts and all(map(datastore_stages.documented, starts))

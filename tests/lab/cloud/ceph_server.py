@@ -1,0 +1,55 @@
+"""Debian's Ceph on one node, unpacked in a folder. It runs natively, and ends with the session."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.debs import unpack_with_needs
+from tests.lab.cloud.cloud import PATIENCE_S
+from tests.lab.cloud.datastore_variants import FSID
+from tests.lab.cloud.variants import GATEWAY
+
+_PACKAGES = ("ceph-base", "ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd", "librados2", "librbd1")
+_SCRIPT = Path(__file__).with_name("ceph-cluster.sh")
+
+
+@dataclass(frozen=True)
+class CephServer:
+    folder: Path
+
+    def start(self) -> None:
+        """Start the daemons that do not run yet."""
+        if not (self.folder / "packages").exists():
+            unfinished = self.folder / "unpacking"
+            unfinished.mkdir(parents=True, exist_ok=True)
+            unpack_with_needs(unfinished, *_PACKAGES)
+            unfinished.rename(self.folder / "packages")
+        self._run("sh", str(_SCRIPT), str(self.folder), FSID, GATEWAY)
+
+    def key(self) -> str:
+        return self._run("ceph", "auth", "get-key", "client.libvirt").strip()
+
+    def images(self) -> list[str]:
+        return self._run("rbd", "ls", "one").split()
+
+    def _run(self, *argv: str) -> str:
+        root = self.folder / "packages"
+        libraries = (
+            "lib/x86_64-linux-gnu",
+            "usr/lib/x86_64-linux-gnu",
+            "usr/lib/x86_64-linux-gnu/ceph",
+        )
+        variables = os.environ | {
+            "CEPH_CONF": str(self.folder / "ceph.conf"),
+            "PATH": f"{root}/usr/bin:/usr/bin:/bin",
+            "LD_LIBRARY_PATH": ":".join(str(root / folder) for folder in libraries),
+            "PYTHONPATH": f"{root}/usr/lib/python3/dist-packages",
+        }
+        # Ceph makes its standard error non-blocking, which Ansible would then refuse.
+        with (self.folder / "errors.log").open("a") as log:
+            return subprocess.check_output(
+                argv, env=variables, stderr=log, text=True, timeout=PATIENCE_S
+            )
