@@ -10,11 +10,11 @@ from pathlib import Path
 
 from tests.containers.places import ROOT
 from tests.containers.session import Session
-from tests.lab.cloud import machines
-from tests.lab.cloud.variants import VARIANTS
+from tests.lab.cloud import datastore_variants, machines, variants
 from tests.opennebula import which
 
-_STAGES = Path(__file__).with_name("stages.py")
+VARIANTS = variants.VARIANTS | datastore_variants.VARIANTS
+_STAGE_FILES = dict.fromkeys(datastore_variants.VARIANTS, "datastore_stages.py")
 
 
 def _options() -> argparse.Namespace:
@@ -54,10 +54,11 @@ class Run:
         self.session.stop()
 
     def stages(self, names: list[str]) -> int:
+        tests = Path(__file__).with_name(_STAGE_FILES.get(self.name, "stages.py"))
         for name in names:
             begun = time.monotonic()
             pytest = (sys.executable, "-m", "pytest", "-q", "-s", "--tb=short")
-            if code := self.command(*pytest, f"{_STAGES}::test_{name}"):
+            if code := self.command(*pytest, f"{tests}::test_{name}"):
                 print(f"{self.name}: the stage {name} failed; the next run starts with it")
                 return code
             with (self.folder / "passed").open("a") as file:
