@@ -95,4 +95,4 @@ def test_volumes_keep_their_minors_and_are_mounted_after_their_parents(monkeypat
         minors = {one["resource"]: int(one["device"][-1]) for one in numbers.pair_volumes(volumes)}
         assert minors.items() >= deployed.items()
         assert sorted(minors.values()) == [0, 1, 2, 3, 4]
-        assert [name for name in minors if name in "abd"] == ["a", "b", "d"]
+        assert [name for name in minors if name in {"a", "b", "d"}] == ["a", "b", "d"]
