@@ -14,6 +14,8 @@ description:
     C(RESTRICTED_DIRS), C(SAFE_DIRS) and those that oned derives from the drivers are kept.
   - With C(NFS_AUTO_ENABLE), a datastore without images gets C(NFS_AUTO_OPTS) with C(nosuid,nodev),
     unless it has that attribute.
+  - Refuses to change a driver, the type, or an attribute that says where the data is, such as
+    C(POOL_NAME), if that would strand VMs or images.
 author:
   - The b2ct maintainers
 extends_documentation_fragment:
@@ -52,6 +54,21 @@ options:
     type: dict
     default: {}
     version_added: "0.5.0"
+  only_registered_bridges:
+    description:
+      - Leave the names that are not hosts of OpenNebula out of C(BRIDGE_LIST), unless none would
+        remain. The drivers would try to use them.
+    type: bool
+    default: false
+    version_added: "0.5.0"
+  excluded_system_drivers:
+    description:
+      - Set C(COMPATIBLE_SYS_DS) to the system datastores that have none of these drivers, and to
+        those on which a VM already uses this datastore. A value that someone else set is kept.
+    type: list
+    elements: str
+    default: []
+    version_added: "0.5.0"
 """
 
 EXAMPLES = r"""
@@ -89,17 +106,19 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import re
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.datastore_changes import (
+    TYPES,
+    guarded_changes,
+    has_disk_from,
+    strandings,
+    type_of,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
 
-_TYPES = ("image", "system", "file", "backup")
 _DISK_TYPES = {0: "FILE", 1: "CD_ROM", 2: "BLOCK", 3: "RBD"}
-
-
-def _type(element: Element) -> str:
-    return f"{_TYPES[number_of(element, 'TYPE', 0)].upper()}_DS"
-
-
+#: A copy of the ``COMPATIBLE_SYS_DS`` that this module has set, to tell it from an admin's.
+_DERIVED_SYSTEMS = "B2CT_COMPATIBLE_SYS_DS"
 #: What oned derives once for each driver of TM_MAD_SYSTEM.
 _BY_MODE = ("LN_TARGET", "CLONE_TARGET", "DISK_TYPE")
 
@@ -118,7 +137,7 @@ class Datastore(Clustered):
 
     def template(self, element: Element) -> dict[str, Any]:
         attributes = super().template(element)
-        attributes["TYPE"] = _type(element)
+        attributes["TYPE"] = type_of(element)
         disk = number_of(element, "DISK_TYPE", 0)
         attributes["DISK_TYPE"] = _DISK_TYPES.get(disk, attributes.get("DISK_TYPE", ""))
         return attributes
@@ -138,19 +157,38 @@ class Datastore(Clustered):
             requested.setdefault("NFS_AUTO_OPTS", "nosuid,nodev")
         if requested.get("TYPE") == "SYSTEM_DS" and "DS_MAD" in requested:
             raise OneError(f"{self.label} is a system datastore, which has no ds_mad", "remove it")
+        if self.params["only_registered_bridges"] and "BRIDGE_LIST" in requested:
+            hosts = {text_of(host, "NAME") for host in self.directory.every("host")}
+            registered = [name for name in requested["BRIDGE_LIST"].split() if name in hosts]
+            requested["BRIDGE_LIST"] = " ".join(registered) or requested["BRIDGE_LIST"]
         return requested
 
     def requested_changes(self, element: Element) -> dict[str, Any]:
         requested = self.requested_template()
         # A backup datastore has no transfer driver, whatever it is told.
-        if _type(element) == "BACKUP_DS" or self._keeps_driver(element):
+        if type_of(element) == "BACKUP_DS" or self._keeps_driver(element):
             for key in ("TM_MAD", *self._of_driver()):
                 requested.pop(key, None)
         # The default replaces nothing, and oned refuses it for a datastore with images.
         settled = element.find("IMAGES/ID") is not None or "NFS_AUTO_OPTS" in self.template(element)
         if settled and "NFS_AUTO_OPTS" not in super().requested_template():
             requested.pop("NFS_AUTO_OPTS", None)
-        return requested
+        return {**self._compatible_systems(element), **requested}
+
+    def _compatible_systems(self, element: Element) -> dict[str, str]:
+        excluded = self.params["excluded_system_drivers"]
+        present = text_of(element, "TEMPLATE/COMPATIBLE_SYS_DS")
+        if not excluded or present not in ("", text_of(element, f"TEMPLATE/{_DERIVED_SYSTEMS}")):
+            return {}
+        vms = read_machines(self.client, lambda _, why: self.directory.warn(why), extended=False)
+        in_use = {number_of(vm.last, "DS_ID") for vm in vms if has_disk_from(vm, element)}
+        numbers = sorted(
+            number_of(store, "ID")
+            for store in self.directory.every("datastore")
+            if type_of(store) == "SYSTEM_DS"
+            and (text_of(store, "TM_MAD") not in excluded or number_of(store, "ID") in in_use)
+        )
+        return dict.fromkeys(("COMPATIBLE_SYS_DS", _DERIVED_SYSTEMS), ",".join(map(str, numbers)))
 
     def _of_driver(self) -> dict[str, Any]:
         return texts.normalised(self.params["driver_template"])
@@ -166,8 +204,8 @@ class Datastore(Clustered):
             self.directory.warn(
                 f"{self.label} keeps the driver {present} instead of {wanted}, because there are"
                 f" images or VMs in {', '.join(self._used)}. To consent, set tm_mad: {wanted} for"
-                " it; first see docs/explanation/shared-storage.md, Move existing datastores to"
-                " the SAN"
+                " it; first see docs/explanation/shared-storage.md, Change a datastore that is in"
+                " use"
             )
         return bool(self._used)
 
@@ -192,10 +230,10 @@ class Datastore(Clustered):
     def refuse(self, element: Element) -> None:
         images = element.findall("IMAGES/ID")
         requested = self.requested_template()
-        fixed = number_of(element, "ID") == 0 or _type(element) == "BACKUP_DS"
-        if fixed and requested.get("TYPE", _type(element)) != _type(element):
+        fixed = number_of(element, "ID") == 0 or type_of(element) == "BACKUP_DS"
+        if fixed and requested.get("TYPE", type_of(element)) != type_of(element):
             raise OneError(
-                f"{self.label} is a {_type(element)}, and oned never changes its type",
+                f"{self.label} is a {type_of(element)}, and oned never changes its type",
                 "correct type, or create another datastore",
             )
         for key in ("TYPE", "LVM_THIN_ENABLE"):
@@ -205,6 +243,21 @@ class Datastore(Clustered):
                     f"{self.label} contains {len(images)} images, so its {key} cannot be changed",
                     "create another datastore, or move the images first",
                 )
+        self._refuse_stranding(element)
+
+    def _refuse_stranding(self, element: Element) -> None:
+        def fail(_: int, reason: str) -> None:
+            raise OneError(f"{self.label} may be in use: {reason}", "repair or terminate that VM")
+
+        requested = self.requested_template()
+        if self.params["update_tm_mad"] != "always":
+            requested.pop("TM_MAD", None)
+        if not guarded_changes(element, requested):
+            return
+        vms = list(read_machines(self.client, fail, extended=False))
+        refused = strandings(element, requested, vms)
+        if refused:
+            raise OneError(f"{self.label}: {'; '.join(map(str, refused))}", refused[0].procedure)
 
     def allocation(self) -> tuple[Any, ...]:
         return (*super().allocation(), self.first_cluster())
@@ -215,7 +268,7 @@ def main() -> None:
     run(
         Datastore,
         {
-            "type": {"type": "str", "choices": list(_TYPES)},
+            "type": {"type": "str", "choices": list(TYPES)},
             "ds_mad": {"type": "str"},
             "tm_mad": {"type": "str"},
             "update_tm_mad": {
@@ -225,6 +278,8 @@ def main() -> None:
             },
             "change_with": {"type": "list", "elements": "str", "default": []},
             "driver_template": {"type": "dict", "default": {}},
+            "only_registered_bridges": {"type": "bool", "default": False},
+            "excluded_system_drivers": {"type": "list", "elements": "str", "default": []},
         },
     )
 

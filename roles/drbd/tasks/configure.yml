@@ -32,10 +32,11 @@
     group: root
     mode: "0600"
     validate: drbdadm --config-file %s dump
-  loop: "{{ drbd_resources }}"
+  loop: "{{ __drbd_resources }}"
   loop_control:
     label: "{{ item.name }}"
   diff: false
+  tags: [risk_network]  # DRBD may reconnect
   when: __drbd_installed.stat.exists
   no_log: "{{ drbd_secure_logging }}"
 

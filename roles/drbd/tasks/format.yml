@@ -53,6 +53,7 @@
   ansible.builtin.command:
     argv: ["mkfs.{{ __drbd_new.item.filesystem }}", -q, "/dev/drbd{{ __drbd_new.item.minor }}"]
   changed_when: true  # there was none
+  tags: [risk_data]
   when: ansible_check_mode or __drbd_probed.rc == 2
 
 # The cluster starts a service as soon as it has mounted the volume. The mount is in a namespace of its own, so it ends with a killed run.
