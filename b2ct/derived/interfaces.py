@@ -14,8 +14,9 @@ from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
 from typing import Final, Literal
 
 from b2ct.errors import B2ctError
-from b2ct.model import BondMode, Link, ResolvedNode, Site
+from b2ct.model import BondMode, Link, ResolvedNode, Role, Site
 from b2ct.model.networks.network import InfinibandMode, Route
+from b2ct.model.opennebula.cloud import BRIDGING
 from b2ct.model.resolved import vlan_name
 
 #: Names of connections must not change from one rendering to the next.
@@ -60,7 +61,8 @@ class Interface:
 
     ``controller`` is the name of the bond or bridge that it is a port of, ``parent`` the name of
     the device that carries a VLAN, ``vlan`` its tag. ``mac`` is known for cards only, and not
-    always. ``options`` are those of a bond that site.yml sets.
+    always. ``options`` are those of a bond that site.yml sets. ``uplink``: it carries VLANs, and
+    OpenNebula puts the device itself into a bridge.
     """
 
     name: str
@@ -75,6 +77,7 @@ class Interface:
     vlan: int | None = None
     options: Mapping[str, str] = field(default_factory=dict)
     infiniband: InfinibandMode | None = None
+    uplink: bool = False
 
 
 def connection_uuid(*names: str) -> str:
@@ -141,11 +144,14 @@ def interfaces(site: Site, node: ResolvedNode) -> tuple[Interface, ...]:
     }
     devices += node.trunks
     mtu |= node.trunks
+    uplinks = _uplinks(site, node)
 
     def new(name: str, layer: Layer, mtu: int) -> Interface:
         return Interface(name, layer, connection_uuid(site.site.domain, node.name, name), mtu)
 
     def bare(interface: Interface) -> Interface:
+        if interface.name in uplinks:
+            interface = replace(interface, uplink=True)
         return _with_untagged(interface, _untagged(node, interface.name), site, node)
 
     cards: list[Interface] = []
@@ -175,6 +181,14 @@ def interfaces(site: Site, node: ResolvedNode) -> tuple[Interface, ...]:
     devices_in_order = (*cards, *bonds, *vlans, *bridges)
     _refuse_doubles(node, [device.name for device in devices_in_order])
     return devices_in_order
+
+
+def _uplinks(site: Site, node: ResolvedNode) -> set[str]:
+    if Role.HYPERVISOR not in node.roles:
+        return set()
+    networks = site.opennebula.virtual_networks.values()
+    bridged = {network.text("PHYDEV") for network in networks if network.vn_mad in BRIDGING}
+    return {link.device for link in node.links if link.vlan and link.device in bridged}
 
 
 def _untagged(node: ResolvedNode, device: str) -> Link | None:

@@ -7,9 +7,10 @@ swapped returns how to undo a change.
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from typing import Any
 
 NETWORKD = "networkd"
 NETWORKMANAGER = "NetworkManager"
@@ -184,6 +185,29 @@ def _made_anew(old: Device | None, new: Device) -> bool:
     if old is not None and old.kind != new.kind:
         return True
     return new.kind != "bridge" and (old is None or old.making != new.making)
+
+
+def lost_uplinks(
+    before: Mapping[str, Device], after: Mapping[str, Device], links: Sequence[Mapping[str, Any]]
+) -> Iterator[str]:
+    """Describe each port that a change takes for good from a bridge that OpenNebula has set up.
+
+    :param links: the output of ``ip -json link show``.
+    """
+    change = activation(before, after)
+    removed = {*change.delete, *change.released}
+    taps = [link for link in links if link.get("ifname", "").startswith("one-")]
+    for link in links:
+        name, bridge = link.get("ifname", ""), link.get("master")
+        controller = after[name].controller if name in after else ""
+        if not bridge or bridge in before or bridge == controller:
+            continue
+        is_moved = bool(controller) and name in change.touched
+        # A VXLAN device shows its parent only in the name that OpenNebula gives it.
+        parent = name.rpartition(".")[0]
+        guests = [tap["ifname"] for tap in taps if tap.get("master") == bridge]
+        if guests and (is_moved or name in removed or parent in removed):
+            yield f"{name}, which connects {', '.join(guests)} in the bridge {bridge}"
 
 
 def shadowing(

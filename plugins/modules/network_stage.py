@@ -17,6 +17,7 @@ description:
     confirmed.
   - Fails when another change waits for confirmation, when a NIC is missing, or when
     another program or file configures the same device.
+  - Fails when running VMs would lose an uplink that OpenNebula has put into their bridge.
 author:
   - The b2ct maintainers
 version_added: "0.1.0"
@@ -85,6 +86,7 @@ changes:
 
 import contextlib
 import datetime
+import json
 import os
 import re
 import shutil
@@ -99,6 +101,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
     Activation,
     activation,
     devices,
+    lost_uplinks,
     meaning,
     shadowing,
 )
@@ -187,6 +190,8 @@ class Change:
         self.before = devices(self.backend, texts, self.cards)
         self.foreign = self._ifupdown() if self.backend == NETWORKD else {}
         self.enable = not self.host.active(_UNITS[self.backend])
+        # If the service does not run, no device was set up by its files.
+        self.running = {} if self.enable else self.before
 
     def _ifupdown(self) -> dict[str, tuple[str, str, tuple[str, ...]]]:
         """Return (before, after, devices) of each file from which ifupdown loses devices."""
@@ -263,6 +268,7 @@ class Change:
                 msg=f"this host has no NIC {' and no '.join(sorted(missing))}; it has"
                 f" {known or 'none'}: correct macs:, nics: or attach: of the node in site.yml"
             )
+        self._refuse_lost_uplinks()
         if self.backend != NETWORKD:
             return
         if self.host.active("NetworkManager.service"):
@@ -276,6 +282,18 @@ class Change:
             self.module.fail_json(
                 msg=f"another file comes before b2ct's: {conflicts}. Remove it (files in"
                 " /run/systemd/network are made by netplan: remove its files in /etc/netplan)"
+            )
+
+    def _refuse_lost_uplinks(self) -> None:
+        if self.running == self.after:
+            return
+        links = json.loads(self.host.run("ip", "-json", "link", "show") or "[]")
+        lost = "; ".join(lost_uplinks(self.running, self.after, links))
+        if lost:
+            self.module.fail_json(
+                msg=f"the change would disconnect running VMs from {lost}. Undo it, or first move"
+                " these VMs off the host or detach their NICs; see"
+                " docs/reference/virtual-networks.md, Changing a network"
             )
 
     def _others(self) -> dict[str, str]:
@@ -298,9 +316,7 @@ class Change:
             _write(PENDING / "new", path, self.requested[path], int(self.modes[path], 8))
         for path, (_before, after, _names) in self.foreign.items():
             _write(PENDING / "new", path, after, stat.S_IMODE(Path(path).stat().st_mode))
-        # If the service did not run, no device was set up by its files.
-        running = {} if self.enable else self.before
-        does, undoes = activation(running, self.after), activation(self.after, running)
+        does, undoes = activation(self.running, self.after), activation(self.after, self.running)
         _lists("apply", does)
         _lists("undo", undoes)
         names = [name for _before, _after, found in self.foreign.values() for name in found]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -155,3 +156,11 @@ def test_verify_reads_the_mode_of_infiniband() -> None:
         checks.test_infiniband(with_sysfs(mode="datagram\n"), card)
     with pytest.raises(AssertionError, match="is not an InfiniBand NIC"):
         checks.test_infiniband(with_sysfs(), card)
+
+
+def test_a_vlan_is_not_taken_for_the_nic_whose_address_it_has() -> None:
+    nic = {"ifname": "eno1", "address": "52:54:00:20:00:21"}
+    vlan = nic | {"ifname": "eno1.74", "linkinfo": {"info_kind": "vlan"}}
+    host = SimpleNamespace(check_output=lambda _: json.dumps([nic, vlan]))
+    links = checks.links.__wrapped__(host, [{"name": "eno1", "mac": nic["address"]}])
+    assert links == {"eno1": nic}

@@ -38,6 +38,7 @@ def _variable(interface: Interface) -> dict[str, Any]:
         "infiniband": interface.infiniband.value if interface.infiniband else None,
         "parent": interface.parent,
         "vlan": interface.vlan,
+        "uplink": interface.uplink or None,
         **(_ip_variables(interface.ip) if interface.ip else {}),
     }
     return {key: value for key, value in values.items() if value is not None}
@@ -84,6 +85,7 @@ def interfaces_of(
             mode=BondMode(values["mode"]) if values.get("mode") else None,
             parent=values.get("parent"),
             vlan=values.get("vlan"),
+            uplink=bool(values.get("uplink")),
             options=_options(values),
             infiniband=InfinibandMode(values["infiniband"]) if values.get("infiniband") else None,
         )

@@ -212,7 +212,8 @@ def _network(interface: Interface, attached: list[str]) -> list[str]:
         lines.append("RequiredForOnline=no")
     lines += ["", "[Network]", *attached]
     if interface.ip is None:
-        if not attached and interface.layer is not Layer.BRIDGE:
+        is_free = not attached or (interface.uplink and not interface.controller)
+        if is_free and interface.layer is not Layer.BRIDGE:
             # OpenNebula puts it into a bridge; a restart of networkd would take it out again.
             lines.append("KeepMaster=yes")
         lines += ["LinkLocalAddressing=no", "IPv6AcceptRA=no"]

@@ -30,7 +30,10 @@ def links(host: Host, interfaces: Sequence[Interface]) -> dict[str, Link]:
     """Return the kernel's state of each device, by its name in site.yml."""
     shown = json.loads(host.check_output("ip -details -json address show"))
     # Cards are known by their burnt-in address, which a port of a bond does not use.
-    by_mac = {str(link.get("permaddr") or link.get("address")): link for link in shown}
+    # The devices above a card, such as OpenNebula's VLANs, inherit that address.
+    above = ("bond", "bridge", "vlan")
+    cards = [link for link in shown if link.get("linkinfo", {}).get("info_kind") not in above]
+    by_mac = {str(link.get("permaddr") or link.get("address")): link for link in cards}
     by_name = {str(link["ifname"]): link for link in shown}
     found = {}
     for interface in interfaces:

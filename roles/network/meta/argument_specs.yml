@@ -43,6 +43,9 @@ argument_specs:
           controller:
             type: str
             description: Bond or bridge that the device belongs to.
+          uplink:
+            type: bool
+            description: Whether OpenNebula puts this parent of VLANs into a bridge, where systemd-networkd must leave it.
           mode:
             type: str
             choices: [active-backup, 802.3ad, balance-alb, balance-xor]
