@@ -26,6 +26,7 @@ from b2ct.check.machines import (
 from b2ct.check.networks import (
     addresses,
     devices,
+    guest_vlans,
     infiniband,
     leases,
     lvs,
@@ -209,6 +210,8 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     shared_storage.lvm,
     cloud.images,
     virtual_networks.networks,
+    guest_vlans.trunks,
+    guest_vlans.sriov,
     routes.virtual_networks,
     infiniband.virtual_networks,
     leases.ranges,

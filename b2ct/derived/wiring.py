@@ -109,14 +109,16 @@ def wiring(site: Site, name: str, section: CloudNetwork) -> Wiring:
     automatic = vlan_id is None and section.says_yes("AUTOMATIC_VLAN_ID")
     wanted = guest_mtu(site, network) if network else DEFAULT_MTU
     if found.driver == VLAN:
-        cards = (link.device for link in _links(site, below) if link.vlan is not None)
+        cards = (link.device for link in hypervisor_links(site, below) if link.vlan is not None)
         if vlan_id is None and not automatic and network is not None:
             vlan_id = network.vlan
         phydev = found.phydev or _common(cards)
         return replace(
             found, phydev=phydev, vlan_id=vlan_id, automatic=automatic, mtu=mtu or wanted
         )
-    phydev = found.phydev or _common(one.interface for one in _links(site, *site.service_networks))
+    phydev = found.phydev or _common(
+        one.interface for one in hypervisor_links(site, *site.service_networks)
+    )
     room = [link.network.mtu - VXLAN_BYTES for link in tunnel_links(site, phydev).values()]
     return replace(
         found,
@@ -127,7 +129,8 @@ def wiring(site: Site, name: str, section: CloudNetwork) -> Wiring:
     )
 
 
-def _links(site: Site, *networks: str) -> list[Link]:
+def hypervisor_links(site: Site, *networks: str) -> list[Link]:
+    """Return the links of all hypervisors to some networks of the site."""
     nodes = (site.resolved[name] for name in site.with_role(Role.HYPERVISOR))
     return [link for node in nodes for link in node.links if link.network_name in networks]
 

@@ -7,6 +7,7 @@ from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
 from b2ct.derived.cloud_resolved import address_ranges, guest_mtu
+from b2ct.derived.vlans import reserved_ids, sriov_vlan
 from b2ct.derived.wiring import KEEP_BRIDGE, Wiring, must_keep_bridge, options, wiring
 from b2ct.model import Network, Site
 from b2ct.model.opennebula.cloud import FILTERING, CloudNetwork, CloudRange, SecurityRule
@@ -41,9 +42,14 @@ def network_variable(site: Site, common: dict[str, Any], section: CloudNetwork) 
         **against_spoofing(section, ranges),
         **plain.get("attributes", {}),
     }
-    written = attributes.get("CONF", "")
-    if must_keep_bridge(site, one) and KEEP_BRIDGE not in options(section.text("CONF")):
-        attributes["CONF"] = f"{written},{KEEP_BRIDGE}=true".lstrip(",")
+    if tag := sriov_vlan(site, one):
+        attributes.setdefault("VLAN_ID", tag)
+    switches = {KEEP_BRIDGE: must_keep_bridge(site, one), "validate_vlan_id": one.is_tagged}
+    for switch, is_needed in switches.items():
+        if is_needed and switch not in options(section.text("CONF")):
+            attributes["CONF"] = f"{attributes.get('CONF', '')},{switch}=true".lstrip(",")
+    if one.automatic:
+        plain["reserved_ids"] = reserved_ids(site, one)
     plain["attributes"] = attributes
     if ranges:
         plain["ranges"] = [part.model_dump(mode="json", exclude_none=True) for part in ranges]

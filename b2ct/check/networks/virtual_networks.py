@@ -9,6 +9,7 @@ from b2ct.check.named import report_missing
 from b2ct.check.report import Report, short_list
 from b2ct.derived.cloud_resolved import NAT_BRIDGE, VXLAN_BYTES, nat_network
 from b2ct.derived.interfaces import Interface, Layer
+from b2ct.derived.vlans import reserved_ids, vxlan_ids
 from b2ct.derived.wiring import (
     KEEP_BRIDGE,
     Wiring,
@@ -149,7 +150,8 @@ class _Rules:
         one, section = self._one, self._one.section
         if not one.is_tagged:
             return False
-        name = one.port or f"{one.phydev}.2"
+        offered = vxlan_ids(self._site) if one.driver == VXLAN and one.automatic else ()
+        name = one.port or f"{one.phydev}.{min(offered, default=2)}"
         if len(name) > LONGEST_NAME:
             return self._say(
                 "PHYDEV",
@@ -157,13 +159,12 @@ class _Rules:
                 f" {LONGEST_NAME}",
                 "use a smaller VLAN_ID, or a bond or bridge with a shorter name",
             )
-        tags = [str(net.vlan) for net in self._site.networks.values() if net.vlan is not None]
-        reserved = "VLAN_IDS" in self._site.opennebula.settings
-        if one.driver == VLAN and one.automatic and tags and not reserved:
+        used = [str(number) for number in reserved_ids(self._site, one) if number in offered]
+        if used:
             self._say(
                 "AUTOMATIC_VLAN_ID",
-                f"OpenNebula may choose a VLAN of the site ({', '.join(tags)})",
-                "write a VLAN_ID, or reserve these in opennebula.settings.VLAN_IDS",
+                f"OpenNebula may choose an ID that the site uses ({', '.join(used)})",
+                "write a VLAN_ID, or a higher START in opennebula.settings.VXLAN_IDS",
                 fatal=False,
             )
         if (section.text("VXLAN_MODE") or "").lower() == "evpn":

@@ -9,6 +9,8 @@ from typing import Any, Final
 from b2ct.check.opennebula.readers import Read, find, places
 from b2ct.check.report import Report
 from b2ct.derived.datastores import NO_DRIVER, datastores
+from b2ct.derived.vlans import sriov_vlan
+from b2ct.derived.wiring import wiring
 from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.model import Site
 from b2ct.model.opennebula.lines import is_newer_than_table
@@ -108,7 +110,8 @@ def _objects(site: Site) -> Iterator[tuple[YamlPath, str, list[str] | None, Mapp
                 store = datastores(site)[name]
                 drivers = [it for it in (store.ds_mad, store.tm_mad) if it and it != NO_DRIVER]
             elif kind == "network":
-                drivers = [one.vn_mad, *(["802.1Q"] if name in passed else [])]
+                has_pci_nics = name in passed or sriov_vlan(site, wiring(site, name, one))
+                drivers = [one.vn_mad, *(["802.1Q"] if has_pci_nics else [])]
                 packaged = {"fw", "bridge", "802.1Q", "vxlan", "ovswitch", "ovswitch_vxlan"}
             is_known = packaged.issuperset(drivers) and "dummy" not in drivers
             path = (_CLOUD, section, name, "attributes")

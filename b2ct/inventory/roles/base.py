@@ -8,6 +8,7 @@ from typing import Any, Final
 from b2ct.derived.once import once
 from b2ct.derived.reach import guest_bridges, guest_links
 from b2ct.derived.sources import PINNED, needs_opennebula, own_packages, own_sources, package_access
+from b2ct.derived.vlans import guest_trunks
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.inventory.shared import shared_list
 from b2ct.model import Family, ResolvedNode, Role, Site
@@ -47,6 +48,9 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     }
     if Role.HYPERVISOR in node.roles:
         variables["base_firewall_bridges"] = True
+        variables["base_firewall_guest_ports"] = ["one-*"]  # oned's names for tap devices
+        if trunks := guest_trunks(site):
+            variables["base_firewall_guest_trunks"] = trunks
     if bridges := guest_bridges(site, node):
         variables["base_firewall_guest_bridges"] = bridges
     if links := guest_links(site, node):

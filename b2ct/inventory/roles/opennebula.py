@@ -9,6 +9,7 @@ from b2ct.derived.datastore_folders import folders, linked_volume, location, nfs
 from b2ct.derived.once import once
 from b2ct.derived.pair import front_end_pair, front_url
 from b2ct.derived.sources import direct, opennebula_source
+from b2ct.derived.vlans import with_reserved_ids
 from b2ct.inventory.restricted import with_restrictions
 from b2ct.inventory.shared import shared_list
 from b2ct.model import OpenNebulaDatabase, ResolvedNode, Role, Site
@@ -121,6 +122,7 @@ def _frontend(site: Site, node: ResolvedNode) -> dict[str, Any]:
     control = control_nodes(site)
     settings = site.identity.oned_settings(cloud.settings) if site.identity else cloud.settings
     settings = starts.with_limits(site, settings)
+    settings = with_reserved_ids(site, settings)
     variables: dict[str, Any] = {
         **_repository(site, node, "opennebula_frontend"),
         "opennebula_frontend_active": node.name == control[0].name,

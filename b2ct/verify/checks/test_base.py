@@ -219,6 +219,10 @@ def test_firewall_is_closed(host: Host, variables: Variables) -> None:
     table = host.run("nft list table inet b2ct_guests").stdout if guests else ""
     unguarded = ", ".join(name for name in guests if f'"{name}"' not in table)
     assert not unguarded, f"open to the virtual machines on {unguarded}: run the stage base again"
+    for port in variables.get("base_firewall_guest_ports", ()):
+        assert f'"{port}"' in host.run("nft list table bridge b2ct_guests").stdout, (
+            "VMs can bypass security groups with VLAN tags: run the stage base again"
+        )
 
 
 def _described(rules: list[Rule]) -> str:

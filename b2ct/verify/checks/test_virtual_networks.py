@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from itertools import combinations
 from typing import Any
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_changes import (
+    Connection,
+)
 from testinfra.host import Host
 
-from b2ct.model.opennebula.cloud import FILTERING
+from b2ct.model.opennebula.cloud import BRIDGING, FILTERING
 from b2ct.opennebula.frontend import ASK_ONED, Frontend, is_active
 
 GROUPS = ("control",)
 UNITS = ("opennebula",)
 ROLES = ("opennebula_objects",)
 #: The machines must be started anew.
-LATER = ("test_machines_are_filtered",)
+LATER = ("test_machines_are_filtered", "test_networks_are_apart")
 
 PROBE = (
     ASK_ONED
@@ -27,15 +31,16 @@ networks = {}
 for name, owner in json.loads(words[0]).items():
     one = ours.find("network", pool, name, owner)
     networks[name] = None if one is None else {
-        **{key: one.findtext(key) for key in ("ID", "VN_MAD")},
+        **{key: one.findtext(key) for key in ("ID", "VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")},
         "attributes": {part.tag: part.text for part in one.findall("TEMPLATE/*")},
         "groups": [
             groups.get(number, number)
             for number in text_of(one, "TEMPLATE/SECURITY_GROUPS").split(",") if number
         ],
+        "clusters": [part.text for part in one.findall("CLUSTERS/ID")],
     }
 cards = [
-    [one.findtext("ID"), card.findtext("NETWORK_ID"), card.findtext("VN_MAD")]
+    [one.findtext("ID"), *map(card.findtext, ("NETWORK_ID", "VN_MAD", "BRIDGE"))]
     for one in every("one.vmpool.infoextended")
     for card in one.findall("TEMPLATE/NIC")
 ]
@@ -99,7 +104,7 @@ def test_machines_are_filtered(cloud: Record) -> None:
     }
     machines = dict.fromkeys(
         machine
-        for machine, network, driver in cloud["cards"]
+        for machine, network, driver, _ in cloud["cards"]
         if network in filtering and driver not in FILTERING
     )
     assert not machines, (
@@ -109,6 +114,45 @@ def test_machines_are_filtered(cloud: Record) -> None:
     )
     if cloud["left_out"]:
         pytest.skip(f"as far as known they are, but {'; '.join(cloud['left_out'])}")
+
+
+def test_networks_are_apart(cloud: Record, wanted: list[Record]) -> None:
+    """No earlier change of a virtual network has left a wrong ID, device or bridge"""
+    networks = {name: one for name, one in cloud["networks"].items() if one}
+    problems = [
+        f"{name} has {_connection(one)}, and {other_name} has {_connection(other)}"
+        for (name, one), (other_name, other) in combinations(networks.items(), 2)
+        if set(one["clusters"]) & set(other["clusters"])
+        and _connection(one).collides_with(_connection(other))
+    ]
+    for one in wanted:
+        if one["name"] in networks:
+            problems += _remains(one, networks[one["name"]], cloud["cards"])
+    assert not problems, (
+        f"{'; '.join(problems)}: see docs/reference/virtual-networks.md, Changing a network"
+    )
+
+
+def _connection(network: Record) -> Connection:
+    return Connection(*(network[key] or "" for key in ("VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")))
+
+
+def _remains(wanted: Record, network: Record, cards: list[list[str]]) -> Iterator[str]:
+    name, present = wanted["name"], _connection(network)
+    if present.vlan_id in map(str, wanted.get("reserved_ids", ())):
+        yield f"{name} has the automatic ID {present.vlan_id}, which another network needs"
+    is_bridged = present.driver in BRIDGING
+    was_tagged = is_bridged and present.phydev and present.vlan_id
+    if was_tagged and "PHYDEV" not in wanted.get("attributes", {}):
+        yield f"{name} puts {present.phydev} into its bridge, but site.yml has no such PHYDEV"
+    drivers = (*BRIDGING, "dummy") if is_bridged else (present.driver,)
+    outdated = dict.fromkeys(
+        machine
+        for machine, number, driver, bridge in cards
+        if number == network["ID"] and (driver not in drivers or bridge != present.bridge)
+    )
+    if outdated:
+        yield f"the VMs {', '.join(outdated)} have an earlier driver or bridge of {name}"
 
 
 def _is_yes(value: object) -> bool:

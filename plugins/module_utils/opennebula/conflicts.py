@@ -8,6 +8,7 @@ from typing import Any
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost, ranges
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_changes import BRIDGING
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
     Comparison,
     identity_of,
@@ -87,7 +88,7 @@ def _networks(compared: Comparison) -> list[_Network]:
             ],
             is_named=is_named,
             is_lost=(number,) in compared.lost("network"),
-            has_vlan=bool(text_of(there, "VLAN_ID")),
+            has_vlan=bool(text_of(there, "VLAN_ID")) and text_of(there, "VN_MAD") not in BRIDGING,
         )
     networks = list(found.values())
     for one in compared.objects("network"):
@@ -111,7 +112,7 @@ def _requested_wire(network: Mapping[str, Any]) -> str:
 
 
 def _wire(driver: str, vlan: str, bridge: str) -> str:
-    return f"{driver} {vlan}" if vlan else bridge
+    return f"{driver} {vlan}" if vlan and driver not in BRIDGING else bridge
 
 
 def foreign_rules(compared: Comparison) -> Iterator[str]:

@@ -23,9 +23,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record impor
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
 _TAGGING = frozenset({"802.1Q", "vxlan"})
-_BRIDGING = frozenset({"fw", "bridge", "ebtables"})
+BRIDGING = frozenset({"fw", "bridge", "ebtables"})
 #: NICs with these drivers can share a network.
-_INTERCHANGEABLE = _BRIDGING | {"dummy"}
+_INTERCHANGEABLE = BRIDGING | {"dummy"}
 _LONGEST_DEVICE_NAME = 15
 _SHOWN_USERS = 10
 _SEE = "see docs/reference/virtual-networks.md, Changing a network"
@@ -68,7 +68,7 @@ class Connection:
         """The device that the driver puts into the bridge."""
         if self.driver in _TAGGING:
             return f"{self.phydev}.{self.vlan_id}" if self.phydev and self.vlan_id else ""
-        return self.phydev if self.driver in _BRIDGING else ""
+        return self.phydev if self.driver in BRIDGING else ""
 
     def collides_with(self, other: Connection) -> bool:
         """Whether two networks share a bridge, a port or a tunnel, but not all of them."""

@@ -27,6 +27,8 @@ base_firewall_extra_rules: []
 base_firewall_bridges: false
 base_firewall_guest_bridges: []
 base_firewall_guest_links: []
+base_firewall_guest_ports: []
+base_firewall_guest_trunks: {}
 base_firewall_node_subnets: []
 base_sysctl:
   fs.protected_fifos: 1

@@ -198,6 +198,13 @@ argument_specs:
         type: list
         elements: str
         description: Interfaces on which the host shares a network with VMs. It routes nothing from them.
+      base_firewall_guest_ports:
+        type: list
+        elements: str
+        description: Bridge ports of VMs, such as V(one-*). Frames with a VLAN tag from or to them are dropped.
+      base_firewall_guest_trunks:
+        type: dict
+        description: By bridge, a list of the VLAN IDs and ranges, such as V(40-49), that VMs may use as tags nevertheless.
       base_firewall_node_subnets:
         type: list
         elements: str

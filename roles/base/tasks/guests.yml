@@ -6,7 +6,7 @@
   register: __base_guest_rules
 
 - name: Set up the rules for virtual machines
-  when: (base_firewall_guest_bridges + base_firewall_guest_links) | length > 0 or __base_guest_rules.stat.exists
+  when: (base_firewall_guest_bridges + base_firewall_guest_links + base_firewall_guest_ports) | length > 0 or __base_guest_rules.stat.exists
   block:
     - name: Create the folder of the rules for virtual machines
       ansible.builtin.file:
@@ -46,9 +46,9 @@
     # The unit stays active if somebody flushes all rules.
     - name: Find out whether the kernel has the rules for virtual machines
       ansible.builtin.command:
-        argv: [/usr/sbin/nft, list, table, inet, b2ct_guests]
+        argv: [/usr/sbin/nft, list, tables]
       register: __base_guest_table
-      changed_when: __base_guest_table.rc != 0
+      changed_when: "'inet b2ct_guests' not in __base_guest_table.stdout or 'bridge b2ct_guests' not in __base_guest_table.stdout"
       failed_when: false
       when: not ansible_check_mode
       notify: Reload the rules for virtual machines

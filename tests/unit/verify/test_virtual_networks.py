@@ -50,4 +50,18 @@ def test_from_a_network_that_does_not_filter_to_one_that_does(cloud: Cloud) -> N
     found = checked(cloud)
     assert [one.outcome for one in found.checks if one.area == "virtual_networks"] == [
         verify.Outcome.PASSED
-    ] * 2
+    ] * 3
+
+
+def test_what_unguarded_changes_have_left_is_found(cloud: Cloud) -> None:
+    cloud.call("one.template.instantiate", 0, "old", True, "", False)
+    cloud.call("one.vn.update", 0, "VN_MAD=fw\nPHYDEV=bond0\nVLAN_ID=30\nBRIDGE=br-new", 1)
+    overlay = "NAME=o\nVN_MAD=vxlan\nPHYDEV=bond0\nAUTOMATIC_VLAN_ID=YES\nBRIDGE=br-new"
+    cloud.call("one.vn.allocate", overlay, -1)
+    networks = [NETWORK, {"name": "o", "vn_mad": "vxlan", "reserved_ids": [3]}]
+    checks = report(cloud, None, "virtual_networks", opennebula_objects_networks=networks)[0]
+    text = " ".join(verify.text(checks).split())
+    assert "o has bond0.3 (vxlan) in the bridge br-new" in text
+    assert "o has the automatic ID 3" in text
+    assert "vms puts bond0 into its bridge" in text
+    assert "the VMs 0 have an earlier driver or bridge of vms" in text

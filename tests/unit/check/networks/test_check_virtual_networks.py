@@ -71,6 +71,7 @@ opennebula:
 """
 OVERLAY = "overlay: {vn_mad: vxlan, ranges: [{type: IP4, ip: 10.86.0.10, size: 48}]}"
 KEEP = "keep_empty_bridge=true"
+VALIDATE = "validate_vlan_id=true"
 Edit = tuple[str, str]
 NO_EDIT = ("", "")
 BRIDGED = ("{device: eno2}", "{device: eno2, bridge: br-ext}")
@@ -117,13 +118,13 @@ def variable(site: Site, name: str) -> dict[str, Any]:
         (
             "external: {vn_mad: 802.1Q}",
             NO_EDIT,
-            {"PHYDEV": "eno2", "VLAN_ID": 74, "MTU": 1500, "CONF": KEEP},
+            {"PHYDEV": "eno2", "VLAN_ID": 74, "MTU": 1500, "CONF": f"{KEEP},{VALIDATE}"},
         ),
-        ("external: {vn_mad: 802.1Q}", BRIDGED, {"PHYDEV": "eno2", "CONF": KEEP}),
+        ("external: {vn_mad: 802.1Q}", BRIDGED, {"PHYDEV": "eno2", "CONF": f"{KEEP},{VALIDATE}"}),
         (
             "external: {vn_mad: 802.1Q, attributes: {PHYDEV: bond1}}",
             NO_EDIT,
-            {"PHYDEV": "bond1", "VLAN_ID": 74, "CONF": None},
+            {"PHYDEV": "bond1", "VLAN_ID": 74, "CONF": VALIDATE},
         ),
         (
             OVERLAY,
@@ -134,7 +135,7 @@ def variable(site: Site, name: str) -> dict[str, Any]:
         (
             "overlay: {vn_mad: vxlan, attributes: {VLAN_ID: 86}}",
             NO_EDIT,
-            {"VLAN_ID": 86, "AUTOMATIC_VLAN_ID": None, "CONF": None},
+            {"VLAN_ID": 86, "AUTOMATIC_VLAN_ID": None, "CONF": VALIDATE},
         ),
     ],
 )
@@ -318,7 +319,9 @@ def test_a_network_that_cannot_work_is_refused(
 
 NOTES: list[tuple[str, Edit, str]] = [
     (vlan("PHYDEV: bond2, VLAN_ID: 9"), NO_EDIT, "no hypervisor has a device 'bond2'"),
-    (vlan("PHYDEV: bond1, AUTOMATIC_VLAN_ID: true"), NO_EDIT, "may choose a VLAN of the site (74)"),
+    ("service: {attributes: {VLAN_TAGGED_ID: '5:9'}}", NO_EDIT, "is not a list of VLAN IDs"),
+    ("t: {attributes: {PHYDEV: bond1, VLAN_TAGGED_ID: 5}}", NO_EDIT, "VMs on every bridge"),
+    ("t: {bridge: br0, attributes: {CVLANS: 5}}", NO_EDIT, "VMs on service share its bridge"),
     (vxlan("VXLAN_MODE: evpn"), NO_EDIT, "b2ct does not set up EVPN"),
     ("t: {vn_mad: dummy, bridge: b, security_groups: [ssh]}", NO_EDIT, "dummy filters nothing"),
     ("t: {vn_mad: ovswitch}", NO_EDIT, "b2ct does not set up Open vSwitch"),

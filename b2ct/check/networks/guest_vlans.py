@@ -1,0 +1,57 @@
+"""Rules about the two ways around a bridge's filters: VLAN trunks and SR-IOV NICs."""
+
+from __future__ import annotations
+
+from b2ct.check.networks.virtual_networks import path_of
+from b2ct.check.report import Report, short_list
+from b2ct.derived.cloud_resolved import NAT_BRIDGE
+from b2ct.derived.vlans import TRUNK_ATTRIBUTES, guest_vlans, pci_nics
+from b2ct.derived.wiring import wirings
+from b2ct.model.opennebula.cloud import FILTERING, VXLAN
+
+
+def trunks(report: Report) -> None:
+    """A trunk lists its VLANs, and opens them to no other network."""
+    networks = wirings(report.site).values()
+    for one in networks:
+        key = next(filter(one.section.text, TRUNK_ATTRIBUTES), None)
+        if key is None or one.driver.startswith("ovswitch"):
+            continue
+        path = path_of(report.site, one, "attributes", key)
+        neighbours = [
+            other.name
+            for other in networks
+            if other.real_bridge == one.real_bridge and guest_vlans(other) != guest_vlans(one)
+        ]
+        if not guest_vlans(one):
+            message = "is not a list of VLAN IDs, so the hypervisors drop all tagged frames"
+            report.note(path, message, 'write it like "30,40-49"')
+        elif one.real_bridge is None:
+            message = "VMs on every bridge that OpenNebula names may use these tags"
+            report.note(path, message, "set bridge: (onevnet show prints the present one)")
+        elif neighbours:
+            message = f"VMs on {short_list(neighbours)} share its bridge, and may use these tags"
+            report.note(path, message, "give the trunk a bridge of its own")
+
+
+def sriov(report: Report) -> None:
+    """The network of an SR-IOV NIC exists on the physical port."""
+    site = report.site
+    for template, name in dict.fromkeys(pci_nics(site)):
+        one = wirings(site).get(name)
+        if one is None:
+            continue
+        section = ("workers",) if template in site.workers else ("opennebula", "templates")
+        path = (*section, template, "attributes", "PCI")
+        if one.driver == VXLAN or one.bridge == NAT_BRIDGE:
+            report.problem(
+                path,
+                f"a PCI NIC cannot join the overlay {name!r}: it would be on the native VLAN",
+                "use a network with a VLAN, or an ordinary NIC",
+            )
+        elif one.driver in FILTERING:
+            report.note(
+                path,
+                f"the security groups and spoofing filters of {name!r} do not apply to a PCI NIC",
+                "filter on the switch or in the guest (see docs/reference/virtual-networks.md)",
+            )

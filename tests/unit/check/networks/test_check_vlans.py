@@ -1,0 +1,101 @@
+"""Automatic IDs stay off the site's VLANs, and SR-IOV NICs get the right one."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from b2ct.inventory import inventory
+from b2ct.model import Site
+from tests.unit.check.networks.test_check_virtual_networks import (
+    BRIDGED,
+    OVERLAY,
+    Edit,
+    loaded,
+    text,
+    variable,
+    vlan,
+    vxlan,
+)
+from tests.unit.site_texts import notes, told
+
+AUTOMATIC = vlan("PHYDEV: eno2, AUTOMATIC_VLAN_ID: true")
+
+
+def added(line: str) -> Edit:
+    return ("  security_groups:\n", f"  {line}\n  security_groups:\n")
+
+
+def on_one_bond(name: str) -> Edit:
+    old = "bond1: {members: [eno3, eno4]}\n    attach:\n      service: {device: eno1, bridge: br0}"
+    old += "\n      external: {device: eno2}"
+    new = old.replace("bond1", name).replace("eno1, bridge: br0", name).replace("eno2", name)
+    return old, new
+
+
+def oned_settings(site: Site) -> dict[str, Any]:
+    return inventory(site).host_variables["front"]["opennebula_frontend_settings"]
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ("", {"RESERVED": "0, 1, 4095, 9, 74"}),
+        ("VLAN_IDS: {START: 74}", {"START": 74, "RESERVED": "0, 1, 4095, 9, 74"}),
+        ("VLAN_IDS: {RESERVED: '0:5'}", {"RESERVED": "0:5, 9, 74"}),
+    ],
+)
+def test_vlans_in_use_are_reserved(settings: str, expected: dict[str, Any], tmp_path: Path) -> None:
+    networks = f"{AUTOMATIC}\n{vlan('PHYDEV: eno2, VLAN_ID: 9', 'fixed')}"
+    site = loaded(tmp_path, networks, added(f"settings: {{{settings}}}"))
+    assert oned_settings(site)["VLAN_IDS"] == expected
+    assert variable(site, "t")["reserved_ids"] == [9, 74]
+
+
+@pytest.mark.parametrize(
+    ("bond", "other", "start"),
+    [("bond0", "", 4096), ("bond0", vxlan("VLAN_ID: 4100"), 4101), ("bond-service", "", 75)],
+)
+def test_vxlan_ids_start_above_those_in_use(
+    bond: str, other: str, start: int, tmp_path: Path
+) -> None:
+    site = loaded(tmp_path, f"{OVERLAY}\n{other}", on_one_bond(bond))
+    assert oned_settings(site)["VXLAN_IDS"] == {"START": start}
+    assert 74 in variable(site, "overlay")["reserved_ids"]
+
+
+def test_a_start_of_the_admin_is_checked(tmp_path: Path) -> None:
+    def starting_at(start: int) -> str:
+        site = text(OVERLAY, on_one_bond("bond-service"))
+        return site.replace(*added(f"settings: {{VXLAN_IDS: {{START: {start}}}}}"))
+
+    assert "an ID that the site uses (74)" in "".join(notes(tmp_path, starting_at(70)))
+    assert "'bond-service.100' has 16 characters" in "".join(told(tmp_path, starting_at(100)))
+
+
+@pytest.mark.parametrize(
+    ("attachment", "attributes", "expected"),
+    [("", "", 74), ("", "VLAN_ID: 0", 0), (", tagged: false", "", None)],
+)
+def test_sriov_nics_get_the_vlan(
+    attachment: str, attributes: str, expected: int | None, tmp_path: Path
+) -> None:
+    hardware = f"{{device: eno2, bridge: br-ext{attachment}}}\n    passthrough: ['15b3:1018']"
+    site = loaded(tmp_path, f"external: {{attributes: {{{attributes}}}}}", (BRIDGED[0], hardware))
+    assert variable(site, "external")["attributes"].get("VLAN_ID") == expected
+
+
+def test_other_sites_get_no_vlan_id_for_a_bridge(tmp_path: Path) -> None:
+    site = loaded(tmp_path, "external: {}", BRIDGED)
+    assert "VLAN_ID" not in variable(site, "external")["attributes"]
+
+
+def test_what_an_sriov_nic_cannot_do_is_reported(tmp_path: Path) -> None:
+    def with_nic(network: str) -> str:
+        attributes = f"CPU: 1, MEMORY: 64, PCI: {{TYPE: NIC, NETWORK: {network}, VENDOR: 15b3}}"
+        return text(OVERLAY, added(f"templates: {{t: {{attributes: {{{attributes}}}}}}}"))
+
+    assert "do not apply to a PCI NIC" in "".join(notes(tmp_path, with_nic("service")))
+    assert "cannot join the overlay" in "".join(told(tmp_path, with_nic("overlay")))

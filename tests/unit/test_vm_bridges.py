@@ -1,0 +1,135 @@
+"""A hypervisor's VM bridge in a network namespace: tagged frames, and its uplink."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_files
+from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import Device, lost_uplinks
+
+from b2ct.inventory import inventory
+from tests import frames
+from tests.unit.check.networks.test_check_virtual_networks import loaded
+from tests.unit.test_vm_network import Namespaces
+from tests.unit.test_vm_network_reach import guard
+from tests.waiting import until
+
+SENT = (*frames.tags(0), *frames.tags(30), *frames.tags(41), frames.UNTAGGED)
+#: Their ports in the bridge are one-eth0, like a VM's, and lan-eth0.
+VM, LAN = "one", "lan"
+
+
+@pytest.fixture(scope="module")
+def program(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return frames.build(tmp_path_factory.mktemp("frames"))
+
+
+@pytest.fixture
+def spaces() -> Iterator[Namespaces]:
+    spaces = Namespaces()
+    try:
+        spaces.add("host")
+        spaces.run("host", "ip link add br0 up type bridge")
+        for name in (VM, LAN):
+            spaces.add(name)
+            spaces.plug(name, "eth0", "host", "br0")
+        until("the ports forward", lambda: spaces.run("host", "bridge link").count("forward") == 2)
+        yield spaces
+    finally:
+        spaces.close()
+
+
+def hypervisor(folder: Path, networks: str = "service: {}") -> dict[str, Any]:
+    return inventory(loaded(folder, networks)).host_variables["kvm2"]
+
+
+def enter(spaces: Namespaces, name: str) -> list[str]:
+    return ["nsenter", f"--net=/proc/{spaces.pid(name)}/ns/net"]
+
+
+def passing(spaces: Namespaces, program: Path, source: str, target: str) -> set[str]:
+    log = program.with_suffix(".log")
+    with frames.listening(log, *enter(spaces, target), program):
+        spaces.run(source, f"{program} send eth0 test {' '.join(SENT)}")
+        until("the last frame arrives", lambda: frames.UNTAGGED in log.read_text())
+    return {tags for _, tags in frames.heard(log.read_text(), "test")}
+
+
+@pytest.mark.parametrize("way", [(VM, LAN), (LAN, VM)])
+def test_tagged_frames_are_dropped(spaces, program, way, tmp_path):
+    variables = hypervisor(tmp_path)
+    guard(spaces, "host", variables, tmp_path)
+    assert passing(spaces, program, *way) == {frames.UNTAGGED}
+    guard(spaces, "host", variables | {"base_firewall_guest_ports": []}, tmp_path)
+    assert passing(spaces, program, *way) == set(SENT)
+
+
+@pytest.mark.parametrize("way", [(VM, LAN), (LAN, VM)])
+def test_a_trunk_passes_only_its_vlans(spaces, program, way, tmp_path):
+    variables = hypervisor(tmp_path, "service: {attributes: {VLAN_TAGGED_ID: '7, 49-40'}}")
+    assert variables["base_firewall_guest_trunks"] == {"br0": ["7", "40-49"]}
+    try:
+        guard(spaces, "host", variables, tmp_path)
+    except AssertionError as error:
+        if "Operation not supported" not in str(error):
+            raise
+        # A kernel without NFT_BRIDGE_META cannot match the bridge; the rest of the rule is tested.
+        spaces.run("host", f"sed 's/meta .brname \"br0\"//' {tmp_path}/guests.nft | nft --file -")
+    assert passing(spaces, program, *way) == {frames.UNTAGGED, frames.tags(41)[0]}
+
+
+def test_attaching_a_host_to_the_vlan_of_running_vms_is_refused(spaces, tmp_path):
+    def staged() -> dict[str, Any]:
+        module = "ansible_collections.b2ct.cloud.plugins.modules.network_stage"
+        command = f"{sys.executable} -m {module} {tmp_path}/arguments"
+        return json.loads(spaces.run("host", command, check=False))
+
+    spaces.run("host", "ip link add bond0.30 master br0 type veth")
+    content = "[NetDev]\nName=bond0.30\nKind=vlan\n"
+    files = [{"path": f"{tmp_path}/vlan.netdev", "mode": "0644", "content": content}]
+    arguments = {"backend": "networkd", "files": files, "owned": [], "_ansible_check_mode": True}
+    (tmp_path / "arguments").write_text(json.dumps({"ANSIBLE_MODULE_ARGS": arguments}))
+    assert "bond0.30, which connects one-eth0 in the bridge br0" in staged()["msg"]
+    spaces.run("host", "ip link delete one-eth0")
+    assert "bond0.30" not in staged().get("msg", "")
+
+
+@pytest.mark.parametrize(
+    ("port", "after", "is_lost"),
+    [
+        ("bond0.30", Device("bond0", "bond", making="another mode"), True),
+        ("bond0.30", Device("bond0", "bond", text="another MTU"), False),
+        ("bond0", Device("bond0", "bond", controller="br-new"), True),
+        ("bond0", Device("bond0", "bond", controller="onebr3"), False),
+    ],
+)
+def test_which_changes_of_a_bond_cost_an_uplink(port, after, is_lost):
+    links = [{"ifname": name, "master": "onebr3"} for name in (port, "one-5-0")]
+    assert any(lost_uplinks({"bond0": Device("bond0", "bond")}, {"bond0": after}, links)) == is_lost
+
+
+@pytest.mark.parametrize(
+    ("network", "stays"), [("a: {attributes: {PHYDEV: eno2}}", True), ("service: {}", False)]
+)
+def test_an_uplink_with_vlans_survives_a_start_of_networkd(spaces, network, stays, tmp_path):
+    devices = hypervisor(tmp_path, network)["network_interfaces"]
+    files = network_files(devices, "networkd", "kvm2", [], [])
+    (content,) = (file["content"] for file in files if file["path"].endswith("-eno2.network"))
+    assert "VLAN=eno2.74" in content
+    (tmp_path / "network").mkdir()
+    (tmp_path / "network/10-eno2.network").write_text(content)
+    spaces.run("host", "ip link add eno2 master br0 type veth")
+    script = Path(__file__).with_name("networkd-alone.sh")
+    command = [*enter(spaces, "host"), "unshare", "--mount", "sh", script, tmp_path / "network"]
+    with subprocess.Popen(command) as networkd:
+        try:
+            until("networkd has set it up", lambda: spaces.run("host", "ip link show eno2 up"))
+        finally:
+            networkd.kill()
+    assert ("master br0" in spaces.run("host", "ip link show eno2")) == stays
