@@ -46,5 +46,5 @@ def test_the_tutorial_reaches_the_reference_site(tmp_path):
 def test_a_variant_for_the_lab_is_valid(name, tmp_path):
     variant = VARIANTS[name]
     (tmp_path / "site.yml").write_text(yaml.safe_dump(variant.site(), sort_keys=False))
-    assert read_site(tmp_path).site.san is not None
+    assert bool(read_site(tmp_path).site.san) == bool(variant.lab_settings()["luns"])
     assert [stage for stage in variant.stages if not hasattr(stages, f"test_{stage}")] == []

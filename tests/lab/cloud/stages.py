@@ -13,7 +13,7 @@ import pytest
 
 from b2ct.lab.lab import Lab
 from tests.lab import real
-from tests.lab.cloud import machines, occi
+from tests.lab.cloud import machines, occi, vm_networks
 from tests.lab.cloud.cloud import Cloud, until
 from tests.lab.cloud.variants import GATEWAY, HOSTS, TEMPLATE, USER, VARIANTS
 from tests.lab.cloud.vm import DONE, POWEROFF, RUNNING, UNDEPLOYED, Beacons, Vm
@@ -21,6 +21,12 @@ from tests.lab.runs import b2ct
 
 WRITER = "writer"
 SQUID = "http://10.20.0.11:3128"
+
+test_isolation = vm_networks.isolation
+test_nic_migration = vm_networks.nic_migration
+test_redeploy = vm_networks.redeploy
+test_network_restart = vm_networks.network_restart
+test_last_vm = vm_networks.last_vm
 
 
 @pytest.fixture

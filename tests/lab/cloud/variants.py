@@ -14,6 +14,7 @@ import yaml
 from b2ct.lab.running import HOST
 from tests.containers.places import ROOT
 from tests.containers.session import admin_public_key
+from tests.lab.cloud import bonded_site
 
 REFERENCE = ROOT / "inventories/reference"
 #: The tests' own address on the service network.
@@ -46,7 +47,7 @@ class Variant:
 
     def lab_settings(self) -> dict[str, Any]:
         # With two emulated processors of QEMU 7.2, Debian 13's kernel can die in "Oops: int3".
-        luns = {"disk1": {"size": "16GiB", "nodes": list(HOSTS)}}
+        luns = {"disk1": {"size": "16GiB", "nodes": list(HOSTS)}} if "san" in self.site() else {}
         return {"memory": 2560, "cpus": 1, "self_test": 15, "luns": luns}
 
 
@@ -141,6 +142,7 @@ def _use_fs_lvm_ssh(site: SiteData) -> None:
 _START = ("deploy", "verify", "boot")
 _END = ("host_power_cut", "persistent_disk", "no_old_data", "no_leftovers")
 VARIANTS = {
+    "networks": Variant(bonded_site.use_bond, bonded_site.STAGES),
     "gfs2": Variant(_unchanged, (*_START, "occi", "live_migration", *_END)),
     "lvm": Variant(
         _use_lvm,
