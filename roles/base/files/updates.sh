@@ -6,6 +6,8 @@ export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 cache=/var/cache/b2ct-updates
 # Exists while the boot loader's default is an older kernel, and says why.
 skipped=/var/lib/b2ct/skipped-kernel
+# Third-party modules that were installed before an update, which may remove them from every kernel.
+before_update=/run/b2ct-modules
 
 apt_upgrade() {
     pins=$(mktemp)
@@ -42,18 +44,32 @@ next_kernel() {
     case $default in */vmlinuz-[1-9]*) echo "${default##*/vmlinuz-}" ;; *) kernels | sed -n 1p ;; esac
 }
 
-# Those that b2ct loads at boot; and of the loaded ones, those of b2ct's services and those that the kernel does not ship (taint O).
+has_module() {
+    modprobe --set-version "$1" --show-depends "$2" >/dev/null 2>&1
+}
+
+# Loaded modules that the kernel does not ship (taint O). No kernel has those that a program loads from its own folder, such as live patches.
+third_party_modules() {
+    awk '/\([A-Z]*O[A-Z]*\)$/ { print $1 }' /proc/modules 2>/dev/null | while read -r loaded; do
+        for version in $(kernels); do
+            if has_module "$version" "$loaded" || grep -qsxF "$loaded" "$before_update"; then echo "$loaded"; fi
+        done
+    done
+}
+
+# Those that b2ct loads at boot; and of the loaded ones, those of third parties and of b2ct's services.
 needed_modules() {
     {
-        cat /etc/modules-load.d/b2ct*.conf
-        awk '/\([A-Z]*O[A-Z]*\)$/ || $1 ~ /^(drbd|dlm|gfs2|sctp|dm_multipath|dm_thin_pool|iscsi_tcp|br_netfilter|ip_set|wireguard)$/ { print $1 }' /proc/modules
+        cat /etc/modules-load.d/b2ct*.conf || :
+        third_party_modules
+        awk '$1 ~ /^(drbd|dlm|gfs2|sctp|dm_multipath|dm_thin_pool|iscsi_tcp|br_netfilter|ip_set|wireguard)$/ { print $1 }' /proc/modules
     } 2>/dev/null | grep '^[[:alnum:]]' | sort -u
 }
 
 # Print "KERNEL lacks the module NAME" for each one.
 missing_modules() {
     for module in $(needed_modules); do
-        modprobe --set-version "$1" --show-depends "$module" >/dev/null 2>&1 || echo "$1 lacks the module $module"
+        has_module "$1" "$module" || echo "$1 lacks the module $module"
     done
 }
 
@@ -92,6 +108,8 @@ list)
     sed 1d "$cache"
     ;;
 install)
+    modules=$(third_party_modules)
+    [ -z "$modules" ] || echo "$modules" >"$before_update"
     if [ -e /etc/debian_version ]; then
         # Only after a power cut does it find something. If it lacks dpkg's lock, apt waits for that.
         dpkg --configure --pending --force-confdef --force-confold || :

@@ -127,6 +127,32 @@ def test_other_modules_that_the_node_needs(node, loaded, boots):
     assert node.boots() == boots
 
 
+def test_loaded_modules_count_on_a_node_where_b2ct_loads_none_at_boot(node):
+    (node.folder / "etc/modules-load.d/b2ct-drbd.conf").unlink()
+    node.put("proc/modules", "gfs2 1 0 - Live 0x0\n")
+    node.install_kernel(NEW)
+    node.updates("install")
+    assert node.boots() == OLD
+
+
+@pytest.mark.parametrize("loaded", ["sensor 1 0 - Live 0x0 (POE)", "kpatch_1 1 0 - Live 0x0 (OEK)"])
+def test_a_module_that_a_program_loads_from_its_own_folder_blocks_nothing(node, loaded):
+    node.put("proc/modules", f"{loaded}\n")
+    assert node.verify() == []
+    node.install_kernel(NEW, "drbd")
+    node.updates("install")
+    assert node.boots() == NEW
+
+
+def test_a_module_that_an_update_has_removed_from_every_kernel_is_missed(node):
+    node.put("proc/modules", "megaraid_sas 1 0 - Live 0x0 (OE)\n")
+    (node.folder / f"lib/modules/{OLD}/extra/megaraid_sas.ko").unlink()
+    node.put("bin/dnf", f"#!/bin/sh\ndepmod {OLD}\n")
+    with pytest.raises(subprocess.CalledProcessError) as caught:
+        node.updates("install")
+    assert "lacks the module megaraid_sas" in caught.value.output
+
+
 def test_an_older_default_of_the_admin_stays(node):
     node.install_kernel(NEW, "drbd")
     node.put("boot/default", f"/boot/vmlinuz-{OLD}\n")
