@@ -227,6 +227,14 @@ def test_a_moved_folder_names_the_host_that_activates_its_volumes(site, lcm, is_
     assert (site.hosts / "node2/0/0/.host").exists() == is_marked
 
 
+def test_a_finished_move_does_not_fail_if_the_target_then_stops_answering(site):
+    folder = site.vm("fs_lvm_ssh")
+    (site.hosts / "node2").rmdir()
+    moved = site.run("tm/fs_lvm_ssh/mv", f"node1:{folder}", f"node2:{folder}", 0, 0)
+    assert moved.returncode == 0
+    assert "node2: No route to host" in moved.stderr
+
+
 def test_the_link_to_a_volume_goes_to_the_member_and_stays_until_the_volume_is_deleted(site):
     folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
     folder.mkdir(parents=True)

@@ -53,9 +53,17 @@ def cold(step: Step) -> int:
         return 0  # the driver would delete the folder
     code = step.run()
     if code == 0 and step.driver in ("lvm", "fs_lvm_ssh") and vm.lcm not in _TO_FRONT_END:
-        # These drivers lose the file by which a rebooted host finds the volumes of its VMs.
-        run_on(target, "sh", "-c", '[ ! -d "$0" ] || hostname -f >"$0/.host" || :', path)
+        _mark_folder(target, path)
     return code
+
+
+def _mark_folder(host: str, folder: Path) -> None:
+    """The LVM drivers lose the file by which a rebooted host finds the volumes of its VMs."""
+    try:
+        run_on(host, "sh", "-c", '[ ! -d "$0" ] || hostname -f >"$0/.host" || :', folder)
+    except StepError as error:
+        # The move must not fail now: a retry would begin by deleting the folder's only copy.
+        print(f"b2ct: cannot write {folder}/.host: {error}", file=sys.stderr)
 
 
 def _refuse_if_running(vm: Machine, host: str) -> None:
