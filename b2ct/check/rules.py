@@ -128,6 +128,8 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     fencing.devices,
     fencing.targets,
     outlets.outlets,
+    outlets.repeated_outlets,
+    outlets.pacemaker_plugs,
     boards.settings,
     cluster.members,
     cluster.releases,

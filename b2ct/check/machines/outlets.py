@@ -1,4 +1,4 @@
-"""The rule that fencing one node never switches another one off."""
+"""The rules that fencing switches off all outlets of one node, and none of another."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from typing import Final
 
 from b2ct.check.machines.fencing import fence_device_path, plain_address
 from b2ct.check.report import Report
-from b2ct.model import BOARD_AGENTS
+from b2ct.derived.pair import pair
+from b2ct.model import BOARD_AGENTS, HaEngine
 from b2ct.model.machines.fencing import ResolvedDevice
 
 #: Agents that ignore ``plug``, because the address alone names the server (fence-agents 4.12).
@@ -26,6 +27,8 @@ _PART_OPTIONS: Final = (
     *("switch", "target", "systems_uri", "managed", "suborg", "vmware_datacenter"),
     *("region", "region_name", "zone", "project", "project_name", "cloud", "namespace"),
 )
+#: Where Pacemaker splits pcmk_host_map (build_port_aliases). Not all versions take an escape.
+_HOST_MAP_SEPARATOR: Final = re.compile(r"(?<!\\)[\s;:=]")
 
 
 @dataclass(frozen=True)
@@ -72,6 +75,42 @@ def outlets(report: Report) -> None:
                     if outlet.name
                     else "write each node's own BMC, or {node} in its name",
                     depends_on=[("nodes", owner.node), ("hardware",)],
+                )
+
+
+def repeated_outlets(report: Report) -> None:
+    """A fencing level names no outlet twice, which would leave a second power supply on."""
+    site = report.site
+    for name, node in site.resolved.items():
+        seen = []
+        for position, device in enumerate(node.fence):
+            for outlet, use in _outlets(name, device, site.site.domain):
+                switched = (device.level, outlet, use.parts)
+                if switched in seen and outlet.address != device.agent:
+                    report.fault(
+                        (*fence_device_path(site, name, position), "options"),
+                        f"{outlet} is named twice, so another power supply of {name} would stay on",
+                        "write the outlet of each power supply once",
+                    )
+                seen.append(switched)
+
+
+def pacemaker_plugs(report: Report) -> None:
+    """Pacemaker passes the whole plug on to the agent."""
+    site = report.site
+    members = set(site.cluster_nodes if site.cluster else ())
+    ha_pair = pair(site)
+    if ha_pair and ha_pair.engine is HaEngine.PACEMAKER:
+        members.update(site.ha_nodes)
+    for name in sorted(members & site.resolved.keys()):
+        for position, device in enumerate(site.resolved[name].fence):
+            if separator := _HOST_MAP_SEPARATOR.search(device.plug or ""):
+                report.fault(
+                    (*fence_device_path(site, name, position), "options"),
+                    f"Pacemaker would split the plug {device.plug!r} at {separator[0]!r}, so"
+                    f" {name} could stay on",
+                    "write its number or UUID; several outlets as '1,2'; and a chained PDU in the"
+                    " option switch",
                 )
 
 

@@ -17,6 +17,10 @@ def faults(tmp_path, first, second, nodes=("node1", "node2")):
         agent, _, options = device.partition(" ")
         fence = {"agent": f"fence_{agent}", "options": yaml.safe_load(f"{{{options}}}")}
         site["nodes"][node]["fence"] = [fence]
+    return faults_of(tmp_path, site)
+
+
+def faults_of(tmp_path, site):
     file = tmp_path / "site.yml"
     file.write_text(yaml.safe_dump(site, sort_keys=False))
     # It loads, so such a site can still be drained and backed up.
@@ -28,9 +32,8 @@ def faults(tmp_path, first, second, nodes=("node1", "node2")):
     [
         ("wti ip: pdu, plug: '1'", "wti ip: pdu, plug: '1'"),
         ("wti ip: pdu, plug: 1", "wti ipaddr: PDU.example.org., port: '01'"),
-        ("apc ip: pdu, plug: '1,2'", "apc_snmp ip: pdu, ipport: 161, plug: '3, 2'"),
+        ("apc ip: pdu, plug: '1,2'", "apc_snmp ip: pdu, ipport: 161, plug: '3,2'"),
         ("apc ip: pdu, plug: 1+2, plug_separator: +", "apc ip: pdu, plug: 2"),
-        ("apc ip: pdu, switch: 2, plug: 1", "apc ip: pdu, plug: '2:1'"),
         ("apc ip: pdu, switch: 1, plug: 1", "apc ip: pdu, plug: 1"),
         ("raritan ip: '2001:db8::1', plug: 1", "raritan ip: '2001:db8:0::1', plug: 1"),
         ("virsh ip: host", "virsh ip: host, plug: node1"),
@@ -71,3 +74,28 @@ def test_nodes_outside_the_cluster_count_too(tmp_path):
     (fault,) = faults(tmp_path, device, device, ("control1", "node2"))
     assert "outlet 4 of pdu.example.org would switch off control1 as well as node2" in fault.message
     assert fault.hint == "give each node its own outlet in the option plug"
+
+
+@pytest.mark.parametrize("plug", ["3, 1", "2:1"])
+def test_a_node_without_pacemaker_may_spell_its_outlet_in_more_ways(tmp_path, plug):
+    first = f"apc ip: pdu, plug: '{plug}'"
+    (fault,) = faults(tmp_path, first, "apc ip: pdu, switch: 2, plug: 1", ("control1", "node2"))
+    assert fault.message.endswith("would switch off control1 as well as node2")
+
+
+@pytest.mark.parametrize("plug", ["1, 2", "1 2", "1;2", "2:1", "Outlet 1"])
+def test_a_plug_that_pacemaker_would_cut_short_is_a_fault(tmp_path, plug):
+    (fault,) = faults(tmp_path, f"apc ip: pdu, plug: '{plug}'", "apc ip: pdu, plug: 8")
+    assert f"Pacemaker would split the plug {plug!r}" in fault.message
+
+
+@pytest.mark.parametrize(
+    ("second_pdu", "with_previous", "count"), [("a", True, 1), ("b", True, 0), ("a", False, 0)]
+)
+def test_two_power_supplies_need_two_outlets(tmp_path, second_pdu, with_previous, count):
+    site = yaml.safe_load(GOOD)
+    first = {"agent": "fence_apc", "options": {"ip": "a", "plug": 1}}
+    second = first | {"options": {"ip": second_pdu, "plug": 1}, "with_previous": with_previous}
+    site["nodes"]["node1"]["fence"] = [first, second]
+    found = faults_of(tmp_path, site)
+    assert ["is named twice" in fault.message for fault in found] == [True] * count
