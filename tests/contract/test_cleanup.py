@@ -5,8 +5,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 
-from tests.containers.places import ROOT
+from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import Session
 
 #: A command in a shell line, a Python call or a YAML list; it ends with its line or bracket.
@@ -48,6 +49,16 @@ def test_containers_are_labelled_and_removed_only_by_label_or_name():
     files = [file for file in files if Path(file).name != "test_cleanup.py"]
     found = {file: list(unsafe_commands((ROOT / file).read_text())) for file in files}
     assert {file: commands for file, commands in found.items() if commands} == {}
+
+
+def test_a_playbook_that_names_containers_first_requires_a_session():
+    """Molecule can run each step alone, as in `molecule prepare`."""
+    exempt = {SCENARIOS / "shared/destroy.yml", SCENARIOS / "shared/session.yml"}
+    playbooks = {file for file in SCENARIOS.glob("*/*.yml") if "podman" in file.read_text()}
+    assert playbooks > exempt
+    for file in playbooks - exempt:
+        first_play = yaml.safe_load(file.read_text())[0]
+        assert first_play.get("ansible.builtin.import_playbook", "").endswith("session.yml"), file
 
 
 def test_tools_and_workflows_end_no_process_by_name():
