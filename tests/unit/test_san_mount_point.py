@@ -17,6 +17,7 @@ from types import SimpleNamespace
 import jinja2
 import pytest
 import yaml
+from ansible_collections.b2ct.cloud.plugins.module_utils.leftovers.services import SERVICES
 
 from b2ct.verify.checks import test_san
 from tests.fast_ansible import FAST
@@ -24,6 +25,7 @@ from tests.fast_ansible import FAST
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounts need root")
 
 ROLES = Path(__file__).parents[2] / "roles"
+DROP_IN = "/etc/systemd/system/pacemaker.service.d/b2ct-mount-point.conf"
 AS_ONEADMIN = "setpriv --reuid 9869 --regid 9869 --clear-groups"
 
 
@@ -109,18 +111,38 @@ def test_a_deployed_member_is_protected_while_its_mount_stays_up(member):
 
 
 @pytest.mark.slow
-def test_a_new_mount_point_is_not_opened_by_the_role_of_the_hypervisor(member):
+@pytest.mark.parametrize(
+    "file", ["opennebula_node/tasks/datastores.yml", "opennebula_frontend/tasks/ssh.yml"]
+)
+def test_other_roles_open_a_mount_point_only_on_a_former_member(member, file):
     member.mount = member.folder / "new/datastores"
     assert member.protect() == 1
     volume = member.folder / "volume"
     volume.mkdir()
-    text = (ROLES / "opennebula_node/tasks/datastores.yml").read_text()
+    drop_in = member.folder / "drop-in"
+    drop_in.touch()
+    text = (ROLES / file).read_text().replace(DROP_IN, str(drop_in))
     text = text.replace(": oneadmin", ': "9869"').replace("['/var/lib/one']", "[]")
-    tasks = [task for task in yaml.safe_load(text) if "folders of the datastores" in task["name"]]
-    folders = {"opennebula_node_datastore_folders": [str(member.mount), str(volume)]}
-    member.play(tasks, "-e", json.dumps(folders))
+    names = ("Check whether the role san", "Inspect the folder", "Give oneadmin its home")
+    tasks = [task for task in yaml.safe_load(text) if task["name"].startswith(names)]
+    folders = [str(member.mount), str(volume)]
+    variables = {
+        "opennebula_node_datastore_folders": folders,
+        "opennebula_frontend_datastore_folder": str(member.mount),
+        "__opennebula_frontend_folders": dict.fromkeys(folders, "u+rwx"),
+        "__opennebula_frontend_installed": {"stat": {"exists": True}},
+    }
+    member.play(tasks, "-e", json.dumps(variables))
     assert volume.stat().st_uid == 9869
     assert member.verify() == []
+    drop_in.unlink()
+    member.play(tasks, "-e", json.dumps(variables))
+    assert member.oneadmin_can(f"mkdir {member.mount}/0")
+
+
+def test_only_a_member_has_the_drop_in():
+    assert f"dest: {DROP_IN}\n" in (ROLES / "san/tasks/mount.yml").read_text()
+    assert DROP_IN in SERVICES["san"].files
 
 
 def test_pacemaker_closes_a_mount_point_that_a_package_has_opened(member):
