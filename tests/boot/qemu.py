@@ -48,7 +48,8 @@ _START_LIMIT_S = 120
 on_end: list[Callable[[Machine], None]] = []
 #: What the emulated processor has. Every feature that programs choose because it is fast on silicon
 #: (AVX, fast string moves) costs here; without RDRAND an installer can wait minutes for entropy.
-_CPU = "qemu64,+rdrand,+rdseed"
+#: CMPXCHG16B is off for the reason in b2ct/lab/qemu.py.
+_CPU = "qemu64,+rdrand,+rdseed,-cx16"
 _CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 
 

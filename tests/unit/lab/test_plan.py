@@ -109,6 +109,14 @@ def test_without_settings_there_are_defaults(tmp_path: Path) -> None:
     assert read_settings(tmp_path / "site.yml") == Settings.model_validate({})
 
 
+@pytest.mark.parametrize("accel", ["tcg", "kvm"])
+def test_only_an_emulated_cpu_lacks_cmpxchg16b(accel: str) -> None:
+    guest = plan(load_site(SITES / "ha2"), settings()).guests[0]
+    line = argv(guest, around(accel=accel))
+    features = line[line.index("-cpu") + 1].split(",")
+    assert ("-cx16" in features) == (accel == "tcg")
+
+
 def test_a_shared_disk_hangs_on_one_controller_a_path() -> None:
     guest = plan(load_site(SITES / "ha2"), settings(luns=LUN)).guests[0]
     line = argv(guest, around())
