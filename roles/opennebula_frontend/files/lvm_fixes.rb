@@ -26,7 +26,7 @@ module B2ctZeroNewImages
 
 end
 
-# The driver picks a bridge at random, also a dead one, and cpds ignores the error.
+# The driver picks a bridge at random, also a dead one.
 module B2ctChosenBridge
 
     def pick_bridge
@@ -36,5 +36,20 @@ module B2ctChosenBridge
 
 end
 
+# cpds ignores a failed copy, and the incomplete image would become READY.
+module B2ctReportFailedCopy
+
+    IGNORED = 'conv=sparse || true'
+
+    def run(host, script, *)
+        return super unless script.include?(IGNORED)
+
+        checked = script.sub(IGNORED, 'conv=sparse || copy_status=$?')
+        super(host, "#{checked}\nexit ${copy_status:-0}\n", 'Error copying the disk')
+    end
+
+end
+
+MAD.singleton_class.prepend(B2ctReportFailedCopy)
 MAD::LVMImage.prepend(B2ctZeroNewImages)
 MAD::Datastore.prepend(B2ctChosenBridge)

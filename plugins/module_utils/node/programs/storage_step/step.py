@@ -50,6 +50,7 @@ class Step:
         if (self.driver, self.action) == ("fs_lvm_ssh", "mvds"):
             # Otherwise it removes the volume although it could not read it.
             environment["SHELLOPTS"] = "pipefail"
+            environment["DD"] = "set -e; dd"  # on the host, another command follows it
         return subprocess.run(command, input=feed, env=environment, check=False).returncode
 
 

@@ -1,0 +1,1 @@
+# OpenNebula's file of this name sets Ruby's load path.

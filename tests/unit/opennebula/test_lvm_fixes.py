@@ -1,0 +1,46 @@
+"""The corrections of OpenNebula's LVM drivers, with mocks of their scripts."""
+
+from pathlib import Path
+
+import pytest
+
+from b2ct.node.programs.storage_step.step import Step
+
+DRIVERS = Path(__file__).with_name("lvm_drivers")
+FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"
+
+
+@pytest.fixture(autouse=True)
+def _beside_the_fixes(monkeypatch):
+    monkeypatch.setattr("sys.argv", [str(FILES / "storage_step")])
+    monkeypatch.setenv("RUBYLIB", str(DRIVERS))
+
+
+def copy(script, folder):
+    return Step(str(DRIVERS / script), [str(folder / "volume"), str(folder / "image")]).run()
+
+
+@pytest.mark.parametrize("script", ["tm/lvm/cpds", "tm/fs_lvm_ssh/mvds"])
+def test_a_readable_volume_is_copied(script, tmp_path):
+    (tmp_path / "volume").write_text("data")
+    assert copy(script, tmp_path) == 0
+    assert (tmp_path / "image").read_text() == "data"
+
+
+def test_a_volume_that_cannot_be_read_is_not_removed(tmp_path, capfd):
+    assert copy("tm/fs_lvm_ssh/mvds", tmp_path) == 1
+    assert "removed" not in capfd.readouterr().out
+
+
+def test_a_failed_copy_is_reported_after_its_volumes_are_deactivated(tmp_path, capfd):
+    assert copy("tm/lvm/cpds", tmp_path) == 1
+    assert capfd.readouterr().out == "deactivated\n"
+
+
+def test_a_new_image_is_zeroed_before_the_copy_on_the_chosen_bridge(capfd):
+    assert Step(str(DRIVERS / "datastore/lvm/cp"), []).run(bridge="node2") == 0
+    assert capfd.readouterr().out.splitlines() == [
+        "node2: lvcreate",
+        "node2: blkdiscard --force --zeroout /dev/vg/image",
+        "node2: true; copy",
+    ]
