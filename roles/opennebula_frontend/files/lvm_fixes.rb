@@ -36,15 +36,13 @@ module B2ctChosenBridge
 
 end
 
-# cpds ignores a failed copy, and the incomplete image would become READY.
+# clone and cpds ignore a failed copy, and the incomplete image would become READY.
 module B2ctReportFailedCopy
 
-    IGNORED = 'conv=sparse || true'
-
     def run(host, script, *)
-        return super unless script.include?(IGNORED)
+        return super unless script.match?(/^\s*dd if=/)
 
-        checked = script.sub(IGNORED, 'conv=sparse || copy_status=$?')
+        checked = script.sub('conv=sparse || true', 'conv=sparse || copy_status=$?')
         super(host, "#{checked}\nexit ${copy_status:-0}\n", 'Error copying the disk')
     end
 

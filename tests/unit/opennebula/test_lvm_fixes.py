@@ -20,8 +20,9 @@ def copy(script, folder):
     return Step(str(DRIVERS / script), [str(folder / "volume"), str(folder / "image")]).run()
 
 
-@pytest.mark.parametrize("script", ["tm/lvm/cpds", "tm/fs_lvm_ssh/mvds"])
-def test_a_readable_volume_is_copied(script, tmp_path):
+@pytest.mark.parametrize("script", ["datastore/lvm/clone", "tm/lvm/cpds", "tm/fs_lvm_ssh/mvds"])
+def test_a_copy_succeeds_only_if_the_volume_is_readable(script, tmp_path):
+    assert copy(script, tmp_path) == 1
     (tmp_path / "volume").write_text("data")
     assert copy(script, tmp_path) == 0
     assert (tmp_path / "image").read_text() == "data"
