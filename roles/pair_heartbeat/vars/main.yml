@@ -6,4 +6,4 @@ __pair_heartbeat_here: "{{ pair_heartbeat_nodes | selectattr('host', 'eq', inven
 __pair_heartbeat_peer: "{{ pair_heartbeat_nodes | rejectattr('host', 'eq', inventory_hostname) | first | default({}) }}"
 __pair_heartbeat_is_active: ip -oneline address show to {{ pair_heartbeat_address.split('/')[0] }} | grep --quiet inet
 # Heartbeat identifies a group by its first resource.
-__pair_heartbeat_key: "drbddisk::{{ pair_heartbeat_volumes[0].resource | default('') }}"
+__pair_heartbeat_key: "drbddisk::{{ (__pair_heartbeat_deployed.pair_volumes | default(pair_heartbeat_volumes))[0].resource | default('') }}"

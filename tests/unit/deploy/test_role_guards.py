@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.deploy import mitogen
 from tests.unit.deploy.conftest import PASSWORD, ROOT
 from tests.unit.deploy.deployed_site import DeployedSite, pair_site, small_site
 
@@ -122,8 +123,34 @@ def test_a_new_first_control_node_gets_no_ca_and_no_cloud(site, role, hosts, mes
     preselected = {"__tls_key_file": "/", "__opennebula_frontend_peer_file": "/"}
     protected = guard(role, hosts)
     protected["tasks"].insert(0, {"set_fact": preselected})
-    assert "WENT ON" in play(deployed, protected)
+    output = play(deployed, protected)
+    assert "WENT ON" in output and "fatal" not in output, output
     deployed.deploy().list_first("control2")
     output = play(deployed, protected)
     assert message in output
     assert "WENT ON" not in output
+
+
+def test_a_deployed_front_end_and_its_standby_pass(site):
+    deployed = DeployedSite(site, small_site()).deploy()
+    output = play(deployed, guard("opennebula_frontend", "control"))
+    assert "WENT ON" in output and "fatal" not in output, output
+
+
+def test_heartbeat_finds_its_group_after_reordering_also_with_mitogen(site, monkeypatch):
+    for name, value in mitogen.settings().items():
+        monkeypatch.setenv(name, value)
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.edit("ha.volumes", dict(reversed(deployed.data["ha"]["volumes"].items())))
+    key = {"debug": {"msg": "takegroup {{ __pair_heartbeat_key }}"}}
+    output = play(deployed, guard("pair_heartbeat", "control1", key))
+    assert "takegroup drbddisk::database" in output, output
+
+
+def test_the_first_deployment_of_a_pair_passes(site):
+    deployed = DeployedSite(site, pair_site("pacemaker"))
+    minors = {"debug": {"msg": "MINORS {{ __drbd_resources | map(attribute='minor') | join }}"}}
+    others = ("cluster", "pair_pacemaker", "opennebula_frontend")
+    output = play(deployed, guard("drbd", "ha", minors), *(guard(role, "ha") for role in others))
+    assert "MINORS 01" in output
+    assert "WENT ON" in output and "fatal" not in output, output
