@@ -94,7 +94,9 @@ def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:
         vms = _vms_of(image)
         # An image's file decides its format.
         for key in ("datastore", "path", *([] if text_of(image, "PATH") else ["format"])):
-            old, new = text_of(image, key.upper()), wanted.get(key)
+            old, new = text_of(image, key.upper()), wanted.get(key) or ""
+            if key == "format":
+                old, new = old.lower(), new.lower()
             if new and old != new:
                 yield Edit((*section, key), old or "none", new, f"image {text_of(image, 'ID')}")
         is_persistent = number_of(image, "PERSISTENT") == 1

@@ -338,3 +338,11 @@ def test_reordered_datastores_do_not_swap_their_mounts(small, cloud, refusal):
     assert not refusal(small)
     small.edit("opennebula.datastores", {name: {"type": "system"} for name in "ba"})
     assert "from a to b in the position of ID 100" in refusal(small)
+
+
+def test_the_format_of_an_image_is_compared_in_any_case(small, cloud, refusal):
+    cloud.done("image", name="data", datastore="default", type="datablock", size=1, format="raw")
+    small.edit("opennebula.images.data", {"type": "datablock", "size": "1MiB", "format": "RAW"})
+    assert not refusal(small)
+    small.edit("opennebula.images.data.format", "qcow2")
+    assert "data.format changes from raw to qcow2" in refusal(small)
