@@ -39,6 +39,16 @@ CASES = {
     "data_last": ("uninstalled single", {}, None),
     "wrong": ("empty single", {"mariadb_galera_bootstrap_from": "wrong-empty"}, "single holds"),
     "data_twice": ("single wiki", {}, "single, data_twice-wiki holds data"),
+    "outside": (
+        "empty wiki single",
+        {"mariadb_galera_servers": {"outside-empty": "", "outside-wiki": ""}},
+        "single, outside-wiki holds data",
+    ),
+    "copy": (
+        "empty former single",
+        {"mariadb_galera_servers": {"copy-empty": "", "copy-former": ""}},
+        "former holds data",
+    ),
     "half_converted": ("empty unsynced", {}, "unsynced holds data"),
     "never_started": ("running configured", {}, "configured holds data"),
     "rejoin": ("empty unsynced stopped running", {}, None),

@@ -32,6 +32,7 @@
     __mariadb_nodes: "{{ ansible_play_batch | map('extract', hostvars) | selectattr('__mariadb_held', 'defined') | map(attribute='__mariadb_held') | list }}"
     __mariadb_servers: "{{ __mariadb_nodes | selectattr('host', 'in', mariadb_galera_servers) | list }}"
     __mariadb_members: "{{ __mariadb_servers | selectattr('kind', 'eq', 'member') | list }}"
+    __mariadb_holders: "{{ __mariadb_nodes | selectattr('cloud') | map(attribute='host') | list }}"
     __mariadb_filled: "{{ __mariadb_servers | rejectattr('kind', 'eq', 'empty') | map(attribute='host') | list }}"
   block:
     - name: Refuse another name for a running cluster
@@ -41,9 +42,11 @@
 
     - name: Choose the server from which a new cluster starts
       ansible.builtin.set_fact:
-        __mariadb_seed: "{{ mariadb_galera_bootstrap_from or (__mariadb_singles + mariadb_galera_servers | list) | first }}"
+        __mariadb_seed: "{{ mariadb_galera_bootstrap_from or (__mariadb_source + mariadb_galera_servers | list) | first }}"
       vars:
         __mariadb_singles: "{{ __mariadb_servers | selectattr('kind', 'eq', 'standalone') | map(attribute='host') | list }}"
+        # Of several copies of OpenNebula's tables, any may be outdated.
+        __mariadb_source: "{{ __mariadb_singles if __mariadb_singles == __mariadb_holders else [] }}"
 
     - name: Refuse a new cluster while the data of a server are unknown
       ansible.builtin.fail:
@@ -74,7 +77,7 @@
              if __mariadb_running else [] }}
         # An arbitrator keeps its files, but OpenNebula would get an empty database.
         __mariadb_left_behind: >-
-          {{ __mariadb_nodes | selectattr('cloud') | map(attribute='host') | list if not __mariadb_filled else [] }}
+          {{ [] if __mariadb_members or __mariadb_holders | intersect(__mariadb_filled) else __mariadb_holders }}
         __mariadb_at_risk: >-
-          {{ [] if __mariadb_filled == [__mariadb_seed] else __mariadb_outsiders + __mariadb_foreign + __mariadb_left_behind }}
+          {{ __mariadb_left_behind + ([] if __mariadb_filled == [__mariadb_seed] else __mariadb_outsiders + __mariadb_foreign) }}
       when: __mariadb_at_risk | length > 0
