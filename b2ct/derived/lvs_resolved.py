@@ -109,10 +109,8 @@ def balanced_services(site: Site) -> tuple[BalancedService, ...]:
     section = site.lvs
     if section is None or not set(section.directors) <= set(site.resolved):
         return ()
-    kinds = {name: list(LvsKind).index(service.kind) for name, service in section.services.items()}
-    marked = sorted(kinds, key=lambda name: (kinds[name], name))
     found = []
-    for name, service in section.services.items():
+    for position, (name, service) in enumerate(section.services.items()):
         network = network_of(site, service.address)
         address = site.networks[network].service_addresses[service.address] if network else None
         port = service.port or default_port(site, service.kind)
@@ -128,7 +126,7 @@ def balanced_services(site: Site) -> tuple[BalancedService, ...]:
                 port,
                 tuple(server for server in servers if server is not None),
                 health_check(service),
-                FIRST_MARK + marked.index(name),
+                FIRST_MARK + position,
             )
         )
     return tuple(found)

@@ -104,7 +104,7 @@ def _turns(site: Site) -> dict[str, int]:
     groups = (site.ha_nodes, directors, database_members(site), site.cluster_nodes)
     turns: dict[str, int] = {}
     taken: list[set[int]] = [set() for _ in groups]
-    for name in dict.fromkeys(name for group in groups for name in sorted(group)):
+    for name in dict.fromkeys(name for group in groups for name in group):
         mine = [used for group, used in zip(groups, taken, strict=True) if name in group]
         turns[name] = next(filterfalse(set[int]().union(*mine).__contains__, count()))
         for used in mine:

@@ -27,10 +27,9 @@ def group_members(site: Site) -> tuple[str, ...]:
 
 def relays(site: Site) -> list[dict[str, Any]]:
     """Return the caches, and the port of the controller that leads to each."""
-    addresses = [address for _, address in sorted(caches(site).items()) if ":" not in address]
     return [
         {"address": address, "port": SQUID_PORT, "relay": FIRST_CACHE_RELAY_PORT + number}
-        for number, address in enumerate(addresses)
+        for number, address in enumerate(one for one in caches(site).values() if ":" not in one)
     ]
 
 

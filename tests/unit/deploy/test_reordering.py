@@ -9,7 +9,9 @@ import pytest
 import yaml
 
 from b2ct.changes.compare import compare
+from b2ct.derived.lvs_resolved import FIRST_MARK, balanced_services
 from b2ct.inventory import Secret, inventory
+from b2ct.inventory.roles.workers_vpn import relays
 from b2ct.load import VaultOptions, read_site
 from b2ct.load.site import check_text
 from b2ct.model import Role
@@ -19,6 +21,8 @@ from tests.unit.deploy.conftest import ROOT
 from tests.unit.deploy.deployed_site import DeployedSite, pair_site, small_site
 
 WITH_MINORS = ("drbd_resources", "heartbeat_volumes", "pacemaker_volumes", "control_ha_volumes")
+#: They follow a position, as in earlier releases: sorting would change them on an unchanged site.
+BY_POSITION = ("mark", "relay", "base_updates_turn")
 SITES = sorted([*ROOT.glob("inventories/*/site.yml"), *ROOT.glob("tests/lab/sites/*/site.yml")])
 
 
@@ -36,7 +40,7 @@ def unordered(value):
     if isinstance(value, Secret):
         value = vars(value)
     if isinstance(value, dict):
-        return {key: unordered(part) for key, part in value.items()}
+        return {key: unordered(part) for key, part in value.items() if key not in BY_POSITION}
     if isinstance(value, list | tuple):
         return sorted(json.dumps(unordered(part), sort_keys=True, default=str) for part in value)
     return " ".join(sorted(value.split())) if isinstance(value, str) else value
@@ -48,7 +52,7 @@ def role_variables(site):
     flat = {}
     for host, variables in {"all": described.site_variables, **described.host_variables}.items():
         for name, value in variables.items():
-            if not name.endswith(WITH_MINORS):
+            if not name.endswith(WITH_MINORS) and name not in BY_POSITION:
                 flat[host, name] = unordered(value)
     return flat
 
@@ -96,3 +100,16 @@ def test_volumes_keep_their_minors_and_are_mounted_after_their_parents(monkeypat
         assert minors.items() >= deployed.items()
         assert sorted(minors.values()) == [0, 1, 2, 3, 4]
         assert [name for name in minors if name in {"a", "b", "d"}] == ["a", "b", "d"]
+
+
+def test_an_unchanged_site_keeps_the_marks_ports_and_turns_of_earlier_releases():
+    file = ROOT / "tests/lab/sites/lvs4/site.yml"
+    data = yaml.safe_load(file.read_text())
+    data["nodes"] = dict(sorted(data["nodes"].items(), reverse=True))
+    data["lvs"]["directors"] = ["lvs2", "lvs1"]
+    site = check_text(json.dumps(data, indent=1), file)
+    marks = [service.mark - FIRST_MARK for service in balanced_services(site)]
+    relayed = [relay["address"] for relay in relays(site)]
+    caches = [site.resolved[name].address for name in site.with_role(Role.CACHE)]
+    turn = inventory(site).host_variables["lvs1"].get("base_updates_turn")
+    assert (marks, relayed, turn) == ([0, 1, 2], caches, 1)
