@@ -31,7 +31,7 @@ _OPTIONS: Final = {
     "pair_pacemaker": {"pair_volumes": "pair_pacemaker_volumes", **_COROSYNC},
     "pair_heartbeat": {
         "pair_volumes": "pair_heartbeat_volumes",
-        "heartbeat_links": "pair_heartbeat_links",
+        "pair_links": "pair_heartbeat_links",
     },
 }
 _SAN: Final = {

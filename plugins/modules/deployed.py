@@ -16,7 +16,7 @@ options:
   hostname: {description: The host name., type: str}
   groups: {description: The host's groups in a site's inventory., type: list, elements: str}
   pair_engine: {description: C(heartbeat) or C(pacemaker)., type: str}
-  heartbeat_links: {description: As C(pair_heartbeat_links)., type: list, elements: dict}
+  pair_links: {description: As C(pair_heartbeat_links)., type: list, elements: dict}
   pair_volumes: {description: As C(pair_heartbeat_volumes)., type: list, elements: dict}
   drbd_resources: {description: As in the role C(drbd)., type: list, elements: dict}
   cluster_name: {description: As in the role C(cluster)., type: str}
@@ -66,7 +66,7 @@ _OPTIONS: dict[str, Any] = {
     "hostname": {"type": "str"},
     "groups": {"type": "list", "elements": "str"},
     "pair_engine": {"type": "str"},
-    "heartbeat_links": {"type": "list", "elements": "dict"},
+    "pair_links": {"type": "list", "elements": "dict"},
     "pair_volumes": {"type": "list", "elements": "dict"},
     "drbd_resources": {"type": "list", "elements": "dict"},
     "cluster_name": {"type": "str"},

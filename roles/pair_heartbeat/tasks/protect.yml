@@ -3,6 +3,6 @@
   b2ct.cloud.deployed:
     pair_engine: heartbeat
     pair_volumes: "{{ pair_heartbeat_volumes }}"
-    heartbeat_links: "{{ pair_heartbeat_links }}"
+    pair_links: "{{ pair_heartbeat_links }}"
   register: __pair_heartbeat_deployed
   any_errors_fatal: true

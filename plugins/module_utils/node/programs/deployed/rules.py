@@ -184,7 +184,7 @@ BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
     "hostname": _hostname,
     "groups": _groups,
     "pair_engine": _pair_engine,
-    "heartbeat_links": _heartbeat_links,
+    "pair_links": _heartbeat_links,
     "pair_volumes": _pair_volumes,
     "drbd_resources": _drbd_resources,
     "cluster_name": _cluster_name,
