@@ -11,7 +11,7 @@ from b2ct.load import LoadedSite
 from b2ct.load.site import parse_site, read_bytes
 from b2ct.load.text import decode
 from b2ct.model import Site
-from b2ct.model.changes import ChangeClass, on_change
+from b2ct.model.changes import ChangeClass, RiskWord, on_change
 from b2ct.node.programs.deployed.rules import PROCEDURES, Edit
 
 
@@ -26,7 +26,7 @@ class ChangedSetting:
     new: str
     used_by: tuple[str, ...]
     change_class: ChangeClass
-    risk: str
+    risk: RiskWord
     message: str
     procedure: str
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import Final, Literal
+
+RiskWord = Literal["none", "restart", "network", "data"]
 
 
 class ChangeClass(StrEnum):
@@ -21,15 +23,15 @@ class OnChange:
     """The class of a setting, its risk in a plan, and the heading of its procedure."""
 
     change_class: ChangeClass
-    risk: str = "none"
+    risk: RiskWord = "none"
     procedure: str = ""
 
 
-def _fixed(procedure: str, risk: str = "data") -> OnChange:
+def _fixed(procedure: str, risk: RiskWord = "data") -> OnChange:
     return OnChange(ChangeClass.FIXED, risk, procedure)
 
 
-def _disruptive(procedure: str, risk: str = "data") -> OnChange:
+def _disruptive(procedure: str, risk: RiskWord = "data") -> OnChange:
     return OnChange(ChangeClass.DISRUPTIVE, risk, procedure)
 
 
