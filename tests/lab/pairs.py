@@ -139,7 +139,8 @@ def install_drbd9(lab: Lab, modules: Path) -> tuple[str, ...]:
             content = base64.b64encode(module.read_bytes()).decode()
             done = lab.run(guest.name, f"base64 -d | install -D /dev/stdin {target}", stdin=content)
             assert done.returncode == 0, done.stderr
-        done = lab.run(guest.name, "depmod && modprobe drbd && sync", limit_s=PATIENCE_S)
+        reload = "modprobe --remove drbd && depmod && modprobe drbd && sync"
+        done = lab.run(guest.name, reload, limit_s=PATIENCE_S)
         assert done.returncode == 0, done.stderr
     variables = yaml.safe_load((ROOT / "roles/drbd/vars/RedHat.yml").read_text())
     del variables["__drbd_packages"]
