@@ -27,7 +27,7 @@ until = partial(runs.until, limit_s=PATIENCE_S, pause_s=3)
 _IMAGE_READY = "1"
 _IMAGE_ERROR = "5"
 _DISKS_ON_SAN = """
-if mount=$(findmnt --noheadings --types gfs2 --output TARGET); then
+if mount=$(findmnt --list --noheadings --types gfs2 --output TARGET); then
     find "$mount" -mindepth 2 -maxdepth 2 -not -name '.*' -not -path '*/.*'
 else
     lvs --noheadings --options lv_name

@@ -21,6 +21,7 @@ from tests.lab.runs import b2ct
 
 WRITER = "writer"
 SQUID = "http://10.20.0.11:3128"
+GUARD = "/usr/libexec/b2ct/storage_step"
 
 test_isolation = vm_networks.isolation
 test_nic_migration = vm_networks.nic_migration
@@ -135,6 +136,22 @@ def test_live_migration_is_refused(cloud: Cloud, vm: Vm) -> None:
     assert "thin" in vm.shown("USER_TEMPLATE/ERROR")
 
 
+def test_thin_volumes_need_the_guard(cloud: Cloud) -> None:
+    """Without it, the driver loses writes. This also shows that the records detect a loss."""
+    vm = Vm.start(cloud, "unguarded")
+    source = vm.host()
+    cloud.said(cloud.front_end(), f"mv {GUARD} {GUARD}.saved && ln -s /usr/bin/env {GUARD}")
+    try:
+        with vm.writing():
+            cloud.cli(f"onevm migrate --live {vm.id} {vm.other_host()}")
+            vm.await_state(RUNNING)
+    finally:
+        cloud.said(cloud.front_end(), f"mv {GUARD}.saved {GUARD}")
+    assert vm.host() != source, vm.shown("USER_TEMPLATE/ERROR")
+    assert vm.lost_records() != []
+    vm.act("terminate-hard", DONE)
+
+
 def test_cold_migration(cloud: Cloud, vm: Vm) -> None:
     source = vm.host()
     migrate(cloud, vm)
@@ -178,6 +195,24 @@ def test_host_power_cut(cloud: Cloud, vm: Vm) -> None:
             cloud.lab.await_ssh(cloud.lab.running.guest(host))
             cloud.await_hosts()
             vm.await_records()
+        assert beacons.runs() == 2
+    assert vm.hosts_with_a_process() == [vm.host()]
+    assert vm.lost_records() == []
+
+
+def test_host_stays_dead(cloud: Cloud, vm: Vm) -> None:
+    """Pacemaker switches the host on again, but without its cable it does not return."""
+    host = vm.host()
+    with Beacons(vm) as beacons:
+        with vm.writing():
+            cloud.lab.pull(host, "eno1")
+            cloud.lab.power(host, "off")
+        try:
+            until("the VM is on the other host", lambda: vm.host() != host)
+            vm.await_login()
+        finally:
+            cloud.lab.plug(host, "eno1")
+        cloud.await_hosts()
         assert beacons.runs() == 2
     assert vm.hosts_with_a_process() == [vm.host()]
     assert vm.lost_records() == []

@@ -147,7 +147,13 @@ VARIANTS = {
     "gfs2": Variant(_unchanged, (*_START, "occi", "live_migration", *_END)),
     "lvm": Variant(
         _use_lvm,
-        (*_START, "live_migration_is_refused", "cold_migration", *_END),
+        (
+            *_START,
+            "live_migration_is_refused",
+            "cold_migration",
+            *_END,
+            "thin_volumes_need_the_guard",
+        ),
         images="san_images",
     ),
     "fs_lvm_ssh": Variant(_use_fs_lvm_ssh, (*_START, "live_migration", *_END), images="san_images"),
@@ -156,5 +162,7 @@ VARIANTS = {
         (*_START, "occi", "live_migration", "front_end_power_cut", *_END),
         native_front_end=False,
     ),
-    "pacemaker": Variant(_use_pacemaker, (*_START, "front_end_power_cut"), native_front_end=False),
+    "pacemaker": Variant(
+        _use_pacemaker, (*_START, "front_end_power_cut", "host_stays_dead"), native_front_end=False
+    ),
 }
