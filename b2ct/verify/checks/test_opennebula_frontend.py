@@ -114,6 +114,8 @@ def test_host_recovery(host: Host, variables: Mapping[str, Any], active: None) -
         pytest.skip("no hypervisor has fencing")
     timer = "b2ct-host-recovery.timer"
     assert host.service(timer).is_running, f"{timer} is stopped; run b2ct deploy"
+    ping = host.run("runuser -u oneadmin -- ping -c1 -W3 127.0.0.1")
+    assert ping.rc in (0, 1), "oneadmin cannot use ping, so no host is fenced; run b2ct deploy"
 
 
 def test_dispatcher(host: Host, variables: Mapping[str, Any], active: None) -> None:

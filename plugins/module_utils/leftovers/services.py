@@ -172,7 +172,8 @@ SERVICES = {
         "control", f"{_HOOKS}/host_failure", any_switch=True,
         switches=("opennebula_frontend_fenced_hosts", "opennebula_frontend_cluster_hosts",
                   "opennebula_frontend_lvm_hosts"),
-        units=("b2ct-host-recovery.timer",), files=("/usr/local/sbin/b2ct-host-recovery",),
+        units=("b2ct-host-recovery.timer",),
+        files=("/usr/local/sbin/b2ct-host-recovery", "/etc/sysctl.d/40-b2ct-ping.conf"),
         doors=("/etc/sudoers.d/b2ct_fence", "/etc/b2ct/host-failure.json")),
     "fence-history": Service(
         "hypervisor", "/etc/sudoers.d/b2ct_fence_history", by_base=True,

@@ -4,6 +4,9 @@
     name: "{{ __opennebula_frontend_ping }}"
     state: present
 
+- name: Let the hook use ping
+  ansible.builtin.import_tasks: ping.yml
+
 - name: Install the hook for failed hosts
   b2ct.cloud.node_program:
     name: host_failure

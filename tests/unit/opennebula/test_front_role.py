@@ -25,11 +25,12 @@ ALONE = """\
 set -eu
 cd "$1"
 shift
+ip link set lo up
 mount --rbind /etc real
 mount -t tmpfs none /etc
 ln -s "$PWD"/real/* /etc
-rm -f /etc/one /etc/passwd /etc/group /etc/sudoers.d
-ln -s "$PWD/one" "$PWD/sudoers.d" /etc
+rm -f /etc/one /etc/passwd /etc/group /etc/sudoers.d /etc/sysctl.d
+ln -s "$PWD/one" "$PWD/sudoers.d" "$PWD/sysctl.d" /etc
 { cat real/passwd; echo oneadmin:x:0:0::/var/lib/one:/bin/sh; } >/etc/passwd
 { cat real/group; echo oneadmin:x:0:; } >/etc/group
 mount -t tmpfs none /var/lib
@@ -51,7 +52,7 @@ GATE = ":host: 0.0.0.0\n:restricted_actions:\n  #- deploy\n  #- hold\n"
 
 def played(folder: Path, *files: str) -> bool:
     """Run task files of the role; return whether they changed something."""
-    for name in ("real", "one", "home", "sudoers.d"):
+    for name in ("real", "one", "home", "sudoers.d", "sysctl.d"):
         (folder / name).mkdir(exist_ok=True)
     (folder / "play.yml").write_text(PLAY)
     variables = {
@@ -69,7 +70,8 @@ def played(folder: Path, *files: str) -> bool:
     }
     done = subprocess.run(
         [
-            *("unshare", "--map-root-user", "--mount", "sh", "-c", ALONE, "sh", str(folder)),
+            *("unshare", "--map-root-user", "--mount", "--net"),
+            *("sh", "-c", ALONE, "sh", str(folder)),
             str(Path(sys.executable).with_name("ansible-playbook")),
             *("-i", str(folder / "site.yml"), "-e", json.dumps(variables)),
             str(folder / "play.yml"),
@@ -188,3 +190,17 @@ def test_former_rules_for_fencing_go_and_an_admin_s_stays(tmp_path: Path, admin:
     (folder / "b2ct_fence").write_text(hook)
     played(tmp_path, "former_fencing")
     assert "".join(file.read_text() for file in folder.iterdir()) == own
+
+
+@pytest.mark.slow
+def test_the_hook_can_use_a_ping_without_capabilities(tmp_path, monkeypatch):
+    """As on a minimal Debian 13. Otherwise all hosts seem dead, and none is ever fenced."""
+    (tmp_path / "site.yml").write_text(BASE)
+    shutil.copy(shutil.which("ping"), tmp_path)
+    runuser = tmp_path / "runuser"
+    runuser.write_text(f'#!/bin/sh\nshift 3; setpriv --bounding-set=-all "$@" >>{tmp_path}/log\n')
+    runuser.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    assert played(tmp_path, "ping", "ping")
+    assert (tmp_path / "log").read_text().count("1 received") == 1
+    assert "= 0 0" in (tmp_path / "sysctl.d/40-b2ct-ping.conf").read_text()

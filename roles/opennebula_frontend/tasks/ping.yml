@@ -1,0 +1,32 @@
+---
+# Debian 13's ping has no capability, and a minimal system allows no group to open ICMP sockets.
+- name: Try ping as oneadmin
+  ansible.builtin.command:
+    argv: [runuser, -u, oneadmin, --, ping, -c1, -W3, 127.0.0.1]
+  register: __opennebula_frontend_pinged
+  changed_when: false  # it only asks
+  failed_when: false  # the next tasks repair it
+  check_mode: false
+
+- name: Allow ICMP sockets for the group oneadmin
+  when: __opennebula_frontend_pinged.rc == 2  # 1 means no answer
+  block:
+    - name: Read the group's ID
+      ansible.builtin.getent:
+        database: group
+        key: oneadmin
+
+    # A wider range in the distribution's 50-default.conf takes precedence.
+    - name: Allow them at boot
+      ansible.builtin.copy:
+        content: |
+          net.ipv4.ping_group_range = {{ ansible_facts['getent_group']['oneadmin'][1] }} {{ ansible_facts['getent_group']['oneadmin'][1] }}
+        dest: /etc/sysctl.d/40-b2ct-ping.conf
+        owner: root
+        group: root
+        mode: "0644"
+
+    - name: Allow them now
+      ansible.builtin.command:
+        argv: [sysctl, --load, /etc/sysctl.d/40-b2ct-ping.conf]
+      changed_when: true  # ping has failed
