@@ -20,8 +20,6 @@ write)
     done
     ;;
 read)
-    for number in $(seq 0 "$3"); do
-        dd if="$device" bs=512 skip=$((start + number * step)) count=1 iflag=direct status=none
-    done | tr -d '\0'
+    dd if="$device" bs=$((512 * step)) skip=$((start / step)) count=$(($3 + 1)) iflag=direct status=none | tr -d '\0'
     ;;
 esac
