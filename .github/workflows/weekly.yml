@@ -38,7 +38,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [real-test, real-year-test, real-services-test, real-sites-test]
+        target: [real-test, real-year-test, real-services-test, real-growth-test, real-sites-test]
     container:
       image: debian:12
       options: --privileged --init

@@ -33,6 +33,7 @@ REAL = {
     "first_cloud": "real-test",
     "first_year": "real-year-test",
     "first_services": "real-services-test",
+    "growth": "real-growth-test",
     "two_sites": "real-sites-test",
 }
 
@@ -207,7 +208,7 @@ def main(arguments: Sequence[str]) -> int:
     if options.command == "test":
         every = [name for name in scenarios() if name not in REAL]
         names = [options.scenario, *options.rest] if options.scenario else every
-        if (REAL.keys() - {"first_services", "two_sites"}) & {*names}:
+        if {"first_cloud", "first_year"} & {*names}:
             which.guest_image()  # says at once what is missing
         workers = int(os.environ.get("WORKERS") or os.cpu_count() or 1)
         return run(_known(names), workers)

@@ -13,7 +13,7 @@ from tests.opennebula.first_site import FOLDER, SETTINGS, attempt, run
 from tests.waiting import until
 
 #: What the reader has seen; it outlives the session.
-TERMINAL = ROOT / "build/molecule/first_year-terminal.log"
+TERMINAL = ROOT / "build/molecule/terminal.log"
 _KNOWN_HOSTS = FOLDER / "known_hosts"
 #: What the pages ask their reader to replace.
 _OWN = {"10.20.0.": "10.89.0.", "/home/ada": str(FOLDER)}
