@@ -1,4 +1,20 @@
 ---
+# The role base would move the CA's port in the firewalls before tls refuses.
+- name: Refuse another first control node
+  hosts: all
+  become: true
+  gather_facts: false
+  tags: [base]
+  vars:
+    b2ct_guard: true  # b2ct deploy leaves it out
+  tasks:
+    - name: Look for the site CA
+      ansible.builtin.include_role:
+        name: b2ct.cloud.tls
+        tasks_from: protect.yml
+        rolespec_validate: false
+      when: groups['control'] | default([]) | length > 1
+
 - name: Set up the base of every node
   hosts: all
   become: true

@@ -1,4 +1,20 @@
 ---
+# Another first control node would get an empty database.
+- name: Refuse another first control node
+  hosts: database
+  become: true
+  gather_facts: false
+  tags: [database]
+  vars:
+    b2ct_guard: true  # b2ct deploy leaves it out
+  tasks:
+    - name: Look for the site CA
+      ansible.builtin.include_role:
+        name: b2ct.cloud.tls
+        tasks_from: protect.yml
+        rolespec_validate: false
+      when: groups['control'] | default([]) | length > 1
+
 - name: Set up the database of OpenNebula
   hosts: database
   become: true

@@ -1,4 +1,20 @@
 ---
+# With another first control node, oned would be stopped on the former one.
+- name: Refuse another first control node
+  hosts: control:hypervisor
+  become: true
+  gather_facts: false
+  tags: [opennebula]
+  vars:
+    b2ct_guard: true  # b2ct deploy leaves it out
+  tasks:
+    - name: Look for the site CA
+      ansible.builtin.include_role:
+        name: b2ct.cloud.tls
+        tasks_from: protect.yml
+        rolespec_validate: false
+      when: groups['control'] | default([]) | length > 1
+
 - name: Set up fencing on the control nodes
   hosts: control
   become: true

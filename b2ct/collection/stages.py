@@ -77,6 +77,11 @@ def stage_roles(stage: str) -> tuple[StageRole, ...]:
     )
 
 
+def is_guard(play: Mapping[str, Any]) -> bool:
+    """Whether a play only refuses what a deployment has refused before its first stage."""
+    return bool(play.get("vars", {}).get("b2ct_guard"))
+
+
 def plays_for(
     stage: str,
     without: Collection[str],
@@ -91,6 +96,8 @@ def plays_for(
     """
     plays = []
     for play in read(playbook(stage)):
+        if is_guard(play):
+            continue
         if hosts is not None and (roles := play.get("vars", {}).get("b2ct_only_with")):
             whole = {name for role in roles for name in hosts.get(role, ())}
             stepping = (steps or {}).items()

@@ -346,7 +346,8 @@ class Runner:
         """Return the playbook of a stage, or one with the roles and hosts that are due."""
         every = self.receipts.every([stage]) if self.receipts else {}
         if all(is_whole(due[role], hosts.keys() - self._left_out) for role, hosts in every.items()):
-            whole = not self._left_out
+            has_guard = any(map(stages.is_guard, stages.read(stages.playbook(stage))))
+            whole = not self._left_out and not has_guard
             return stages.playbook(stage) if whole else stages.plays_for(stage, self._left_out)
         hosts = {role.name: [it for it in due[role] if not steps(due[role][it])] for role in due}
         stepping: dict[tuple[str, str], list[str]] = {}

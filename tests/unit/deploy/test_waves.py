@@ -32,7 +32,7 @@ def hosts_of(plays):
 
 def test_each_host_is_in_one_wave_and_control_nodes_come_first(example):
     backwards = example.__class__(example.targets[::-1], example.groups, None, example.matching)
-    plays = Waves(backwards, 4)(real.playbook("base"))
+    plays = Waves(backwards, 4)(real.plays_for("base", ()))
     assert hosts_of(plays) == ["control2,control1,cache1", "node3,node2,node1"]
     closing = [play["post_tasks"][-1]["ansible.builtin.meta"] for play in real.read(plays)]
     assert closing == ["reset_connection"] * 2
