@@ -51,7 +51,8 @@ class NodeState(BaseModel, frozen=True):
     has_cloud: bool
     runs_oned: bool
     database: str
-    has_batch_homes: bool
+    exports_homes: bool
+    used_homes: frozenset[str]
     has_drbd_data: bool
     etc_hosts: dict[str, str]
     vms: str

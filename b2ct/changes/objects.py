@@ -55,7 +55,7 @@ def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
     if answer.code:
         raise B2ctError(printable(answer.reason.rpartition("\n")[2]))
     pools = Pools(read_answer(answer.text))
-    yield from _hosts(nodes.site, pools, variables, nodes.states[name].etc_hosts)
+    yield from _hosts(nodes, name, pools, variables)
     yield from _images(pools, variables)
     yield from _networks(pools, variables)
     if variables.get("opennebula_objects_datastores"):
@@ -67,11 +67,10 @@ def _vms_of(element: Element) -> str:
     return vm_list([text_of(number, ".") for number in element.findall("VMS/ID")])
 
 
-def _hosts(
-    site: Site, pools: Pools, variables: Variables, etc_hosts: Mapping[str, str]
-) -> Iterator[Edit]:
+def _hosts(nodes: Nodes, front: str, pools: Pools, variables: Variables) -> Iterator[Edit]:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import host_changes
 
+    site, etc_hosts = nodes.site, nodes.states[front].etc_hosts
     hosts = {text_of(host, "NAME"): host for host in pools.every("host").values()}
     addresses = {name: site.resolved[name].address for name in site.with_role(Role.HYPERVISOR)}
     renamed = host_changes.renamed(hosts.values(), etc_hosts, addresses)
@@ -81,8 +80,16 @@ def _hosts(
     staying = {*site.nodes, *renamed, *(name for line in lines for name in line["names"])}
     for name, host in hosts.items():
         was_node = f"{name}.{site.site.domain}" in etc_hosts
-        if was_node and name not in staying and _vms_of(host):
+        if was_node and name not in staying and _vms_of(host) and _is_cut_off(nodes, front, name):
             yield Edit(("nodes",), f"a site with {name}", "one without it", _vms_of(host))
+
+
+def _is_cut_off(nodes: Nodes, front: str, name: str) -> bool:
+    """Whether a hypervisor that leaves site.yml loses its cluster, NAT network or name."""
+    if nodes.site.cluster_nodes or any(network.nat for network in nodes.site.networks.values()):
+        return True
+    answer = nodes.hosts.run(front, shlex.join(["getent", "--service=dns", "ahosts", name]))
+    return nodes.states[front].etc_hosts.get(name) not in answer.text.split()
 
 
 def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:

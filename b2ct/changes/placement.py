@@ -29,8 +29,11 @@ def lacks_cloud(nodes: Nodes) -> bool:
     return bool(states) and all(state and not state.has_cloud for state in states)
 
 
-def _moved(old: str, new: str, used_by: str) -> Edit:
-    return Edit(("nodes", new, "roles"), old, f"{new} as the first control node", used_by)
+def _moved(nodes: Nodes, old: str, new: str, used_by: str) -> Edit:
+    edit = Edit(("nodes", new, "roles"), old, f"{new} as the first control node", used_by)
+    if old in _members(nodes, "control"):
+        return edit._replace(remedy=f"to keep it, list {old} above the other control nodes")
+    return edit
 
 
 def second_front_end(nodes: Nodes) -> Iterator[Edit]:
@@ -40,7 +43,7 @@ def second_front_end(nodes: Nodes) -> Iterator[Edit]:
         return
     for name, state in nodes.states.items():
         if state.runs_oned:
-            yield _moved(name, fronts[0], f"oned on {name}")
+            yield _moved(nodes, name, fronts[0], f"oned on {name}")
 
 
 def data_left_behind(nodes: Nodes) -> Iterator[Edit]:
@@ -59,7 +62,7 @@ def _cloud(nodes: Nodes) -> Iterator[Edit]:
     old = former[0] if former else "the former front-end"
     for name, state in nodes.states.items():
         if state.vms or state.has_cloud:
-            yield _moved(old, fronts[0], f"{state.vms or 'the cloud'} on {name}")
+            yield _moved(nodes, old, fronts[0], f"{state.vms or 'the cloud'} on {name}")
 
 
 def _authority(nodes: Nodes) -> Iterator[Edit]:
@@ -69,7 +72,7 @@ def _authority(nodes: Nodes) -> Iterator[Edit]:
         if not state.is_site_ca or successor is None or successor.is_site_ca:
             continue
         if successor.ca_key != state.ca_key:
-            yield _moved(name, new, f"the site CA on {name}")
+            yield _moved(nodes, name, new, f"the site CA on {name}")
 
 
 def _database(nodes: Nodes) -> Iterator[Edit]:
@@ -90,7 +93,10 @@ def _database(nodes: Nodes) -> Iterator[Edit]:
 
 
 def _batch(nodes: Nodes) -> Iterator[Edit]:
-    holders = [name for name, state in nodes.states.items() if state.has_batch_homes]
     for new in _members(nodes, "batch"):
-        if holders and new in nodes.states and new not in holders:
-            yield Edit(("batch", "node"), holders[0], new, f"the home directories on {holders[0]}")
+        successor = nodes.states.get(new)
+        if successor is None or (successor.exports_homes and successor.used_homes):
+            continue
+        for old, state in nodes.states.items():
+            if state.exports_homes and state.used_homes - successor.used_homes:
+                yield Edit(("batch", "node"), old, new, f"the home directories on {old}")

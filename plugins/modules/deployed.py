@@ -45,6 +45,9 @@ has_cloud: {description: Whether oned has been started here., returned: success,
 vms: {description: The VMs that run or have files here., returned: success, type: str}
 drbd_minors: {description: DRBD's minors by resource., returned: success, type: dict}
 drbd_node_ids: {description: DRBD 9's node IDs by host name., returned: success, type: dict}
+lvs_marks: {description: The firewall marks of LVS by service., returned: success, type: dict}
+relay_ports: {description: The tunnel's ports by cache address., returned: success, type: dict}
+update_window: {description: The start of automatic updates., returned: success, type: str}
 cluster_ids: {description: The deployed IDs of O(cluster_members)., returned: success, type: dict}
 pair_volumes:
   description: O(pair_volumes) with their deployed devices and order.

@@ -48,6 +48,8 @@ def rendered(folder: Path, host: str, name: str, text: str = SITE) -> str:
         "__lvs_label": "lo:b2ct",
         "__lvs_modules": ["ip_vs", "ip_vs_wlc"],
     }
+    variables["__lvs_services"] = variables["lvs_services"]
+    variables["__lvs_sync_instance"] = next(iter(variables["lvs_instances"]), None)
     # As Ansible's template module renders it.
     environment = Environment(trim_blocks=True, keep_trailing_newline=True)
     environment.filters |= {"comment": "# {}".format}

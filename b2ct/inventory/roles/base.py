@@ -10,18 +10,19 @@ from b2ct.derived.reach import guest_bridges, guest_links
 from b2ct.derived.sources import PINNED, needs_opennebula, own_packages, own_sources, package_access
 from b2ct.derived.vlans import guest_trunks
 from b2ct.inventory.roles.mariadb import database_members
-from b2ct.inventory.shared import shared_list
+from b2ct.inventory.shared import shared_list, shared_mapping
 from b2ct.model import Family, ResolvedNode, Role, Site
 
 #: Time windows for updates in one night. Members of a larger cluster share a window, but never
 #: a majority of them.
-_WINDOWS: Final = 4
+UPDATE_WINDOWS: Final = 4
 
 
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the names, time servers and admins, which are the same on every node."""
     return {
         "base_hosts": shared_list("base_hosts", _hosts(site)),
+        "base_updates_groups": _update_groups(site),
         "base_time_servers": list(site.site.time_servers),
         "base_admins": [
             {"name": admin.name, "comment": admin.full_name, "ssh_keys": list(admin.ssh_keys)}
@@ -59,7 +60,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if node.name in site.ha_nodes and node.release.family is Family.EL:
         # DRBD's module may lag behind the kernel.
         variables["base_updates_kernel"] = False
-    turn = _turns(site).get(node.name, 0) % _WINDOWS
+    turn = _turns(site).get(node.name, 0) % UPDATE_WINDOWS
     return variables | ({"base_updates_turn": turn} if turn else {})
 
 
@@ -94,14 +95,27 @@ def _repositories(site: Site, node: ResolvedNode) -> dict[str, Any]:
     }
 
 
+def _redundant_groups(site: Site) -> list[tuple[str, ...]]:
+    directors = site.lvs.directors if site.lvs is not None else ()
+    return [site.ha_nodes, directors, database_members(site), site.cluster_nodes]
+
+
+def _update_groups(site: Site) -> list[dict[str, int]]:
+    turns = _turns(site)
+    groups = [group for group in _redundant_groups(site) if len(group) > 1]
+    return [
+        shared_mapping("update_turns", {name: turns[name] % UPDATE_WINDOWS for name in group})
+        for group in groups
+    ]
+
+
 @once
 def _turns(site: Site) -> dict[str, int]:
     """Return the turn for updates of each node that has a substitute, such as a cluster's members.
 
     An update can restart a service or break it: the other nodes must still work then.
     """
-    directors = site.lvs.directors if site.lvs is not None else ()
-    groups = (site.ha_nodes, directors, database_members(site), site.cluster_nodes)
+    groups = _redundant_groups(site)
     turns: dict[str, int] = {}
     taken: list[set[int]] = [set() for _ in groups]
     for name in dict.fromkeys(name for group in groups for name in group):

@@ -50,7 +50,7 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     if peer is not None and services:
         sources = tuple(address_on(peer, network) for network in networks(services))
         opened.append(Ports("LVS directors", (), sources, "vrrp"))
-        opened.append(Ports("LVS connections", (LVS_SYNC_PORT,), sources[:1], "udp"))
+        opened.append(Ports("LVS connections", (LVS_SYNC_PORT,), sources, "udp"))
     seen: set[tuple[int, tuple[str, ...]]] = set()
     for service in services:
         answers = node in service.servers
@@ -86,6 +86,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         return variables | {"lvs_director": False}
     return variables | {
         "lvs_director": True,
+        "lvs_directors": sorted(section.directors),
         "lvs_instances": [
             {
                 "name": network,

@@ -12,6 +12,7 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.data import role_program
+from b2ct.inventory.roles.base import UPDATE_WINDOWS
 from b2ct.render.package_access import library
 from b2ct.verify.denials import ASK_DENIALS, read_denials
 from b2ct.verify.openings import Rule, beyond
@@ -351,11 +352,16 @@ def test_security_updates(host: Host, variables: Variables, warn: Callable[[str]
     )
     hour, minute = map(int, variables.get("base_updates_start", "03:00").split(":"))
     window = variables.get("base_updates_window_minutes", 60)
-    begin = hour * 60 + minute + variables.get("base_updates_turn", 0) * 2 * window
-    start = f"{begin // 60 % 24:02}:{begin % 60:02}"
+    turn = variables.get("base_updates_turn", 0)
+    groups = variables.get("base_updates_groups", ())
+    name = variables.get("base_hostname", "").partition(".")[0]
+    keeps_turn = any(group.get(name) == turn for group in groups)
+    turns = range(UPDATE_WINDOWS) if keeps_turn else [turn]
+    begins = [hour * 60 + minute + turn * 2 * window for turn in turns]
+    starts = "|".join(f" {begin // 60 % 24:02}:{begin % 60:02}:00" for begin in begins)
     calendars = re.findall(r"OnCalendar=([^;]*)", shown.stdout)
     assert len(calendars) == 1, f"{timer} starts at {len(calendars)} times"
-    assert f" {start}:00" in calendars[0], f"{timer} starts at {calendars[0].strip()}"
+    assert re.search(starts, calendars[0]), f"{timer} starts at {calendars[0].strip()}"
     if _is_el(host) and "CentOS Stream" in host.file("/etc/redhat-release").content_string:
         warn("CentOS Stream marks no update as one for security: run b2ct update regularly")
 

@@ -9,6 +9,8 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.node.programs.deployed.state import KEEPALIVED_CONF, lvs_marks
+
 GROUPS = ("lvs",)
 UNITS = ("keepalived", "b2ct-lvs-held")
 OF_OTHERS = (
@@ -28,12 +30,15 @@ print("connected")
 
 
 @pytest.fixture
-def services(variables: Variables) -> Sequence[Mapping[str, Any]]:
-    """Return the services that a director balances."""
+def services(host: Host, variables: Variables) -> Sequence[Mapping[str, Any]]:
+    """Return the services that a director balances, with the marks that they have kept."""
     if not variables["lvs_director"]:
         pytest.skip("this node is a server, not a director")
-    found: Sequence[Mapping[str, Any]] = variables["lvs_services"]
-    return found
+    marks = lvs_marks(host.run("cat %s", KEEPALIVED_CONF).stdout)
+    return [
+        {**service, "mark": marks.get(service["name"], service["mark"])}
+        for service in variables["lvs_services"]
+    ]
 
 
 @pytest.fixture

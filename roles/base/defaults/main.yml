@@ -50,6 +50,7 @@ base_updates: true
 base_updates_start: "03:00"
 base_updates_window_minutes: 60
 base_updates_turn: 0
+base_updates_groups: []
 base_updates_days: "*-*-*"
 base_updates_reboot: false
 base_updates_exclude: []

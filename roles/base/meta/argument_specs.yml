@@ -228,6 +228,12 @@ argument_specs:
         description: >-
           Position of this host, from 0, among its redundant peers. Each gets its own update window, with an equally
           long pause between windows.
+      base_updates_groups:
+        type: list
+        elements: dict
+        description: >-
+          Groups of redundant peers, each with the turns of its hosts, from 0 to 3. A host whose O(base_updates_turn) is
+          the one given here keeps its deployed window instead, unless a peer needs that window.
       base_updates_days:
         type: str
         description: Update days in systemd calendar syntax, such as V(Mon..Thu *-*-*).

@@ -58,5 +58,5 @@
   when: base_firewall and __base_complete
 
 - name: Install security updates automatically
-  ansible.builtin.include_tasks: "updates_{{ __base_updates_kind }}.yml"
-  when: base_updates and __base_complete
+  ansible.builtin.include_tasks: update_window.yml
+  when: __base_complete

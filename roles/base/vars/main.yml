@@ -12,11 +12,15 @@ __base_sources_pending: >-
      ansible_facts['os_family'] == 'RedHat' and (__base_source_removed is changed or __base_sources_added is changed)) }}
 # In check mode a missing package is not installed, so its files and units do not exist.
 __base_complete: "{{ not (__base_sources_pending or (ansible_check_mode and __base_installed is changed)) }}"
-# Start of this machine's time window. Between two windows there is a pause of the same length.
-__base_updates_begin: >-
+# Start of each turn's time window. Between two windows there is a pause of the same length.
+__base_updates_starts: >-
   {%- set start = base_updates_start.split(':') | map('int') | list -%}
-  {%- set minutes = start[0] * 60 + start[1] + base_updates_turn * 2 * base_updates_window_minutes -%}
-  {{ '%02d:%02d' | format(minutes // 60 % 24, minutes % 60) }}
+  {%- for turn in range([4, base_updates_turn + 1] | max) -%}
+  {%- set minutes = start[0] * 60 + start[1] + turn * 2 * base_updates_window_minutes -%}
+  {{ '%02d:%02d ' | format(minutes // 60 % 24, minutes % 60) }}
+  {%- endfor -%}
+__base_updates_windows: "{{ __base_updates_starts.split() }}"
+__base_updates_begin: "{{ __base_updates_windows[__base_kept_turn | default(base_updates_turn) | int] }}"
 __base_fstab: /etc/fstab
 # Only the inventory of a site tells which services belong on a node.
 __base_of_site: "{{ b2ct_site | default('') | length > 0 }}"

@@ -40,3 +40,4 @@ __batch_cloud_settings:
 __batch_cgroup_settings:
   ConstrainCores: "yes"
   ConstrainRAMSpace: "yes"
+__batch_caches: "{{ batch_tunnel.caches | default([]) | b2ct.cloud.keep_order(__batch_deployed.relay_ports | default({}), 'address', 'relay') }}"

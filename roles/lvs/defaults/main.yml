@@ -1,6 +1,7 @@
 ---
 # Every variable is described in meta/argument_specs.yml.
 lvs_director: false
+lvs_directors: []
 lvs_instances: []
 lvs_services: []
 lvs_held_addresses: []

@@ -14,6 +14,12 @@ argument_specs:
       lvs_director:
         type: bool
         description: Whether this host is one of the two directors.
+      lvs_directors:
+        type: list
+        elements: str
+        description: >-
+          Inventory names of both directors. If set, reordered services keep the marks that they have on the first of
+          these that is deployed.
       lvs_instances:
         type: list
         elements: dict

@@ -1,4 +1,7 @@
 ---
+- name: Keep the services' marks
+  ansible.builtin.import_tasks: protect.yml
+
 - name: Install keepalived
   b2ct.cloud.package:
     name: "{{ __lvs_packages }}"

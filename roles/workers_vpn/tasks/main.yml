@@ -33,6 +33,10 @@
     validate: /usr/sbin/nft --check --file %s
   notify: Restart the tunnel of workers
 
+- name: Read the caches' ports, which running workers use
+  b2ct.cloud.deployed:
+  register: __workers_vpn_deployed
+
 - name: Write the units that lead to the caches
   b2ct.cloud.config_file:
     src: etc/systemd/system/b2ct-tunnel-cache.{{ item.1 }}.j2
@@ -40,7 +44,7 @@
     owner: root
     group: root
     mode: "0644"
-  loop: "{{ workers_vpn_caches | product(['service', 'socket']) }}"
+  loop: "{{ __workers_vpn_caches | product(['service', 'socket']) }}"
   loop_control:
     label: "{{ item.0.address }} {{ item.1 }}"
   notify: Restart the tunnel of workers

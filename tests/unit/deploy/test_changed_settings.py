@@ -150,6 +150,7 @@ def test_another_first_control_node_is_refused_also_with_consent(small, refusal)
     small.list_first("control2")
     output = refusal(small, "node2", "--consent")
     assert "from control1 to control2 as the first control node" in output
+    assert "list control1 above the other control nodes" in output
     assert "mariadb.nodes changes from control1 to control2" in output
 
 
@@ -239,12 +240,22 @@ def test_the_module_registers_no_server_twice(small, cloud, monkeypatch):
     cloud.done("host", hosts=hosts, addresses={"node9": "10.20.0.29"}, wait=False)
 
 
-def test_dropping_a_hypervisor_needs_consent_only_if_it_has_vms(small, cloud, refusal):
+def test_dropping_a_hypervisor_needs_consent_only_if_vms_are_cut_off(
+    small, cloud, refusal, monkeypatch
+):
+    getent = small.node("control1").write("dns/getent", "#!/bin/sh\nexit 2\n")
+    getent.chmod(0o755)
+    monkeypatch.setenv("PATH", str(getent.parent), prepend=":")
     small.edit("nodes.node2", None)
     assert not refusal(small)
     cloud.stage.machine("node2")
     assert "in use by VM 0; deploy needs --consent" in refusal(small)
     assert not refusal(small, "--consent")
+    getent.write_text("#!/bin/sh\necho 10.20.0.22 STREAM node2\n")
+    assert not refusal(small)
+    ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.1", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
+    small.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
+    assert "deploy needs --consent" in refusal(small)
 
 
 def test_moving_the_slurm_controller_away_from_its_homes_needs_consent(small, refusal):
@@ -259,7 +270,10 @@ def test_moving_the_slurm_controller_away_from_its_homes_needs_consent(small, re
     small.node("control1").write("srv/batch/ada/.profile")
     assert not refusal(small)
     small.node("control1").write("srv/batch/ada/thesis.tex")
+    small.node("control2").write("srv/batch/bob/notes")
     assert "batch.node changes from control1 to control2" in refusal(small)
+    small.node("control2").write("srv/batch/ada/thesis.tex")
+    assert not refusal(small)
 
 
 def test_objects_are_fixed_only_while_a_vm_uses_them(small, cloud, refusal):

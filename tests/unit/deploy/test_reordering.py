@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import random
+import re
+from collections import Counter
 
 import pytest
 import yaml
@@ -15,15 +17,22 @@ from b2ct.inventory.roles.workers_vpn import relays
 from b2ct.load import VaultOptions, read_site
 from b2ct.load.site import check_text
 from b2ct.model import Role
-from b2ct.node.programs.deployed import numbers
+from b2ct.node.programs.deployed import numbers, state
 from b2ct.remote.fleet import select_hosts
+from plugins.filter.keep_order import keep_order
+from plugins.filter.keep_turns import keep_turns
+from tests import abroad
+from tests.templates import evaluate, load
 from tests.unit.deploy.conftest import ROOT
 from tests.unit.deploy.deployed_site import DeployedSite, pair_site, small_site
+from tests.unit.deploy.folder_node import Node
 
 WITH_MINORS = ("drbd_resources", "heartbeat_volumes", "pacemaker_volumes", "control_ha_volumes")
-#: They follow a position, as in earlier releases: sorting would change them on an unchanged site.
-BY_POSITION = ("mark", "relay", "base_updates_turn")
+#: They follow a position only in a first deployment. The tests below show that the roles keep them.
+BY_POSITION = ("mark", "relay", "base_updates_turn", "base_updates_groups")
 SITES = sorted([*ROOT.glob("inventories/*/site.yml"), *ROOT.glob("tests/lab/sites/*/site.yml")])
+SITES += [ROOT / f"extensions/molecule/{name}/inventory/site.yml" for name in ("batch", "galera")]
+WINDOWS = ["03:00", "05:00", "07:00", "09:00"]
 
 
 def shuffled(value, chance, key=""):
@@ -113,3 +122,86 @@ def test_an_unchanged_site_keeps_the_marks_ports_and_turns_of_earlier_releases()
     caches = [site.resolved[name].address for name in site.with_role(Role.CACHE)]
     turn = inventory(site).host_variables["lvs1"].get("base_updates_turn")
     assert (marks, relayed, turn) == ([0, 1, 2], caches, 1)
+
+
+def reordered_inventories(data):
+    for seed in range(6):
+        text = json.dumps(shuffled(data, random.Random(seed)), indent=1)
+        yield inventory(check_text(text, SITES[0]))
+
+
+def test_balanced_services_keep_their_marks_and_the_directors_their_network():
+    data = yaml.safe_load((ROOT / "tests/lab/sites/lvs4/site.yml").read_text())
+    del data["networks"]["service"]["service_addresses"]["pair"]
+    data["networks"]["private"]["service_addresses"] = {"pair": "10.78.0.7"}
+    data["nodes"]["lvs1"]["addresses"]["private"] = "10.78.0.11"
+    data["nodes"]["lvs2"]["addresses"]["private"] = "10.78.0.12"
+    conf, wanted, written = "", set(), set()
+    for described in reordered_inventories(data):
+        variables = described.host_variables["lvs1"]
+        variables = {name: value for name, value in variables.items() if name.startswith("lvs")}
+        variables |= {"ansible_managed": "", "inventory_hostname": "lvs1"}
+        variables["__lvs_deployed"] = {"results": [{"lvs_marks": state.lvs_marks(conf)}]}
+        conf = abroad.rendered("lvs", state.KEEPALIVED_CONF, variables)
+        rules = abroad.rendered("lvs", "usr/libexec/keepalived/b2ct-lvs-mark", variables)
+        wanted.add(variables["lvs_instances"][0]["name"])
+        written |= {*re.findall(r"lvs_sync.*|.*\n.*fwmark.*|.*mark set.*", conf + rules)}
+    assert len(wanted) == 2
+    assert len(written) == 1 + 2 * len(data["lvs"]["services"]), written
+
+
+def test_caches_keep_their_ports_on_the_controller_and_on_new_workers(tmp_path, monkeypatch):
+    node = Node(tmp_path / "node")
+    monkeypatch.setenv("B2CT_NODE_ROOT", str(node.root))
+    data = yaml.safe_load(abroad.SITE)
+    data["nodes"]["node1"]["roles"].append("cache")
+    own = load(ROOT / "roles/workers_vpn/vars/main.yml")
+    unit = "etc/systemd/system/b2ct-tunnel-cache"
+    wanted, written = set(), set()
+    for seed in range(6):
+        variables = abroad.variables(tmp_path, json.dumps(shuffled(data, random.Random(seed))))
+        variables["__workers_vpn_deployed"] = {"relay_ports": state.relay_ports()}
+        for cache in evaluate("{{ __workers_vpn_caches }}", own | variables):
+            text = abroad.rendered("workers_vpn", f"{unit}.socket", variables | {"item": [cache]})
+            node.write(f"{unit}-{cache['relay']}.socket", text)
+            written.add((cache["address"], str(cache["relay"])))
+        variables["__batch_deployed"] = {"relay_ports": state.relay_ports()}
+        worker = "".join(abroad.worker_files(variables).values())
+        assert {*re.findall(r"daddr (\S+) .* dnat .*:(\d+)", worker)} == written
+        wanted.add(variables["workers_vpn_caches"][0]["address"])
+    assert len(wanted) == len(written) == 2
+
+
+def test_added_and_removed_entries_use_only_the_numbers_that_the_firewall_allows():
+    deployed = {}
+    for seed in range(200):
+        names = random.Random(seed).sample("abcdef", seed * 5 % 7)
+        entries = [{"name": name, "port": port} for port, name in enumerate(names)]
+        kept = {it["name"]: it["port"] for it in keep_order(entries, deployed, "name", "port")}
+        assert (sorted(kept), list(kept.values())) == (sorted(names), list(range(len(names))))
+        assert all(kept[it] == deployed[it] for it in names if deployed.get(it, 9) < len(names))
+        deployed = kept
+
+
+def test_nodes_keep_their_turns_whichever_are_deployed():
+    data = pair_site()
+    del data["ha"], data["rocci"]
+    data["mariadb"] = {"mode": "galera", "nodes": ["control1", "control2", "node1"]}
+    first, *later = [it.site_variables["base_updates_groups"] for it in reordered_inventories(data)]
+    turns = keep_turns(list(data["nodes"]), first, {}, WINDOWS)
+    assert turns == first[0] | first[1]
+    assert any(groups != first for groups in later)
+    deployed = {name: WINDOWS[turn] for name, turn in turns.items()}
+    for seed, groups in enumerate(later):
+        hosts = random.Random(seed).sample(list(turns), seed)
+        assert keep_turns(hosts, groups, deployed, WINDOWS) == turns
+
+
+def test_nodes_that_become_peers_spread_out_also_one_at_a_time():
+    for seed in range(200):
+        chance = random.Random(seed)
+        group = {f"node{number}": number % 4 for number in range(2 + seed % 7)}
+        deployed = {name: chance.choice(["", "03:00", *WINDOWS]) for name in group}
+        for name in chance.sample(list(group), len(group)):
+            deployed[name] = WINDOWS[keep_turns([name], [group], deployed, WINDOWS)[name]]
+        assert max(Counter(deployed.values()).values()) == (1 if len(group) <= 4 else 2)

@@ -10,7 +10,9 @@ import sys
 from pathlib import Path
 
 import pytest
+import yaml
 
+from b2ct.collection import stages
 from b2ct.deploy import mitogen
 from tests.unit.deploy.conftest import PASSWORD, ROOT
 from tests.unit.deploy.deployed_site import DeployedSite, pair_site, small_site
@@ -34,14 +36,14 @@ def template(role, file, dest):
     }
 
 
-def play(deployed, *plays):
+def play(deployed, *plays, limit="all"):
     deployed.save()
     file = deployed.folder / "play.json"
     file.write_text(json.dumps([*plays, AFTERWARDS]))
     argv = [Path(sys.executable).with_name("ansible-playbook"), "--vault-password-file", PASSWORD]
     settings = {"ANSIBLE_GATHERING": "explicit", "ANSIBLE_PIPELINING": "true"}
     done = subprocess.run(
-        [*argv, "-i", "site.yml", file],
+        [*argv, "-i", "site.yml", "--limit", limit, file],
         cwd=deployed.folder,
         env=os.environ | settings | {"ANSIBLE_HOME": str(deployed.folder.parent / "ansible")},
         stdin=subprocess.DEVNULL,
@@ -78,13 +80,14 @@ def test_reordered_volumes_and_nodes_keep_their_numbers(site, scratch, engine):
     deployed.reinstall("control2")
     deployed.variables |= {"__drbd_password": "x", "__drbd_read": {"stdout": ""}}
     resources = template("drbd", "etc/drbd.d/resource.res", "{{ item.name }}")
+    fencer = template("drbd", "usr/local/sbin/b2ct-drbd-cluster", "fencer")
     of_el = {"include_vars": str(ROOT / "roles/drbd/vars/RedHat.yml")}
     file = "etc/ha.d/haresources" if engine == "heartbeat" else "resources.json"
     group = template(f"pair_{engine}", file, "group") | {"vars": {"__pair_pacemaker_units": []}}
     output = play(
         deployed,
         guard("base", "all"),
-        guard("drbd", "ha", of_el, resources | {"loop": "{{ __drbd_resources }}"}),
+        guard("drbd", "ha", of_el, resources | {"loop": "{{ __drbd_resources }}"}, fencer),
         guard(f"pair_{engine}", "control1", group),
     )
     assert "WENT ON" in output and "fatal" not in output, output
@@ -93,6 +96,7 @@ def test_reordered_volumes_and_nodes_keep_their_numbers(site, scratch, engine):
         before = numbers.findall(deployed.node("control1").read(f"etc/drbd.d/{volume}.res"))
         for name in ("control1", "control2"):
             assert {*numbers.findall((scratch / f"{name}-{volume}").read_text())} == {*before}
+    assert "DRBD_NODE_ID_0=control1" in (scratch / "control2-fencer").read_text()
     mounts = re.findall(r"/dev/drbd\d|/var/lib/\w+", (scratch / "control1-group").read_text())
     assert mounts == ["/dev/drbd0", "/var/lib/mysql", "/dev/drbd1", "/var/lib/one"]
 
@@ -154,3 +158,44 @@ def test_the_first_deployment_of_a_pair_passes(site):
     output = play(deployed, guard("drbd", "ha", minors), *(guard(role, "ha") for role in others))
     assert "MINORS 01" in output
     assert "WENT ON" in output and "fatal" not in output, output
+
+
+@pytest.mark.parametrize(
+    ("stage", "limit"), [("base", "node1"), ("database", "control2"), ("opennebula", "control1")]
+)
+def test_a_stage_begins_by_refusing_another_first_control_node(site, stage, limit):
+    deployed = DeployedSite(site, small_site()).deploy()
+    deployed.list_first("control2")
+    first_play = stages.read(stages.playbook(stage))[0] | {"become": False}
+    first_play["tasks"].insert(0, {"set_fact": {"__tls_key_file": "/"}})
+    output = play(deployed, first_play, limit=limit)
+    assert "List control1 as the first control node" in output
+    assert "WENT ON" not in output
+
+
+def test_a_reinstalled_director_takes_the_marks_of_one_outside_the_run(site, scratch):
+    data = yaml.safe_load((ROOT / "tests/lab/sites/lvs4/site.yml").read_text())
+    deployed = DeployedSite(site, data)
+    file = "etc/keepalived/keepalived.conf"
+    written = guard("lvs", "lvs1", template("lvs", file, "conf"))
+    assert "fatal" not in play(deployed, written, limit="lvs1")
+    before = (scratch / "lvs1-conf").read_text()
+    deployed.node("lvs2").write(file, before)
+    deployed.edit("lvs.services", dict(reversed(data["lvs"]["services"].items())))
+    assert "WENT ON" in play(deployed, written, limit="lvs1")
+    assert (scratch / "lvs1-conf").read_text().split("notify")[1] == before.split("notify")[1]
+
+
+@pytest.mark.parametrize("limit", ["all", "node2"])
+def test_reordered_and_reinstalled_nodes_keep_their_update_windows(site, limit, monkeypatch):
+    for name, value in mitogen.settings().items() if limit != "all" else ():
+        monkeypatch.setenv(name, value)
+    deployed = DeployedSite(site, pair_site())
+    timer = "etc/systemd/system/dnf-automatic.timer.d/b2ct.conf"
+    deployed.node("node1").write(timer, "OnCalendar=\nOnCalendar=*-*-* 03:00\n")
+    deployed.list_first("node2")
+    turn = {"import_role": {"name": "b2ct.cloud.base", "tasks_from": "update_turn.yml"}}
+    shown = {"debug": {"msg": "{{ inventory_hostname }} at {{ __base_updates_begin }}"}}
+    output = play(deployed, {"hosts": "all", "tasks": [turn, shown]}, limit=limit)
+    assert "node2 at 05:00" in output, output
+    assert ("node1 at 03:00" in output) == ("control2 at 05:00" in output) == (limit == "all")

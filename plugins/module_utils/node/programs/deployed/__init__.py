@@ -18,6 +18,7 @@ def compare(wanted: "dict[str, Any]") -> "dict[str, Any]":
         if wanted.get(option) is not None
         for edit in rule(wanted[option])
     ]
+    groups = wanted.get("groups") or []
     vm_folder = wanted.get("find_vms")
     return {
         "edits": edits,
@@ -26,12 +27,16 @@ def compare(wanted: "dict[str, Any]") -> "dict[str, Any]":
         "has_cloud": state.has_cloud(),
         "runs_oned": state.runs_oned(),
         "database": state.database(),
-        "has_batch_homes": state.has_batch_homes(),
+        "exports_homes": state.exports_homes(),
+        "used_homes": state.used_homes() if "batch" in groups or state.exports_homes() else [],
         "has_drbd_data": state.has_drbd_data(wanted.get("drbd_resources") or []),
         "etc_hosts": state.etc_hosts() if state.has_cloud() else {},
         "vms": state.vms(vm_folder) if vm_folder else "",
         "drbd_minors": state.drbd_minors(),
         "drbd_node_ids": state.drbd_node_ids(),
+        "lvs_marks": state.lvs_marks(state.read(state.KEEPALIVED_CONF)),
+        "relay_ports": state.relay_ports(),
+        "update_window": state.update_window(),
         "cluster_ids": numbers.cluster_ids(wanted.get("cluster_members") or {}),
         "pair_volumes": numbers.pair_volumes(wanted.get("pair_volumes") or []),
     }

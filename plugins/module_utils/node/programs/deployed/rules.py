@@ -24,10 +24,12 @@ class Edit(NamedTuple):
     used_by: str
     #: Replaces the usual sentence.
     explanation: str = ""
+    remedy: str = ""
 
     def __str__(self) -> str:
         change = f"{'.'.join(self.setting)} changes from {self.old} to {self.new}"
-        return self.explanation or f"{change}, but the old value is in use by {self.used_by}"
+        text = self.explanation or f"{change}, but the old value is in use by {self.used_by}"
+        return f"{text} ({self.remedy})" if self.remedy else text
 
 
 def _hostname(new: str) -> "Iterator[Edit]":

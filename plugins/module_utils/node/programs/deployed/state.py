@@ -10,6 +10,7 @@ from xml.etree.ElementTree import Element
 from ...user_text import UnreadableError, printable, read_xml
 
 DATASTORES = "/var/lib/one/datastores"
+KEEPALIVED_CONF = "/etc/keepalived/keepalived.conf"
 #: The end of b2ct's corosync.conf. Debian's package starts Corosync with a file of its own.
 _OUR_COROSYNC = "no\n    timestamp: off\n}"
 _MOST_LISTED = 10
@@ -129,10 +130,14 @@ def database() -> str:
     return "galera" if at("/var/lib/mysql/galera.cache").exists() else "single"
 
 
-def has_batch_homes() -> bool:
-    """Whether this node exports home directories in which users have stored something."""
-    exports = bool(read("/etc/exports.d/b2ct-batch.exports"))
-    return exports and any(at("/srv/batch").glob("*/[!.]*"))
+def exports_homes() -> bool:
+    """Whether this node exports the home directories of the batch queue."""
+    return bool(read("/etc/exports.d/b2ct-batch.exports"))
+
+
+def used_homes() -> "list[str]":
+    """Return the users of the batch queue who have stored something in their homes here."""
+    return [home.name for home in at("/srv/batch").glob("*") if any(home.glob("[!.]*"))]
 
 
 def heartbeat_conf() -> str:
@@ -199,6 +204,27 @@ def drbd_node_ids() -> "dict[str, int]":
     """Return DRBD 9's ID of each host, which the volumes' metadata record."""
     hosts = re.findall(r"on (\S+) \{[^}]*node-id (\d+);", read("/etc/drbd.d/*.res"))
     return {name: int(number) for name, number in hosts}
+
+
+def lvs_marks(keepalived_conf: str) -> "dict[str, int]":
+    """Return the firewall mark of each balanced service."""
+    pattern = r"^# (\S+): .*\nvirtual_server fwmark (\d+)"
+    services = re.findall(pattern, keepalived_conf, re.MULTILINE)
+    return {name: int(mark) for name, mark in services}
+
+
+def relay_ports() -> "dict[str, int]":
+    """Return each cache's port in the workers' tunnel, by address. Higher ones are leftovers."""
+    units = read("/etc/systemd/system/b2ct-tunnel-cache-*.socket")
+    relays = re.findall(r"to the cache (\S+).*?ListenStream=\S+:(\d+)", units, re.DOTALL)
+    return {address: int(port) for address, port in reversed(relays)}
+
+
+def update_window() -> str:
+    """Return the start of the window for automatic updates, such as ``03:00``."""
+    timers = ("apt-daily-upgrade", "dnf-automatic")
+    text = "".join(read(f"/etc/systemd/system/{timer}.timer.d/b2ct.conf") for timer in timers)
+    return first_match(r"^OnCalendar=.* (\d\d:\d\d)$", text)
 
 
 def has_drbd_data(resources: "list[dict[str, str]]") -> bool:
