@@ -28,6 +28,11 @@
     mode: "0640"
   no_log: "{{ batch_secure_logging }}"
 
+- name: Read the caches' ports in the tunnel
+  b2ct.cloud.deployed:
+  register: __batch_deployed
+  when: batch_clouds | length > 0
+
 - name: Write what new workers get
   ansible.builtin.template:
     src: worker.cloud-config.j2

@@ -11,11 +11,6 @@
   ansible.builtin.include_tasks: homes.yml
   when: batch_serve_homes
 
-- name: Read the caches' ports in the tunnel
-  b2ct.cloud.deployed:
-  register: __batch_deployed
-  when: batch_clouds | length > 0
-
 - name: Set up the programs that start machines
   ansible.builtin.include_tasks: machines.yml
   # In check mode the accounts and the key of the packages may not exist yet.

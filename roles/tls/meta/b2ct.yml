@@ -1,4 +1,5 @@
 hosts: control  # the authority is one of them
+reads: [groups]
 packages: {__tls_packages: true}
 backup:
   authority:
