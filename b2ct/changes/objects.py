@@ -12,8 +12,8 @@ from b2ct.derived.datastores import datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
 from b2ct.model.clusters.ceph import CONFIGURATION
+from b2ct.node.lists import MOST_LISTED, numbered, short_list
 from b2ct.node.programs.deployed.rules import Edit
-from b2ct.node.programs.deployed.state import vm_list
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.objects import probe, read_answer
@@ -64,7 +64,7 @@ def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
 
 
 def _vms_of(element: Element) -> str:
-    return vm_list([text_of(number, ".") for number in element.findall("VMS/ID")])
+    return numbered("VM", [text_of(number, ".") for number in element.findall("VMS/ID")])
 
 
 def _hosts(
@@ -111,7 +111,7 @@ def _networks(pools: Pools, variables: Variables) -> Iterator[Edit]:
     wanted = variables.get("opennebula_objects_networks", ())
     for refusal in network_changes.refusals(pools, wanted):
         setting = ("opennebula", "virtual_networks", refusal.network, *refusal.setting)
-        used_by = ", ".join(refusal.users[:10]) or f"network {refusal.network}"
+        used_by = short_list(refusal.users, MOST_LISTED) or f"network {refusal.network}"
         explanation = f"{refusal.message}; {refusal.hint}"
         yield Edit(setting, refusal.old, refusal.new, used_by, explanation)
 

@@ -3,24 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final, Protocol
 
 from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.errors import Fault, Note, Problem
 from b2ct.model import Site
+from b2ct.node.lists import short_list as short_list  # noqa: PLC0414 - exported to the rules
 
 #: The keys that choose the nodes' releases, for ``depends_on``.
 RELEASE_PATHS: Final[tuple[YamlPath, ...]] = (("nodes",), ("install", "release"))
-
-
-def short_list(names: Sequence[str]) -> str:
-    """Return one or two names, or the first two and how many more there are."""
-    if len(names) < 3:
-        return " and ".join(names)
-    others = len(names) - 2
-    return f"{names[0]}, {names[1]} and {others} other{'s' if others > 1 else ''}"
 
 
 def each_once(notes: Iterable[Note], nodes: Collection[str]) -> tuple[Note, ...]:

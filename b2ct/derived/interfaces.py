@@ -16,8 +16,8 @@ from typing import Final, Literal
 from b2ct.errors import B2ctError
 from b2ct.model import BondMode, Link, ResolvedNode, Role, Site
 from b2ct.model.networks.network import InfinibandMode, Route
-from b2ct.model.opennebula.cloud import BRIDGING
 from b2ct.model.resolved import vlan_name
+from b2ct.node.network_drivers import BRIDGING
 
 #: Names of connections must not change from one rendering to the next.
 _NAMESPACE: Final = uuid.uuid5(uuid.NAMESPACE_DNS, "b2ct")

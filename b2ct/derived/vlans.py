@@ -11,8 +11,9 @@ from b2ct.derived.reach import network_below
 from b2ct.derived.wiring import Wiring, hypervisor_links, wirings
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.model import Site
-from b2ct.model.opennebula.cloud import BRIDGING, VLAN, VXLAN
+from b2ct.model.opennebula.cloud import VLAN, VXLAN
 from b2ct.model.resolved import LONGEST_NAME
+from b2ct.node.network_drivers import BRIDGING
 
 #: Attributes that list the VLANs which guests tag themselves.
 TRUNK_ATTRIBUTES: Final = ("VLAN_TAGGED_ID", "CVLANS")
@@ -31,24 +32,26 @@ def _site_vlans(site: Site) -> set[int]:
 def _fixed_ids(site: Site, driver: str, phydevs: set[str | None]) -> set[int]:
     """Return the IDs of the virtual networks that have this driver, or one of these devices."""
     return {
-        one.vlan_id
-        for one in wirings(site).values()
-        if one.vlan_id and (one.driver == driver or one.phydev in phydevs)
+        wiring.vlan_id
+        for wiring in wirings(site).values()
+        if wiring.vlan_id and (wiring.driver == driver or wiring.phydev in phydevs)
     }
 
 
-def reserved_ids(site: Site, one: Wiring) -> list[int]:
+def reserved_ids(site: Site, wiring: Wiring) -> list[int]:
     """Return the IDs with which a network would take the VLAN or the device of another."""
     links = [link for link in hypervisor_links(site, *site.networks) if link.vlan]
-    reserved = {link.vlan for link in links if link.vlan and link.device == one.phydev}
-    if one.driver == VLAN:
+    reserved = {link.vlan for link in links if link.vlan and link.device == wiring.phydev}
+    if wiring.driver == VLAN:
         # The switch may put any VLAN on the trunk that the hypervisors do not get otherwise.
         reserved |= _site_vlans(site) - {link.vlan for link in links}
-    return sorted(reserved | _fixed_ids(site, one.driver, {one.phydev}))
+    return sorted(reserved | _fixed_ids(site, wiring.driver, {wiring.phydev}))
 
 
 def _automatic_overlays(site: Site) -> list[Wiring]:
-    return [one for one in wirings(site).values() if one.driver == VXLAN and one.automatic]
+    return [
+        wiring for wiring in wirings(site).values() if wiring.driver == VXLAN and wiring.automatic
+    ]
 
 
 def vxlan_ids(site: Site) -> range:
@@ -61,10 +64,10 @@ def vxlan_ids(site: Site) -> range:
 
     def fits(number: int) -> bool:
         last = number + len(wirings(site))
-        return all(len(f"{one.phydev}.{last}") <= LONGEST_NAME for one in overlays)
+        return all(len(f"{wiring.phydev}.{last}") <= LONGEST_NAME for wiring in overlays)
 
     start = _ABOVE_VLANS if fits(_ABOVE_VLANS) else _START
-    for used in sorted(number for one in overlays for number in reserved_ids(site, one)):
+    for used in sorted(number for wiring in overlays for number in reserved_ids(site, wiring)):
         if start <= used < start + _VXLAN_SPAN and fits(used + 1):
             start = used + 1
     return range(start, start + _VXLAN_SPAN)
@@ -73,7 +76,7 @@ def vxlan_ids(site: Site) -> range:
 def with_reserved_ids(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]:
     """Add to the settings of oned.conf those that keep automatic IDs off the site's own."""
     merged = dict(settings)
-    trunks = {one.phydev for one in wirings(site).values() if one.driver == VLAN}
+    trunks = {wiring.phydev for wiring in wirings(site).values() if wiring.driver == VLAN}
     used = _site_vlans(site) | _fixed_ids(site, VLAN, trunks)
     vlans = settings.get("VLAN_IDS", {})
     if used and isinstance(vlans, Mapping):
@@ -84,9 +87,9 @@ def with_reserved_ids(site: Site, settings: Mapping[str, Any]) -> dict[str, Any]
     return merged
 
 
-def guest_vlans(one: Wiring) -> list[str]:
+def guest_vlans(wiring: Wiring) -> list[str]:
     """Return the VLANs that a trunk declares, such as ``["30", "40-49"]``, if they are valid."""
-    texts = filter(None, map(one.section.text, TRUNK_ATTRIBUTES))
+    texts = filter(None, map(wiring.section.text, TRUNK_ATTRIBUTES))
     spans = []
     for part in ",".join(texts).replace(" ", "").split(","):
         if not re.fullmatch("[0-9]{1,4}(-[0-9]{1,4})?", part):
@@ -102,9 +105,9 @@ def guest_vlans(one: Wiring) -> list[str]:
 def guest_trunks(site: Site) -> dict[str, list[str]]:
     """Return by bridge the VLANs that guests may tag. oned numbers a bridge that has no name."""
     trunks: dict[str, list[str]] = {}
-    for _, one in sorted(wirings(site).items()):
-        if spans := guest_vlans(one):
-            trunks.setdefault(one.real_bridge or "onebr*", []).extend(spans)
+    for _, wiring in sorted(wirings(site).items()):
+        if spans := guest_vlans(wiring):
+            trunks.setdefault(wiring.real_bridge or "onebr*", []).extend(spans)
     return trunks
 
 
@@ -117,15 +120,15 @@ def pci_nics(site: Site) -> Iterator[tuple[str, str]]:
                 yield name, str(device.get("NETWORK"))
 
 
-def sriov_vlan(site: Site, one: Wiring) -> int | None:
+def sriov_vlan(site: Site, wiring: Wiring) -> int | None:
     """Return the tag for SR-IOV NICs on a bridged network, which bypass its VLAN interface.
 
     Sites without PCI devices get none, because a new VLAN_ID makes oned update every running VM.
     """
     has_devices = any(node.kernel.passthrough for node in site.resolved.values())
-    if one.driver not in BRIDGING or not (has_devices or any(pci_nics(site))):
+    if wiring.driver not in BRIDGING or not (has_devices or any(pci_nics(site))):
         return None
-    below = network_below(site, one)
+    below = network_below(site, wiring)
     if below is None:
         return None
     is_untagged = {link.vlan for link in hypervisor_links(site, below)} == {None}

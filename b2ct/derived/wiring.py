@@ -22,11 +22,12 @@ from b2ct.derived.cloud_resolved import (
 from b2ct.derived.interfaces import Interface, Layer, interfaces
 from b2ct.derived.once import once
 from b2ct.errors import B2ctError
-from b2ct.model.opennebula.cloud import BRIDGING, VLAN, VXLAN, CloudNetwork
+from b2ct.model.opennebula.cloud import VLAN, VXLAN, CloudNetwork
 from b2ct.model.ports import ONE_VXLAN_PORT
 from b2ct.model.resolved import Link
 from b2ct.model.site import Site
 from b2ct.model.types import Role
+from b2ct.node.network_drivers import BRIDGING
 
 KEEP_BRIDGE: Final = "keep_empty_bridge"
 #: ``vlan_mtu`` and ``vxlan_mtu`` of OpenNebulaNetwork.conf, and the MTU of a guest that gets none.
@@ -117,7 +118,7 @@ def wiring(site: Site, name: str, section: CloudNetwork) -> Wiring:
             found, phydev=phydev, vlan_id=vlan_id, automatic=automatic, mtu=mtu or wanted
         )
     phydev = found.phydev or _common(
-        one.interface for one in hypervisor_links(site, *site.service_networks)
+        link.interface for link in hypervisor_links(site, *site.service_networks)
     )
     room = [link.network.mtu - VXLAN_BYTES for link in tunnel_links(site, phydev).values()]
     return replace(

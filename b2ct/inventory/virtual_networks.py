@@ -30,26 +30,26 @@ def network_variable(site: Site, common: dict[str, Any], section: CloudNetwork) 
 
     :param common: what every object has: its name, owner and attributes.
     """
-    one = wiring(site, common["name"], section)
+    wired = wiring(site, common["name"], section)
     own = {"vn_mad", "clusters", "security_groups"}
     plain = common | section.model_dump(mode="json", exclude_none=True, include=own)
-    if one.bridge is not None:
-        plain["bridge"] = one.bridge
-    ranges = address_ranges(site, one.name, section)
+    if wired.bridge is not None:
+        plain["bridge"] = wired.bridge
+    ranges = address_ranges(site, wired.name, section)
     attributes = {
-        **(_attributes(site, site.networks[one.below]) if one.below else {}),
-        **_tagging(one),
+        **(_attributes(site, site.networks[wired.below]) if wired.below else {}),
+        **_tagging(wired),
         **against_spoofing(section, ranges),
         **plain.get("attributes", {}),
     }
-    if tag := sriov_vlan(site, one):
+    if tag := sriov_vlan(site, wired):
         attributes.setdefault("VLAN_ID", tag)
-    switches = {KEEP_BRIDGE: must_keep_bridge(site, one), "validate_vlan_id": one.is_tagged}
+    switches = {KEEP_BRIDGE: must_keep_bridge(site, wired), "validate_vlan_id": wired.is_tagged}
     for switch, is_needed in switches.items():
         if is_needed and switch not in options(section.text("CONF")):
             attributes["CONF"] = f"{attributes.get('CONF', '')},{switch}=true".lstrip(",")
-    if one.automatic:
-        plain["reserved_ids"] = reserved_ids(site, one)
+    if wired.automatic:
+        plain["reserved_ids"] = reserved_ids(site, wired)
     plain["attributes"] = attributes
     if ranges:
         plain["ranges"] = [part.model_dump(mode="json", exclude_none=True) for part in ranges]

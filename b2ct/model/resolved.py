@@ -23,9 +23,10 @@ from b2ct.model.machines.storage import (
     volume_groups,
 )
 from b2ct.model.networks.network import Network, Purpose, Route
-from b2ct.model.opennebula.cloud import BRIDGING, VLAN
+from b2ct.model.opennebula.cloud import VLAN
 from b2ct.model.sections import Sections
 from b2ct.model.types import Role
+from b2ct.node.network_drivers import BRIDGING
 
 #: IFNAMSIZ less the final NUL: the longest name that the kernel takes.
 LONGEST_NAME = 15

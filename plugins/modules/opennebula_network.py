@@ -170,7 +170,7 @@ class Network(Clustered):
         # Networks that share a bridge are changed one by one; opennebula_record compares them all.
         if change.is_new or change.is_automatic or change.before.bridge != change.after.bridge:
             others = unchanged(self.directory.every(self.noun))
-            refused += change.collisions(one for one in others if one.before != change.before)
+            refused += change.collisions(other for other in others if other.before != change.before)
         if refused:
             raise OneError(refused[0].message, refused[0].hint)
         return plan

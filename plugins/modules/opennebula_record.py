@@ -34,15 +34,12 @@ options:
     type: list
     elements: str
     default: []
-  phydevs:
-    description: The attribute C(PHYDEV) of each network in O(objects), or an empty text.
+  network_attributes:
+    description:
+      - The attributes C(VLAN_ID), C(PHYDEV) and C(BRIDGE) of each network in O(objects), as far as
+        it has them. Replaces O(vlan_ids).
     type: list
-    elements: str
-    default: []
-  bridges:
-    description: The attribute C(BRIDGE) of each network in O(objects), or an empty text.
-    type: list
-    elements: str
+    elements: dict
     default: []
   moment:
     description: Whether the other modules are still to run, or have run.
@@ -158,8 +155,7 @@ def main() -> None:
     options = {
         "objects": {"type": "dict", "required": True},
         "vlan_ids": {"type": "list", "elements": "str", "default": []},
-        "phydevs": {"type": "list", "elements": "str", "default": []},
-        "bridges": {"type": "list", "elements": "str", "default": []},
+        "network_attributes": {"type": "list", "elements": "dict", "default": []},
         "moment": {"type": "str", "choices": ["before", "after"], "required": True},
         **{key: option for key, option in CONNECTION.items() if key != "state"},
     }
@@ -170,10 +166,10 @@ def main() -> None:
         unknown = sorted(set(lists) - set(LISTS))
         if unknown:
             raise OneError(f"objects has the key {unknown[0]!r}", f"known are {', '.join(LISTS)}")
-        for option, key in (("vlan_ids", "VLAN_ID"), ("phydevs", "PHYDEV"), ("bridges", "BRIDGE")):
-            for network, value in zip(lists.get("networks", ()), params[option]):
-                if value:
-                    network.setdefault("attributes", {})[key] = value
+        vlans = [{"VLAN_ID": vlan} if vlan else {} for vlan in params["vlan_ids"]]
+        given = params["network_attributes"] or vlans
+        for network, attributes in zip(lists.get("networks", ()), given):
+            network.setdefault("attributes", {}).update(attributes)
         client = connect(
             params["endpoint"], params["auth_file"], params["ca_file"], params["timeout"]
         )

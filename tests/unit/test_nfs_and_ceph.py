@@ -19,7 +19,7 @@ OPTIONS = {"attributes": "template", "driver_attributes": "driver_template"}
 
 
 @pytest.fixture
-def double(cloud):  # noqa: F811
+def double(cloud):  # noqa: F811 - pytest finds the imported fixture by this name
     return cloud
 
 

@@ -13,20 +13,20 @@ from b2ct.model.opennebula.cloud import FILTERING, VXLAN
 def trunks(report: Report) -> None:
     """A trunk lists its VLANs, and opens them to no other network."""
     networks = wirings(report.site).values()
-    for one in networks:
-        key = next(filter(one.section.text, TRUNK_ATTRIBUTES), None)
-        if key is None or one.driver.startswith("ovswitch"):
+    for wiring in networks:
+        key = next(filter(wiring.section.text, TRUNK_ATTRIBUTES), None)
+        if key is None or wiring.driver.startswith("ovswitch"):
             continue
-        path = path_of(report.site, one, "attributes", key)
+        path = path_of(report.site, wiring, "attributes", key)
         neighbours = [
             other.name
             for other in networks
-            if other.real_bridge == one.real_bridge and guest_vlans(other) != guest_vlans(one)
+            if other.real_bridge == wiring.real_bridge and guest_vlans(other) != guest_vlans(wiring)
         ]
-        if not guest_vlans(one):
+        if not guest_vlans(wiring):
             message = "is not a list of VLAN IDs, so the hypervisors drop all tagged frames"
             report.note(path, message, 'write it like "30,40-49"')
-        elif one.real_bridge is None:
+        elif wiring.real_bridge is None:
             message = "VMs on every bridge that OpenNebula names may use these tags"
             report.note(path, message, "set bridge: (onevnet show prints the present one)")
         elif neighbours:
@@ -38,18 +38,18 @@ def sriov(report: Report) -> None:
     """The network of an SR-IOV NIC exists on the physical port."""
     site = report.site
     for template, name in dict.fromkeys(pci_nics(site)):
-        one = wirings(site).get(name)
-        if one is None:
+        wiring = wirings(site).get(name)
+        if wiring is None:
             continue
         section = ("workers",) if template in site.workers else ("opennebula", "templates")
         path = (*section, template, "attributes", "PCI")
-        if one.driver == VXLAN or one.bridge == NAT_BRIDGE:
+        if wiring.driver == VXLAN or wiring.bridge == NAT_BRIDGE:
             report.problem(
                 path,
                 f"a PCI NIC cannot join the overlay {name!r}: it would be on the native VLAN",
                 "use a network with a VLAN, or an ordinary NIC",
             )
-        elif one.driver in FILTERING:
+        elif wiring.driver in FILTERING:
             report.note(
                 path,
                 f"the security groups and spoofing filters of {name!r} do not apply to a PCI NIC",

@@ -21,8 +21,9 @@ from b2ct.derived.wiring import (
 )
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
-from b2ct.model.opennebula.cloud import BRIDGING, FILTERING, VLAN, VXLAN
+from b2ct.model.opennebula.cloud import FILTERING, VLAN, VXLAN
 from b2ct.model.resolved import LONGEST_NAME
+from b2ct.node.network_drivers import BRIDGING
 from b2ct.text.suggest import did_you_mean
 
 _SECTION: Final[YamlPath] = ("opennebula", "virtual_networks")

@@ -9,7 +9,8 @@ from b2ct.derived.cloud_resolved import address_ranges
 from b2ct.derived.wiring import Wiring, wirings
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
-from b2ct.model.opennebula.cloud import BRIDGING, VLAN, VXLAN
+from b2ct.model.opennebula.cloud import VLAN, VXLAN
+from b2ct.node.network_drivers import BRIDGING
 from b2ct.text.suggest import did_you_mean
 
 _NETWORKS: Final[tuple[YamlPath, ...]] = (("networks",), ("opennebula", "virtual_networks"))

@@ -143,29 +143,33 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
     derived = [name for name, store in stores.items() if store.follows_nfs or excluded[name]]
     for name in dict.fromkeys([*site.opennebula.datastores, *cached, *on_san, *derived]):
         store = stores[name]
-        one = _plain(name, store.section, _OWNED | {"clusters"})
+        entry = _plain(name, store.section, _OWNED | {"clusters"})
         if name in cached:
-            one["attributes"] = THROUGH_CACHE | one.get("attributes", {})
+            entry["attributes"] = THROUGH_CACHE | entry.get("attributes", {})
         for key in ("TYPE", "DS_MAD", "TM_MAD"):
-            one.get("attributes", {}).pop(key, None)
-        one["type"] = store.type.value
+            entry.get("attributes", {}).pop(key, None)
+        entry["type"] = store.type.value
         if store.section.ds_mad is not None and store.ds_mad is not None:
-            one["ds_mad"] = store.ds_mad
+            entry["ds_mad"] = store.ds_mad
         if store.follows_san:
-            attributes = one.get("attributes", {})
-            one["driver_attributes"] = {key: attributes.pop(key) for key in store.san_attributes}
-            one |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused", "change_with": on_san}
+            attributes = entry.get("attributes", {})
+            entry["driver_attributes"] = {key: attributes.pop(key) for key in store.san_attributes}
+            entry |= {
+                "tm_mad": store.tm_mad,
+                "update_tm_mad": "while_unused",
+                "change_with": on_san,
+            }
         elif store.follows_nfs:
-            one |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused"}
+            entry |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused"}
         elif not store.keeps_tm_mad:
-            one["tm_mad"] = store.tm_mad
+            entry["tm_mad"] = store.tm_mad
         elif name not in BUILT_IN:
-            one |= {"tm_mad": store.tm_mad, "update_tm_mad": "on_create"}
+            entry |= {"tm_mad": store.tm_mad, "update_tm_mad": "on_create"}
         if excluded[name]:
-            one["excluded_system_drivers"] = excluded[name]
+            entry["excluded_system_drivers"] = excluded[name]
         if store.bridges and not _has_own_bridges(site, name):
-            one["only_registered_bridges"] = True
-        found.append(one)
+            entry["only_registered_bridges"] = True
+        found.append(entry)
     return found
 
 

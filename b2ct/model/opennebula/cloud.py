@@ -24,10 +24,9 @@ WORKER_IMAGE: Final = "worker"
 #: OpenNebula makes them at its first start, the users with their passwords.
 OWN_GROUPS: Final = ("oneadmin", "users")
 OWN_USERS: Final = ("oneadmin", "serveradmin")
-#: OpenNebula's network drivers that make a device on PHYDEV, and those that use it as it is.
+#: OpenNebula's network drivers that make a device on PHYDEV.
 VLAN: Final = "802.1Q"
 VXLAN: Final = "vxlan"
-BRIDGING: Final = ("fw", "bridge")
 #: The drivers that apply security groups; the others accept them, and filter nothing.
 FILTERING: Final = ("fw", VLAN, VXLAN, "elastic", "nodeport", "ebtables")
 #: Authentication drivers that set the groups of their users (DRIVER_MANAGED_GROUPS in oned.conf).

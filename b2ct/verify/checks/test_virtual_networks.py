@@ -13,7 +13,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_chan
 )
 from testinfra.host import Host
 
-from b2ct.model.opennebula.cloud import BRIDGING, FILTERING
+from b2ct.model.opennebula.cloud import FILTERING
+from b2ct.node.network_drivers import BRIDGING
 from b2ct.opennebula.frontend import ASK_ONED, Frontend, is_active
 
 GROUPS = ("control",)
@@ -29,20 +30,20 @@ groups = {one.findtext("ID"): one.findtext("NAME") for one in every("one.secgrou
 pool, ours = list(every("one.vnpool.info")), Ours.read(ask, oned.user)
 networks = {}
 for name, owner in json.loads(words[0]).items():
-    one = ours.find("network", pool, name, owner)
-    networks[name] = None if one is None else {
-        **{key: one.findtext(key) for key in ("ID", "VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")},
-        "attributes": {part.tag: part.text for part in one.findall("TEMPLATE/*")},
+    network = ours.find("network", pool, name, owner)
+    networks[name] = None if network is None else {
+        **{key: network.findtext(key) for key in ("ID", "VN_MAD", "BRIDGE", "PHYDEV", "VLAN_ID")},
+        "attributes": {part.tag: part.text for part in network.findall("TEMPLATE/*")},
         "groups": [
             groups.get(number, number)
-            for number in text_of(one, "TEMPLATE/SECURITY_GROUPS").split(",") if number
+            for number in text_of(network, "TEMPLATE/SECURITY_GROUPS").split(",") if number
         ],
-        "clusters": [part.text for part in one.findall("CLUSTERS/ID")],
+        "clusters": [part.text for part in network.findall("CLUSTERS/ID")],
     }
 cards = [
-    [one.findtext("ID"), *map(card.findtext, ("NETWORK_ID", "VN_MAD", "BRIDGE"))]
-    for one in every("one.vmpool.infoextended")
-    for card in one.findall("TEMPLATE/NIC")
+    [vm.findtext("ID"), *map(card.findtext, ("NETWORK_ID", "VN_MAD", "BRIDGE"))]
+    for vm in every("one.vmpool.infoextended")
+    for card in vm.findall("TEMPLATE/NIC")
 ]
 print(json.dumps({"networks": networks, "cards": cards, "left_out": left_out}))
 """
@@ -118,16 +119,16 @@ def test_machines_are_filtered(cloud: Record) -> None:
 
 def test_networks_are_apart(cloud: Record, wanted: list[Record]) -> None:
     """No earlier change of a virtual network has left a wrong ID, device or bridge"""
-    networks = {name: one for name, one in cloud["networks"].items() if one}
+    networks = {name: network for name, network in cloud["networks"].items() if network}
     problems = [
-        f"{name} has {_connection(one)}, and {other_name} has {_connection(other)}"
-        for (name, one), (other_name, other) in combinations(networks.items(), 2)
-        if set(one["clusters"]) & set(other["clusters"])
-        and _connection(one).collides_with(_connection(other))
+        f"{name} has {_connection(network)}, and {other_name} has {_connection(other)}"
+        for (name, network), (other_name, other) in combinations(networks.items(), 2)
+        if set(network["clusters"]) & set(other["clusters"])
+        and _connection(network).collides_with(_connection(other))
     ]
-    for one in wanted:
-        if one["name"] in networks:
-            problems += _remains(one, networks[one["name"]], cloud["cards"])
+    for network in wanted:
+        if network["name"] in networks:
+            problems += _remains(network, networks[network["name"]], cloud["cards"])
     assert not problems, (
         f"{'; '.join(problems)}: see docs/reference/virtual-networks.md, Changing a network"
     )

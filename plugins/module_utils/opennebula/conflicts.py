@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.network_drivers import BRIDGING
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost, ranges
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_changes import BRIDGING
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
     Comparison,
     identity_of,

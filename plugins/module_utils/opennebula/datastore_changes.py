@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import numbered
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Machine
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
     IMAGES_AS_FILES,
@@ -30,7 +31,6 @@ LOCATIONS = {
     "RESTIC_S3_BUCKET": "",
 }
 _ANY_CASE = ("TYPE", "NFS_AUTO_ENABLE", "RESTIC_BACKEND")
-_MOST_LISTED = 10
 
 
 @dataclass(frozen=True)
@@ -48,9 +48,9 @@ class Stranding:
 
     @property
     def users(self) -> str:
-        """What needs the old value, such as ``VMs 3, 4 and image 0``."""
+        """What needs the old value, such as ``VM 3 and image 0``."""
         kinds = (("VM", self.vms), ("image", self.images))
-        return " and ".join(_listed(noun, numbers) for noun, numbers in kinds if numbers)
+        return " and ".join(numbered(noun, numbers) for noun, numbers in kinds if numbers)
 
     @property
     def procedure(self) -> str:
@@ -59,12 +59,6 @@ class Stranding:
             f"keep {self.old}, and add another datastore"
             " (see docs/explanation/shared-storage.md, Change a datastore that is in use)"
         )
-
-
-def _listed(noun: str, numbers: Sequence[int]) -> str:
-    shown = ", ".join(map(str, numbers[:_MOST_LISTED]))
-    more = f" ({len(numbers)} in all)" if len(numbers) > _MOST_LISTED else ""
-    return f"{noun}{'s' if len(numbers) > 1 else ''} {shown}{more}"
 
 
 def type_of(store: Element) -> str:

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import MOST_LISTED, short_list
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.network_drivers import BRIDGING
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     number_of,
     printable,
@@ -23,11 +25,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record impor
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
 _TAGGING = frozenset({"802.1Q", "vxlan"})
-BRIDGING = frozenset({"fw", "bridge", "ebtables"})
 #: NICs with these drivers can share a network.
-_INTERCHANGEABLE = BRIDGING | {"dummy"}
+_INTERCHANGEABLE = frozenset({*BRIDGING, "dummy", "ebtables"})
 _LONGEST_DEVICE_NAME = 15
-_SHOWN_USERS = 10
 _SEE = "see docs/reference/virtual-networks.md, Changing a network"
 _DETACH = f"undo the change, or first detach the NICs (onevm nic-detach); {_SEE}"
 _RECREATE = f"detach its NICs, delete it (onevnet delete), and deploy again; {_SEE}"
@@ -210,12 +210,9 @@ class Change:
         self, setting: str, old: str, new: str, leases: Iterable[Element], hint: str
     ) -> Refusal:
         users = tuple(dict.fromkeys(map(_holder, leases)))
-        shown = ", ".join(users[:_SHOWN_USERS])
-        if len(users) > _SHOWN_USERS:
-            shown += f" and {len(users) - _SHOWN_USERS} more"
         message = (
             f"{setting} of network {self.name!r} cannot change from {old!r} to {new!r} while it is"
-            f" used by {shown}"
+            f" used by {short_list(users, MOST_LISTED)}"
         )
         return Refusal(self.name, (setting,), old, new, message, hint, users)
 
@@ -254,7 +251,9 @@ def refusals(pools: Pools, networks: Iterable[Mapping[str, Any]]) -> list[Refusa
     refused: list[Refusal] = []
     changes = []
     unlisted = dict(pools.every("network"))
-    cluster_ids = {text_of(one, "NAME"): number for number, one in pools.every("cluster").items()}
+    cluster_ids = {
+        text_of(cluster, "NAME"): number for number, cluster in pools.every("cluster").items()
+    }
     for network in networks:
         existing = pools.find("network", network["name"], network.get("owner") or "")
         if existing is not None:

@@ -2,8 +2,8 @@
 - name: Withdraw the access and the address ranges that the site no longer has
   b2ct.cloud.opennebula_record:
     objects: "{{ __opennebula_objects_all }}"
-    vlan_ids: "{{ opennebula_objects_networks | map(attribute='attributes.VLAN_ID', default='') | map('string') | list }}"
-    phydevs: "{{ opennebula_objects_networks | map(attribute='attributes.PHYDEV', default='') | list }}"
-    bridges: "{{ opennebula_objects_networks | map(attribute='attributes.BRIDGE', default='') | list }}"
+    network_attributes: >-
+      {{ opennebula_objects_networks | map(attribute='attributes', default={}) | map('dict2items')
+         | map('selectattr', 'key', 'in', ['VLAN_ID', 'PHYDEV', 'BRIDGE']) | map('list') | map('items2dict') | list }}
     moment: before
   when: opennebula_objects_whole_site

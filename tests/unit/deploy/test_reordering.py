@@ -96,7 +96,10 @@ def test_volumes_keep_their_minors_and_are_mounted_after_their_parents(monkeypat
             {"resource": name, "device": f"/dev/drbd{at}", "mount": mounts[name]}
             for at, name in enumerate(names)
         ]
-        minors = {one["resource"]: int(one["device"][-1]) for one in numbers.pair_volumes(volumes)}
+        minors = {
+            volume["resource"]: int(volume["device"][-1])
+            for volume in numbers.pair_volumes(volumes)
+        }
         assert minors.items() >= deployed.items()
         assert sorted(minors.values()) == [0, 1, 2, 3, 4]
         assert [name for name in minors if name in {"a", "b", "d"}] == ["a", "b", "d"]

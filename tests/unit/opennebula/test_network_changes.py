@@ -125,6 +125,9 @@ def test_networks_on_one_bridge_change_their_vlan_only_together(cloud: Cloud) ->
         accepted(cloud, vlan(74, name))
     apart = {"networks": [vlan(75), vlan(74, "b")]}
     assert "would be joined" in cloud.fails("record", moment="before", objects=apart)
+    attributes = [network.pop("attributes") for network in apart["networks"]]
+    failure = cloud.fails("record", moment="before", objects=apart, network_attributes=attributes)
+    assert "would be joined" in failure
     assert compared(cloud, vlan(75), vlan(75, "b")) == []
     for name in "ab":
         cloud.done("network", **task(vlan(75, name)))

@@ -7,12 +7,12 @@ import subprocess
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
+from ...lists import numbered
 from ...user_text import UnreadableError, printable, read_xml
 
 DATASTORES = "/var/lib/one/datastores"
 #: The end of b2ct's corosync.conf. Debian's package starts Corosync with a file of its own.
 _OUR_COROSYNC = "no\n    timestamp: off\n}"
-_MOST_LISTED = 10
 
 
 def at(path: str) -> Path:
@@ -65,21 +65,13 @@ def is_empty(folder: str) -> bool:
 
 
 def vms(folder: str = DATASTORES) -> str:
-    """Return the VMs that run here, or else those with files here, such as ``VMs 3, 4``."""
+    """Return the VMs that run here, or else those with files here, such as ``VMs 3 and 4``."""
     names = "\n".join(file.name for file in at("/run/libvirt/qemu").glob("one-*.xml"))
     ids = re.findall(r"one-(\d+)\.xml", names)
     if not ids:
         _, files = _find(folder, "-mindepth", "3", "-maxdepth", "3")
         ids = re.findall(r"/\d+/(\d+)/(?:disk|deployment)\.\d+$", files, re.MULTILINE)
-    return vm_list(ids)
-
-
-def vm_list(ids: "list[str]") -> str:
-    """Return some VM IDs for a message; an empty text for none."""
-    ordered = sorted(set(ids), key=int)
-    shown = ", ".join(ordered[:_MOST_LISTED])
-    more = f" ({len(ordered)} in all)" if len(ordered) > _MOST_LISTED else ""
-    return shown and f"{'VMs' if len(ordered) > 1 else 'VM'} {shown}{more}"
+    return numbered("VM", ids)
 
 
 def hostname() -> str:

@@ -1,0 +1,4 @@
+"""Facts about OpenNebula's network drivers that both b2ct and the modules need."""
+
+#: The drivers that put PHYDEV itself into the bridge.
+BRIDGING = ("fw", "bridge")
