@@ -40,6 +40,14 @@ _SAN: Final = {
     "name": "san_filesystem",
     "mount": "san_mount",
 }
+_SBD_KEYS: Final = ("disks", "erase", "watchdog_timeout", "msgwait")
+#: By group and option, the variables for the keys of an option that is a mapping.
+_MAPPINGS: Final = {
+    ("san", "san"): _SAN,
+    ("san", "san_luns"): {"luns": "san_luns", "volume_group": "san_volume_group"},
+    ("sbd", "sbd"): {key: f"cluster_sbd_{key}" for key in _SBD_KEYS},
+    ("ceph_client", "ceph"): {"fsid": "ceph_client_fsid", "pools": "ceph_client_pools"},
+}
 
 
 class NodeState(BaseModel, frozen=True):
@@ -55,6 +63,7 @@ class NodeState(BaseModel, frozen=True):
     has_drbd_data: bool
     etc_hosts: dict[str, str]
     vms: str
+    vlans: frozenset[str] | None
 
 
 @dataclass
@@ -117,8 +126,9 @@ def _wanted(site: Site, target: Target) -> dict[str, Any]:
     wanted: dict[str, Any] = {"groups": target.groups}
     for group in target.groups:
         wanted |= {option: variables.get(name) for option, name in _OPTIONS.get(group, {}).items()}
-    if "san" in target.groups and target.unknown.isdisjoint(_SAN.values()):
-        wanted["san"] = {key: variables.get(name) for key, name in _SAN.items()}
+    for (group, option), keys in _MAPPINGS.items():
+        if group in target.groups and target.unknown.isdisjoint(keys.values()):
+            wanted[option] = {key: variables.get(name) for key, name in keys.items()}
     if variables.get("mariadb_galera"):
         wanted["galera_name"] = variables.get("mariadb_galera_name")
     settings = variables.get("opennebula_frontend_settings")

@@ -57,7 +57,9 @@ def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
     pools = Pools(read_answer(answer.text))
     yield from _hosts(nodes.site, pools, variables, nodes.states[name].etc_hosts)
     yield from _images(pools, variables)
-    yield from _networks(pools, variables)
+    yield from _networks(pools, variables, _new_vlans(nodes))
+    if variables.get("opennebula_objects_whole_site"):
+        yield from _replaced_ranges(pools, variables)
     if variables.get("opennebula_objects_datastores"):
         with open_oned(nodes.hosts, front) as oned:
             yield from _datastores(nodes.site, oned, variables)
@@ -105,15 +107,42 @@ def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:
             yield Edit((*section, "persistent"), old, new, vms)
 
 
-def _networks(pools: Pools, variables: Variables) -> Iterator[Edit]:
+def _new_vlans(nodes: Nodes) -> set[str]:
+    """Return the IDs of the VLANs that a node is about to get, and that no hypervisor has yet."""
+    gained: set[str] = set()
+    deployed: set[str] = set()
+    for name, state in nodes.states.items():
+        if state.vlans is None:
+            continue
+        interfaces = nodes.targets[name].variables.get("network_interfaces", ())
+        gained |= {str(device["vlan"]) for device in interfaces if "vlan" in device} - state.vlans
+        if Role.HYPERVISOR in nodes.site.resolved[name].roles:
+            deployed |= state.vlans
+    return gained - deployed
+
+
+def _networks(pools: Pools, variables: Variables, new_vlans: set[str]) -> Iterator[Edit]:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import network_changes
 
     wanted = variables.get("opennebula_objects_networks", ())
-    for refusal in network_changes.refusals(pools, wanted):
+    for refusal in network_changes.refusals(pools, wanted, new_vlans):
         setting = ("opennebula", "virtual_networks", refusal.network, *refusal.setting)
         used_by = short_list(refusal.users, MOST_LISTED) or f"network {refusal.network}"
         explanation = f"{refusal.message}; {refusal.hint}"
         yield Edit(setting, refusal.old, refusal.new, used_by, explanation)
+
+
+def _replaced_ranges(pools: Pools, variables: Variables) -> Iterator[Edit]:
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost, ranges, record
+
+    networks = variables.get("opennebula_objects_networks", ())
+    requested = {network["name"]: record.requested_ranges(network) for network in networks}
+    for old in lost.address_ranges(record.Comparison(pools, {"networks": networks}), named=True):
+        if old.users:
+            name = old.name.rpartition("/")[0]
+            new = ", ".join(map(ranges.shown, requested[name])) or "none"
+            setting = ("opennebula", "virtual_networks", name, "ranges")
+            yield Edit(setting, old.detail, new, short_list(old.users, MOST_LISTED))
 
 
 def _datastores(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from itertools import count
 from typing import Any, Final
@@ -73,7 +73,8 @@ def _with_nfs(site: Site, store: Datastore, stores: Iterable[Datastore]) -> Data
 
 def _with_staging(site: Site, name: str, store: Datastore) -> Datastore:
     """Let imports pass through a hypervisor's datastore volume, and not its small /var/tmp."""
-    stages = store.has_image_files or (store.ds_mad == "ceph" and name in ceph_datastores(site))
+    is_ceph = store.ds_mad == "ceph" and name in ceph_datastores(site)
+    stages = store.has_image_files or is_ceph or store.ds_mad == "lvm"
     if not stages or not store.bridges:
         return store
     if not set(store.bridges) <= set(site.with_role(Role.HYPERVISOR)):
@@ -101,11 +102,30 @@ def _forced_drivers(site: Site, name: str) -> set[str]:
     images = [key for key, image in site.opennebula.images.items() if image.datastore == name]
     forced = set()
     for template in site.opennebula.templates.values():
-        written = template.attributes.get("DISK")
-        disks = written if isinstance(written, list) else [written]
-        if any(isinstance(disk, dict) and disk.get("IMAGE") in images for disk in disks):
+        if not _images_of(template.attributes).isdisjoint(images):
             forced.add(str(template.attributes.get("TM_MAD_SYSTEM", "")).strip())
     return forced
+
+
+def _images_of(template: Mapping[str, Any]) -> set[str]:
+    written = template.get("DISK")
+    disks = written if isinstance(written, list) else [written]
+    return {str(disk.get("IMAGE")) for disk in disks if isinstance(disk, dict)}
+
+
+def required_system_drivers(site: Site, template: Mapping[str, Any]) -> list[str]:
+    """Return the system drivers that fit a template's Ceph or LVM images, if there are others."""
+    if template.keys() & {"TM_MAD_SYSTEM", "SCHED_DS_REQUIREMENTS"}:
+        return []
+    stores = datastores(site)
+    images = map(site.opennebula.images.get, _images_of(template))
+    names = {image.datastore for image in images if image and image.has_known_datastore}
+    sources = [store for name, store in stores.items() if name in names]
+    if not any(store.tm_mad in BLOCK_ONLY for store in sources):
+        return []
+    offered = _drivers_beside(sources[0], stores.values())
+    fitting = offered.intersection(*(system_drivers(site, store) for store in sources))
+    return [] if fitting == offered else sorted(fitting)
 
 
 def cluster_of(site: Site, host: str) -> str:

@@ -83,9 +83,8 @@ DECLARED: Final[dict[OnChange, list[str]]] = {
     ],
     _disruptive("Drop a hypervisor that has VMs", "network"): ["nodes"],
     _disruptive("Move the Slurm controller"): ["batch.node"],
-    _disruptive("Disks of the SAN and of SBD"): [
-        "san.luns.*", *_in("cluster.sbd", "disks.* watchdog_timeout msgwait"),
-    ],
+    _disruptive("Disks of the SAN and of SBD"): ["san.luns.*", "cluster.sbd.disks.*"],
+    _fixed("Disks of the SAN and of SBD"): _in("cluster.sbd", "watchdog_timeout msgwait"),
     _fixed("The front-end and the CA"): ["nodes.NAME.roles", "node_defaults.roles"],
     _fixed("Rename a node"): ["nodes.NAME"],
     _fixed("The database"): ["opennebula.database", "mariadb.mode", "mariadb.nodes"],

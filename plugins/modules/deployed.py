@@ -24,6 +24,7 @@ options:
   san:
     description: The SAN's C(driver) and C(volume_group), and C(name) and C(mount) of its GFS2.
     type: dict
+  ceph: {description: The C(fsid) and the C(pools) of Ceph., type: dict}
   galera_name: {description: The name of the Galera cluster., type: str}
   datastore_location: {description: The setting of oned.conf; empty if it is not set., type: str}
   find_vms: {description: The datastore directory in which to look for RV(vms)., type: str}
@@ -42,6 +43,7 @@ RETURN = r"""
 ca_key: {description: A digest of the host's CA key., returned: success, type: str}
 is_site_ca: {description: Whether that CA is the trusted one., returned: success, type: bool}
 has_cloud: {description: Whether oned has been started here., returned: success, type: bool}
+database_server: {description: The MariaDB server in oned.conf., returned: success, type: str}
 vms: {description: The VMs that run or have files here., returned: success, type: str}
 drbd_minors: {description: DRBD's minors by resource., returned: success, type: dict}
 drbd_node_ids: {description: DRBD 9's node IDs by host name., returned: success, type: dict}
@@ -72,6 +74,7 @@ _OPTIONS: dict[str, Any] = {
     "cluster_name": {"type": "str"},
     "cluster_members": {"type": "dict"},
     "san": {"type": "dict"},
+    "ceph": {"type": "dict"},
     "galera_name": {"type": "str"},
     "datastore_location": {"type": "str"},
     "find_vms": {"type": "str"},

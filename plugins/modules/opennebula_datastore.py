@@ -114,7 +114,6 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.datastore_ch
     type_of,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.merge import lacking
 
 _DISK_TYPES = {0: "FILE", 1: "CD_ROM", 2: "BLOCK", 3: "RBD"}
 #: A copy of the ``COMPATIBLE_SYS_DS`` that this module has set, to tell it from an admin's.
@@ -236,13 +235,11 @@ class Datastore(Clustered):
                 f"{self.label} is a {type_of(element)}, and oned never changes its type",
                 "correct type, or create another datastore",
             )
-        for key in ("TYPE", "LVM_THIN_ENABLE"):
-            only: dict[str, Any] = {key: requested[key]} if key in requested else {}
-            if images and lacking(only, self.template(element)):
-                raise OneError(
-                    f"{self.label} contains {len(images)} images, so its {key} cannot be changed",
-                    "create another datastore, or move the images first",
-                )
+        if images and requested.get("TYPE", type_of(element)) != type_of(element):
+            raise OneError(
+                f"{self.label} contains {len(images)} images, so its TYPE cannot be changed",
+                "create another datastore, or move the images first",
+            )
         self._refuse_stranding(element)
 
     def _refuse_stranding(self, element: Element) -> None:

@@ -44,7 +44,9 @@ options:
     description: VLAN ID; C(automatic) lets oned choose one when it creates the network.
     type: str
   reserved_ids:
-    description: VLAN IDs that are used otherwise. The module fails if oned has chosen one of them.
+    description:
+      - VLAN IDs that are used otherwise. If oned has chosen one of them, the module warns. It fails
+        if the network is new, or gets another driver, bridge or device.
     type: list
     elements: int
     default: []
@@ -132,6 +134,8 @@ class Network(Clustered):
     any_case = frozenset({"AUTOMATIC_VLAN_ID", "AUTOMATIC_OUTER_VLAN_ID"})
     error_state = _ERROR
     failure_hint = "correct the cause, remove the network with state: absent, and run this again"
+    #: Kept between the plans of one run: only the second sees the ID of a new network.
+    _is_rewired = False
 
     def template(self, element: Element) -> dict[str, Any]:
         found = super().template(element)
@@ -166,11 +170,17 @@ class Network(Clustered):
         plan = super().plan(element)
         change = self._change(element)
         ranges = Ranges(self.label, self.params).requested
-        refused = change.refusals(ranges, self.params["reserved_ids"])
+        refused = change.refusals(ranges)
+        faults = list(change.unusable_id(self.params["reserved_ids"]))
         # Networks that share a bridge are changed one by one; opennebula_record compares them all.
         if change.is_new or change.is_automatic or change.before.bridge != change.after.bridge:
             others = unchanged(self.directory.every(self.noun))
-            refused += change.collisions(other for other in others if other.before != change.before)
+            faults += change.collisions(other for other in others if other.before != change.before)
+        self._is_rewired |= change.is_rewired
+        if self._is_rewired:
+            refused += faults
+        elif faults:
+            self.directory.warn(f"{faults[0].message}: {faults[0].hint}")
         if refused:
             raise OneError(refused[0].message, refused[0].hint)
         return plan

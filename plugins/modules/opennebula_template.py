@@ -14,6 +14,13 @@ description:
     required.
 author:
   - The b2ct maintainers
+options:
+  system_drivers:
+    description:
+      - Set C(SCHED_DS_REQUIREMENTS) to the system datastores with these transfer drivers. An empty
+        list undoes that. A value that somebody else has set is kept.
+    type: list
+    elements: str
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
   - b2ct.cloud.opennebula.template
@@ -55,8 +62,19 @@ id:
 """
 
 
+from typing import Any
+from xml.etree.ElementTree import Element
+
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
+    system_requirement,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
+
+_REQUIREMENT = "SCHED_DS_REQUIREMENTS"
+#: A copy of the requirement that this module has set, to tell it from an admin's.
+_DERIVED = "B2CT_DS_REQUIREMENTS"
 
 
 class Template(Owned):
@@ -65,10 +83,24 @@ class Template(Owned):
     noun = "template"
     decrypt = (False, True)  # the first would add the images' attributes
 
+    def requested_template(self) -> dict[str, Any]:
+        return self.requested_changes(Element("VMTEMPLATE"))
+
+    def requested_changes(self, element: Element) -> dict[str, Any]:
+        requested = super().requested_template()
+        drivers = self.params["system_drivers"]
+        present = text_of(element, f"TEMPLATE/{_REQUIREMENT}")
+        is_ours = present in ("", text_of(element, f"TEMPLATE/{_DERIVED}"))
+        if drivers is None or not is_ours or not (drivers or present):
+            return requested
+        # The scheduler cannot parse an empty requirement.
+        requirement = system_requirement(drivers or ["*"])
+        return {**dict.fromkeys((_REQUIREMENT, _DERIVED), requirement), **requested}
+
 
 def main() -> None:
     """Run the module."""
-    run(Template, {})
+    run(Template, {"system_drivers": {"type": "list", "elements": "str"}})
 
 
 if __name__ == "__main__":

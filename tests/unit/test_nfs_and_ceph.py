@@ -175,3 +175,21 @@ def test_the_front_end_needs_the_mount(tmp_path):
 def test_the_mount_of_one_datastore_does_not_count_for_another(tmp_path):
     _, (note,) = checked(write_site(tmp_path, SHARED, nfs=nfs(f"mount: {PLACE}/0")))
     assert "datastores.default.tm_mad: 'qcow2' needs one shared file system" in note
+
+
+def test_a_template_is_kept_on_ceph_as_long_as_its_image_is(tmp_path, double):
+    def requirement(store):
+        image = f"images: {{a: {{path: /var/tmp/a, datastore: {store}}}}}"
+        template = "templates: {a: {attributes: {CPU: 1, MEMORY: 512, DISK: {IMAGE: a}}}}"
+        file = write_site(tmp_path, BESIDE, image, template, ceph=CEPH)
+        assert [note for note in checked(file)[1] if "scheduler" in note] == []
+        (entry,) = site_variables(load_site(file))["opennebula_objects_templates"]
+        task = {"template": entry["attributes"], "system_drivers": entry.get("system_drivers", [])}
+        double.done("template", name="a", **task)
+        assert not double.done("template", name="a", **task)["changed"]
+        return double.attributes("template", "a").get("SCHED_DS_REQUIREMENTS")
+
+    assert requirement("rbd") == 'TM_MAD = "ceph"'
+    assert requirement("default") == 'TM_MAD = "*"'
+    double.done("template", name="a", template={"SCHED_DS_REQUIREMENTS": "ID = 101"})
+    assert requirement("rbd") == "ID = 101"

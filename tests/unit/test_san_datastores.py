@@ -57,7 +57,7 @@ def test_lvm_alone_gives_thick_volumes_and_leaves_the_images_on_the_front_end(tm
 def test_both_datastores_of_the_driver_lvm_get_bridges_and_block_disks(tmp_path):
     block = MEMBERS | {"DISK_TYPE": "BLOCK"}
     assert deployed(san_site(tmp_path, THIN, LVM_STORES)) == {
-        "a": ("lvm", block),
+        "a": ("lvm", block | {"STAGING_DIR": PLACE}),
         "b": ("lvm", block),
         "default": (None, {}),
     }

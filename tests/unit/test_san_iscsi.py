@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.san import SanError
 from ansible_collections.b2ct.cloud.plugins.module_utils.san_iscsi import Login, missing_logins
+from ansible_collections.b2ct.cloud.plugins.modules import san_iscsi
 
 PORTALS = ["192.0.2.1", "192.0.2.11"]
 TARGETS = ["iqn.2001-04.org.example:a", "iqn.2001-04.org.example:b"]
@@ -62,3 +65,21 @@ def test_spellings_of_a_portal(portal, listed):
 def test_a_portal_or_target_without_any_login_is_refused(run, targets, message):
     with pytest.raises(SanError, match=message):
         missing_logins(run, PORTALS, targets)
+
+
+@pytest.mark.parametrize(
+    ("sessions", "check_mode", "ports"),
+    [([], False, [0, 1]), (ONE_EACH[:1], False, [1]), (ONE_EACH, False, []), ([], True, [])],
+)
+def test_the_module_logs_in_only_to_offered_pairs(monkeypatch, sessions, check_mode, ports):
+    module = mock.Mock(params={"portals": PORTALS, "targets": TARGETS}, check_mode=check_mode)
+    monkeypatch.setattr(san_iscsi, "AnsibleModule", lambda **_: module)
+    monkeypatch.setattr(san_iscsi, "run", iscsiadm(ONE_EACH, sessions))
+    san_iscsi.main()
+    commands = [f"discovery --type sendtargets --portal {PORTALS[port]}" for port in ports]
+    for port in ports:
+        commands.append(f"node --targetname {TARGETS[port]} --portal {PORTALS[port]} --login")
+    assert module.run_command.call_args_list == [
+        mock.call(["iscsiadm", "--mode", *command.split()], check_rc=True) for command in commands
+    ]
+    assert module.exit_json.call_args.kwargs["changed"] == (sessions != ONE_EACH)

@@ -22,6 +22,7 @@ from b2ct.derived.datastores import (
     cluster_of,
     datastores,
     excluded_system_drivers,
+    required_system_drivers,
     system_drivers,
 )
 from b2ct.derived.wiring import hypervisors_of
@@ -203,6 +204,8 @@ class _Machine:
                 f"it needs a system datastore with tm_mad {' or '.join(drivers)}, and {have}",
                 "write a fitting tm_mad for the datastore of its images and for a system datastore",
             )
+        if required_system_drivers(self._site, self._attributes):
+            return set()
         chosen = {"TM_MAD_SYSTEM", "SCHED_DS_REQUIREMENTS"} & self._attributes.keys() or any(
             "COMPATIBLE_SYS_DS" in store.section.attributes for store in self._disks.values()
         )

@@ -7,7 +7,12 @@ from typing import Any
 
 from b2ct.derived import host_failure
 from b2ct.derived.cloud_resolved import virtual_networks
-from b2ct.derived.datastores import BUILT_IN, datastores, excluded_system_drivers
+from b2ct.derived.datastores import (
+    BUILT_IN,
+    datastores,
+    excluded_system_drivers,
+    required_system_drivers,
+)
 from b2ct.derived.pair import front_end_pair
 from b2ct.derived.starts import THROUGH_CACHE, cache_percent, cached_datastores
 from b2ct.derived.workers_resolved import own_networks, with_workers
@@ -24,6 +29,7 @@ from b2ct.model.opennebula.cloud import (
     CloudHost,
     CloudImage,
     CloudObjects,
+    CloudTemplate,
     Quota,
 )
 from b2ct.model.service import Secret
@@ -55,9 +61,9 @@ def site_variables(site: Site) -> dict[str, Any]:
             for name, group in cloud.security_groups.items()
         ],
         "opennebula_objects_images": [_image(name, image) for name, image in cloud.images.items()],
-        "opennebula_objects_templates": _named(
-            (name, with_owners(site, one)) for name, one in cloud.templates.items()
-        ),
+        "opennebula_objects_templates": [
+            _template(site, *named) for named in cloud.templates.items()
+        ],
         "opennebula_objects_groups": [
             _plain(name, group, {"admins", "attributes"}) for name, group in cloud.groups.items()
         ],
@@ -176,6 +182,13 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
 def _has_own_bridges(site: Site, datastore: str) -> bool:
     section = site.opennebula.datastores.get(datastore)
     return section is not None and "BRIDGE_LIST" in section.attributes
+
+
+def _template(site: Site, name: str, template: CloudTemplate) -> dict[str, Any]:
+    entry = _plain(name, with_owners(site, template))
+    if drivers := required_system_drivers(site, template.attributes):
+        entry["system_drivers"] = drivers
+    return entry
 
 
 def _user(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:

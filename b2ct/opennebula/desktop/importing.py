@@ -15,6 +15,7 @@ from b2ct.image.desktop.machine import read_machine
 from b2ct.image.desktop.ovf import Hardware
 from b2ct.image.desktop.scratch import scratch_files
 from b2ct.node.ours import Ours
+from b2ct.node.storage_drivers import BLOCK_ONLY, system_requirement
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.desktop.lookup import find, id_of
 from b2ct.opennebula.desktop.report import CopiedDisk, Imported
@@ -66,14 +67,14 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
     if request.owner is not None:
         owner = find(oned.pool("one.userpool.info"), request.owner, "user")
     stores = oned.info("one.datastorepool.info").findall("DATASTORE[TYPE='0']")
-    store = id_of(find(stores, request.datastore, "datastore for images"))
+    store = find(stores, request.datastore, "datastore for images")
     networks = _networks(oned, request.networks, admin, owner)
     _refuse_taken(oned, name, {id_of(owner), id_of(admin)})
     with scratch_files() as scratch:
         machine = read_machine(request.files, scratch, transfer.progress)
         images = [
             CopiedDisk(
-                _upload(transfer, disk, number, store, request),
+                _upload(transfer, disk, number, id_of(store), request),
                 name if number == 1 else f"{name}-disk{number}",
                 disk.size(),
             )
@@ -91,6 +92,10 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
         version=oned.call("one.system.version"),
         cpu_model=request.cpu_model or _cpu_model(oned),
     )
+    if text_of(store, "TM_MAD") in BLOCK_ONLY:
+        others = text_of(store, "TEMPLATE/TM_MAD_SYSTEM").replace(",", " ").split()
+        drivers = [text_of(store, "TM_MAD"), *others]
+        attributes["SCHED_DS_REQUIREMENTS"] = system_requirement(drivers)
     to = None if id_of(owner) == id_of(admin) else (id_of(owner), int(owner.findtext("GID", "")))
     number = _publish(oned, {"NAME": name, **attributes}, images, to)
     notes = list(machine.notes)

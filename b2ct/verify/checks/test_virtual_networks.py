@@ -142,6 +142,8 @@ def _remains(wanted: Record, network: Record, cards: list[list[str]]) -> Iterato
     name, present = wanted["name"], _connection(network)
     if present.vlan_id in map(str, wanted.get("reserved_ids", ())):
         yield f"{name} has the automatic ID {present.vlan_id}, which another network needs"
+    if present.has_long_port:
+        yield f"{name} needs the device {present.port}, whose name is too long for the kernel"
     is_bridged = present.driver in BRIDGING
     was_tagged = is_bridged and present.phydev and present.vlan_id
     if was_tagged and "PHYDEV" not in wanted.get("attributes", {}):

@@ -2,3 +2,5 @@
 
 #: The drivers that put PHYDEV itself into the bridge.
 BRIDGING = ("fw", "bridge")
+#: Networks in oned can also have the driver ebtables of OpenNebula 6.10.
+UNTAGGED = (*BRIDGING, "ebtables")

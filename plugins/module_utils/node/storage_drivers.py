@@ -34,6 +34,11 @@ def stays_compressed(ds_mad: "str | None", path: str) -> bool:
     return ds_mad in BLOCK_ONLY and name.endswith((".xz", ".bz2", ".gz")) and not is_backup
 
 
+def system_requirement(drivers: "list[str]") -> str:
+    """Return the ``SCHED_DS_REQUIREMENTS`` that allow only some transfer drivers."""
+    return " | ".join(f'TM_MAD = "{driver}"' for driver in drivers)
+
+
 def system_driver(vm: Machine) -> str:
     """Return the transfer driver of a VM's system datastore."""
     return text_of(vm.last, "TM_MAD")

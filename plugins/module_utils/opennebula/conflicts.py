@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.network_drivers import BRIDGING
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.network_drivers import UNTAGGED
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost, ranges
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import (
@@ -88,7 +88,7 @@ def _networks(compared: Comparison) -> list[_Network]:
             ],
             is_named=is_named,
             is_lost=(number,) in compared.lost("network"),
-            has_vlan=bool(text_of(there, "VLAN_ID")) and text_of(there, "VN_MAD") not in BRIDGING,
+            has_vlan=bool(text_of(there, "VLAN_ID")) and text_of(there, "VN_MAD") not in UNTAGGED,
         )
     networks = list(found.values())
     for one in compared.objects("network"):
@@ -112,7 +112,7 @@ def _requested_wire(network: Mapping[str, Any]) -> str:
 
 
 def _wire(driver: str, vlan: str, bridge: str) -> str:
-    return f"{driver} {vlan}" if vlan and driver not in BRIDGING else bridge
+    return f"{driver} {vlan}" if vlan and driver not in UNTAGGED else bridge
 
 
 def foreign_rules(compared: Comparison) -> Iterator[str]:

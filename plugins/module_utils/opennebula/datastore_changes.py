@@ -30,6 +30,8 @@ LOCATIONS = {
     "RESTIC_SFTP_SERVER": "",
     "RESTIC_S3_BUCKET": "",
 }
+#: With images, oned refuses any other text for it, even NO for none. Each VM disk has a copy.
+_THIN = "LVM_THIN_ENABLE"
 _ANY_CASE = ("TYPE", "NFS_AUTO_ENABLE", "RESTIC_BACKEND")
 
 
@@ -82,6 +84,7 @@ def guarded_changes(store: Element, requested: Mapping[str, Any]) -> dict[str, t
     present.update({key: text_of(store, key) for key in ("DS_MAD", "TM_MAD")})
     for key, default in LOCATIONS.items():
         present[key] = text_of(store, f"TEMPLATE/{key}") or default
+    present[_THIN] = store.findtext(f"TEMPLATE/{_THIN}", "none")
     changes = {}
     for key, value in present.items():
         old = _as_stored(key, value)
@@ -111,7 +114,7 @@ def strandings(
     with_disks = [vm for vm in vms if has_disk_from(vm, store)]
     refused = []
     for key, (old, new) in guarded_changes(store, requested).items():
-        stranded = residents + with_disks
+        stranded = [] if key == _THIN else residents + with_disks
         images = stored_images
         if key == "TM_MAD":
             # Each VM records its drivers. A change to the one that it runs with is a repair.

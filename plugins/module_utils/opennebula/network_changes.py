@@ -13,7 +13,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import MOST_LISTED, short_list
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.network_drivers import BRIDGING
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.network_drivers import UNTAGGED
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     number_of,
     printable,
@@ -26,7 +26,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import i
 
 _TAGGING = frozenset({"802.1Q", "vxlan"})
 #: NICs with these drivers can share a network.
-_INTERCHANGEABLE = frozenset({*BRIDGING, "dummy", "ebtables"})
+_INTERCHANGEABLE = frozenset({*UNTAGGED, "dummy"})
 _LONGEST_DEVICE_NAME = 15
 _SEE = "see docs/reference/virtual-networks.md, Changing a network"
 _DETACH = f"undo the change, or first detach the NICs (onevm nic-detach); {_SEE}"
@@ -68,7 +68,12 @@ class Connection:
         """The device that the driver puts into the bridge."""
         if self.driver in _TAGGING:
             return f"{self.phydev}.{self.vlan_id}" if self.phydev and self.vlan_id else ""
-        return self.phydev if self.driver in BRIDGING else ""
+        return self.phydev if self.driver in UNTAGGED else ""
+
+    @property
+    def has_long_port(self) -> bool:
+        """Whether the kernel refuses the name of that device."""
+        return self.driver in _TAGGING and len(self.port) > _LONGEST_DEVICE_NAME
 
     def collides_with(self, other: Connection) -> bool:
         """Whether two networks share a bridge, a port or a tunnel, but not all of them."""
@@ -126,17 +131,34 @@ class Change:
             return {"BRIDGE": f"onebr.{self._template['VLAN_ID']}"}
         return {}
 
-    def refusals(
-        self, address_ranges: Iterable[Mapping[str, str]], reserved_ids: Collection[int]
-    ) -> list[Refusal]:
+    def refusals(self, address_ranges: Iterable[Mapping[str, str]]) -> list[Refusal]:
         """Return what must not be done to this network, whatever the others are."""
         if self.is_new:
             return []
-        return [
-            *self._while_in_use(),
-            *self._automatic_id(reserved_ids),
-            *self._smaller_ranges(address_ranges),
-        ]
+        return [*self._while_in_use(), *self._automatic_id(), *self._smaller_ranges(address_ranges)]
+
+    @property
+    def is_rewired(self) -> bool:
+        """Whether the network is new, or gets another driver, bridge, device or ID."""
+        return self.before != self.after
+
+    @property
+    def new_id(self) -> str:
+        """The ID with which the driver is about to create another device, if any."""
+        has_new_device = self.after.driver in _TAGGING and self.before.port != self.after.port
+        return self.after.vlan_id if has_new_device else ""
+
+    def unusable_id(self, reserved_ids: Collection[int]) -> Iterator[Refusal]:
+        """Yield the fault of an ID that oned has chosen. Refuse only the edit that causes it."""
+        vlan_id = self.before.vlan_id
+        if not self.is_automatic or vlan_id != self.after.vlan_id:
+            return
+        if vlan_id in map(str, reserved_ids):
+            fault = f"has the automatic VLAN_ID {vlan_id}, which another network of the site needs"
+            yield self._of_id(vlan_id, fault)
+        elif self.after.has_long_port:
+            fault = f"needs the device {self.after.port}, whose name is too long for the kernel"
+            yield self._of_id(vlan_id, fault)
 
     def collisions(self, others: Iterable[Change]) -> Iterator[Refusal]:
         """Yield a refusal for each network whose bridge or port this one would take."""
@@ -166,25 +188,21 @@ class Change:
         elif before.bridge != after.bridge:
             yield self._in_use("bridge", before.bridge, after.bridge, used, _DETACH)
 
-    def _automatic_id(self, reserved_ids: Collection[int]) -> Iterator[Refusal]:
+    def _automatic_id(self) -> Iterator[Refusal]:
         old, new = self.before.vlan_id, self.after.vlan_id
         wants_automatic = str(self._template.get("AUTOMATIC_VLAN_ID")).upper() in ("YES", "TRUE")
-        if not self.is_automatic:
-            if not wants_automatic:
-                return
-            new = "automatic"
+        if wants_automatic and not self.is_automatic:
             fault = "cannot get AUTOMATIC_VLAN_ID: oned assigns an ID only to a new network"
-        elif old != new:
+            yield self._of_id("automatic", fault)
+        elif self.is_automatic and old != new:
             fault = f"has the automatic VLAN_ID {old}, which oned cannot change to {new}"
-        elif old in map(str, reserved_ids):
-            fault = f"has the automatic VLAN_ID {old}, which another network of the site needs"
-        elif len(self.after.port) > _LONGEST_DEVICE_NAME:
-            fault = f"needs the device {self.after.port}, whose name is too long for the kernel"
-        else:
-            return
+            yield self._of_id(new, fault)
+
+    def _of_id(self, new: str, fault: str) -> Refusal:
+        old = self.before.vlan_id
         message = f"network {self.name!r} {fault}"
-        hint = f"undo the change; or, to give it another ID, {_RECREATE}"
-        yield Refusal(self.name, ("attributes", "VLAN_ID"), old, new, message, hint)
+        hint = f"correct site.yml; or, to give it another ID, {_RECREATE}"
+        return Refusal(self.name, ("attributes", "VLAN_ID"), old, new, message, hint)
 
     def _smaller_ranges(self, address_ranges: Iterable[Mapping[str, str]]) -> Iterator[Refusal]:
         unmatched = self._existing.findall("AR_POOL/AR")
@@ -243,13 +261,16 @@ def unchanged(networks: Iterable[Element]) -> list[Change]:
     ]
 
 
-def refusals(pools: Pools, networks: Iterable[Mapping[str, Any]]) -> list[Refusal]:
+def refusals(
+    pools: Pools, networks: Iterable[Mapping[str, Any]], new_vlans: Iterable[str] = ()
+) -> list[Refusal]:
     """Return the changes of a site's virtual networks that must not be made.
 
     :param networks: the value of ``opennebula_objects_networks``.
+    :param new_vlans: the IDs of the VLANs that nodes are about to get.
     """
     refused: list[Refusal] = []
-    changes = []
+    changes: dict[Change, Collection[int]] = {}  # with the IDs that others need
     unlisted = dict(pools.every("network"))
     cluster_ids = {
         text_of(cluster, "NAME"): number for number, cluster in pools.every("cluster").items()
@@ -265,11 +286,14 @@ def refusals(pools: Pools, networks: Iterable[Mapping[str, Any]]) -> list[Refusa
         names = network.get("clusters") or ()
         clusters = [cluster_ids.setdefault(name, -1 - len(cluster_ids)) for name in names]
         change = Change(network["name"], existing, template, clusters)
-        refused += change.refusals(requested_ranges(network), network.get("reserved_ids") or ())
-        changes.append(change)
+        refused += change.refusals(requested_ranges(network))
+        changes[change] = network.get("reserved_ids") or ()
     others = [*changes, *unchanged(unlisted.values())]
-    for change in changes:
-        if change.before != change.after:
+    new_ids = {change.new_id for change in changes}.union(new_vlans)
+    for change, reserved_ids in changes.items():
+        if change.is_rewired or change.before.vlan_id in new_ids:
+            refused += change.unusable_id(reserved_ids)
+        if change.is_rewired:
             others.remove(change)
             refused += change.collisions(others)
     return refused

@@ -17,6 +17,9 @@
     msg: "{{ __ceph_client_login.stderr_lines | default([]) | join(' ') | replace(ceph_client_key, '...') }}"
   when: __ceph_client_login.rc | default(1) != 0
 
+- name: Compare the settings with what is deployed
+  ansible.builtin.import_tasks: protect.yml
+
 - name: Write the key
   ansible.builtin.copy:
     content: "{{ ceph_client_key }}"

@@ -10,3 +10,11 @@
   when:
     - opennebula_frontend_active
     - not __opennebula_frontend_deployed.has_cloud
+
+- name: Check that another database server has the cloud's data
+  ansible.builtin.include_tasks: empty_database.yml
+  when:
+    - opennebula_frontend_active
+    - __opennebula_frontend_deployed.has_cloud
+    - opennebula_frontend_db_backend == 'mysql'
+    - __opennebula_frontend_deployed.database_server not in ['', opennebula_frontend_db_server]

@@ -15,11 +15,12 @@
 
 - name: Install the fixes for the driver lvm
   ansible.builtin.copy:
-    src: lvm_fixes.rb
-    dest: /usr/libexec/b2ct/lvm_fixes.rb
+    src: "{{ item }}"
+    dest: "/usr/libexec/b2ct/{{ item }}"
     owner: root
     group: root
     mode: "0644"
+  loop: [lvm_fixes.rb, lvm_staging.rb]
 
 - name: Route the storage drivers through the guard
   ansible.builtin.copy:

@@ -39,6 +39,7 @@ __opennebula_frontend_gate_settings:
 # the actions that the guests' program onegate does not offer, and reboot, which OneGate refuses by default.
 __opennebula_frontend_gate_refused: [reboot, attachdisk, detachdisk, attachnic, detachnic, chown, chmod, rename, resize, saveas, deploy,
                                      undeploy, migrate, livemigrate, recover, snapshot_create, snapshot_revert, snapshot_delete]
+__opennebula_frontend_table_file: "/var/lib/mysql/{{ opennebula_frontend_db_name }}/vm_pool.frm"
 __opennebula_frontend_db_sqlite:
   BACKEND: sqlite
   TIMEOUT: 2500

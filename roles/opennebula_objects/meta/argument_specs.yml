@@ -95,7 +95,7 @@ argument_specs:
       opennebula_objects_templates:
         type: list
         elements: dict
-        description: VM templates, each with name, owner, group, mode and attributes.
+        description: VM templates, each with name, owner, group, mode, system_drivers and attributes.
       opennebula_objects_groups:
         type: list
         elements: dict

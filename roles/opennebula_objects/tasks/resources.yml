@@ -98,6 +98,7 @@
     owner: "{{ item.owner | default(omit) }}"
     group: "{{ item.group | default(omit) }}"
     mode: "{{ item.mode | default(omit) }}"
+    system_drivers: "{{ item.system_drivers | default([]) }}"
     template: "{{ opennebula_objects_templates[__opennebula_objects_index].attributes | default(omit) }}"
     secret_attributes: "{{ item.secret_attributes | default(omit) }}"
   loop: "{{ opennebula_objects_templates | map('combine', __opennebula_objects_no_attributes) }}"

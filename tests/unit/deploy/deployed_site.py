@@ -18,6 +18,7 @@ from tests.unit.deploy.folder_node import Node
 
 REFERENCE = yaml.safe_load((ROOT / "inventories/reference/site.yml").read_text())
 STORES = "/var/lib/one/datastores"
+CEPH = {"monitors": ["10.20.0.90"], "fsid": "11111111-2222-3333-4444-555555555555"}
 
 
 def pair_site(engine: str = "heartbeat") -> dict[str, Any]:
@@ -155,3 +156,20 @@ def _write_clusters(node: Node, variables: dict[str, Any]) -> None:
         node.write("proc/mounts", f"{device} {mount} gfs2 rw 0 0\n")
         node.write(f"{mount}/0/7/disk.0")
     node.write("var/lib/pacemaker/cib/cib.xml", cib(resources))
+
+
+def add_program(node: Node, name: str, command: str) -> None:
+    node.write(f"bin/{name}", f"#!/bin/sh\n{command}\n").chmod(0o755)
+
+
+def add_disk(node: Node, device: str, link_name: str) -> None:
+    link = node.root / "dev/disk/by-id" / link_name
+    link.parent.mkdir(parents=True, exist_ok=True)
+    link.symlink_to(node.write(device))
+
+
+def add_old_ceph(node: Node, rbd: str) -> None:
+    """Give a node the settings of another cluster. ``rbd`` runs only with that cluster's user."""
+    variables = {"ceph_client_fsid": "old-id", "ceph_client_user": "former"}
+    node.write("etc/ceph/b2ct.conf", render("ceph_client", "etc/ceph/b2ct.conf", variables))
+    add_program(node, "rbd", f'echo "$*" | grep -q "b2ct.conf --id former" && {rbd}')

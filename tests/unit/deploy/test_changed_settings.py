@@ -11,11 +11,21 @@ from b2ct.deploy.run import Outcome, Runner
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.oned import Oned
 from tests.oned.stage import Stage
-from tests.unit.deploy.deployed_site import STORES, DeployedSite, pair_site, small_site
+from tests.unit.deploy.deployed_site import (
+    CEPH,
+    STORES,
+    DeployedSite,
+    add_disk,
+    add_old_ceph,
+    add_program,
+    pair_site,
+    render,
+    small_site,
+)
 from tests.unit.opennebula.conftest import Cloud
 
 pytestmark = pytest.mark.slow
-CEPH = {"monitors": ["10.20.0.90"], "fsid": "11111111-2222-3333-4444-555555555555"}
+WWID, OTHER_WWID, SBD_WWID = (f"3600508b400105e2100009000004{digit}0000" for digit in "9ab")
 
 
 @pytest.fixture
@@ -346,3 +356,119 @@ def test_the_format_of_an_image_is_compared_in_any_case(small, cloud, refusal):
     assert not refusal(small)
     small.edit("opennebula.images.data.format", "qcow2")
     assert "data.format changes from raw to qcow2" in refusal(small)
+
+
+def test_ceph_keeps_a_cluster_that_may_have_disks_also_while_oned_is_down(small, refusal):
+    small.edit("ceph", CEPH)
+    add_old_ceph(small.node("node1"), "echo one-sys-7-0")
+    assert "ceph.fsid changes from old-id to 1111" in refusal(small)
+    add_old_ceph(small.node("node1"), "false")
+    assert "which cannot be listed" in refusal(small)
+    add_old_ceph(small.node("node1"), "echo foreign")
+    assert not refusal(small)
+
+
+@pytest.mark.parametrize("has_multipath", [True, False])
+def test_a_lun_of_the_volume_group_leaves_only_with_consent(site, refusal, has_multipath):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    node = deployed.node("node1")
+    old, new = ({"wwid": wwid, "paths": 2} for wwid in (WWID, OTHER_WWID))
+    add_disk(node, "/dev/disk1", f"dm-uuid-mpath-{WWID}" if has_multipath else f"wwn-0x{WWID[1:]}")
+    if has_multipath:
+        luns = {"__san_named": {"disk1": old, "disk2": new}, "__san_detections": {}}
+        text = render("san", "etc/multipath.conf", luns | {"san_multipath": {}})
+        node.write("etc/multipath.conf", text)
+    add_program(node, "pvs", "echo /dev/disk1 /dev/added-by-hand")
+    assert not refusal(deployed)
+    add_program(node, "pvs", "echo /dev/disk1")
+    deployed.edit("san.luns", {"renamed": old, "added": new})
+    assert not refusal(deployed)
+    deployed.edit("san.luns", {"disk2": new})
+    assert "san.luns changes from a list with /dev/disk1 to one without" in refusal(deployed)
+    assert not refusal(deployed, "--consent")
+    add_program(node, "pvs", "echo '[unknown]'")  # it is lost
+    assert not refusal(deployed)
+
+
+@pytest.fixture
+def with_sbd(site):
+    deployed = DeployedSite(site, pair_site())
+    disks = {"sbd1": {"wwid": SBD_WWID, "paths": 2}}
+    deployed.edit("cluster.sbd", {"disks": disks, "watchdog_timeout": 60, "msgwait": 120})
+    for name in ("node1", "node2"):
+        deployed.edit(f"nodes.{name}.fence", [{"agent": "fence_sbd"}])
+    node = deployed.deploy().node("node1")
+    seen = {"__cluster_sbd_seen": {"devices": {"sbd1": "/dev/mapper/sbd1"}}}
+    node.write("etc/default/sbd", render("cluster", "etc/default/sbd", seen))
+    node.write("proc/9/comm", "sbd\n")
+    add_disk(node, "/dev/mapper/sbd1", f"dm-uuid-mpath-{SBD_WWID}")
+    header = "UUID               : 12-ab\nTimeout (watchdog) : 60\nTimeout (msgwait)  : 120"
+    add_program(node, "sbd", f"echo '{header}'")
+    return deployed
+
+
+def test_new_sbd_timeouts_need_a_stopped_cluster_and_the_erase_line(with_sbd, refusal):
+    assert not refusal(with_sbd)
+    with_sbd.edit("cluster.sbd.msgwait", 130)
+    with_sbd.edit("cluster.sbd.erase", {"sbd1": "SBD 12-ab"})
+    assert "cluster.sbd.msgwait changes from 120 to 130" in refusal(with_sbd, "--consent")
+    (with_sbd.node("node1").root / "proc/9/comm").unlink()
+    assert not refusal(with_sbd)
+    with_sbd.edit("cluster.sbd.erase", {"sbd1": "SBD earlier"})
+    assert "erase: {sbd1: 'SBD 12-ab'}" in refusal(with_sbd)
+
+
+def test_only_a_lost_sbd_disk_is_replaced_without_consent(with_sbd, refusal):
+    with_sbd.edit("cluster.sbd.disks.sbd1.wwid", OTHER_WWID)
+    assert "cluster.sbd.disks changes from a list with /dev/mapper/sbd1" in refusal(with_sbd)
+    assert not refusal(with_sbd, "--consent")
+    add_program(with_sbd.node("node1"), "sbd", "false")
+    assert not refusal(with_sbd)
+
+
+def test_a_range_is_replaced_only_without_leases(small, cloud, refusal):
+    ranges = [{"type": "IP4", "ip": "10.20.0.200", "size": 50}]
+    cloud.done("network", name="service", vn_mad="fw", bridge="br-service", address_ranges=ranges)
+    networks = [{"name": "service", "ranges": ranges}]
+    cloud.done("record", moment="after", objects={"networks": networks})
+    small.edit("networks.service.ipv4.vm_ranges", [{"first": "10.20.0.150", "last": "10.20.0.159"}])
+    assert not refusal(small)
+    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=0]")
+    output = refusal(small)
+    assert "service.ranges changes from IP4 10.20.0.200" in output, output
+    assert "to IP4 10.20.0.150 × 10, but the old value is in use by" in output, output
+
+
+def test_thin_volumes_are_chosen_before_the_first_image(small, cloud, refusal):
+    thin = {"LVM_THIN_ENABLE": True}
+    small.edit("opennebula.datastores.default.attributes", thin)
+    small.edit("opennebula.datastores.thin", {"ds_mad": "fs", "attributes": dict(thin)})
+    cloud.done("datastore", name="thin", ds_mad="fs", tm_mad="local", template=thin)
+    cloud.done("image", name="a", datastore="thin", type="datablock", size=1)
+    assert not refusal(small)
+    cloud.done("image", name="b", datastore="default", type="datablock", size=1)
+    assert "LVM_THIN_ENABLE changes from none to YES" in refusal(small)
+    assert "would strand image 1" in cloud.fails("datastore", name="default", template=thin)
+
+
+@pytest.mark.parametrize(
+    ("file", "text"),
+    [
+        ("systemd/network/20-b2ct-eno1.2.netdev", "[VLAN]\nId={}\n"),
+        ("NetworkManager/system-connections/eno1.2.nmconnection", "[vlan]\nflags=1\nid={}\n"),
+        ("sysconfig/network-scripts/ifcfg-eno1.2", "VLAN_ID={}\n"),
+    ],
+)
+def test_only_a_new_vlan_is_refused_for_an_automatic_id(small, cloud, refusal, file, text):
+    cloud.done("network", name="a", vn_mad="802.1Q", phydev="eno1", vlan_id="automatic")
+    attributes = {"PHYDEV": "eno1", "AUTOMATIC_VLAN_ID": "YES"}
+    small.edit("opennebula.virtual_networks.a", {"vn_mad": "802.1Q", "attributes": attributes})
+    small.edit(
+        "networks.more", {"purpose": "private", "vlan": 2, "ipv4": {"subnet": "10.2.0.0/24"}}
+    )
+    small.edit("nodes.node1.attach.more", {"device": "eno1"})
+    small.edit("nodes.node1.addresses.more", "10.2.0.21")
+    small.node("node1").write(f"etc/{file}", text.format(2))
+    assert not refusal(small)
+    small.node("node1").write(f"etc/{file}", text.format(20))
+    assert "automatic VLAN_ID 2, which another network" in refusal(small)

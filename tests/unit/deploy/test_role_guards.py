@@ -7,13 +7,22 @@ import os
 import re
 import subprocess
 import sys
+from itertools import dropwhile
 from pathlib import Path
 
 import pytest
+import yaml
 
 from b2ct.deploy import mitogen
 from tests.unit.deploy.conftest import PASSWORD, ROOT
-from tests.unit.deploy.deployed_site import DeployedSite, pair_site, small_site
+from tests.unit.deploy.deployed_site import (
+    CEPH,
+    DeployedSite,
+    add_old_ceph,
+    add_program,
+    pair_site,
+    small_site,
+)
 
 pytestmark = pytest.mark.slow
 AFTERWARDS = {"hosts": "all", "tasks": [{"debug": {"msg": "WENT ON"}}]}
@@ -154,3 +163,43 @@ def test_the_first_deployment_of_a_pair_passes(site):
     output = play(deployed, guard("drbd", "ha", minors), *(guard(role, "ha") for role in others))
     assert "MINORS 01" in output
     assert "WENT ON" in output and "fatal" not in output, output
+
+
+def test_ceph_keeps_the_cluster_of_its_images(site):
+    deployed = DeployedSite(site, small_site())
+    deployed.edit("ceph", CEPH)
+    deployed.variables["vault_ceph_key"] = "key"
+    add_old_ceph(deployed.node("node1"), "echo one-3")
+    output = play(deployed, guard("ceph_client", "ceph_client"))
+    assert "ceph.fsid changes from old-id" in output
+    assert "ok: [node2]" in output
+    assert "WENT ON" not in output
+
+
+def test_oned_gets_another_database_server_only_with_the_tables(site, scratch):
+    deployed = DeployedSite(site, small_site()).deploy()
+    deployed.variables["opennebula_frontend_db_server"] = "10.20.0.12"
+    table = scratch / "vm_pool.frm"
+    protected = guard("opennebula_frontend", "control1")
+    protected["tasks"].insert(0, {"set_fact": {"__opennebula_frontend_table_file": str(table)}})
+    output = play(deployed, protected)
+    assert "would move from localhost to 10.20.0.12" in output
+    assert "WENT ON" not in output
+    table.touch()
+    output = play(deployed, protected)
+    assert "WENT ON" in output and "fatal" not in output, output
+
+
+@pytest.mark.skipif(Path("/sys/module/drbd").exists(), reason="this kernel has loaded DRBD")
+def test_a_kernel_without_drbd_is_told_to_reboot(site):
+    deployed = DeployedSite(site, pair_site())
+    add_program(deployed.node("control1"), "modprobe", "false")
+    add_program(deployed.node("control2"), "modprobe", "true")
+    tasks = yaml.safe_load((ROOT / "roles/drbd/tasks/install.yml").read_text())
+    # The earlier tasks would install packages on this machine.
+    loading = list(dropwhile(lambda task: "modprobe" not in str(task), tasks))
+    facts = {"setup": {"gather_subset": ["!all", "!min", "platform"]}}
+    output = play(deployed, {"hosts": "ha", "tasks": [facts, *loading]})
+    assert re.findall(r"fatal: \[(\w+)", output) == ["control1"]
+    assert f"kernel {os.uname().release} has no DRBD module" in output
+    assert "reboot this node and run the stage again" in output

@@ -45,3 +45,8 @@ def test_a_new_image_is_zeroed_before_the_copy_on_the_chosen_bridge(capfd):
         "node2: blkdiscard --force --zeroout /dev/vg/image",
         "node2: true; copy",
     ]
+
+
+def test_an_import_is_staged_in_the_given_folder(capfd):
+    assert Step(str(DRIVERS / "datastore/lvm/cp.download"), []).run(staging="/big") == 0
+    assert capfd.readouterr().out == "/var/tmp/source of=/big/one_img7.0a1b2c3d\n"

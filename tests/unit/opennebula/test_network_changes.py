@@ -138,7 +138,7 @@ def test_networks_on_one_bridge_change_their_vlan_only_together(cloud: Cloud) ->
     [
         (FW, overlay(), "only to a new network"),
         (overlay(), vlan(9), "cannot change to 9"),
-        (overlay(), overlay(reserved_ids=[2]), "VLAN_ID 2, which another network"),
+        (overlay(), overlay("bond1", reserved_ids=[2]), "VLAN_ID 2, which another network"),
         (overlay(), overlay("enp159s0f0np10"), "too long"),
         (overlay(), vlan(2, "b"), "'a' has bond0.2 (vxlan)"),
     ],
@@ -150,3 +150,25 @@ def test_automatic_ids(cloud: Cloud, old: Network, new: Network, words: str) -> 
 
 def test_the_id_of_a_new_network_is_verified(cloud: Cloud) -> None:
     assert "VLAN_ID 2, which" in cloud.fails("network", **task(overlay(reserved_ids=[2])))
+
+
+@pytest.mark.parametrize(
+    ("network", "words"),
+    [(overlay(reserved_ids=[2]), "VLAN_ID 2, which"), (overlay("enp159s0f0np10"), "too long")],
+)
+def test_a_deployed_automatic_id_only_warns(cloud: Cloud, network: Network, words: str) -> None:
+    for text in (
+        f"NAME=a\nVN_MAD=vxlan\nAUTOMATIC_VLAN_ID=YES\nPHYDEV={network['attributes']['PHYDEV']}",
+        "NAME=b\nVN_MAD=802.1Q\nVLAN_ID=2\nPHYDEV=bond0",
+    ):
+        client(cloud).call("one.vn.allocate", text, -1)
+    cloud.done("record", moment="before", objects={"networks": [network, vlan(2, "b")]})
+    cloud.done("network", **task(vlan(2, "b")))
+    assert words in cloud.done("network", **task(network | sized(5)))["warnings"][0]
+
+
+def test_a_new_network_does_not_take_an_automatic_id_of_another_device(cloud: Cloud) -> None:
+    automatic = overlay("bond1", vn_mad="802.1Q")
+    accepted(cloud, automatic)
+    (message,) = compared(cloud, automatic | {"reserved_ids": [2]}, vlan(2, "b"))
+    assert "VLAN_ID 2, which" in message

@@ -332,7 +332,7 @@ def test_the_checkpoint_of_a_stopped_vm_is_deleted_by_a_client_of_ceph(site, hos
     assert site.calls() == [f"front delete {name}:DS/0/0{file} 0 0" for name in runs_on]
 
 
-def import_into_ceph(site, path):
+def staged_import(site, path, driver="ceph"):
     attributes = {
         "BRIDGE_LIST": "node2 later",
         "DISK_TYPE": "RBD",
@@ -343,7 +343,7 @@ def import_into_ceph(site, path):
     feed = (
         f"<DS_DRIVER_ACTION_DATA><IMAGE><PATH>{path}</PATH></IMAGE>{store}</DS_DRIVER_ACTION_DATA>"
     )
-    return site.run("datastore/ceph/cp", 7, feed=feed)
+    return site.run(f"datastore/{driver}/cp", 7, feed=feed)
 
 
 @pytest.mark.parametrize("code", [0, 1])
@@ -351,13 +351,21 @@ def test_an_import_into_ceph_leaves_nothing_on_its_bridge(site, code):
     (site.hosts / "node2/0").mkdir()
     if code:
         (site.hosts / "cp.fails").touch()
-    assert import_into_ceph(site, "/var/tmp/a.qcow2").returncode == code
+    assert staged_import(site, "/var/tmp/a.qcow2").returncode == code
     attributes = ElementTree.parse(site.hosts / "input").find("DATASTORE/TEMPLATE")
     assert attributes.findtext("BRIDGE_LIST") == "node2"
     assert Path(attributes.findtext("STAGING_DIR")).parent == site.datastores
     assert [path.name for path in (site.hosts / "node2").iterdir()] == ["0"]
 
 
+def test_a_failed_import_into_lvm_leaves_nothing_on_its_bridge(site):
+    (site.hosts / "node2/0").mkdir()
+    (site.hosts / "ruby.fails").touch()
+    assert staged_import(site, "/var/tmp/a.qcow2", "lvm").returncode == 1
+    assert "lvm_staging.rb" in site.calls()[0]
+    assert [path.name for path in (site.hosts / "node2").iterdir()] == ["0"]
+
+
 def test_a_compressed_file_does_not_become_an_image_of_ceph(site):
-    assert "does not decompress" in import_into_ceph(site, "/var/tmp/a.qcow2.xz").stderr
+    assert "does not decompress" in staged_import(site, "/var/tmp/a.qcow2.xz").stderr
     assert site.calls() == []

@@ -315,3 +315,11 @@ def test_the_check_of_verify(cloud, tmp_path, monkeypatch):
     cloud.call("one.image.allocate", 'NAME="b2ct-export-7-part0"\nSIZE=1', 1)
     assert "the template 'pc' needs the image '1'" in warnings()
     assert "oneimage delete 2" in warnings()
+
+
+def test_a_vm_that_is_imported_into_ceph_needs_a_fitting_system_datastore(cloud):
+    store = "NAME=rbd\nDS_MAD=ceph\nTM_MAD=ceph\nDISK_TYPE=RBD\nBRIDGE_LIST=node1"
+    cloud.call("one.datastore.allocate", store, -1)
+    cloud.b2ct("import", cloud.ova, "--datastore", "rbd")
+    template = cloud.world.get("template", 0)["template"]
+    assert at.get(template, "SCHED_DS_REQUIREMENTS") == 'TM_MAD = "ceph" | TM_MAD = "ssh"'

@@ -7,14 +7,14 @@ import json
 import sys
 from typing import Any
 
-from . import numbers, rules, state
+from . import numbers, rules, state, storage
 
 
 def compare(wanted: "dict[str, Any]") -> "dict[str, Any]":
     """Return the edits that must be refused, and what is compared with other nodes."""
     edits = [
         edit._asdict()
-        for option, rule in rules.BY_OPTION.items()
+        for option, rule in {**rules.BY_OPTION, **storage.BY_OPTION}.items()
         if wanted.get(option) is not None
         for edit in rule(wanted[option])
     ]
@@ -26,6 +26,8 @@ def compare(wanted: "dict[str, Any]") -> "dict[str, Any]":
         "has_cloud": state.has_cloud(),
         "runs_oned": state.runs_oned(),
         "database": state.database(),
+        "database_server": state.database_server(),
+        "vlans": state.vlans(),
         "has_batch_homes": state.has_batch_homes(),
         "has_drbd_data": state.has_drbd_data(wanted.get("drbd_resources") or []),
         "etc_hosts": state.etc_hosts() if state.has_cloud() else {},

@@ -38,12 +38,14 @@ def first_match(pattern: str, text: str) -> str:
     return match.group(1) if match else ""
 
 
-def _runs(program: str) -> bool:
+def runs(program: str) -> bool:
+    """Whether a process has this name."""
     processes = at("/proc").glob("[0-9]*")
     return any(_text(process / "comm").strip() == program for process in processes)
 
 
-def _output(*argv: str) -> "tuple[int, str]":
+def output(*argv: str) -> "tuple[int, str]":
+    """Return the exit code and the output of a command."""
     limited = ["timeout", "--signal=KILL", "20", *argv]  # shared storage may hang
     done = subprocess.run(
         limited, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, cwd="/", check=False
@@ -54,7 +56,7 @@ def _output(*argv: str) -> "tuple[int, str]":
 def _find(folder: str, *tests: str) -> "tuple[int, str]":
     # An NFS server may refuse root.
     as_owner = ["runuser", "-u", "oneadmin", "--"] if "\noneadmin:" in read("/etc/passwd") else []
-    return _output(*as_owner, "find", "-L", str(at(folder)), *tests)
+    return output(*as_owner, "find", "-L", str(at(folder)), *tests)
 
 
 def is_empty(folder: str) -> bool:
@@ -111,7 +113,7 @@ def has_cloud() -> bool:
 def runs_oned() -> bool:
     """Whether oned runs here, or will after the next boot."""
     enabled = at("/etc/systemd/system/multi-user.target.wants/opennebula.service").is_symlink()
-    return has_cloud() and (enabled or _runs("oned"))
+    return has_cloud() and (enabled or runs("oned"))
 
 
 def database() -> str:
@@ -119,6 +121,11 @@ def database() -> str:
     if not any(at("/").glob("var/lib/mysql/opennebula/*.frm")):
         return ""
     return "galera" if at("/var/lib/mysql/galera.cache").exists() else "single"
+
+
+def database_server() -> str:
+    """Return the MariaDB server in oned.conf, if any."""
+    return first_match(r'^\s*DB\s*=[^\]]*?SERVER\s*=\s*"?([^"\s,]+)', read("/etc/one/oned.conf"))
 
 
 def has_batch_homes() -> bool:
@@ -130,13 +137,13 @@ def has_batch_homes() -> bool:
 def heartbeat_conf() -> str:
     """Return ha.cf, if it is b2ct's and Heartbeat runs."""
     text = read("/etc/ha.d/ha.cf")
-    return text if "external/b2ct" in text and _runs("heartbeat") else ""
+    return text if "external/b2ct" in text and runs("heartbeat") else ""
 
 
 def corosync_conf() -> str:
     """Return corosync.conf, if it is b2ct's and Corosync runs."""
     text = read("/etc/corosync/corosync.conf")
-    return text if _OUR_COROSYNC in text and _runs("corosync") else ""
+    return text if _OUR_COROSYNC in text and runs("corosync") else ""
 
 
 def corosync_members() -> "dict[str, tuple[int, list[str]]]":
@@ -199,4 +206,13 @@ def has_drbd_data(resources: "list[dict[str, str]]") -> bool:
         return True
     disks = [str(at(resource["disk"])) for resource in resources]
     listing = ("wipefs", "--no-act", "--noheadings", "--output", "TYPE")
-    return any("drbd" in _output(*listing, disk)[1].split() for disk in disks)
+    return any("drbd" in output(*listing, disk)[1].split() for disk in disks)
+
+
+def vlans() -> "list[str] | None":
+    """Return the VLAN IDs in the network's configuration; None if it has no such files yet."""
+    text = read("/etc/systemd/network/*b2ct*")
+    text += read("/etc/NetworkManager/system-connections/*")
+    text += read("/etc/sysconfig/network-scripts/ifcfg-*")
+    pattern = r'(?im)^(?:\[vlan\][^[]*?^id=|VLAN_ID="?)(\d+)'
+    return re.findall(pattern, text) if text else None

@@ -26,8 +26,8 @@ _TRANSFER_ACTIONS = {
     "cpds": stored_vms.run,
 }
 _CEPH_ACTIONS = {
-    "cp": imports.into_ceph,
-    "mkfs": imports.into_ceph,
+    "cp": imports.staged,
+    "mkfs": imports.staged,
     "delete": stored_vms.delete_from_ceph,
 }
 
@@ -38,6 +38,8 @@ def main() -> int:
     run = bridges.run_on_live_bridge if step.is_of_datastore else _TRANSFER_ACTIONS[step.action]
     if step.driver == "ceph":
         run = _CEPH_ACTIONS.get(step.action, run)
+    elif (step.driver, step.action) == ("lvm", "cp"):
+        run = imports.staged
     try:
         return run(step)
     except (StepError, OneError) as error:

@@ -1,4 +1,4 @@
-"""Keep imports into Ceph from leaving useless images or staged files behind."""
+"""Keep imports into Ceph and LVM from leaving useless images or staged files behind."""
 
 import sys
 from contextlib import suppress
@@ -9,11 +9,13 @@ from .bridges import bridges_of, datastore_of, encoded, read_action, use_live_br
 from .step import Step, StepError, run_on
 
 
-def into_ceph(step: Step) -> int:
+def staged(step: Step) -> int:
     """Run ``cp`` or ``mkfs`` with a staging folder of its own: after a failure, its files stay."""
     action = read_action(sys.stdin.buffer.read())
     if stays_compressed(step.driver, text_of(action, "IMAGE/PATH")):
-        raise StepError("the driver ceph does not decompress images. Decompress the file first")
+        raise StepError(
+            f"the driver {step.driver} does not decompress images. Decompress the file first"
+        )
     datastore = datastore_of(action)
     use_live_bridge(datastore)
     staging = datastore.find("TEMPLATE/STAGING_DIR")
@@ -22,7 +24,7 @@ def into_ceph(step: Step) -> int:
     (bridge,) = bridges_of(datastore)
     staging.text = run_on(bridge, "mktemp", "-d", f"{staging.text}/.b2ct-import.XXXXXXXXXX")
     try:
-        return step.run(feed=encoded(action))
+        return step.run(feed=encoded(action), staging=staging.text)
     finally:
         with suppress(StepError):  # the bridge may have died; oned needs the script's result
             run_on(bridge, "rm", "-rf", staging.text)

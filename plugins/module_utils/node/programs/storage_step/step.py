@@ -33,20 +33,25 @@ class Step:
         self.driver = path.parent.name
         self.is_of_datastore = path.parent.parent.name == "datastore"
 
-    def run(self, *, host: str = "", feed: "bytes | None" = None, bridge: str = "") -> int:
+    def run(
+        self, *, host: str = "", feed: "bytes | None" = None, bridge: str = "", staging: str = ""
+    ) -> int:
         """Run the script, and return its exit code.
 
         :param host: replaces the host in the first argument, ``HOST:PATH``.
         :param feed: its standard input, if this program has read that.
         :param bridge: the host that the driver lvm uses in place of a random one.
+        :param staging: the folder that the driver lvm uses in place of /var/tmp.
         """
         arguments = list(self.arguments)
         if host:
             arguments[0] = f"{host}:{location(arguments[0])[1]}"
         command = [self.script, *arguments]
         if self.driver == "lvm" and self.action in _FIXED_LVM_ACTIONS:
-            command = ["ruby", f"-r{Path(sys.argv[0]).with_name('lvm_fixes.rb')}", *command]
-        environment = dict(os.environ, B2CT_BRIDGE=bridge)
+            fixes = ["lvm_fixes.rb", "lvm_staging.rb"] if staging else ["lvm_fixes.rb"]
+            options = [f"-r{Path(sys.argv[0]).with_name(file)}" for file in fixes]
+            command = ["ruby", *options, *command]
+        environment = dict(os.environ, B2CT_BRIDGE=bridge, B2CT_STAGING=staging)
         if (self.driver, self.action) == ("fs_lvm_ssh", "mvds"):
             # Otherwise it removes the volume although it could not read it.
             environment["SHELLOPTS"] = "pipefail"
