@@ -15,12 +15,12 @@
 
 - name: Install the fixes for the driver lvm
   ansible.builtin.copy:
-    src: "{{ item }}"
-    dest: "/usr/libexec/b2ct/{{ item }}"
+    src: "{{ item | basename }}"
+    dest: "{{ item }}"
     owner: root
     group: root
     mode: "0644"
-  loop: [lvm_fixes.rb, lvm_staging.rb]
+  loop: [/usr/libexec/b2ct/lvm_fixes.rb, /usr/libexec/b2ct/lvm_staging.rb]
 
 - name: Route the storage drivers through the guard
   ansible.builtin.copy:
