@@ -7,7 +7,12 @@ from typing import Any
 
 from b2ct.derived import host_failure
 from b2ct.derived.cloud_resolved import virtual_networks
-from b2ct.derived.datastores import BUILT_IN, datastores, excluded_system_drivers
+from b2ct.derived.datastores import (
+    BUILT_IN,
+    datastores,
+    excluded_system_drivers,
+    required_system_drivers,
+)
 from b2ct.derived.pair import front_end_pair
 from b2ct.derived.starts import THROUGH_CACHE, cache_percent, cached_datastores
 from b2ct.derived.workers_resolved import own_networks, with_workers
@@ -24,6 +29,7 @@ from b2ct.model.opennebula.cloud import (
     CloudHost,
     CloudImage,
     CloudObjects,
+    CloudTemplate,
     Quota,
 )
 from b2ct.model.service import Secret
@@ -55,9 +61,9 @@ def site_variables(site: Site) -> dict[str, Any]:
             for name, group in cloud.security_groups.items()
         ],
         "opennebula_objects_images": [_image(name, image) for name, image in cloud.images.items()],
-        "opennebula_objects_templates": _named(
-            (name, with_owners(site, one)) for name, one in cloud.templates.items()
-        ),
+        "opennebula_objects_templates": [
+            _template(site, *named) for named in cloud.templates.items()
+        ],
         "opennebula_objects_groups": [
             _plain(name, group, {"admins", "attributes"}) for name, group in cloud.groups.items()
         ],
@@ -143,35 +149,46 @@ def _datastores(site: Site) -> list[dict[str, Any]]:
     derived = [name for name, store in stores.items() if store.follows_nfs or excluded[name]]
     for name in dict.fromkeys([*site.opennebula.datastores, *cached, *on_san, *derived]):
         store = stores[name]
-        one = _plain(name, store.section, _OWNED | {"clusters"})
+        entry = _plain(name, store.section, _OWNED | {"clusters"})
         if name in cached:
-            one["attributes"] = THROUGH_CACHE | one.get("attributes", {})
+            entry["attributes"] = THROUGH_CACHE | entry.get("attributes", {})
         for key in ("TYPE", "DS_MAD", "TM_MAD"):
-            one.get("attributes", {}).pop(key, None)
-        one["type"] = store.type.value
+            entry.get("attributes", {}).pop(key, None)
+        entry["type"] = store.type.value
         if store.section.ds_mad is not None and store.ds_mad is not None:
-            one["ds_mad"] = store.ds_mad
+            entry["ds_mad"] = store.ds_mad
         if store.follows_san:
-            attributes = one.get("attributes", {})
-            one["driver_attributes"] = {key: attributes.pop(key) for key in store.san_attributes}
-            one |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused", "change_with": on_san}
+            attributes = entry.get("attributes", {})
+            entry["driver_attributes"] = {key: attributes.pop(key) for key in store.san_attributes}
+            entry |= {
+                "tm_mad": store.tm_mad,
+                "update_tm_mad": "while_unused",
+                "change_with": on_san,
+            }
         elif store.follows_nfs:
-            one |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused"}
+            entry |= {"tm_mad": store.tm_mad, "update_tm_mad": "while_unused"}
         elif not store.keeps_tm_mad:
-            one["tm_mad"] = store.tm_mad
+            entry["tm_mad"] = store.tm_mad
         elif name not in BUILT_IN:
-            one |= {"tm_mad": store.tm_mad, "update_tm_mad": "on_create"}
+            entry |= {"tm_mad": store.tm_mad, "update_tm_mad": "on_create"}
         if excluded[name]:
-            one["excluded_system_drivers"] = excluded[name]
+            entry["excluded_system_drivers"] = excluded[name]
         if store.bridges and not _has_own_bridges(site, name):
-            one["only_registered_bridges"] = True
-        found.append(one)
+            entry["only_registered_bridges"] = True
+        found.append(entry)
     return found
 
 
 def _has_own_bridges(site: Site, datastore: str) -> bool:
     section = site.opennebula.datastores.get(datastore)
     return section is not None and "BRIDGE_LIST" in section.attributes
+
+
+def _template(site: Site, name: str, template: CloudTemplate) -> dict[str, Any]:
+    entry = _plain(name, with_owners(site, template))
+    if drivers := required_system_drivers(site, template.attributes):
+        entry["system_drivers"] = drivers
+    return entry
 
 
 def _user(site: Site, name: str, user: CloudAccount) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
 
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import numbered
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Machine
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
     IMAGES_AS_FILES,
@@ -29,8 +30,9 @@ LOCATIONS = {
     "RESTIC_SFTP_SERVER": "",
     "RESTIC_S3_BUCKET": "",
 }
+#: With images, oned refuses any other text for it, even NO for none. Each VM disk has a copy.
+_THIN = "LVM_THIN_ENABLE"
 _ANY_CASE = ("TYPE", "NFS_AUTO_ENABLE", "RESTIC_BACKEND")
-_MOST_LISTED = 10
 
 
 @dataclass(frozen=True)
@@ -48,9 +50,9 @@ class Stranding:
 
     @property
     def users(self) -> str:
-        """What needs the old value, such as ``VMs 3, 4 and image 0``."""
+        """What needs the old value, such as ``VM 3 and image 0``."""
         kinds = (("VM", self.vms), ("image", self.images))
-        return " and ".join(_listed(noun, numbers) for noun, numbers in kinds if numbers)
+        return " and ".join(numbered(noun, numbers) for noun, numbers in kinds if numbers)
 
     @property
     def procedure(self) -> str:
@@ -59,12 +61,6 @@ class Stranding:
             f"keep {self.old}, and add another datastore"
             " (see docs/explanation/shared-storage.md, Change a datastore that is in use)"
         )
-
-
-def _listed(noun: str, numbers: Sequence[int]) -> str:
-    shown = ", ".join(map(str, numbers[:_MOST_LISTED]))
-    more = f" ({len(numbers)} in all)" if len(numbers) > _MOST_LISTED else ""
-    return f"{noun}{'s' if len(numbers) > 1 else ''} {shown}{more}"
 
 
 def type_of(store: Element) -> str:
@@ -88,6 +84,7 @@ def guarded_changes(store: Element, requested: Mapping[str, Any]) -> dict[str, t
     present.update({key: text_of(store, key) for key in ("DS_MAD", "TM_MAD")})
     for key, default in LOCATIONS.items():
         present[key] = text_of(store, f"TEMPLATE/{key}") or default
+    present[_THIN] = store.findtext(f"TEMPLATE/{_THIN}", "none")
     changes = {}
     for key, value in present.items():
         old = _as_stored(key, value)
@@ -117,7 +114,7 @@ def strandings(
     with_disks = [vm for vm in vms if has_disk_from(vm, store)]
     refused = []
     for key, (old, new) in guarded_changes(store, requested).items():
-        stranded = residents + with_disks
+        stranded = [] if key == _THIN else residents + with_disks
         images = stored_images
         if key == "TM_MAD":
             # Each VM records its drivers. A change to the one that it runs with is a repair.

@@ -7,13 +7,13 @@ import subprocess
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
+from ...lists import numbered
 from ...user_text import UnreadableError, printable, read_xml
 
 DATASTORES = "/var/lib/one/datastores"
 KEEPALIVED_CONF = "/etc/keepalived/keepalived.conf"
 #: The end of b2ct's corosync.conf. Debian's package starts Corosync with a file of its own.
 _OUR_COROSYNC = "no\n    timestamp: off\n}"
-_MOST_LISTED = 10
 
 
 def at(path: str) -> Path:
@@ -39,12 +39,14 @@ def first_match(pattern: str, text: str) -> str:
     return match.group(1) if match else ""
 
 
-def _runs(program: str) -> bool:
+def runs(program: str) -> bool:
+    """Whether a process has this name."""
     processes = at("/proc").glob("[0-9]*")
     return any(_text(process / "comm").strip() == program for process in processes)
 
 
-def _output(*argv: str) -> "tuple[int, str]":
+def output(*argv: str) -> "tuple[int, str]":
+    """Return the exit code and the output of a command."""
     limited = ["timeout", "--signal=KILL", "20", *argv]  # shared storage may hang
     done = subprocess.run(
         limited, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, cwd="/", check=False
@@ -55,7 +57,7 @@ def _output(*argv: str) -> "tuple[int, str]":
 def _find(folder: str, *tests: str) -> "tuple[int, str]":
     # An NFS server may refuse root.
     as_owner = ["runuser", "-u", "oneadmin", "--"] if "\noneadmin:" in read("/etc/passwd") else []
-    return _output(*as_owner, "find", "-L", str(at(folder)), *tests)
+    return output(*as_owner, "find", "-L", str(at(folder)), *tests)
 
 
 def is_empty(folder: str) -> bool:
@@ -66,21 +68,13 @@ def is_empty(folder: str) -> bool:
 
 
 def vms(folder: str = DATASTORES) -> str:
-    """Return the VMs that run here, or else those with files here, such as ``VMs 3, 4``."""
+    """Return the VMs that run here, or else those with files here, such as ``VMs 3 and 4``."""
     names = "\n".join(file.name for file in at("/run/libvirt/qemu").glob("one-*.xml"))
     ids = re.findall(r"one-(\d+)\.xml", names)
     if not ids:
         _, files = _find(folder, "-mindepth", "3", "-maxdepth", "3")
         ids = re.findall(r"/\d+/(\d+)/(?:disk|deployment)\.\d+$", files, re.MULTILINE)
-    return vm_list(ids)
-
-
-def vm_list(ids: "list[str]") -> str:
-    """Return some VM IDs for a message; an empty text for none."""
-    ordered = sorted(set(ids), key=int)
-    shown = ", ".join(ordered[:_MOST_LISTED])
-    more = f" ({len(ordered)} in all)" if len(ordered) > _MOST_LISTED else ""
-    return shown and f"{'VMs' if len(ordered) > 1 else 'VM'} {shown}{more}"
+    return numbered("VM", ids)
 
 
 def hostname() -> str:
@@ -120,7 +114,7 @@ def has_cloud() -> bool:
 def runs_oned() -> bool:
     """Whether oned runs here, or will after the next boot."""
     enabled = at("/etc/systemd/system/multi-user.target.wants/opennebula.service").is_symlink()
-    return has_cloud() and (enabled or _runs("oned"))
+    return has_cloud() and (enabled or runs("oned"))
 
 
 def database() -> str:
@@ -140,16 +134,21 @@ def used_homes() -> "list[str]":
     return [home.name for home in at("/srv/batch").glob("*") if any(home.glob("[!.]*"))]
 
 
+def database_server() -> str:
+    """Return the MariaDB server in oned.conf, if any."""
+    return first_match(r'^\s*DB\s*=[^\]]*?SERVER\s*=\s*"?([^"\s,]+)', read("/etc/one/oned.conf"))
+
+
 def heartbeat_conf() -> str:
     """Return ha.cf, if it is b2ct's and Heartbeat runs."""
     text = read("/etc/ha.d/ha.cf")
-    return text if "external/b2ct" in text and _runs("heartbeat") else ""
+    return text if "external/b2ct" in text and runs("heartbeat") else ""
 
 
 def corosync_conf() -> str:
     """Return corosync.conf, if it is b2ct's and Corosync runs."""
     text = read("/etc/corosync/corosync.conf")
-    return text if _OUR_COROSYNC in text and _runs("corosync") else ""
+    return text if _OUR_COROSYNC in text and runs("corosync") else ""
 
 
 def corosync_members() -> "dict[str, tuple[int, list[str]]]":
@@ -233,4 +232,13 @@ def has_drbd_data(resources: "list[dict[str, str]]") -> bool:
         return True
     disks = [str(at(resource["disk"])) for resource in resources]
     listing = ("wipefs", "--no-act", "--noheadings", "--output", "TYPE")
-    return any("drbd" in _output(*listing, disk)[1].split() for disk in disks)
+    return any("drbd" in output(*listing, disk)[1].split() for disk in disks)
+
+
+def vlans() -> "list[str] | None":
+    """Return the VLAN IDs in the network's configuration; None if it has no such files yet."""
+    text = read("/etc/systemd/network/*b2ct*")
+    text += read("/etc/NetworkManager/system-connections/*")
+    text += read("/etc/sysconfig/network-scripts/ifcfg-*")
+    pattern = r'(?im)^(?:\[vlan\][^[]*?^id=|VLAN_ID="?)(\d+)'
+    return re.findall(pattern, text) if text else None
