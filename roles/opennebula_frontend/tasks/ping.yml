@@ -12,15 +12,17 @@
   when: __opennebula_frontend_pinged.rc == 2  # 1 means no answer
   block:
     - name: Read the group's ID
-      ansible.builtin.getent:
-        database: group
-        key: oneadmin
+      ansible.builtin.command:
+        argv: [id, --group, oneadmin]
+      register: __opennebula_frontend_gid
+      changed_when: false  # it only reads
+      check_mode: false
 
     # A wider range in the distribution's 50-default.conf takes precedence.
     - name: Allow them at boot
       ansible.builtin.copy:
         content: |
-          net.ipv4.ping_group_range = {{ ansible_facts['getent_group']['oneadmin'][1] }} {{ ansible_facts['getent_group']['oneadmin'][1] }}
+          net.ipv4.ping_group_range = {{ __opennebula_frontend_gid.stdout }} {{ __opennebula_frontend_gid.stdout }}
         dest: /etc/sysctl.d/40-b2ct-ping.conf
         owner: root
         group: root
