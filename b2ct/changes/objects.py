@@ -12,8 +12,8 @@ from b2ct.derived.datastores import datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
 from b2ct.model.clusters.ceph import CONFIGURATION
+from b2ct.node.lists import MOST_LISTED, numbered, short_list
 from b2ct.node.programs.deployed.rules import Edit
-from b2ct.node.programs.deployed.state import vm_list
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.objects import probe, read_answer
@@ -55,23 +55,24 @@ def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
     if answer.code:
         raise B2ctError(printable(answer.reason.rpartition("\n")[2]))
     pools = Pools(read_answer(answer.text))
-    yield from _hosts(nodes.site, pools, variables, nodes.states[name].etc_hosts)
+    yield from _hosts(nodes, name, pools, variables)
     yield from _images(pools, variables)
-    yield from _networks(pools, variables)
+    yield from _networks(pools, variables, _new_vlans(nodes))
+    if variables.get("opennebula_objects_whole_site"):
+        yield from _replaced_ranges(pools, variables)
     if variables.get("opennebula_objects_datastores"):
         with open_oned(nodes.hosts, front) as oned:
             yield from _datastores(nodes.site, oned, variables)
 
 
 def _vms_of(element: Element) -> str:
-    return vm_list([text_of(number, ".") for number in element.findall("VMS/ID")])
+    return numbered("VM", [text_of(number, ".") for number in element.findall("VMS/ID")])
 
 
-def _hosts(
-    site: Site, pools: Pools, variables: Variables, etc_hosts: Mapping[str, str]
-) -> Iterator[Edit]:
+def _hosts(nodes: Nodes, front: str, pools: Pools, variables: Variables) -> Iterator[Edit]:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import host_changes
 
+    site, etc_hosts = nodes.site, nodes.states[front].etc_hosts
     hosts = {text_of(host, "NAME"): host for host in pools.every("host").values()}
     addresses = {name: site.resolved[name].address for name in site.with_role(Role.HYPERVISOR)}
     renamed = host_changes.renamed(hosts.values(), etc_hosts, addresses)
@@ -81,8 +82,16 @@ def _hosts(
     staying = {*site.nodes, *renamed, *(name for line in lines for name in line["names"])}
     for name, host in hosts.items():
         was_node = f"{name}.{site.site.domain}" in etc_hosts
-        if was_node and name not in staying and _vms_of(host):
+        if was_node and name not in staying and _vms_of(host) and _is_cut_off(nodes, front, name):
             yield Edit(("nodes",), f"a site with {name}", "one without it", _vms_of(host))
+
+
+def _is_cut_off(nodes: Nodes, front: str, name: str) -> bool:
+    """Whether a hypervisor that leaves site.yml loses its cluster, NAT network or name."""
+    if nodes.site.cluster_nodes or any(network.nat for network in nodes.site.networks.values()):
+        return True
+    answer = nodes.hosts.run(front, shlex.join(["getent", "--service=dns", "ahosts", name]))
+    return nodes.states[front].etc_hosts.get(name) not in answer.text.split()
 
 
 def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:
@@ -105,15 +114,42 @@ def _images(pools: Pools, variables: Variables) -> Iterator[Edit]:
             yield Edit((*section, "persistent"), old, new, vms)
 
 
-def _networks(pools: Pools, variables: Variables) -> Iterator[Edit]:
+def _new_vlans(nodes: Nodes) -> set[str]:
+    """Return the IDs of the VLANs that a node is about to get, and that no hypervisor has yet."""
+    gained: set[str] = set()
+    deployed: set[str] = set()
+    for name, state in nodes.states.items():
+        if state.vlans is None:
+            continue
+        interfaces = nodes.targets[name].variables.get("network_interfaces", ())
+        gained |= {str(device["vlan"]) for device in interfaces if "vlan" in device} - state.vlans
+        if Role.HYPERVISOR in nodes.site.resolved[name].roles:
+            deployed |= state.vlans
+    return gained - deployed
+
+
+def _networks(pools: Pools, variables: Variables, new_vlans: set[str]) -> Iterator[Edit]:
     from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import network_changes
 
     wanted = variables.get("opennebula_objects_networks", ())
-    for refusal in network_changes.refusals(pools, wanted):
+    for refusal in network_changes.refusals(pools, wanted, new_vlans):
         setting = ("opennebula", "virtual_networks", refusal.network, *refusal.setting)
-        used_by = ", ".join(refusal.users[:10]) or f"network {refusal.network}"
+        used_by = short_list(refusal.users, MOST_LISTED) or f"network {refusal.network}"
         explanation = f"{refusal.message}; {refusal.hint}"
         yield Edit(setting, refusal.old, refusal.new, used_by, explanation)
+
+
+def _replaced_ranges(pools: Pools, variables: Variables) -> Iterator[Edit]:
+    from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import lost, ranges, record
+
+    networks = variables.get("opennebula_objects_networks", ())
+    requested = {network["name"]: record.requested_ranges(network) for network in networks}
+    for old in lost.address_ranges(record.Comparison(pools, {"networks": networks}), named=True):
+        if old.users:
+            name = old.name.rpartition("/")[0]
+            new = ", ".join(map(ranges.shown, requested[name])) or "none"
+            setting = ("opennebula", "virtual_networks", name, "ranges")
+            yield Edit(setting, old.detail, new, short_list(old.users, MOST_LISTED))
 
 
 def _datastores(site: Site, oned: Oned, variables: Variables) -> Iterator[Edit]:

@@ -7,13 +7,23 @@ import os
 import re
 import subprocess
 import sys
+from itertools import dropwhile
 from pathlib import Path
 
 import pytest
+import yaml
 
+from b2ct.collection import stages
 from b2ct.deploy import mitogen
 from tests.unit.deploy.conftest import PASSWORD, ROOT
-from tests.unit.deploy.deployed_site import DeployedSite, pair_site, small_site
+from tests.unit.deploy.deployed_site import (
+    CEPH,
+    DeployedSite,
+    add_old_ceph,
+    add_program,
+    pair_site,
+    small_site,
+)
 
 pytestmark = pytest.mark.slow
 AFTERWARDS = {"hosts": "all", "tasks": [{"debug": {"msg": "WENT ON"}}]}
@@ -34,14 +44,14 @@ def template(role, file, dest):
     }
 
 
-def play(deployed, *plays):
+def play(deployed, *plays, limit="all"):
     deployed.save()
     file = deployed.folder / "play.json"
     file.write_text(json.dumps([*plays, AFTERWARDS]))
     argv = [Path(sys.executable).with_name("ansible-playbook"), "--vault-password-file", PASSWORD]
     settings = {"ANSIBLE_GATHERING": "explicit", "ANSIBLE_PIPELINING": "true"}
     done = subprocess.run(
-        [*argv, "-i", "site.yml", file],
+        [*argv, "-i", "site.yml", "--limit", limit, file],
         cwd=deployed.folder,
         env=os.environ | settings | {"ANSIBLE_HOME": str(deployed.folder.parent / "ansible")},
         stdin=subprocess.DEVNULL,
@@ -78,13 +88,14 @@ def test_reordered_volumes_and_nodes_keep_their_numbers(site, scratch, engine):
     deployed.reinstall("control2")
     deployed.variables |= {"__drbd_password": "x", "__drbd_read": {"stdout": ""}}
     resources = template("drbd", "etc/drbd.d/resource.res", "{{ item.name }}")
+    fencer = template("drbd", "usr/local/sbin/b2ct-drbd-cluster", "fencer")
     of_el = {"include_vars": str(ROOT / "roles/drbd/vars/RedHat.yml")}
     file = "etc/ha.d/haresources" if engine == "heartbeat" else "resources.json"
     group = template(f"pair_{engine}", file, "group") | {"vars": {"__pair_pacemaker_units": []}}
     output = play(
         deployed,
         guard("base", "all"),
-        guard("drbd", "ha", of_el, resources | {"loop": "{{ __drbd_resources }}"}),
+        guard("drbd", "ha", of_el, resources | {"loop": "{{ __drbd_resources }}"}, fencer),
         guard(f"pair_{engine}", "control1", group),
     )
     assert "WENT ON" in output and "fatal" not in output, output
@@ -93,6 +104,7 @@ def test_reordered_volumes_and_nodes_keep_their_numbers(site, scratch, engine):
         before = numbers.findall(deployed.node("control1").read(f"etc/drbd.d/{volume}.res"))
         for name in ("control1", "control2"):
             assert {*numbers.findall((scratch / f"{name}-{volume}").read_text())} == {*before}
+    assert "DRBD_NODE_ID_0=control1" in (scratch / "control2-fencer").read_text()
     mounts = re.findall(r"/dev/drbd\d|/var/lib/\w+", (scratch / "control1-group").read_text())
     assert mounts == ["/dev/drbd0", "/var/lib/mysql", "/dev/drbd1", "/var/lib/one"]
 
@@ -154,3 +166,84 @@ def test_the_first_deployment_of_a_pair_passes(site):
     output = play(deployed, guard("drbd", "ha", minors), *(guard(role, "ha") for role in others))
     assert "MINORS 01" in output
     assert "WENT ON" in output and "fatal" not in output, output
+
+
+@pytest.mark.parametrize(
+    ("stage", "limit"), [("base", "node1"), ("database", "control2"), ("opennebula", "control1")]
+)
+def test_a_stage_begins_by_refusing_another_first_control_node(site, stage, limit):
+    deployed = DeployedSite(site, small_site()).deploy()
+    deployed.list_first("control2")
+    first_play = stages.read(stages.playbook(stage))[0] | {"become": False}
+    first_play["tasks"].insert(0, {"set_fact": {"__tls_key_file": "/"}})
+    output = play(deployed, first_play, limit=limit)
+    assert "List control1 as the first control node" in output
+    assert "WENT ON" not in output
+
+
+def test_a_reinstalled_director_takes_the_marks_of_one_outside_the_run(site, scratch):
+    data = yaml.safe_load((ROOT / "tests/lab/sites/lvs4/site.yml").read_text())
+    deployed = DeployedSite(site, data)
+    file = "etc/keepalived/keepalived.conf"
+    written = guard("lvs", "lvs1", template("lvs", file, "conf"))
+    assert "fatal" not in play(deployed, written, limit="lvs1")
+    before = (scratch / "lvs1-conf").read_text()
+    deployed.node("lvs2").write(file, before)
+    deployed.edit("lvs.services", dict(reversed(data["lvs"]["services"].items())))
+    assert "WENT ON" in play(deployed, written, limit="lvs1")
+    assert (scratch / "lvs1-conf").read_text().split("notify")[1] == before.split("notify")[1]
+
+
+@pytest.mark.parametrize("limit", ["all", "node2"])
+def test_reordered_and_reinstalled_nodes_keep_their_update_windows(site, limit, monkeypatch):
+    for name, value in mitogen.settings().items() if limit != "all" else ():
+        monkeypatch.setenv(name, value)
+    deployed = DeployedSite(site, pair_site())
+    timer = "etc/systemd/system/dnf-automatic.timer.d/b2ct.conf"
+    deployed.node("node1").write(timer, "OnCalendar=\nOnCalendar=*-*-* 03:00\n")
+    deployed.list_first("node2")
+    turn = {"import_role": {"name": "b2ct.cloud.base", "tasks_from": "update_turn.yml"}}
+    shown = {"debug": {"msg": "{{ inventory_hostname }} at {{ __base_updates_begin }}"}}
+    output = play(deployed, {"hosts": "all", "tasks": [turn, shown]}, limit=limit)
+    assert "node2 at 05:00" in output, output
+    assert ("node1 at 03:00" in output) == ("control2 at 05:00" in output) == (limit == "all")
+
+
+def test_ceph_keeps_the_cluster_of_its_images(site):
+    deployed = DeployedSite(site, small_site())
+    deployed.edit("ceph", CEPH)
+    deployed.variables["vault_ceph_key"] = "key"
+    add_old_ceph(deployed.node("node1"), "echo one-3")
+    output = play(deployed, guard("ceph_client", "ceph_client"))
+    assert "ceph.fsid changes from old-id" in output
+    assert "ok: [node2]" in output
+    assert "WENT ON" not in output
+
+
+def test_oned_gets_another_database_server_only_with_the_tables(site, scratch):
+    deployed = DeployedSite(site, small_site()).deploy()
+    deployed.variables["opennebula_frontend_db_server"] = "10.20.0.12"
+    table = scratch / "vm_pool.frm"
+    protected = guard("opennebula_frontend", "control1")
+    protected["tasks"].insert(0, {"set_fact": {"__opennebula_frontend_table_file": str(table)}})
+    output = play(deployed, protected)
+    assert "would move from localhost to 10.20.0.12" in output
+    assert "WENT ON" not in output
+    table.touch()
+    output = play(deployed, protected)
+    assert "WENT ON" in output and "fatal" not in output, output
+
+
+@pytest.mark.skipif(Path("/sys/module/drbd").exists(), reason="this kernel has loaded DRBD")
+def test_a_kernel_without_drbd_is_told_to_reboot(site):
+    deployed = DeployedSite(site, pair_site())
+    add_program(deployed.node("control1"), "modprobe", "false")
+    add_program(deployed.node("control2"), "modprobe", "true")
+    tasks = yaml.safe_load((ROOT / "roles/drbd/tasks/install.yml").read_text())
+    # The earlier tasks would install packages on this machine.
+    loading = list(dropwhile(lambda task: "modprobe" not in str(task), tasks))
+    facts = {"setup": {"gather_subset": ["!all", "!min", "platform"]}}
+    output = play(deployed, {"hosts": "ha", "tasks": [facts, *loading]})
+    assert re.findall(r"fatal: \[(\w+)", output) == ["control1"]
+    assert f"kernel {os.uname().release} has no DRBD module" in output
+    assert "reboot this node and run the stage again" in output
