@@ -13,7 +13,6 @@
 - name: Install missing fence agents
   when: __fence_missing | length > 0
   vars:
-    __fence_agents: "{{ fence_nodes.values() | flatten | map(attribute='agent') | unique }}"
     __fence_missing: "{{ __fence_agents | difference(__fence_installed.files | map(attribute='path') | map('basename')) }}"
   block:
     - name: Enable the repositories of the fence agents
@@ -27,3 +26,11 @@
       b2ct.cloud.package:
         name: "{{ __fence_packages }}"
         state: present
+
+- name: Install the programs that the fence agents run
+  b2ct.cloud.package:
+    name: "{{ __fence_tools }}"
+    state: present
+  # ipmitool recommends openipmi, whose service is only for the node's own management controller.
+  module_defaults: {ansible.builtin.apt: {install_recommends: false}}
+  when: __fence_tools | length > 0

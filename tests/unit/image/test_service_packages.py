@@ -59,7 +59,7 @@ def test_nodes_of_another_release_do_not_count(tmp_path: Path) -> None:
 NOT_CARRIED = {
     "cluster": {"__cluster_sctp_packages"},
     "cvmfs_client": {"__cvmfs_client_packages", "__cvmfs_client_tools"},
-    "fence": {"__fence_packages"},
+    "fence": {"__fence_packages", "__fence_tools"},
     "opennebula_frontend": {"__opennebula_frontend_packages", "__opennebula_frontend_ping"},
     "opennebula_node": {"__opennebula_node_packages"},
 }
