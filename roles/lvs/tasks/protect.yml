@@ -11,3 +11,4 @@
   delegate_to: "{{ item }}"
   loop: "{{ __lvs_reached.results | selectattr('answers') | map(attribute='item') | list }}"
   register: __lvs_deployed
+  failed_when: false  # a director without Python is not deployed

@@ -8,7 +8,7 @@ __lvs_unit: b2ct-lvs-held.service
 __lvs_label: lo:b2ct
 __lvs_modules: >-
   {{ ['ip_vs'] + (lvs_services | map(attribute='scheduler') | unique | sort | map('regex_replace', '^', 'ip_vs_') | list) }}
-__lvs_deployed_marks: "{{ __lvs_deployed.results | default([]) | map(attribute='lvs_marks') | select | first | default({}) }}"
+__lvs_deployed_marks: "{{ __lvs_deployed.results | default([]) | map(attribute='lvs_marks', default={}) | select | first | default({}) }}"
 __lvs_services: "{{ lvs_services | b2ct.cloud.keep_order(__lvs_deployed_marks, 'name', 'mark') }}"
 # Both directors must exchange connections on the same network. At a site, it is that of the first service.
 __lvs_sync_instance: "{{ (lvs_instances | selectattr('name', 'eq', __lvs_services[0].instance) if lvs_directors else lvs_instances) | first }}"

@@ -247,3 +247,13 @@ def test_a_kernel_without_drbd_is_told_to_reboot(site):
     assert re.findall(r"fatal: \[(\w+)", output) == ["control1"]
     assert f"kernel {os.uname().release} has no DRBD module" in output
     assert "reboot this node and run the stage again" in output
+
+
+def test_a_peer_without_python_outside_the_run_stops_no_director(site):
+    data = yaml.safe_load((ROOT / "tests/lab/sites/lvs4/site.yml").read_text())
+    deployed = DeployedSite(site, data)
+    Path(deployed.node("lvs2").python).unlink()
+    turn = {"import_role": {"name": "b2ct.cloud.base", "tasks_from": "update_turn.yml"}}
+    marks = guard("lvs", "lvs1", {"debug": {"msg": "{{ __lvs_services }}"}})
+    output = play(deployed, {"hosts": "lvs1", "tasks": [turn]}, marks, limit="lvs1")
+    assert "WENT ON" in output, output
