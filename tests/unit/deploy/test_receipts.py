@@ -516,7 +516,8 @@ def test_a_role_that_reads_the_groups_runs_when_they_change(again: Again, exampl
         for one in example.targets
     )
     groups = {**example.groups, "batch": ("node1",)}
-    assert shown(again(replace(example, targets=targets, groups=groups))) == {"base/base": "node1"}
+    rerun = shown(again(replace(example, targets=targets, groups=groups)))
+    assert rerun == {"base/base": "node1", "base/tls": "node1"}
     groups = {**example.groups, "ha": ("control1",)}
     assert (
         shown(again(replace(example, groups=groups))).items()
