@@ -94,11 +94,15 @@ def children_cpu_s() -> float:
 
 def covered_lines(folder: Path) -> list[str]:
     from coverage import CoverageData
+    from coverage.exceptions import DataError
 
     lines = set()
     for file in folder.glob("data*"):
         data = CoverageData(str(file))
-        data.read()
+        try:
+            data.read()
+        except DataError:
+            continue  # a test has killed the process while it wrote the file
         for source in data.measured_files():
             name = Path(source).resolve().relative_to(ROOT)
             lines.update(f"{name}:{number}" for number in data.lines(source) or ())
