@@ -144,7 +144,7 @@ _START = ("deploy", "verify", "boot")
 _END = ("host_power_cut", "persistent_disk", "no_old_data", "no_leftovers")
 VARIANTS = {
     "networks": Variant(bonded_site.use_bond, bonded_site.STAGES),
-    "gfs2": Variant(_unchanged, (*_START, "occi", "live_migration", *_END)),
+    "gfs2": Variant(_unchanged, (*_START, "occi", "live_migration", "host_stays_dead", *_END)),
     "lvm": Variant(
         _use_lvm,
         (

@@ -180,9 +180,12 @@ def test_added_and_removed_entries_use_only_the_numbers_that_the_firewall_allows
     for seed in range(200):
         names = random.Random(seed).sample("abcdef", seed * 5 % 7)
         entries = [{"name": name, "port": port} for port, name in enumerate(names)]
-        kept = {it["name"]: it["port"] for it in keep_order(entries, deployed, "name", "port")}
+        ordered = keep_order(entries, deployed, "name", "port")
+        kept = {entry["name"]: entry["port"] for entry in ordered}
         assert (sorted(kept), list(kept.values())) == (sorted(names), list(range(len(names))))
-        assert all(kept[it] == deployed[it] for it in names if deployed.get(it, 9) < len(names))
+        assert all(
+            kept[name] == deployed[name] for name in names if deployed.get(name, 9) < len(names)
+        )
         deployed = kept
 
 
@@ -190,7 +193,9 @@ def test_nodes_keep_their_turns_whichever_are_deployed():
     data = pair_site()
     del data["ha"], data["rocci"]
     data["mariadb"] = {"mode": "galera", "nodes": ["control1", "control2", "node1"]}
-    first, *later = [it.site_variables["base_updates_groups"] for it in reordered_inventories(data)]
+    first, *later = [
+        inventory.site_variables["base_updates_groups"] for inventory in reordered_inventories(data)
+    ]
     turns = keep_turns(list(data["nodes"]), first, {}, WINDOWS)
     assert turns == first[0] | first[1]
     assert any(groups != first for groups in later)

@@ -97,7 +97,8 @@ def list_galera_servers(site: dict) -> None:
 
 
 def write_site() -> None:
-    shutil.rmtree(FOLDER, ignore_errors=True)
+    if FOLDER.exists():
+        shutil.rmtree(FOLDER)
     first_site.new(f"{GUEST}-10.89.0.249", hypervisors=2)
     edit_site(describe_site)
     first_site.add_to_vault({"vault_backup_password": f"{secrets.token_hex(8)}x"})
