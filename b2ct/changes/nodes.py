@@ -24,7 +24,7 @@ from b2ct.text.console import say
 _COROSYNC: Final = {"cluster_name": "cluster_name", "cluster_members": "cluster_members"}
 #: For each group, the program's options and the variables that have their values.
 _OPTIONS: Final = {
-    "all": {"hostname": "base_hostname"},
+    "all": {"hostname": "base_hostname", "interfaces": "network_interfaces"},
     "control": {"db_backend": "opennebula_frontend_db_backend"},
     "ha": {"drbd_resources": "drbd_resources"},
     "cluster": _COROSYNC,

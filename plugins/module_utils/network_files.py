@@ -190,13 +190,17 @@ def _made_anew(old: Device | None, new: Device) -> bool:
 def lost_uplinks(
     before: Mapping[str, Device], after: Mapping[str, Device], links: Sequence[Mapping[str, Any]]
 ) -> Iterator[str]:
-    """Describe each port that a change takes for good from a bridge that OpenNebula has set up.
+    """Describe what a change takes from VMs for good: a bridge, or a port of OpenNebula's bridges.
 
     :param links: the output of ``ip -json link show``.
     """
     change = activation(before, after)
     removed = {*change.delete, *change.released}
     taps = [link for link in links if link.get("ifname", "").startswith("one-")]
+    for name in change.delete:
+        guests = [tap["ifname"] for tap in taps if tap.get("master") == name]
+        if guests:
+            yield f"the bridge {name}, which connects {', '.join(guests)}"
     for link in links:
         name, bridge = link.get("ifname", ""), link.get("master")
         controller = after[name].controller if name in after else ""

@@ -133,3 +133,11 @@ def test_an_uplink_with_vlans_survives_a_start_of_networkd(spaces, network, stay
         finally:
             networkd.kill()
     assert ("master br0" in spaces.run("host", "ip link show eno2")) == stays
+
+
+@pytest.mark.parametrize(("port", "is_lost"), [("one-5-0", True), ("eno2", False)])
+def test_a_bridge_is_deleted_only_without_vms(port, is_lost):
+    before = {"br0": Device("br0", "bridge")}
+    links = [{"ifname": "br0"}, {"ifname": port, "master": "br0"}]
+    assert any(lost_uplinks(before, {}, links)) == is_lost
+    assert not any(lost_uplinks(before, {"br0": Device("br0", "bridge", text="MTU")}, links))

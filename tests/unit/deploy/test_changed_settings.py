@@ -6,6 +6,7 @@ import json
 import shutil
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_files
 
 from b2ct.deploy.run import Outcome, Runner
 from b2ct.remote.hosts import CommandResult, RemoteHosts
@@ -486,3 +487,18 @@ def test_only_a_new_vlan_is_refused_for_an_automatic_id(small, cloud, refusal, f
     assert not refusal(small)
     small.node("node1").write(f"etc/{file}", text.format(20))
     assert "automatic VLAN_ID 2, which another network" in refusal(small)
+
+
+@pytest.mark.parametrize("backend", ["networkd", "NetworkManager"])
+def test_a_bridge_with_running_vms_stays(small, refusal, backend):
+    node = small.node("node1")
+    bridges = [{"name": name, "type": "bridge"} for name in ("br-service", "br-removed")]
+    for file in network_files(bridges, backend, "node1", [], []):
+        node.write(file["path"], file["content"])
+    for port in ("br-service/brif/one-7-0", "onebr3/brif/one-7-1", "br-removed/brif/eno2"):
+        node.write(f"sys/class/net/{port}")
+    assert not refusal(small)
+    node.write("sys/class/net/br-removed/brif/one-8-0")
+    output = refusal(small)
+    assert "node1.attach changes from the bridge br-removed to none" in output
+    assert "in use by VM 8 on node1" in output

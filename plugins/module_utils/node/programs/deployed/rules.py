@@ -69,6 +69,15 @@ def _groups(groups: "list[str]") -> "Iterator[Edit]":
         yield Edit(("nodes", THIS_NODE, "roles"), "control", "other roles", "oned")
 
 
+def _interfaces(interfaces: "list[dict[str, Any]]") -> "Iterator[Edit]":
+    """The role network deletes the bridges that are no longer listed."""
+    names = {interface["name"] for interface in interfaces}
+    for bridge in state.bridges():
+        vms = state.bridged_vms(bridge)
+        if vms and names and bridge not in names:
+            yield Edit(("nodes", THIS_NODE, "attach"), f"the bridge {bridge}", "none", vms)
+
+
 def _heartbeat_links(links: "list[dict[str, str]]") -> "Iterator[Edit]":
     old = re.findall(r"^ucast (\S+) (\S+)", state.heartbeat_conf(), re.MULTILINE)
     interfaces = [link["interface"] for link in links]
@@ -185,6 +194,7 @@ def _nfs_mounts(mounts: "list[dict[str, str]]") -> "Iterator[Edit]":
 BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
     "hostname": _hostname,
     "groups": _groups,
+    "interfaces": _interfaces,
     "pair_engine": _pair_engine,
     "pair_links": _heartbeat_links,
     "pair_volumes": _pair_volumes,

@@ -77,6 +77,22 @@ def vms(folder: str = DATASTORES) -> str:
     return numbered("VM", ids)
 
 
+def bridged_vms(bridge: str) -> str:
+    """Return the running VMs that have a NIC in a bridge."""
+    ports = " ".join(port.name for port in at(f"/sys/class/net/{bridge}/brif").glob("one-*"))
+    return numbered("VM", re.findall(r"one-(\d+)-\d+", ports))
+
+
+def bridges() -> "list[str]":
+    """Return the bridges in b2ct's network configuration."""
+    netdevs = read("/etc/systemd/network/[23]0-b2ct-*.netdev")
+    keyfiles = read("/etc/NetworkManager/system-connections/b2ct-*.nmconnection")
+    return [
+        *re.findall(r"(?m)^Name=(\S+)\nKind=bridge$", netdevs),
+        *re.findall(r"(?m)^id=(\S+)\nuuid=\S+\ntype=bridge$", keyfiles),
+    ]
+
+
 def hostname() -> str:
     """Return the kernel's host name."""
     return read("/proc/sys/kernel/hostname").strip()
