@@ -64,6 +64,7 @@ class NodeState(BaseModel, frozen=True):
     has_drbd_data: bool
     etc_hosts: dict[str, str]
     vms: str
+    has_nat: bool
     vlans: frozenset[str] | None
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from xml.etree.ElementTree import Element
 
 from b2ct.changes.nodes import Nodes
+from b2ct.derived.cloud_resolved import NAT_BRIDGE, nat_network
 from b2ct.derived.datastores import datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
@@ -58,6 +59,8 @@ def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
     yield from _hosts(nodes, name, pools, variables)
     yield from _images(pools, variables)
     yield from _networks(pools, variables, _new_vlans(nodes))
+    if nodes.states[name].has_nat and nat_network(nodes.site) is None:
+        yield from _removed_nat(pools)
     if variables.get("opennebula_objects_whole_site"):
         yield from _replaced_ranges(pools, variables)
     if variables.get("opennebula_objects_datastores"):
@@ -137,6 +140,17 @@ def _networks(pools: Pools, variables: Variables, new_vlans: set[str]) -> Iterat
         used_by = short_list(refusal.users, MOST_LISTED) or f"network {refusal.network}"
         explanation = f"{refusal.message}; {refusal.hint}"
         yield Edit(setting, refusal.old, refusal.new, used_by, explanation)
+
+
+def _removed_nat(pools: Pools) -> Iterator[Edit]:
+    """The stage base would stop the gateway, and close the port of the tunnels between hosts."""
+    for network in pools.every("network").values():
+        if text_of(network, "BRIDGE") != NAT_BRIDGE:
+            continue
+        holders = {number_of(lease, "VM") for lease in network.findall("AR_POOL/AR/LEASES/LEASE")}
+        if vms := numbered("VM", holders - {-1}):
+            setting = ("networks", printable(text_of(network, "NAME")), "nat")
+            yield Edit(setting, "true", "false", vms)
 
 
 def _replaced_ranges(pools: Pools, variables: Variables) -> Iterator[Edit]:

@@ -502,3 +502,21 @@ def test_a_bridge_with_running_vms_stays(small, refusal, backend):
     output = refusal(small)
     assert "node1.attach changes from the bridge br-removed to none" in output
     assert "in use by VM 8 on node1" in output
+
+
+def test_nat_stays_while_vms_have_leases(small, cloud, refusal):
+    ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.1", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
+    ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
+    cloud.done("network", name="vms", vn_mad="fw", bridge="br-vms", address_ranges=ranges)
+    unit = "etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service"
+    enabled = small.node("control1").write(unit)
+    assert not refusal(small)
+    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=0]")
+    expected = "networks.vms.nat changes from true to false, but the old value is in use by VM 0"
+    assert expected in refusal(small, "control1")
+    small.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
+    assert not refusal(small)
+    small.edit("networks.vms.nat", False)
+    assert expected in refusal(small)
+    enabled.unlink()  # an earlier release has applied the edit
+    assert not refusal(small)

@@ -93,6 +93,11 @@ def bridges() -> "list[str]":
     ]
 
 
+def has_nat() -> bool:
+    """Whether this node is connected to the NAT network of VMs."""
+    return at("/etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service").exists()
+
+
 def hostname() -> str:
     """Return the kernel's host name."""
     return read("/proc/sys/kernel/hostname").strip()
