@@ -9,6 +9,7 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_files
 
 from b2ct.deploy.run import Outcome, Runner
+from b2ct.derived.cloud_resolved import NAT_BRIDGE
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.oned import Oned
 from tests.oned.stage import Stage
@@ -519,4 +520,16 @@ def test_nat_stays_while_vms_have_leases(small, cloud, refusal):
     small.edit("networks.vms.nat", False)
     assert expected in refusal(small)
     enabled.unlink()  # an earlier release has applied the edit
+    assert not refusal(small)
+
+
+def test_a_hypervisor_keeps_its_role_while_it_has_vms_behind_nat(small, refusal):
+    node = small.node("node1")
+    node.write("etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service")
+    tap = node.write(f"sys/class/net/{NAT_BRIDGE}/brif/one-7-0")
+    assert not refusal(small)
+    small.edit("nodes.node1.roles", ["cache"])
+    small.edit("squid.size", "1GiB")
+    assert "node1.roles changes from hypervisor to other roles" in refusal(small)
+    tap.unlink()
     assert not refusal(small)

@@ -11,6 +11,7 @@ from . import numbers, state
 PROCEDURES = "docs/how-to/change-a-fixed-setting.md"
 #: In the path of a setting, the name of this node.
 THIS_NODE = "NODE"
+_NAT_BRIDGE = "br-vms"
 _PAIR = "the running HA pair"
 _CLUSTER = "the running cluster"
 
@@ -67,6 +68,11 @@ def _groups(groups: "list[str]") -> "Iterator[Edit]":
         yield from _san({"driver": "none"})
     if "control" not in groups and state.runs_oned():
         yield Edit(("nodes", THIS_NODE, "roles"), "control", "other roles", "oned")
+    if state.has_nat() and {"control", "hypervisor"}.isdisjoint(groups):
+        vms = state.bridged_vms(_NAT_BRIDGE)
+        if vms:
+            edit = Edit(("nodes", THIS_NODE, "roles"), "hypervisor", "other roles", vms)
+            yield edit._replace(remedy="it would leave the NAT network, so drain it first")
 
 
 def _interfaces(interfaces: "list[dict[str, Any]]") -> "Iterator[Edit]":
