@@ -54,9 +54,18 @@ Record = Mapping[str, Any]
 
 @pytest.fixture(scope="module")
 def wanted(variables: Record) -> list[Record]:
-    """Return the virtual networks of the site that have a driver that filters."""
+    """Return the virtual networks of the site that use Linux bridges."""
     every = variables.get("opennebula_objects_networks") or ()
-    found = [one for one in every if one.get("vn_mad") in FILTERING]
+    bridged = [network for network in every if network.get("vn_mad") in (*FILTERING, *BRIDGING)]
+    if not bridged:
+        pytest.skip("no virtual network of site.yml uses a Linux bridge")
+    return bridged
+
+
+@pytest.fixture(scope="module")
+def filtered(wanted: list[Record]) -> list[Record]:
+    """Return those that have a driver that filters."""
+    found = [one for one in wanted if one.get("vn_mad") in FILTERING]
     if not found:
         pytest.skip("no virtual network of site.yml has a driver that filters")
     return found
@@ -75,10 +84,10 @@ def cloud(host: Host, variables: Record, wanted: list[Record]) -> Record:
     return dict(json.loads(done.stdout))
 
 
-def test_networks_filter(cloud: Record, wanted: list[Record]) -> None:
+def test_networks_filter(cloud: Record, filtered: list[Record]) -> None:
     """Virtual networks have a driver that filters, and their security groups and no others"""
     problems = []
-    for one in wanted:
+    for one in filtered:
         name, found = one["name"], cloud["networks"][one["name"]]
         if found is None:
             problems.append(f"{name} does not exist")
@@ -98,6 +107,7 @@ def test_networks_filter(cloud: Record, wanted: list[Record]) -> None:
     assert not problems, f"{'; '.join(problems)}: run the stage opennebula again"
 
 
+@pytest.mark.usefixtures("filtered")
 def test_machines_are_filtered(cloud: Record) -> None:
     """No VM has a NIC from the time when its network did not filter"""
     filtering = {

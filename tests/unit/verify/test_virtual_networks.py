@@ -65,3 +65,15 @@ def test_what_unguarded_changes_have_left_is_found(cloud: Cloud) -> None:
     assert "o has the automatic ID 3" in text
     assert "vms puts bond0 into its bridge" in text
     assert "the VMs 0 have an earlier driver or bridge of vms" in text
+
+
+def test_vms_at_risk_are_found_on_a_network_that_does_not_filter(cloud: Cloud) -> None:
+    cloud.call("one.vn.update", 0, 'VN_MAD="802.1Q"\nPHYDEV=bond0\nVLAN_ID=30', 1)
+    cloud.call("one.template.instantiate", 0, "old", True, "", False)
+    cloud.call("one.vn.update", 0, "VN_MAD=bridge", 1)
+    networks = [{"name": "vms", "vn_mad": "bridge"}]
+    checks = report(cloud, None, "virtual_networks", opennebula_objects_networks=networks)[0]
+    text = " ".join(verify.text(checks).split())
+    assert "vms puts bond0 into its bridge" in text
+    assert "the VMs 0 have an earlier driver or bridge of vms" in text
+    assert [check.outcome for check in checks.checks].count(verify.Outcome.SKIPPED) == 2
