@@ -1,0 +1,28 @@
+"""The check that the upgrade page names lists the VMs that a live migration would damage."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from b2ct import verify
+from tests.oned.stage import Stage
+from tests.ssh_machines import small_cloud, ssh_server
+from tests.unit.verify.test_vm import report
+
+pytestmark = pytest.mark.slow
+
+
+def test_the_report_names_a_vm_with_a_local_disk_on_shared_storage(tmp_path: Path) -> None:
+    with small_cloud(ssh_server(tmp_path), tmp_path) as cloud:
+        cloud.call("one.datastore.update", 0, "TM_MAD=qcow2", 1)
+        stage = Stage(cloud.oned, "node2")
+        for number, driver in enumerate(("qcow2", "local")):
+            stage.machine("node2", more="DISK=[IMAGE_ID=0]")
+            vm = cloud.oned.world.get("vm", number)
+            vm["history"][-1] |= {"DS_ID": 0, "TM_MAD": "qcow2"}
+            dict(vm["machine"])["DISK"]["TM_MAD"] = driver
+        checks, _ = report(cloud, None, "storage_contents")
+    text = " ".join(verify.text(checks).split())
+    assert "a disk with the driver local on a shared file system: 1 (see" in text, text
