@@ -6,8 +6,10 @@ import json
 import shutil
 
 import pytest
+from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_files
 
 from b2ct.deploy.run import Outcome, Runner
+from b2ct.derived.cloud_resolved import NAT_BRIDGE
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.oned import Oned
 from tests.oned.stage import Stage
@@ -486,3 +488,48 @@ def test_only_a_new_vlan_is_refused_for_an_automatic_id(small, cloud, refusal, f
     assert not refusal(small)
     small.node("node1").write(f"etc/{file}", text.format(20))
     assert "automatic VLAN_ID 2, which another network" in refusal(small)
+
+
+@pytest.mark.parametrize("backend", ["networkd", "NetworkManager"])
+def test_a_bridge_with_running_vms_stays(small, refusal, backend):
+    node = small.node("node1")
+    bridges = [{"name": name, "type": "bridge"} for name in ("br-service", "br-removed")]
+    for file in network_files(bridges, backend, "node1", [], []):
+        node.write(file["path"], file["content"])
+    for port in ("br-service/brif/one-7-0", "onebr3/brif/one-7-1", "br-removed/brif/eno2"):
+        node.write(f"sys/class/net/{port}")
+    assert not refusal(small)
+    node.write("sys/class/net/br-removed/brif/one-8-0")
+    output = refusal(small)
+    assert "node1.attach changes from the bridge br-removed to none" in output
+    assert "in use by VM 8 on node1" in output
+
+
+def test_nat_stays_while_vms_have_leases(small, cloud, refusal):
+    ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.1", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
+    ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
+    cloud.done("network", name="vms", vn_mad="fw", bridge="br-vms", address_ranges=ranges)
+    unit = "etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service"
+    enabled = small.node("control1").write(unit)
+    assert not refusal(small)
+    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=0]")
+    expected = "networks.vms.nat changes from true to false, but the old value is in use by VM 0"
+    assert expected in refusal(small, "control1")
+    small.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
+    assert not refusal(small)
+    small.edit("networks.vms.nat", False)
+    assert expected in refusal(small)
+    enabled.unlink()  # an earlier release has applied the edit
+    assert not refusal(small)
+
+
+def test_a_hypervisor_keeps_its_role_while_it_has_vms_behind_nat(small, refusal):
+    node = small.node("node1")
+    node.write("etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service")
+    tap = node.write(f"sys/class/net/{NAT_BRIDGE}/brif/one-7-0")
+    assert not refusal(small)
+    small.edit("nodes.node1.roles", ["cache"])
+    small.edit("squid.size", "1GiB")
+    assert "node1.roles changes from hypervisor to other roles" in refusal(small)
+    tap.unlink()
+    assert not refusal(small)

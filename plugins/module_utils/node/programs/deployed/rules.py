@@ -11,6 +11,7 @@ from . import numbers, state
 PROCEDURES = "docs/how-to/change-a-fixed-setting.md"
 #: In the path of a setting, the name of this node.
 THIS_NODE = "NODE"
+_NAT_BRIDGE = "br-vms"
 _PAIR = "the running HA pair"
 _CLUSTER = "the running cluster"
 
@@ -67,6 +68,20 @@ def _groups(groups: "list[str]") -> "Iterator[Edit]":
         yield from _san({"driver": "none"})
     if "control" not in groups and state.runs_oned():
         yield Edit(("nodes", THIS_NODE, "roles"), "control", "other roles", "oned")
+    if state.has_nat() and {"control", "hypervisor"}.isdisjoint(groups):
+        vms = state.bridged_vms(_NAT_BRIDGE)
+        if vms:
+            edit = Edit(("nodes", THIS_NODE, "roles"), "hypervisor", "other roles", vms)
+            yield edit._replace(remedy="it would leave the NAT network, so drain it first")
+
+
+def _interfaces(interfaces: "list[dict[str, Any]]") -> "Iterator[Edit]":
+    """The role network deletes the bridges that are no longer listed."""
+    names = {interface["name"] for interface in interfaces}
+    for bridge in state.bridges():
+        vms = state.bridged_vms(bridge)
+        if vms and names and bridge not in names:
+            yield Edit(("nodes", THIS_NODE, "attach"), f"the bridge {bridge}", "none", vms)
 
 
 def _heartbeat_links(links: "list[dict[str, str]]") -> "Iterator[Edit]":
@@ -185,6 +200,7 @@ def _nfs_mounts(mounts: "list[dict[str, str]]") -> "Iterator[Edit]":
 BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
     "hostname": _hostname,
     "groups": _groups,
+    "interfaces": _interfaces,
     "pair_engine": _pair_engine,
     "pair_links": _heartbeat_links,
     "pair_volumes": _pair_volumes,
