@@ -56,6 +56,8 @@ class Run:
     def stages(self, names: list[str]) -> int:
         tests = Path(__file__).with_name(_STAGE_FILES.get(self.name, "stages.py"))
         for name in names:
+            # A killed ssh of the last stage leaves it non-blocking, which Ansible refuses.
+            os.set_blocking(sys.stderr.fileno(), True)
             begun = time.monotonic()
             pytest = (sys.executable, "-m", "pytest", "-q", "-s", "--tb=short")
             if code := self.command(*pytest, f"{tests}::test_{name}"):
