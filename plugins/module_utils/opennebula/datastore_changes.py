@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -32,6 +33,7 @@ LOCATIONS = {
 }
 #: With images, oned refuses any other text for it, even NO for none. Each VM disk has a copy.
 _THIN = "LVM_THIN_ENABLE"
+_SERVERS = ("NFS_AUTO_HOST", "ISCSI_HOST", "RSYNC_HOST", "RESTIC_SFTP_SERVER")
 _ANY_CASE = ("TYPE", "NFS_AUTO_ENABLE", "RESTIC_BACKEND")
 
 
@@ -89,9 +91,19 @@ def guarded_changes(store: Element, requested: Mapping[str, Any]) -> dict[str, t
     for key, value in present.items():
         old = _as_stored(key, value)
         new = _as_stored(key, requested.get(key, value))
-        if old not in (new, "", "-"):
+        if old in (new, "", "-"):
+            continue
+        is_same_server = key in _SERVERS and _addresses(old) & _addresses(new)
+        if not is_same_server:
             changes[key] = (old, new)
     return changes
+
+
+def _addresses(server: str) -> set[str]:
+    try:
+        return {str(address[0]) for *_, address in socket.getaddrinfo(server, None)}
+    except (OSError, UnicodeError):
+        return set()
 
 
 def _as_stored(key: str, value: object) -> str:
