@@ -59,8 +59,8 @@ def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
     yield from _hosts(nodes, name, pools, variables)
     yield from _images(pools, variables)
     yield from _networks(pools, variables, _new_vlans(nodes))
-    if nodes.states[name].has_nat and nat_network(nodes.site) is None:
-        yield from _removed_nat(pools)
+    if nodes.states[name].has_nat:
+        yield from _nat(nodes.site, pools, variables)
     if variables.get("opennebula_objects_whole_site"):
         yield from _replaced_ranges(pools, variables)
     if variables.get("opennebula_objects_datastores"):
@@ -142,15 +142,25 @@ def _networks(pools: Pools, variables: Variables, new_vlans: set[str]) -> Iterat
         yield Edit(setting, refusal.old, refusal.new, used_by, explanation)
 
 
-def _removed_nat(pools: Pools) -> Iterator[Edit]:
-    """The stage base would stop the gateway, and close the port of the tunnels between hosts."""
+def _nat(site: Site, pools: Pools, variables: Variables) -> Iterator[Edit]:
+    """Running VMs keep their route to the gateway, which b2ct would stop or renumber."""
+    nat = nat_network(site)
+    gateways = {
+        wanted["name"]: wanted.get("attributes", {}).get("GATEWAY")
+        for wanted in variables.get("opennebula_objects_networks", ())
+    }
     for network in pools.every("network").values():
-        if text_of(network, "BRIDGE") != NAT_BRIDGE:
-            continue
         holders = {number_of(lease, "VM") for lease in network.findall("AR_POOL/AR/LEASES/LEASE")}
-        if vms := numbered("VM", holders - {-1}):
-            setting = ("networks", printable(text_of(network, "NAME")), "nat")
-            yield Edit(setting, "true", "false", vms)
+        vms = numbered("VM", holders - {-1})
+        if text_of(network, "BRIDGE") != NAT_BRIDGE or not vms:
+            continue
+        name = printable(text_of(network, "NAME"))
+        old = printable(text_of(network, "TEMPLATE/GATEWAY"))
+        new = gateways.get(name)
+        if nat is None:
+            yield Edit(("networks", name, "nat"), "true", "false", vms)
+        elif old and new and old != new:
+            yield Edit(("networks", nat, "ipv4", "gateway"), old, new, vms)
 
 
 def _replaced_ranges(pools: Pools, variables: Variables) -> Iterator[Edit]:

@@ -533,3 +533,32 @@ def test_a_hypervisor_keeps_its_role_while_it_has_vms_behind_nat(small, refusal)
     assert "node1.roles changes from hypervisor to other roles" in refusal(small)
     tap.unlink()
     assert not refusal(small)
+
+
+def test_a_new_gateway_behind_nat_needs_consent_while_vms_have_leases(small, cloud, refusal):
+    ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.2", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
+    ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
+    network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": "10.9.0.1"}}
+    cloud.done("network", name="vms", address_ranges=ranges, **network)
+    unit = "etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service"
+    small.node("control1").write(unit)
+    small.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
+    assert not refusal(small)
+    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=0]")
+    assert "networks.vms.ipv4.gateway changes from 10.9.0.1 to 10.9.0.2" in refusal(small)
+    assert not refusal(small, "--consent")
+    small.edit("networks.vms.ipv4.gateway", "10.9.0.1")
+    assert not refusal(small)
+
+
+def test_a_new_nfs_mount_hides_no_files(small, refusal):
+    node = small.node("node1")
+    small.edit("nfs.data", {"source": "nas:/data", "mount": "/srv/data"})
+    node.write("srv/data/0/.monitor")
+    assert not refusal(small)
+    node.write("srv/data/thesis")
+    output = refusal(small)
+    assert "nfs.data.mount changes from a local folder to /srv/data" in output
+    assert "/srv/data/thesis on node1" in output
+    node.write("proc/mounts", "nas:/data /srv/data nfs4 rw 0 0\n")
+    assert not refusal(small)

@@ -192,9 +192,12 @@ def _nfs_mounts(mounts: "list[dict[str, str]]") -> "Iterator[Edit]":
     mounted = state.mounts("nfs", "nfs4")
     for mount in mounts:
         old = mounted.get(mount["path"], mount["source"])
+        section = ("nfs", mount.get("name", "NAME"))
         if old != mount["source"]:
-            setting = ("nfs", mount.get("name", "NAME"), "source")
-            yield Edit(setting, old, mount["source"], f"the mount at {mount['path']}")
+            yield Edit((*section, "source"), old, mount["source"], f"the mount at {mount['path']}")
+        hidden = state.hidden_by_mount(mount["path"])
+        if hidden:
+            yield Edit((*section, "mount"), "a local folder", mount["path"], f"files like {hidden}")
 
 
 BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {

@@ -60,10 +60,22 @@ def _find(folder: str, *tests: str) -> "tuple[int, str]":
     return output(*as_owner, "find", "-L", str(at(folder)), *tests)
 
 
+def _first_file(folder: str) -> "tuple[int, str]":
+    skipped = ("-name", "lost+found", "-prune", "-o", "!", "-name", ".monitor")
+    return _find(folder, *skipped, "!", "-type", "d", "-print", "-quit")
+
+
+def hidden_by_mount(folder: str) -> str:
+    """Return a file that a new mount would hide; none if the folder is a mount point."""
+    if f" {folder} " in read("/proc/mounts"):
+        return ""
+    _, file = _first_file(folder)
+    return printable(file.strip())
+
+
 def is_empty(folder: str) -> bool:
     """Whether a datastore folder is known to have no files but those of OpenNebula's probes."""
-    skipped = ("-name", "lost+found", "-prune", "-o", "!", "-name", ".monitor")
-    code, file = _find(folder, *skipped, "!", "-type", "d", "-print", "-quit")
+    code, file = _first_file(folder)
     return not file and (code == 0 or (code == 1 and not at(folder).exists()))
 
 
