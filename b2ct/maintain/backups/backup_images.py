@@ -52,6 +52,7 @@ class Images:
         yield from self._guarded(listed, unfit)
         if others := [path for path in wanted if path not in listed.writers]:
             yield from self._fresh(others, unfit)
+            self._require_unused(listed)
         lost = {path: who for path, who in listed.owners.items() if path not in self.held}
         try:
             still = listing(self.running, self.part).owners if lost else {}
@@ -81,6 +82,14 @@ class Images:
             if not is_still_stored(self.running, vm):
                 self._spoiled |= dict.fromkeys(paths, _STARTED)
                 raise ChangedError(f"{vm} was started while its disks were read")
+
+    def _require_unused(self, listed: Listing) -> None:
+        """Ask oned whether a VM has had a persistent volume. Unlike a file, it has no mtime."""
+        paths = listed.released.keys() & self.held.keys()
+        released = listing(self.running, self.part).released if paths else {}
+        if used := [path for path in paths if released.get(path) != listed.released[path]]:
+            self._spoiled |= dict.fromkeys(used, "a VM used it during the backup")
+            raise ChangedError(f"a VM used {listed.owners[used[0]]} while it was read")
 
     def _fresh(self, paths: list[str], unfit: dict[str, str]) -> Iterator[bytes]:
         wanted = set(paths)

@@ -14,7 +14,7 @@ from b2ct.maintain.backups.stores import IMAGES, SAN, VOLUMES
 from b2ct.maintain.site import RunningSite
 from b2ct.model import Role, SanDriver, Site
 from b2ct.node.machines import ALL, Machine
-from b2ct.node.storage_drivers import LVM, SHARED_FOLDER, is_thin, system_driver
+from b2ct.node.storage_drivers import LVM, SHARED_FOLDER, system_driver
 from b2ct.node.user_text import number_of, text_of
 from b2ct.opennebula.machines.state import STORED
 
@@ -23,8 +23,6 @@ _RESTING: Final = {"1", "2", "3", "6"}
 _DELETED, _USED_PERSISTENT = "7", "8"
 #: With these transfer drivers, the disks of a machine are in its folder.
 _OF_FILES: Final = {"local", "ssh", *SHARED_FOLDER}
-#: Reading one would activate its pool, and OpenNebula may do that on another host at any time.
-_THIN: Final = "it is a thin volume; use a backup job while its VM is running or powered off"
 
 
 @dataclass
@@ -37,6 +35,8 @@ class Listing:
     unfit: dict[str, str] = field(default_factory=dict)
     #: The stored VM that would write to a path in place if it were resumed.
     writers: dict[str, Machine] = field(default_factory=dict)
+    #: The MODTIME of each unused persistent volume, which oned sets when a VM releases it.
+    released: dict[str, str] = field(default_factory=dict)
     #: A sentence for each thing that has no path there.
     elsewhere: list[str] = field(default_factory=list)
 
@@ -103,22 +103,26 @@ def _add_image(
     unfit = "" if state in _RESTING else "it is not ready"
     owner = f"the image {text_of(image, 'ID')}"
     source = text_of(image, "SOURCE")
+    writer = None
+    if state == _USED_PERSISTENT:
+        users = image.findall("VMS/ID")
+        writer = stored.get(number_of(users[0], ".")) if len(users) == 1 else None
+        unfit = "" if writer else "a VM writes to it"
     if text_of(store, "DS_MAD") == "lvm" and _group(store) == _san_group(site):
-        if text_of(image, "PERSISTENT") == "1":
-            parts[VOLUMES].elsewhere.append(f"{owner} is not saved: {_THIN}")
-        elif source:
-            parts[VOLUMES].add(f"dev/{_group(store)}/img-one-{text_of(image, 'ID')}", owner, unfit)
+        volumes = parts[VOLUMES]
+        path = f"dev/{_group(store)}/img-one-{text_of(image, 'ID')}"
+        if source:
+            volumes.add(path, owner, unfit, writer)
+        if text_of(image, "PERSISTENT") == "1" and state in _RESTING:
+            volumes.released[path] = text_of(image, "MODTIME")
+        if image.find("SNAPSHOTS/SNAPSHOT") is not None:
+            volumes.elsewhere.append(f"the snapshots of {owner} are not saved")
         return
     part = SAN if _has_san_bridge(site, store) else IMAGES
     if text_of(store, "DS_MAD") != "fs" or (part == IMAGES and _bridges(store)):
         name = text_of(store, "NAME")
         parts[IMAGES].elsewhere.append(f"the datastore {name} is not saved: it is elsewhere")
         return
-    writer = None
-    if state == _USED_PERSISTENT:
-        users = image.findall("VMS/ID")
-        writer = stored.get(number_of(users[0], ".")) if len(users) == 1 else None
-        unfit = "" if writer else "a VM writes to it"
     if source:
         parts[part].add(source, owner, unfit, writer)
 
@@ -138,7 +142,7 @@ def _add_vm(parts: dict[str, Listing], site: Site, store: Element, vm: Machine) 
         and _san_group(site)
         and (driver == "lvm" or _group(store) == _san_group(site))
     ):
-        _add_volumes(parts[VOLUMES], _group(store), vm)
+        _add_volumes(parts[VOLUMES], _san_group(site), vm)
     elif not {driver, text_of(store, "TM_MAD")} <= _OF_FILES:
         parts[IMAGES].elsewhere.append(
             f"of the machines in the datastore {text_of(store, 'NAME')}, only the folders are"
@@ -151,8 +155,13 @@ def _add_volumes(volumes: Listing, group: str, vm: Machine) -> None:
         number = number_of(disk, "DISK_ID")
         owner = f"disk {number} of machine {vm.number}"
         driver = text_of(disk, "TM_MAD") or system_driver(vm)
-        if driver == "lvm" or (driver in LVM and is_thin(disk)):
-            volumes.elsewhere.append(f"{owner} is not saved: {_THIN}")
+        snapshot = vm.element.find(f"SNAPSHOTS[DISK_ID='{number}']/SNAPSHOT")
+        if driver in LVM and snapshot is not None:
+            volumes.elsewhere.append(f"the snapshots of {owner} are not saved")
+        if driver == "lvm":
+            # The other disks are their image's own volume (datastore_mad/remotes/lvm.rb).
+            if all(text_of(disk, key).lower() != "yes" for key in ("PERSISTENT", "READONLY")):
+                volumes.add(f"dev/{group}/vm-one-{vm.number}-{number}", owner, writer=vm)
         elif driver in LVM:
             volumes.add(f"dev/{group}/lv-one-{vm.number}-{number}", owner, writer=vm)
         elif driver not in _OF_FILES:

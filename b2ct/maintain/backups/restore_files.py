@@ -19,7 +19,7 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.backups.backup import Saved
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.stores import VOLUMES, SiteStore
-from b2ct.maintain.backups.volumes import drivers_lock, volumes_command
+from b2ct.maintain.backups.volumes import active_pools, drivers_lock, volumes_command
 from b2ct.maintain.site import RunningSite
 from b2ct.model.paths import RESTORE_NOTES
 from b2ct.node import packing
@@ -145,10 +145,12 @@ class Archives:
         lists = _survivors(one), f"{_WRITTEN}/{one.name}"
         script = program("unpack", store.user, *lists, self.aside, *left)
         has_volumes = one.name == VOLUMES
-        if has_volumes:
-            script = volumes_command(self.running, "restore")
         for name in one.nodes_now(self.running):
             with drivers_lock(self.running) if has_volumes else contextlib.nullcontext():
+                if has_volumes:
+                    others = [member for member in one.nodes if member != name]
+                    busy_pools = active_pools(self.running, others)
+                    script = volumes_command(self.running, "restore", *busy_pools)
                 done = json.loads(feed(self.running, name, what, script, self._read(one.name)))
             if store.load:
                 before_load()
@@ -158,11 +160,13 @@ class Archives:
                 continue
             replaced |= bool(done["replaced"])
             stale = done.get("stale", [])
+            busy = done.get("busy", [])
             for words, paths in {
                 "what was replaced is kept in": sorted({*done["replaced"].values()}),
                 "these files have survived and stay, but differ from the backup's": done["differ"],
                 "these were not restored, because a link or a file is in the way": done["blocked"],
                 "these memory images were not restored, because the disks are newer": stale,
+                "these were not restored, because another host has their thin pool active": busy,
             }.items():
                 more = f", and {len(paths) - _NAMED} more" if paths[_NAMED:] else ""
                 if named := ", ".join(map(printable, paths[:_NAMED])):

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from b2ct.errors import B2ctError
@@ -14,11 +15,23 @@ from b2ct.remote.connection import LineProgram, NodeBackend
 
 #: The drivers wait as long for each other.
 LOCK_S: Final = 120.0
+_ACTIVE_DEVICES: Final = "cat /sys/block/dm-*/dm/name 2>/dev/null; true"
 
 
-def volumes_command(running: RunningSite, verb: str) -> str:
+def volumes_command(running: RunningSite, verb: str, *words: str) -> str:
     """Return the command that saves or restores volumes on a member."""
-    return shlex.join(["python3", "-Ic", packing.script("volumes"), verb, _group(running)])
+    return shlex.join(["python3", "-Ic", packing.script("volumes"), verb, _group(running), *words])
+
+
+def active_pools(running: RunningSite, members: Iterable[str]) -> list[str]:
+    """Return the thin pools that are active on some members, all of which must answer."""
+    # The device mapper doubles each hyphen in a name.
+    group = re.escape(_group(running).replace("-", "--"))
+    pools = []
+    for member in members:
+        devices = running.run(member, "list the active thin pools", _ACTIVE_DEVICES)
+        pools += re.findall(rf"^{group}-(\S+)_tmeta$", devices, re.MULTILINE)
+    return [pool.replace("--", "-") for pool in pools]
 
 
 @contextlib.contextmanager

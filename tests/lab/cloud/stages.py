@@ -13,7 +13,7 @@ import pytest
 
 from b2ct.lab.lab import Lab
 from tests.lab import real
-from tests.lab.cloud import machines, occi, vm_networks
+from tests.lab.cloud import lost_volumes, machines, occi, vm_networks
 from tests.lab.cloud.cloud import Cloud, until
 from tests.lab.cloud.variants import GATEWAY, HOSTS, TEMPLATE, USER, VARIANTS
 from tests.lab.cloud.vm import DONE, POWEROFF, RUNNING, UNDEPLOYED, Beacons, Vm
@@ -28,6 +28,7 @@ test_nic_migration = vm_networks.nic_migration
 test_redeploy = vm_networks.redeploy
 test_network_restart = vm_networks.network_restart
 test_last_vm = vm_networks.last_vm
+test_restore_volumes = lost_volumes.restore_volumes
 
 
 @pytest.fixture
@@ -247,7 +248,7 @@ def test_no_old_data(cloud: Cloud, vm: Vm) -> None:
 def test_no_leftovers(cloud: Cloud, vm: Vm) -> None:
     vm.act("undeploy-hard", UNDEPLOYED)
     omitted = [line for line in cloud.b2ct("backup").splitlines() if "not saved" in line]
-    assert [line for line in omitted if "it is a thin volume" not in line] == []
+    assert omitted == []
     # Stages that have failed leave further VMs and images.
     for remaining in Vm.all(cloud):
         remaining.act("terminate-hard", DONE)

@@ -141,7 +141,9 @@ def _use_fs_lvm_ssh(site: SiteData) -> None:
 
 
 _START = ("deploy", "verify", "boot")
-_END = ("host_power_cut", "persistent_disk", "no_old_data", "no_leftovers")
+_DISKS = ("host_power_cut", "persistent_disk", "no_old_data")
+_END = (*_DISKS, "no_leftovers")
+_LVM_END = (*_DISKS, "restore_volumes", "no_leftovers")
 VARIANTS = {
     "networks": Variant(bonded_site.use_bond, bonded_site.STAGES),
     "gfs2": Variant(_unchanged, (*_START, "occi", "live_migration", *_END)),
@@ -151,12 +153,14 @@ VARIANTS = {
             *_START,
             "live_migration_is_refused",
             "cold_migration",
-            *_END,
+            *_LVM_END,
             "thin_volumes_need_the_guard",
         ),
         images="san_images",
     ),
-    "fs_lvm_ssh": Variant(_use_fs_lvm_ssh, (*_START, "live_migration", *_END), images="san_images"),
+    "fs_lvm_ssh": Variant(
+        _use_fs_lvm_ssh, (*_START, "live_migration", *_LVM_END), images="san_images"
+    ),
     "heartbeat": Variant(
         _unchanged,
         (*_START, "occi", "live_migration", "front_end_power_cut", *_END),

@@ -153,7 +153,7 @@ def test_thick_disks_are_saved_and_the_others_are_named(nights, bench, group):
     assert work.good and "node1 cannot reach the SAN: no such group" in "".join(work.notes)
     assert nights.files("volumes") == {f"dev/{GROUP}/lv-one-{thick}-0": content.decode()}
     missing = "\n".join(nights.listed()[-1].about.missing)
-    assert f"disk 0 of machine {thin} is not saved: it is a thin volume; use a backup" in missing
+    assert f"/dev/{GROUP}/lv-one-{thin}-0 is missing" in missing
     assert f"disk 0 of machine {woken} is not saved: the VM was started" in missing
     assert f"/dev/{GROUP}/lv-one-{lost}-0 is missing" in missing
 
