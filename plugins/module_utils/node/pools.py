@@ -19,7 +19,7 @@ _RANGED = {
 }  # fmt: skip
 _KEPT = re.compile(
     "(ERROR|DISK|NIC|TM_MAD_SYSTEM|SECURITY_GROUPS|CLONE_TARGET_.*|SHARED|COMMAND|RULE"
-    "|B2CT_SHA256|B2CT_DRAINED|B2CT_BANNED|DATASTORE_ID|BACKUP_VMS)$"
+    "|B2CT_SHA256|B2CT_DRAINED|B2CT_BANNED|DATASTORE_ID|BACKUP_VMS|GATEWAY)$"
 )
 #: What a ban puts before OneGate's key, which is the first 32 letters of ``TOKEN_PASSWORD``.
 GATE_PREFIX = re.compile(r"\A[0-9a-f]{32}-banned-")

@@ -61,10 +61,8 @@ def test_defaults_and_other_attributes_can_be_written_at_any_time(cloud):
 
 
 def test_a_server_can_get_another_name_but_not_be_replaced(cloud):
-    cloud.done("datastore", name="default", template={"NFS_AUTO_HOST": "127.0.0.1"})
+    cloud.done("datastore", name="default", template={"RSYNC_HOST": "127.0.0.1"})
     add_image(cloud)
-    assert cloud.done("datastore", name="default", template={"NFS_AUTO_HOST": "localhost"})[
-        "changed"
-    ]
-    message = cloud.fails("datastore", name="default", template={"NFS_AUTO_HOST": "127.0.0.2"})
+    assert cloud.done("datastore", name="default", template={"RSYNC_HOST": "localhost"})["changed"]
+    message = cloud.fails("datastore", name="default", template={"RSYNC_HOST": "127.0.0.2"})
     assert "from localhost to 127.0.0.2 would strand image 0" in message
