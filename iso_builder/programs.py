@@ -13,9 +13,10 @@ import signal
 import subprocess
 import threading
 from collections.abc import Mapping, Sequence
-from typing import BinaryIO, Final
+from typing import Final
 
 from iso_builder.errors import MediaError
+from iso_builder.memory_file import memory_file
 
 _PACKAGES = {
     "mcopy": "mtools",
@@ -75,7 +76,7 @@ def run_limited(
     """Run a program as :func:`run_program` does, and end it after ``most`` bytes of output."""
     path = os.environ.get("PATH", os.defpath) + _SYSTEM_FOLDERS
     program, starter = _find(argv[0], path), _find("setpriv", path)
-    with _memory(content) as stdin, _memory() as errors:
+    with memory_file(content) as stdin, memory_file() as errors:
         with subprocess.Popen(
             [starter, *tied([program, *argv[1:]])[1:]],
             env={**os.environ, "PATH": path, "LC_ALL": "C.UTF-8", **(environment or {})},
@@ -127,14 +128,6 @@ def _find(name: str, path: str) -> str:
             f"install the package {package} (Debian: apt install {package})",
         )
     return program
-
-
-def _memory(content: bytes = b"") -> BinaryIO:
-    """Return an open file in memory."""
-    file = os.fdopen(os.memfd_create("b2ct"), "w+b")
-    file.write(content)
-    file.seek(0)
-    return file
 
 
 def _failure(name: str, code: int, output: bytes) -> MediaError:

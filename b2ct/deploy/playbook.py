@@ -28,6 +28,7 @@ from b2ct.deploy.own_playbooks import WATCH
 from b2ct.remote.hosts import AT_ONCE
 from b2ct.system.process import ansible_locale, tied
 from b2ct.text.redact import Redactor
+from iso_builder.memory_file import memory_file
 
 #: How long a playbook may take to end after Ctrl-C, in seconds.
 _PATIENCE_S: Final = 15.0
@@ -246,13 +247,8 @@ def _heeding_ctrl_c() -> Iterator[None]:
 @contextlib.contextmanager
 def _in_memory(text: bytes) -> Iterator[int]:
     """Return a descriptor of a text in memory, which Ansible reads as a file."""
-    descriptor = os.memfd_create("b2ct", os.MFD_CLOEXEC)
-    try:
-        os.fchmod(descriptor, 0o600)
-        os.write(descriptor, text)
-        yield descriptor
-    finally:
-        os.close(descriptor)
+    with memory_file(text) as file:
+        yield file.fileno()
 
 
 class _Reader:
