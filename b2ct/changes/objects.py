@@ -145,10 +145,10 @@ def _networks(pools: Pools, variables: Variables, new_vlans: set[str]) -> Iterat
 def _nat(site: Site, pools: Pools, variables: Variables) -> Iterator[Edit]:
     """Running VMs keep their route to the gateway, which b2ct would stop or renumber."""
     nat = nat_network(site)
-    gateways = {
-        wanted["name"]: wanted.get("attributes", {}).get("GATEWAY")
-        for wanted in variables.get("opennebula_objects_networks", ())
-    }
+    gateways = {}
+    for wanted in variables.get("opennebula_objects_networks", ()):
+        existing = pools.find("network", wanted["name"], wanted.get("owner") or "")
+        gateways[existing] = wanted.get("attributes", {}).get("GATEWAY")
     for network in pools.every("network").values():
         holders = {number_of(lease, "VM") for lease in network.findall("AR_POOL/AR/LEASES/LEASE")}
         vms = numbered("VM", holders - {-1})
@@ -156,7 +156,7 @@ def _nat(site: Site, pools: Pools, variables: Variables) -> Iterator[Edit]:
             continue
         name = printable(text_of(network, "NAME"))
         old = printable(text_of(network, "TEMPLATE/GATEWAY"))
-        new = gateways.get(name)
+        new = gateways.get(network)
         if nat is None:
             yield Edit(("networks", name, "nat"), "true", "false", vms)
         elif old and new and old != new:

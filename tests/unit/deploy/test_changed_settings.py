@@ -551,6 +551,21 @@ def test_a_new_gateway_behind_nat_needs_consent_while_vms_have_leases(small, clo
     assert not refusal(small)
 
 
+def test_the_gateway_of_a_users_network_with_the_same_name_is_not_compared(small, cloud, refusal):
+    ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.1", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
+    ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
+    for name, gateway in (("vms", "10.9.0.1"), ("reserved", "10.9.0.10")):
+        network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": gateway}}
+        cloud.done("network", name=name, address_ranges=ranges, **network)
+    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=1]")
+    cloud.done("user", name="alice", password="a-long-password")
+    cloud.stage.world.get("vn", 1).update(name="vms", uid=2, gid=1)
+    unit = "etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service"
+    small.node("control1").write(unit)
+    small.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
+    assert not refusal(small)
+
+
 def test_a_new_nfs_mount_hides_no_files(small, refusal):
     node = small.node("node1")
     small.edit("nfs.data", {"source": "nas:/data", "mount": "/srv/data"})
