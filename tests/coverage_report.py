@@ -63,6 +63,8 @@ class Result:
 
 def jobs() -> list[Job]:
     files = sorted(path.relative_to(ROOT) for path in ROOT.glob("tests/**/test_*.py"))
+    # These need the sources of rOCCI-server.
+    files = [file for file in files if file.parent.name != "occi"]
     slow_files = [str(file) for file in files if "mark.slow" in (ROOT / file).read_text()]
     found = [Job(file, SLOW, (file,)) for file in slow_files]
     for folder in sorted({file.parent for file in files}):
