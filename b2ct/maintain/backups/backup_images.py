@@ -10,13 +10,14 @@ from typing import Final
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.archive import END, TarError, members
-from b2ct.maintain.backups.backup_listing import Listing, is_still_stored, listing
+from b2ct.maintain.backups.backup_listing import Listing, is_still_stored, is_unchanged, listing
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.saved import MARK, Saved
 from b2ct.maintain.backups.stores import IMAGES
 from b2ct.maintain.site import RunningSite
 
 _LAST_LINE: Final = "Exiting with failure status"
+_USED: Final = "a VM used it during the backup"
 _STARTED: Final = "the VM was started during the backup"
 
 
@@ -50,9 +51,10 @@ class Images:
         self.held, unfit = {}, listed.unfit | self._spoiled
         wanted = [path for path in listed.owners if path not in unfit]
         yield from self._guarded(listed, unfit)
-        if others := [path for path in wanted if path not in listed.writers]:
+        yield from self._image_volumes(listed, unfit)
+        guarded = {*listed.writers, *listed.resting}
+        if others := [path for path in wanted if path not in guarded]:
             yield from self._fresh(others, unfit)
-            self._require_unused(listed)
         lost = {path: who for path, who in listed.owners.items() if path not in self.held}
         try:
             still = listing(self.running, self.part).owners if lost else {}
@@ -83,13 +85,18 @@ class Images:
                 self._spoiled |= dict.fromkeys(paths, _STARTED)
                 raise ChangedError(f"{vm} was started while its disks were read")
 
-    def _require_unused(self, listed: Listing) -> None:
-        """Ask oned whether a VM has had a persistent volume. Unlike a file, it has no mtime."""
-        paths = listed.released.keys() & self.held.keys()
-        released = listing(self.running, self.part).released if paths else {}
-        if used := [path for path in paths if released.get(path) != listed.released[path]]:
-            self._spoiled |= dict.fromkeys(used, "a VM used it during the backup")
-            raise ChangedError(f"a VM used {listed.owners[used[0]]} while it was read")
+    def _image_volumes(self, listed: Listing, unfit: dict[str, str]) -> Iterator[bytes]:
+        """Ask oned about each before and after reading it. Unlike a file, it has no mtime."""
+        for path, image in listed.resting.items():
+            if path in unfit:
+                continue
+            if not is_unchanged(self.running, image):
+                unfit[path] = _USED
+                continue
+            yield from self._fresh([path], unfit)
+            if not is_unchanged(self.running, image):
+                self._spoiled[path] = _USED
+                raise ChangedError(f"a VM used {listed.owners[path]} while it was read")
 
     def _fresh(self, paths: list[str], unfit: dict[str, str]) -> Iterator[bytes]:
         wanted = set(paths)

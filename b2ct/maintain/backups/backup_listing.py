@@ -35,8 +35,8 @@ class Listing:
     unfit: dict[str, str] = field(default_factory=dict)
     #: The stored VM that would write to a path in place if it were resumed.
     writers: dict[str, Machine] = field(default_factory=dict)
-    #: The MODTIME of each unused persistent volume, which oned sets when a VM releases it.
-    released: dict[str, str] = field(default_factory=dict)
+    #: The image of each volume that no VM writes to now.
+    resting: dict[str, Element] = field(default_factory=dict)
     #: A sentence for each thing that has no path there.
     elsewhere: list[str] = field(default_factory=list)
 
@@ -92,6 +92,17 @@ def is_still_stored(running: RunningSite, vm: Machine) -> bool:
     return any(number_of(Machine(now).last, "SEQ") == sequence for now in pool)
 
 
+def is_unchanged(running: RunningSite, image: Element) -> bool:
+    """Return whether no VM can have written to an image since it was listed."""
+    number = number_of(image, "ID")
+    with running.oned() as oned:
+        now = oned.info("one.imagepool.info", ALL, number, number).find("IMAGE")
+    if now is None or text_of(now, "STATE") not in _RESTING:
+        return False
+    # oned sets MODTIME when a VM releases a persistent image.
+    return all(text_of(now, key) == text_of(image, key) for key in ("PERSISTENT", "MODTIME"))
+
+
 def _add_image(
     parts: dict[str, Listing],
     site: Site,
@@ -113,8 +124,8 @@ def _add_image(
         path = f"dev/{_group(store)}/img-one-{text_of(image, 'ID')}"
         if source:
             volumes.add(path, owner, unfit, writer)
-        if text_of(image, "PERSISTENT") == "1" and state in _RESTING:
-            volumes.released[path] = text_of(image, "MODTIME")
+        if source and state in _RESTING:
+            volumes.resting[path] = image
         if image.find("SNAPSHOTS/SNAPSHOT") is not None:
             volumes.elsewhere.append(f"the snapshots of {owner} are not saved")
         return

@@ -263,6 +263,30 @@ def test_disks_and_persistent_images_are_saved_unless_a_vm_uses_them(
     assert "disk 1" not in missing
 
 
+def test_images_that_are_used_while_another_is_read_cost_no_second_pass(
+    nights, bench, group, monkeypatch
+):
+    use_lvm(bench)
+    earlier, current, later = numbers = [add_image(bench, name) for name in "abc"]
+    group.add_pool({}, {}, {})
+    for thin_id, image in enumerate(numbers, 1):
+        group.add_thin(f"img-one-{image}", 1, thin_id)
+    read = backup.from_script
+
+    def read_and_attach(*arguments):
+        yield from read(*arguments)
+        if f"/dev/{GROUP}/img-one-{current}" in arguments[-1]:
+            for image in (earlier, later):
+                stored_vm(bench, "lvm", f"DISK=[IMAGE_ID={image}]", "running")
+
+    monkeypatch.setattr(backup, "from_script", read_and_attach)
+    with bench.running() as running:
+        backup.backup(running, nights.restic, lambda *_: None, create=False).perform()
+    # oned's order decides which of the two was read before it was attached.
+    saved = set(nights.files("volumes"))
+    assert len(saved) == 2 and f"dev/{GROUP}/img-one-{current}" in saved
+
+
 def test_a_pool_that_another_host_has_active_is_left_alone(day, take, group, monkeypatch):
     use_lvm(day.bench)
     name = f"img-one-{add_image(day.bench, 'thin')}"
