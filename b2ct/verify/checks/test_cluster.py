@@ -73,6 +73,19 @@ def test_lock_managers(host: Host, variables: Mapping[str, Any], state: State) -
     assert missing == [], "; ".join(missing)
 
 
+def test_dlm_learns_of_fencing(host: Host, variables: Mapping[str, Any]) -> None:
+    """The lock manager can ask Pacemaker whether a member is fenced."""
+    if not variables["cluster_locks"]:
+        pytest.skip("this cluster shares no file system")
+    pattern = r"libstonithd\.so\.[0-9]+"
+    for library in host.run("grep -aoE %s /usr/sbin/dlm_stonith", pattern).stdout.split():
+        loaded = host.run("python3 -Ic %s", f"import ctypes; ctypes.CDLL({library!r})")
+        assert loaded.rc == 0, (
+            f"dlm_stonith cannot load {library}, so GFS2 would hang while a member is dead:"
+            " run the stage storage again"
+        )
+
+
 def test_key_is_secret(host: Host) -> None:
     """Only root can read the key of the cluster."""
     key = host.file("/etc/corosync/authkey")

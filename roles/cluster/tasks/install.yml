@@ -5,6 +5,10 @@
     state: present
   register: __cluster_installed
 
+- name: Let dlm recover while a fenced member stays dead
+  ansible.builtin.import_tasks: fence_library.yml
+  when: cluster_locks
+
 - name: Let dlm use SCTP, which Enterprise Linux packs apart and blacklists
   when: __cluster_wants_sctp | bool and '.el' in ansible_facts.kernel
   block:
