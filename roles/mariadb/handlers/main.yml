@@ -10,10 +10,10 @@
     - not mariadb_galera or (__mariadb_was_primary | default(false))
   notify: Wait until this server is synchronized
 
-# Pacemaker must not count the restart as a failure.
+# Pacemaker must not count the restart as a failure, nor that of oned, which follows it.
 - name: Restart MariaDB in an HA pair
   ansible.builtin.command:
-    argv: [python3, -I, "-", "{{ __mariadb_service }}"]
+    argv: [python3, -I, "-", "{{ __mariadb_service }}", opennebula]
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
   changed_when: true
   tags: [risk_restart]
@@ -34,6 +34,17 @@
   when:
     - mariadb_galera
     - not ansible_check_mode
+
+- name: Wait for the restart of oned that MariaDB's unit has begun
+  ansible.builtin.command:
+    argv: [systemctl, list-jobs, --no-legend, opennebula.service]
+  register: __mariadb_oned_jobs
+  until: "'opennebula' not in __mariadb_oned_jobs.stdout"
+  retries: 150
+  delay: 2
+  changed_when: false  # it only asks
+  listen: Restart MariaDB
+  when: not ansible_check_mode
 
 - name: Reload systemd
   ansible.builtin.systemd_service:

@@ -28,10 +28,21 @@
   when: __mariadb_masked is not skipped
   changed_when: false  # see above
 
-- name: Reload systemd after the mask was removed
+- name: Let a running oned restart whenever MariaDB starts
+  ansible.builtin.copy:
+    src: b2ct-oned.conf
+    # With the slash, the folder is created.
+    dest: /etc/systemd/system/{{ __mariadb_service }}.service.d/
+    owner: root
+    group: root
+    mode: "0644"
+    directory_mode: "0755"
+  register: __mariadb_oned_drop_in
+
+- name: Reload systemd for the changed unit
   ansible.builtin.systemd_service:
     daemon_reload: true
-  when: __mariadb_masked is not skipped
+  when: __mariadb_masked is not skipped or __mariadb_oned_drop_in is changed
 
 - name: Check whether MariaDB is installed
   ansible.builtin.stat:

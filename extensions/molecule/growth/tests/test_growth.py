@@ -169,6 +169,18 @@ def check_galera() -> None:
         assert on(node, "mariadb --skip-column-names", feed=query) == "1\n"
 
 
+def restart_database() -> None:
+    """oned does not recover from requests that it gets while MariaDB is down."""
+    on(NEW, "systemctl stop mariadb")
+    oneadmin("for request in $(seq 10); do onevm list || true; done", NEW)
+    started = "systemctl show --value --property=InvocationID opennebula"
+    before = on(NEW, started)
+    on(NEW, "systemctl start mariadb")
+    until("oned restarts", lambda: on(NEW, started) != before)
+    until("oned answers", lambda: "thesis" in oneadmin("onevm list || true", NEW), pause_s=3)
+    assert_vm_is_untouched()
+
+
 def move_disks_through_new_front_end() -> None:
     if shown("thesis", "STATE") == "3":
         oneadmin("onevm undeploy --hard thesis", NEW)
@@ -180,7 +192,8 @@ def move_disks_through_new_front_end() -> None:
 STEPS = (
     *(write_site, accept_host_keys, deploy, start_vm),
     *(stop_old_front_end, refuse_empty_cloud, restore, check_new_front_end),
-    *(back_up_single_server, convert_to_galera, check_galera, move_disks_through_new_front_end),
+    *(back_up_single_server, convert_to_galera, check_galera),
+    *(restart_database, move_disks_through_new_front_end),
 )
 
 

@@ -77,7 +77,8 @@ def main() -> int:
         with contextlib.ExitStack() as stack:
             if any(is_running(unit) and in_pacemaker(unit) for unit in options.units):
                 stack.enter_context(unmonitored())
-            running = filter(is_running, options.units)
+            # One restart may begin the next, as MariaDB's does for oned.
+            running = [unit for unit in options.units if is_running(unit)]
             started = [restart(unit, options.attempts) for unit in running]
     except subprocess.CalledProcessError as error:
         print(f"Pacemaker's maintenance could not be changed: {error}", file=sys.stderr)
