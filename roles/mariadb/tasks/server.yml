@@ -30,7 +30,7 @@
 
 - name: Let a running oned restart whenever MariaDB starts
   ansible.builtin.copy:
-    src: b2ct-oned.conf
+    src: mariadb.service.d/b2ct-oned.conf
     # With the slash, the folder is created.
     dest: /etc/systemd/system/{{ __mariadb_service }}.service.d/
     owner: root
