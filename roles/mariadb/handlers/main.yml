@@ -35,7 +35,7 @@
     - mariadb_galera
     - not ansible_check_mode
 
-- name: Wait for the restart of oned that MariaDB's unit has begun
+- name: Wait for oned, which follows MariaDB
   ansible.builtin.command:
     argv: [systemctl, list-jobs, --no-legend, opennebula.service]
   register: __mariadb_oned_jobs
@@ -44,7 +44,9 @@
   delay: 2
   changed_when: false  # it only asks
   listen: Restart MariaDB
-  when: not ansible_check_mode
+  when:
+    - not mariadb_failover
+    - not ansible_check_mode
 
 - name: Reload systemd
   ansible.builtin.systemd_service:
