@@ -65,7 +65,7 @@ def wanted(variables: Record) -> list[Record]:
 @pytest.fixture(scope="module")
 def filtered(wanted: list[Record]) -> list[Record]:
     """Return those that have a driver that filters."""
-    found = [one for one in wanted if one.get("vn_mad") in FILTERING]
+    found = [network for network in wanted if network.get("vn_mad") in FILTERING]
     if not found:
         pytest.skip("no virtual network of site.yml has a driver that filters")
     return found
@@ -87,21 +87,21 @@ def cloud(host: Host, variables: Record, wanted: list[Record]) -> Record:
 def test_networks_filter(cloud: Record, filtered: list[Record]) -> None:
     """Virtual networks have a driver that filters, and their security groups and no others"""
     problems = []
-    for one in filtered:
-        name, found = one["name"], cloud["networks"][one["name"]]
+    for network in filtered:
+        name, found = network["name"], cloud["networks"][network["name"]]
         if found is None:
             problems.append(f"{name} does not exist")
             continue
-        if found["VN_MAD"] != one["vn_mad"]:
-            problems.append(f"{name} has the driver {found['VN_MAD']}, not {one['vn_mad']}")
-        if set(found["groups"]) != set(one.get("security_groups", found["groups"])):
+        if found["VN_MAD"] != network["vn_mad"]:
+            problems.append(f"{name} has the driver {found['VN_MAD']}, not {network['vn_mad']}")
+        if set(found["groups"]) != set(network.get("security_groups", found["groups"])):
             problems.append(
                 f"{name} has the security groups {', '.join(found['groups']) or 'none'}"
             )
         problems += [
             f"{name} lacks {key}"
             for key in ("FILTER_IP_SPOOFING", "FILTER_MAC_SPOOFING")
-            if _is_yes(one.get("attributes", {}).get(key))
+            if _is_yes(network.get("attributes", {}).get(key))
             and not _is_yes(found["attributes"].get(key))
         ]
     assert not problems, f"{'; '.join(problems)}: run the stage opennebula again"

@@ -112,7 +112,9 @@ def group(san):
 
 def contents(archive):
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        return {Path(one.name).name: (one.gname, tar.extractfile(one).read()) for one in tar}
+        return {
+            Path(member.name).name: (member.gname, tar.extractfile(member).read()) for member in tar
+        }
 
 
 def overlaid(base, data, blocks):
