@@ -15,7 +15,8 @@ from b2ct.node import packing
 ROLES = Path(__file__).parents[2] / "roles"
 PROGRAM = """#!/bin/sh
 case "${0##*/} $*" in
-"systemctl is-active "*) echo "$STATE" ;;
+"systemctl is-active "*) [ -e "$LOG.stopped" ] || echo "${STATE%%,*}" ;;
+"systemctl list-jobs "*) case $STATE in *,*) echo "7 $3 ${STATE#*,} running" ;; esac ;;
 "systemctl restart "*) echo restart >>"$LOG"; eval "$RESTART" ;;
 *--query-xml) [ "$2" = b2ct-unit-opennebula ] ;;
 *"maintenance --lifetime reboot --update true") echo pause >>"$LOG" ;;
@@ -35,6 +36,11 @@ PAUSED = ["pause", "restart", "resume"]
         (True, "other", "active", "true", 0, ["restart"]),
         (False, "opennebula", "activating", "true", 0, ["restart"]),
         (False, "opennebula", "inactive", "true", 0, []),
+        # After the comma: the job that systemd has for the unit.
+        (True, "opennebula", "deactivating,restart", "true", 0, PAUSED),
+        (False, "opennebula", "active,stop", "true", 0, []),
+        # The pair switches over during the first restart.
+        (False, "mariadb opennebula", "active", ': >"$LOG.stopped"', 0, ["restart"]),
     ],
 )
 def test_restart(tmp_path, pacemaker, unit, state, restart, code, expected):
@@ -44,7 +50,7 @@ def test_restart(tmp_path, pacemaker, unit, state, restart, code, expected):
     log = tmp_path / "log"
     log.touch()
     variables = {"PATH": str(tmp_path), "LOG": str(log), "STATE": state, "RESTART": restart}
-    argv = [sys.executable, "-I", "-", unit]
+    argv = [sys.executable, "-I", "-", *unit.split()]
     done = subprocess.run(
         argv, input=packing.script("restart"), text=True, env=variables, check=False
     )

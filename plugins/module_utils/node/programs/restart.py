@@ -29,7 +29,11 @@ def succeeds(*argv: str) -> bool:
 
 
 def is_running(unit: str) -> bool:
-    """Return whether a unit is active or starting."""
+    """Return whether a unit is active, starting or restarting, and is not about to stop."""
+    argv = ["systemctl", "list-jobs", "--no-legend", f"{unit}.service"]
+    job = set(subprocess.run(argv, stdout=subprocess.PIPE, check=False).stdout.split())
+    if job & {b"start", b"restart", b"stop"}:
+        return b"stop" not in job
     argv = ["systemctl", "is-active", unit]
     state = subprocess.run(argv, stdout=subprocess.PIPE, check=False).stdout.strip()
     return state in (b"active", b"activating", b"reloading")
@@ -77,8 +81,8 @@ def main() -> int:
         with contextlib.ExitStack() as stack:
             if any(is_running(unit) and in_pacemaker(unit) for unit in options.units):
                 stack.enter_context(unmonitored())
-            # One restart may begin the next, as MariaDB's does for oned.
-            running = [unit for unit in options.units if is_running(unit)]
+            # Ask just before each restart: the pair may switch over meanwhile.
+            running = filter(is_running, options.units)
             started = [restart(unit, options.attempts) for unit in running]
     except subprocess.CalledProcessError as error:
         print(f"Pacemaker's maintenance could not be changed: {error}", file=sys.stderr)
