@@ -1,15 +1,16 @@
 ---
-- name: Tie the service that executes the hooks to oned
+- name: Tie the services for hooks and showback to oned
   ansible.builtin.copy:
-    src: opennebula-hem.service.d/b2ct.conf
-    dest: /etc/systemd/system/opennebula-hem.service.d/
+    src: "{{ item }}.service.d/b2ct.conf"
+    dest: /etc/systemd/system/{{ item }}.service.d/
     owner: root
     group: root
     mode: "0644"
     directory_mode: "0755"
+  loop: [opennebula-hem, opennebula-showback]
   register: __opennebula_frontend_tied
 
-- name: Reload systemd for it
+- name: Reload systemd for them
   ansible.builtin.systemd_service:
     daemon_reload: true
   when: __opennebula_frontend_tied is changed # noqa: no-handler - oned starts before handlers run

@@ -181,6 +181,15 @@ def restart_database() -> None:
     assert_vm_is_untouched()
 
 
+def catch_up_on_showback() -> None:
+    """Its timer fires on a standby, and at a boot after midnight. A failed unit fails verify."""
+    on(NEW, "systemctl stop opennebula")
+    on(NEW, "systemctl start opennebula-showback")
+    on(NEW, "systemctl start --no-block opennebula && systemctl start opennebula-showback")
+    ran = on(NEW, "systemctl show --property=ExecStart opennebula-showback")
+    assert "code=exited ; status=0" in ran
+
+
 def move_disks_through_new_front_end() -> None:
     if shown("thesis", "STATE") == "3":
         oneadmin("onevm undeploy --hard thesis", NEW)
@@ -193,7 +202,7 @@ STEPS = (
     *(write_site, accept_host_keys, deploy, start_vm),
     *(stop_old_front_end, refuse_empty_cloud, restore, check_new_front_end),
     *(back_up_single_server, convert_to_galera, check_galera),
-    *(restart_database, move_disks_through_new_front_end),
+    *(restart_database, catch_up_on_showback, move_disks_through_new_front_end),
 )
 
 
