@@ -240,6 +240,12 @@ class Datastore(Clustered):
                 f"{self.label} contains {len(images)} images, so its TYPE cannot be changed",
                 "create another datastore, or move the images first",
             )
+        password = element.findtext("TEMPLATE/RESTIC_PASSWORD")
+        if images and password and requested.get("RESTIC_PASSWORD", password) != password:
+            raise OneError(
+                f"{self.label} has backups that only its present RESTIC_PASSWORD opens",
+                "undo the edit, or see docs/how-to/change-a-fixed-setting.md, Datastores",
+            )
         self._refuse_stranding(element)
 
     def _refuse_stranding(self, element: Element) -> None:

@@ -1,17 +1,41 @@
 """Each setting declares once what changing it on a deployed site means."""
 
+import re
 import runpy
 from pathlib import Path
 
 import pytest
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import datastore_changes
 
+from b2ct.check.opennebula import frontend, readers
 from b2ct.model.changes import DECLARED, ChangeClass, on_change
 from b2ct.node.programs.deployed.rules import PROCEDURES
 from b2ct.schema import model_schema
 
 ROOT = Path(__file__).parents[2]
 PATTERNS = [pattern for patterns in DECLARED.values() for pattern in patterns]
+NAMES_A_PLACE = re.compile(
+    r"(^|_)(DIRS?|PATH|LOCATION|SOURCE|MAD|DRIVER|TYPE|PHYDEV|IDS?|HOST|SERVER|NAME|LIST|CONF"
+    r"|BRIDGE|TARGET|PREFIX|IQN|SECRET|KEY|PASSWORD)$"
+)
+SAFE_BECAUSE = {
+    "existing disks and NICs keep their own copy, and the old value can be set again": """
+        CEPH_CONF CEPH_HOST CEPH_KEY CEPH_SECRET GLUSTER_HOST ISCSI_HOST ISCSI_IQN LUKS_SECRET
+        DISK_TYPE DRIVER DEV_PREFIX TARGET PERSISTENT_TYPE BRIDGE_TYPE
+        TM_MAD_CONF DS_MAD_CONF VN_MAD_CONF MARKET_MAD_CONF""",
+    "it applies only to what is created later": """
+        EC_POOL_NAME CONTEXT_DISK_TYPE PATH SOURCE DEFAULT_CDROM_DEVICE_PREFIX DEFAULT_DEVICE_PREFIX
+        DEFAULT_IMAGE_TYPE MAC_PREFIX VLAN_IDS VXLAN_IDS AUTOMATIC_OUTER_VLAN_ID
+        RESTRICTED_DIRS SAFE_DIRS CONTEXT_RESTRICTED_DIRS CONTEXT_SAFE_DIRS""",
+    "it names a place for temporary work or for copies": """
+        BRIDGE_LIST STAGING_DIR CACHE_PATH REPLICA_HOST RESTIC_TMP_DIR RSYNC_TMP_DIR""",
+    "it is an option of a VM's port or bridge, and moves no interface of the host": """
+        CONF BRIDGE_CONF OVS_BRIDGE_CONF IP_LINK_CONF QINQ_TYPE VLAN_TAGGED_ID OUTER_VLAN_ID""",
+    "it configures a process of the front-end": """
+        AUTH_MAD AUTH_MAD_CONF DATASTORE_MAD HM_MAD IM_MAD IPAM_MAD MARKET_MAD SCHED_MAD TM_MAD
+        VM_MAD HOOK_LOG_CONF MAX_ACTIONS_PER_HOST MAX_BACKUPS_HOST""",
+    "it can be undone, and b2ct check warns of it": "ONE_KEY SCRIPTS_REMOTE_DIR",
+}
 
 
 @pytest.fixture(scope="module")
@@ -56,3 +80,13 @@ def test_the_attributes_that_the_datastore_module_guards_are_fixed():
     for key in datastore_changes.LOCATIONS:
         declared = on_change(["opennebula", "datastores", "a.b", "attributes", key])
         assert declared.change_class is ChangeClass.FIXED, key
+
+
+def test_a_free_form_key_that_names_a_path_device_driver_or_id_is_safe_only_with_a_reason():
+    sections = {"datastore": "datastores", "network": "virtual_networks", "image": "images"}
+    paths = [("opennebula", "settings", key) for key in frontend.attributes()]
+    for place, keys in readers.places().items():
+        if section := sections.get(place.partition(":")[0]):
+            paths += [("opennebula", section, "name", "attributes", key) for key in keys]
+    safe = {path[-1] for path in paths if on_change(path).change_class is ChangeClass.SAFE}
+    assert set(filter(NAMES_A_PLACE.search, safe)) == set(" ".join(SAFE_BECAUSE.values()).split())

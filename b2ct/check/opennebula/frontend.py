@@ -25,6 +25,7 @@ _DUMMY_KEYS: Final = {"SUNSTONE_NAME": "Testing", "EXECUTABLE": "one_vmm_dummy",
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
 #: Where guests find the proxy of ``:tproxy:`` in the vendor's OpenNebulaNetwork.conf.
 _TRANSPARENT_PROXY: Final = "169.254.16.9"
+_REMOTE_SCRIPTS: Final = "/var/tmp/one"  # noqa: S108 - upstream's default
 
 
 @functools.cache
@@ -132,6 +133,15 @@ def _effect(report: Report, path: YamlPath, name: str, value: Any) -> None:  # n
         report.note(path, "b2ct overwrites it with 0, for the guard", "remove it")
     elif name.startswith("RAFT"):
         report.note(path, "has no effect: b2ct runs one oned at a time", "remove it")
+    elif name == "SCRIPTS_REMOTE_DIR" and str(value).rstrip("/") != _REMOTE_SCRIPTS:
+        needing = "OpenNebula's VM backups, the image cache and the quarantine"
+        report.note(path, f"{needing} work only with {_REMOTE_SCRIPTS}", "remove it")
+    elif name == "ONE_KEY":
+        report.note(
+            path,
+            "replaces /var/lib/one/.one/one_key; with another key, stored secrets are unreadable",
+            "keep the key only in that file",
+        )
     elif name == "VNC_PORTS":
         start = str(value.get("START", first))
         if not (start.isdecimal() and first <= int(start) <= last):

@@ -30,6 +30,7 @@ LOCATIONS = {
     "RESTIC_BACKEND": "SFTP",
     "RESTIC_SFTP_SERVER": "",
     "RESTIC_S3_BUCKET": "",
+    "RESTIC_S3_ENDPOINT": "",
 }
 #: With images, oned refuses any other text for it, even NO for none. Each VM disk has a copy.
 _THIN = "LVM_THIN_ENABLE"

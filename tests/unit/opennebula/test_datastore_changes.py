@@ -66,3 +66,14 @@ def test_a_server_can_get_another_name_but_not_be_replaced(cloud):
     assert cloud.done("datastore", name="default", template={"RSYNC_HOST": "localhost"})["changed"]
     message = cloud.fails("datastore", name="default", template={"RSYNC_HOST": "127.0.0.2"})
     assert "from localhost to 127.0.0.2 would strand image 0" in message
+
+
+def test_backups_keep_the_password_that_opens_them(cloud):
+    old = {"RESTIC_PASSWORD": "first-word"}
+    cloud.done("datastore", name="default", template=old)
+    add_image(cloud)
+    assert not cloud.done("datastore", name="default", template=old)["changed"]
+    message = cloud.fails("datastore", name="default", template={"RESTIC_PASSWORD": "second-word"})
+    assert "only its present RESTIC_PASSWORD opens" in message
+    assert "-word" not in message
+    assert cloud.attributes("datastore", "default")["RESTIC_PASSWORD"] == "first-word"

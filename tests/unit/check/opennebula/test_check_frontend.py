@@ -52,7 +52,7 @@ def test_a_setting_that_cannot_be_written(tmp_path: Path, setting: str, problem:
         ("GRPC_PORT: 2635", "oned 7.0 does not read GRPC_PORT"),
         ("DEFAULT_AUTH: ldap", "b2ct configures no server for ldap"),
         ("VNC_PORTS: {START: 40000}", "opens only the ports 5900-32767"),
-        ("ONE_KEY: '{{ vault_key }}'", "settings take no variables"),
+        ("HOSTNAME: '{{ vault_key }}'", "settings take no variables"),
         ("RAFT: {LIMIT_PURGE: 1}", "has no effect"),
         ("IM_MAD: {NAME: kvm}", "edit /etc/one/monitord.conf"),
         ("ONEGATE_ENDPOINT: 'http://10.20.0.11:5030'", "remove it to use https://10.20.0.11,"),
@@ -134,3 +134,11 @@ def test_front_ends_that_never_take_over(tmp_path: Path) -> None:
     assert one.startswith("nodes.node1.roles: OpenNebula runs on control1 only: on node1")
     (one,) = idle(PAIR.replace("ha:\n", "ha:\n  nodes: [control1, control2]\n") + third)
     assert "runs on control1 or control2 only: on control3 it is installed but stopped" in one
+
+
+def test_another_script_folder_or_key_gets_a_warning(tmp_path):
+    assert advice(tmp_path, "settings: {SCRIPTS_REMOTE_DIR: /var/tmp/one/}") == []
+    folder, key = advice(tmp_path, "settings: {SCRIPTS_REMOTE_DIR: /srv/one, ONE_KEY: hidden}")
+    assert "work only with /var/tmp/one" in folder
+    assert "stored secrets are unreadable" in key
+    assert "hidden" not in key
