@@ -64,6 +64,11 @@ class Cloud(StorageLab):
         assert done.returncode == 0, f"b2ct {command} has failed"
         return done.stdout + done.stderr
 
+    def backup(self) -> str:
+        """Back the site up, the first time into a new repository, and return the report."""
+        options = () if (self.folder / "backups").exists() else ("--init",)
+        return self.b2ct("backup", *options)
+
     def front_end(self) -> str:
         """Return the node on which oned runs."""
         controls = self.model.with_role(Role.CONTROL)

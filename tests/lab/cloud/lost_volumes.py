@@ -17,7 +17,7 @@ def restore_volumes(cloud: Cloud, vm: Vm) -> None:
         with vm.writing():
             vm.await_records()
         vm.act("undeploy-hard", UNDEPLOYED)
-        report = cloud.b2ct("backup", *(() if (cloud.folder / "backups").exists() else ("--init",)))
+        report = cloud.backup()
         assert "not saved" not in report
         _lose_and_restore(cloud, vm, image)
         vm.act("resume", RUNNING)

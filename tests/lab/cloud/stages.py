@@ -75,7 +75,7 @@ def test_deploy(cloud: Cloud) -> None:
 
 def test_verify(cloud: Cloud) -> None:
     cloud.await_hosts()
-    cloud.b2ct("backup", *(() if (cloud.folder / "backups").exists() else ("--init",)))
+    cloud.backup()
     report = cloud.b2ct("verify")
     # A skipped check would be accepted, too.
     assert any(line.split()[:2] == ["ok", "vm:"] for line in report.splitlines())
