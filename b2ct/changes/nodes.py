@@ -131,6 +131,7 @@ def _wanted(site: Site, target: Target) -> dict[str, Any]:
     for (group, option), keys in _MAPPINGS.items():
         if group in target.groups and target.unknown.isdisjoint(keys.values()):
             wanted[option] = {key: variables.get(name) for key, name in keys.items()}
+    wanted["without_sbd"] = "cluster" in target.groups and "sbd" not in target.groups
     if variables.get("mariadb_galera"):
         wanted["galera_name"] = variables.get("mariadb_galera_name")
     settings = variables.get("opennebula_frontend_settings")

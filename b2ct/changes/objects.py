@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any, Final
 from xml.etree.ElementTree import Element
 
 from b2ct.changes.nodes import Nodes
-from b2ct.derived.cloud_resolved import NAT_BRIDGE, nat_network
+from b2ct.derived.cloud_resolved import nat_network
 from b2ct.derived.datastores import datastores
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
 from b2ct.model.clusters.ceph import CONFIGURATION
 from b2ct.node.lists import MOST_LISTED, numbered, short_list
+from b2ct.node.network_drivers import NAT_BRIDGE
 from b2ct.node.programs.deployed.rules import Edit
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.frontend import Frontend
@@ -142,6 +143,17 @@ def _networks(pools: Pools, variables: Variables, new_vlans: set[str]) -> Iterat
         yield Edit(setting, refusal.old, refusal.new, used_by, explanation)
 
 
+def _lease_holders(pools: Pools) -> dict[Element, set[int]]:
+    """Return the IDs of the VMs on each network, with those on its reservations."""
+    networks = pools.every("network")
+    holders: dict[Element, set[int]] = {}
+    for network in networks.values():
+        parent = networks.get(number_of(network, "PARENT_NETWORK_ID"), network)
+        vms = {number_of(lease, "VM") for lease in network.findall("AR_POOL/AR/LEASES/LEASE")}
+        holders.setdefault(parent, set()).update(vms - {-1})
+    return holders
+
+
 def _nat(site: Site, pools: Pools, variables: Variables) -> Iterator[Edit]:
     """Running VMs keep their route to the gateway, which b2ct would stop or renumber."""
     nat = nat_network(site)
@@ -149,9 +161,8 @@ def _nat(site: Site, pools: Pools, variables: Variables) -> Iterator[Edit]:
     for wanted in variables.get("opennebula_objects_networks", ()):
         existing = pools.find("network", wanted["name"], wanted.get("owner") or "")
         gateways[existing] = wanted.get("attributes", {}).get("GATEWAY")
-    for network in pools.every("network").values():
-        holders = {number_of(lease, "VM") for lease in network.findall("AR_POOL/AR/LEASES/LEASE")}
-        vms = numbered("VM", holders - {-1})
+    for network, holders in _lease_holders(pools).items():
+        vms = numbered("VM", holders)
         if text_of(network, "BRIDGE") != NAT_BRIDGE or not vms:
             continue
         name = printable(text_of(network, "NAME"))

@@ -9,9 +9,8 @@ from b2ct.model.networks.network import Network
 from b2ct.model.opennebula.cloud import CloudNetwork, CloudRange
 from b2ct.model.site import Site
 from b2ct.model.types import Role
+from b2ct.node.network_drivers import NAT_BRIDGE
 
-#: The bridge for a network with ``nat`` on all nodes.
-NAT_BRIDGE: Final = "br-vms"
 #: What VXLAN adds to a packet.
 VXLAN_BYTES: Final = 50
 

@@ -11,13 +11,14 @@ from ipaddress import (
 )
 from typing import Final
 
-from b2ct.derived.cloud_resolved import NAT_BRIDGE, address_ranges, nat_network, virtual_networks
+from b2ct.derived.cloud_resolved import address_ranges, nat_network, virtual_networks
 from b2ct.derived.equipment import equipment, ipv4
 from b2ct.derived.once import once
 from b2ct.derived.wiring import Wiring, wirings
 from b2ct.model.resolved import ResolvedNode
 from b2ct.model.site import Site
 from b2ct.model.types import Role
+from b2ct.node.network_drivers import NAT_BRIDGE
 
 #: What is not the internet: this host, private (RFC 1918), shared (RFC 6598), link-local,
 #: for benchmarks (RFC 2544), multicast and reserved.

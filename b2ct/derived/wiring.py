@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
 from b2ct.derived.cloud_resolved import (
-    NAT_BRIDGE,
     VXLAN_BYTES,
     bridge_of,
     guest_mtu,
@@ -27,7 +26,7 @@ from b2ct.model.ports import ONE_VXLAN_PORT
 from b2ct.model.resolved import Link
 from b2ct.model.site import Site
 from b2ct.model.types import Role
-from b2ct.node.network_drivers import BRIDGING
+from b2ct.node.network_drivers import BRIDGING, NAT_BRIDGE
 
 KEEP_BRIDGE: Final = "keep_empty_bridge"
 #: ``vlan_mtu`` and ``vxlan_mtu`` of OpenNebulaNetwork.conf, and the MTU of a guest that gets none.

@@ -15,6 +15,7 @@ description:
 options:
   hostname: {description: The host name., type: str}
   groups: {description: The host's groups in a site's inventory., type: list, elements: str}
+  nat: {description: Whether the host is in the NAT network of VMs., type: bool}
   pair_engine: {description: C(heartbeat) or C(pacemaker)., type: str}
   pair_links: {description: As C(pair_heartbeat_links)., type: list, elements: dict}
   pair_volumes: {description: As C(pair_heartbeat_volumes)., type: list, elements: dict}
@@ -70,6 +71,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.programs.deployed.
 _OPTIONS: dict[str, Any] = {
     "hostname": {"type": "str"},
     "groups": {"type": "list", "elements": "str"},
+    "nat": {"type": "bool"},
     "pair_engine": {"type": "str"},
     "pair_links": {"type": "list", "elements": "dict"},
     "pair_volumes": {"type": "list", "elements": "dict"},

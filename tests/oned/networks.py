@@ -145,12 +145,13 @@ def vn_xml(world: World, one: Any, extended: bool = True) -> str:
         used = sum(card["AR_ID"] == part["AR_ID"] for _, card in taken)
         shown = part | ({"NEXT_INDEX": str(used)} if world.release >= (7, 4) else {})
         ranges += _range_xml(shown, taken) if extended else at.vector_xml("AR", shown)
+    parent = _optional("PARENT_NETWORK_ID", str(one.get("parent", "")))
     origin = "<TEMPLATE_ID/>" if world.release >= (7, 4) else ""
     return (
         f"<VNET>{world.head(one)}{world.permissions(one)}{world.ids('CLUSTERS', one['clusters'])}"
         f"{at.cdata('BRIDGE', at.get(template, 'BRIDGE'))}"
         f"{at.cdata('BRIDGE_TYPE', one['bridge_type'])}{at.cdata('STATE', str(state))}"
-        f"{at.cdata('PREV_STATE', str(state))}<PARENT_NETWORK_ID/>{origin}"
+        f"{at.cdata('PREV_STATE', str(state))}{parent}{origin}"
         f"{_optional('VN_MAD', at.get(template, 'VN_MAD'))}"
         f"{_optional('PHYDEV', at.get(template, 'PHYDEV'))}{_optional('VLAN_ID', vlan)}"
         f"{_optional('OUTER_VLAN_ID', at.get(template, 'OUTER_VLAN_ID'))}"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from b2ct.check.networks.virtual_networks import path_of
 from b2ct.check.report import Report, short_list
-from b2ct.derived.cloud_resolved import NAT_BRIDGE
 from b2ct.derived.vlans import TRUNK_ATTRIBUTES, guest_vlans, pci_nics
 from b2ct.derived.wiring import wirings
 from b2ct.model.opennebula.cloud import FILTERING, VXLAN
+from b2ct.node.network_drivers import NAT_BRIDGE
 
 
 def trunks(report: Report) -> None:

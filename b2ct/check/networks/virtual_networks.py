@@ -7,7 +7,7 @@ from typing import Final
 
 from b2ct.check.named import report_missing
 from b2ct.check.report import Report, short_list
-from b2ct.derived.cloud_resolved import NAT_BRIDGE, VXLAN_BYTES, nat_network
+from b2ct.derived.cloud_resolved import VXLAN_BYTES, nat_network
 from b2ct.derived.interfaces import Interface, Layer
 from b2ct.derived.vlans import reserved_ids, vxlan_ids
 from b2ct.derived.wiring import (
@@ -23,7 +23,7 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
 from b2ct.model.opennebula.cloud import FILTERING, VLAN, VXLAN
 from b2ct.model.resolved import LONGEST_NAME
-from b2ct.node.network_drivers import BRIDGING
+from b2ct.node.network_drivers import BRIDGING, NAT_BRIDGE
 from b2ct.text.suggest import did_you_mean
 
 _SECTION: Final[YamlPath] = ("opennebula", "virtual_networks")

@@ -8,7 +8,7 @@ from ipaddress import IPv4Interface, IPv4Network
 from typing import Any
 
 from b2ct.derived.abroad import SITES_DEVICE, gateways, sites_nodes
-from b2ct.derived.cloud_resolved import NAT_BRIDGE, nat_network
+from b2ct.derived.cloud_resolved import nat_network
 from b2ct.derived.equipment import Endpoint, endpoint, ipv4
 from b2ct.derived.lvs_resolved import balanced_services
 from b2ct.derived.once import once
@@ -21,6 +21,7 @@ from b2ct.model import Link, ResolvedNode, Role, Site
 from b2ct.model.opennebula.cloud import VXLAN
 from b2ct.model.ports import VXLAN_PORT
 from b2ct.model.service import Ports
+from b2ct.node.network_drivers import NAT_BRIDGE
 
 
 @once

@@ -78,7 +78,10 @@ def test_dlm_learns_of_fencing(host: Host, variables: Mapping[str, Any]) -> None
     if not variables["cluster_locks"]:
         pytest.skip("this cluster shares no file system")
     pattern = r"libstonithd\.so\.[0-9]+"
-    for library in host.run("grep -aoE %s /usr/sbin/dlm_stonith", pattern).stdout.split():
+    libraries = host.run("grep -aoE %s /usr/sbin/dlm_stonith", pattern).stdout.split()
+    if not libraries:
+        pytest.skip("/usr/sbin/dlm_stonith is missing, or names no library of Pacemaker")
+    for library in libraries:
         loaded = host.run("python3 -Ic %s", f"import ctypes; ctypes.CDLL({library!r})")
         assert loaded.rc == 0, (
             f"dlm_stonith cannot load {library}, so GFS2 would hang while a member is dead:"

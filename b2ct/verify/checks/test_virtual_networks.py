@@ -41,7 +41,12 @@ for name, owner in json.loads(words[0]).items():
         "clusters": [part.text for part in network.findall("CLUSTERS/ID")],
     }
 cards = [
-    [vm.findtext("ID"), *map(card.findtext, ("NETWORK_ID", "VN_MAD", "BRIDGE"))]
+    [
+        vm.findtext("ID"),
+        card.findtext("PARENT_NETWORK_ID") or card.findtext("NETWORK_ID"),
+        card.findtext("VN_MAD"),
+        card.findtext("BRIDGE"),
+    ]
     for vm in every("one.vmpool.infoextended")
     for card in vm.findall("TEMPLATE/NIC")
 ]

@@ -4,3 +4,5 @@
 BRIDGING = ("fw", "bridge")
 #: Networks in oned can also have the driver ebtables of OpenNebula 6.10.
 UNTAGGED = (*BRIDGING, "ebtables")
+#: The bridge of the network with ``nat: true``.
+NAT_BRIDGE = "br-vms"

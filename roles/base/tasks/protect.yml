@@ -3,6 +3,7 @@
   b2ct.cloud.deployed:
     hostname: "{{ base_hostname }}"
     groups: "{{ __base_groups if __base_of_site else omit }}"
+    nat: "{{ 'vm_network' in __base_groups if __base_of_site else omit }}"
     pair_links: "{{ pair_heartbeat_links | default(omit, true) }}"
   register: __base_deployed
   failed_when: false  # with any_errors_fatal here, an unreachable node would end the run, too

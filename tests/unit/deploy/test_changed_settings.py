@@ -9,7 +9,7 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_files
 
 from b2ct.deploy.run import Outcome, Runner
-from b2ct.derived.cloud_resolved import NAT_BRIDGE
+from b2ct.node.network_drivers import NAT_BRIDGE
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.oned import Oned
 from tests.oned.stage import Stage
@@ -442,6 +442,18 @@ def test_only_a_lost_sbd_disk_is_replaced_without_consent(with_sbd, refusal):
     assert not refusal(with_sbd)
 
 
+def test_sbd_is_disabled_before_its_section_is_removed(with_sbd, refusal):
+    units = with_sbd.node("node1").write("etc/systemd/system/sbd.service.d/b2ct.conf").parents[1]
+    link = units / "corosync.service.requires/sbd.service"
+    link.parent.mkdir()
+    link.symlink_to("/lib/systemd/system/sbd.service")
+    assert not refusal(with_sbd)
+    with_sbd.data = pair_site()
+    assert "in use by the enabled SBD on node1; deploy needs --consent" in refusal(with_sbd)
+    link.unlink()
+    assert not refusal(with_sbd)
+
+
 def test_a_range_is_replaced_only_without_leases(small, cloud, refusal):
     ranges = [{"type": "IP4", "ip": "10.20.0.200", "size": 50}]
     cloud.done("network", name="service", vn_mad="fw", bridge="br-service", address_ranges=ranges)
@@ -549,6 +561,20 @@ def test_a_new_gateway_behind_nat_needs_consent_while_vms_have_leases(small, clo
     assert not refusal(small, "--consent")
     small.edit("networks.vms.ipv4.gateway", "10.9.0.1")
     assert not refusal(small)
+
+
+def test_a_vm_on_a_reservation_uses_the_gateway_of_its_parent(small, cloud, refusal):
+    ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.2", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
+    ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
+    network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": "10.9.0.1"}}
+    for name in ("vms", "reserved"):
+        cloud.done("network", name=name, address_ranges=ranges, **network)
+    cloud.stage.world.get("vn", 1)["parent"] = 0
+    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=1]")
+    unit = "etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service"
+    small.node("control1").write(unit)
+    small.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
+    assert "to 10.9.0.2, but the old value is in use by VM 0" in refusal(small)
 
 
 def test_the_gateway_of_a_users_network_with_the_same_name_is_not_compared(small, cloud, refusal):

@@ -257,3 +257,16 @@ def test_a_peer_without_python_outside_the_run_stops_no_director(site):
     marks = guard("lvs", "lvs1", {"debug": {"msg": "{{ __lvs_services }}"}})
     output = play(deployed, {"hosts": "lvs1", "tasks": [turn]}, marks, limit="lvs1")
     assert "WENT ON" in output, output
+
+
+def test_nat_stays_while_vms_run_behind_it(site):
+    deployed = DeployedSite(site, small_site()).deploy()
+    node = deployed.node("node1")
+    node.write("etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service")
+    node.write("sys/class/net/br-vms/brif/one-7-0")
+    output = play(deployed, guard("base", "all"))
+    assert "nat changes from true to false, but the old value is in use by VM 7" in output
+    assert "WENT ON" not in output
+    ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.1", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
+    deployed.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
+    assert "WENT ON" in play(deployed, guard("base", "all"))

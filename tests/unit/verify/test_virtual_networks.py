@@ -77,3 +77,13 @@ def test_vms_at_risk_are_found_on_a_network_that_does_not_filter(cloud: Cloud) -
     assert "vms puts bond0 into its bridge" in text
     assert "the VMs 0 have an earlier driver or bridge of vms" in text
     assert [check.outcome for check in checks.checks].count(verify.Outcome.SKIPPED) == 2
+
+
+def test_an_unfiltered_vm_on_a_reservation_is_found(cloud: Cloud) -> None:
+    addresses = "AR=[TYPE=IP4,IP=10.9.0.1,SIZE=2]"
+    cloud.call("one.vn.allocate", f"NAME=reserved\nVN_MAD=bridge\nBRIDGE=br0\n{addresses}", -1)
+    # The simulator has no reservations. oned marks their NICs like this (VirtualNetwork.cc).
+    nic = "NIC=[NETWORK_ID=1,PARENT_NETWORK_ID=0]"
+    cloud.call("one.vm.allocate", f"NAME=old\nCPU=1\nMEMORY=64\n{nic}", True)
+    cloud.call("one.vn.update", 0, "VN_MAD=fw", 1)
+    assert "do not apply to the VMs 0: " in " ".join(verify.text(checked(cloud)).split())

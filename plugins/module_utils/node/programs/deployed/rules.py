@@ -6,12 +6,12 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
+from ...network_drivers import NAT_BRIDGE
 from . import numbers, state
 
 PROCEDURES = "docs/how-to/change-a-fixed-setting.md"
 #: In the path of a setting, the name of this node.
 THIS_NODE = "NODE"
-_NAT_BRIDGE = "br-vms"
 _PAIR = "the running HA pair"
 _CLUSTER = "the running cluster"
 
@@ -69,10 +69,17 @@ def _groups(groups: "list[str]") -> "Iterator[Edit]":
     if "control" not in groups and state.runs_oned():
         yield Edit(("nodes", THIS_NODE, "roles"), "control", "other roles", "oned")
     if state.has_nat() and {"control", "hypervisor"}.isdisjoint(groups):
-        vms = state.bridged_vms(_NAT_BRIDGE)
+        vms = state.bridged_vms(NAT_BRIDGE)
         if vms:
             edit = Edit(("nodes", THIS_NODE, "roles"), "hypervisor", "other roles", vms)
             yield edit._replace(remedy="it would leave the NAT network, so drain it first")
+
+
+def _nat(is_wanted: bool) -> "Iterator[Edit]":
+    """For plain Ansible. ``b2ct deploy`` asks oned, which also knows the VMs that are off."""
+    vms = state.bridged_vms(NAT_BRIDGE)
+    if vms and state.has_nat() and not is_wanted:
+        yield Edit(("networks", "NAME", "nat"), "true", "false", vms)
 
 
 def _interfaces(interfaces: "list[dict[str, Any]]") -> "Iterator[Edit]":
@@ -203,6 +210,7 @@ def _nfs_mounts(mounts: "list[dict[str, str]]") -> "Iterator[Edit]":
 BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
     "hostname": _hostname,
     "groups": _groups,
+    "nat": _nat,
     "interfaces": _interfaces,
     "pair_engine": _pair_engine,
     "pair_links": _heartbeat_links,

@@ -60,6 +60,14 @@ def _sbd(sbd: "dict[str, Any]") -> "Iterator[Edit]":
             yield _dropped(("cluster", "sbd", "disks"), device, "the running SBD")
 
 
+def _without_sbd(is_without: bool) -> "Iterator[Edit]":
+    """SBD's disks would lose their multipath names, and Corosync does not start without SBD."""
+    is_ours = state.at("/etc/systemd/system/sbd.service.d/b2ct.conf").exists()
+    is_required = state.at("/etc/systemd/system/corosync.service.requires/sbd.service").is_symlink()
+    if is_without and is_ours and is_required:
+        yield Edit(("cluster", "sbd", "disks"), "a list of disks", "none", "the enabled SBD")
+
+
 def _sbd_timeouts(sbd: "dict[str, Any]", disk: str, header: str) -> "Iterator[Edit]":
     mark = "SBD " + state.first_match(r"^UUID\s*:\s*(\S+)", header)
     if not state.runs("sbd") and sbd["erase"].get(disk, "").startswith(mark):
@@ -91,5 +99,6 @@ def _ceph(ceph: "dict[str, Any]") -> "Iterator[Edit]":
 BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
     "san_luns": _san_luns,
     "sbd": _sbd,
+    "without_sbd": _without_sbd,
     "ceph": _ceph,
 }
