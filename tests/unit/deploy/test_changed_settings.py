@@ -123,6 +123,26 @@ def test_heartbeat_needs_one_link_that_stays(site, refusal):
     assert "ha.links changes from eno2 to eno1" in refusal(deployed)
 
 
+@pytest.mark.parametrize(
+    ("setting", "value", "expected"),
+    [
+        ("nodes.control1.attach.replica.bridge", "br-new", "eno2 to br-new"),
+        ("networks.replica.vlan", 7, "eno2 to eno2.7"),
+        ("nodes.control2.addresses.replica", "10.21.0.99", "10.21.0.12 to 10.21.0.99"),
+    ],
+)
+def test_the_only_link_of_heartbeat_changes_once_the_peer_has_stopped(
+    site, refusal, setting, value, expected
+):
+    deployed = DeployedSite(site, pair_site())
+    deployed.edit("ha.links", ["replica"])
+    deployed.deploy().edit(setting, value)
+    assert f"ha.links changes from {expected}" in refusal(deployed)
+    (deployed.node("control2").root / "proc/7/comm").unlink()
+    add_program(deployed.node("control1"), "cl_status", '[ "$2" = control2 ] && echo dead')
+    assert not refusal(deployed)
+
+
 def test_the_domain_is_fixed_only_where_drbd_knows_it(site, refusal):
     deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
     deployed.edit("site.domain", "new.example.org")

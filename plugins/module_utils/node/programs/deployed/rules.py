@@ -92,12 +92,15 @@ def _interfaces(interfaces: "list[dict[str, Any]]") -> "Iterator[Edit]":
 
 
 def _heartbeat_links(links: "list[dict[str, str]]") -> "Iterator[Edit]":
-    old = re.findall(r"^ucast (\S+) (\S+)", state.heartbeat_conf(), re.MULTILINE)
-    interfaces = [link["interface"] for link in links]
-    peers = [link["peer"] for link in links]
-    stays = any(interface in interfaces or peer in peers for interface, peer in old)
-    if old and not stays:
-        yield Edit(("ha", "links"), ", ".join(dict(old)), ", ".join(interfaces), _PAIR)
+    """Heartbeat is bound to its interfaces, and the firewall admits only the peer's new address."""
+    old = dict(re.findall(r"^ucast (\S+) (\S+)", state.heartbeat_conf(), re.MULTILINE))
+    new = {link["interface"]: link["peer"] for link in links}
+    if not old or old.items() & new.items() or state.is_heartbeat_alone():
+        return
+    if old.keys() == new.keys():
+        yield Edit(("ha", "links"), ", ".join(old.values()), ", ".join(new.values()), _PAIR)
+    else:
+        yield Edit(("ha", "links"), ", ".join(old), ", ".join(new), _PAIR)
 
 
 def _pair_volumes(volumes: "list[dict[str, str]]") -> "Iterator[Edit]":

@@ -178,6 +178,12 @@ def heartbeat_conf() -> str:
     return text if "external/b2ct" in text and runs("heartbeat") else ""
 
 
+def is_heartbeat_alone() -> bool:
+    """Whether Heartbeat knows that the other node has stopped."""
+    nodes = re.findall(r"(?m)^node (\S+)", heartbeat_conf())
+    return any(output("cl_status", "nodestatus", node)[1].strip() == "dead" for node in nodes)
+
+
 def corosync_conf() -> str:
     """Return corosync.conf, if it is b2ct's and Corosync runs."""
     text = read("/etc/corosync/corosync.conf")
