@@ -26,7 +26,7 @@ _COROSYNC: Final = {"cluster_name": "cluster_name", "cluster_members": "cluster_
 _OPTIONS: Final = {
     "all": {"hostname": "base_hostname", "interfaces": "network_interfaces"},
     "control": {"db_backend": "opennebula_frontend_db_backend"},
-    "ha": {"drbd_resources": "drbd_resources"},
+    "ha": {"drbd_nodes": "drbd_nodes", "drbd_resources": "drbd_resources"},
     "cluster": _COROSYNC,
     "pair_pacemaker": {"pair_volumes": "pair_pacemaker_volumes", **_COROSYNC},
     "pair_heartbeat": {

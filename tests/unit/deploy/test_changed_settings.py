@@ -143,6 +143,26 @@ def test_the_only_link_of_heartbeat_changes_once_the_peer_has_stopped(
     assert not refusal(deployed)
 
 
+@pytest.mark.parametrize("engine", ["heartbeat", "pacemaker"])
+def test_a_running_pair_gets_no_other_node(site, refusal, engine):
+    deployed = DeployedSite(site, pair_site(engine)).deploy()
+    deployed.rename("control2", "control3")
+    deployed.edit("nodes.control3.addresses", {"service": "10.20.0.13", "replica": "10.21.0.13"})
+    assert "ha.nodes changes from control1, control2 to control1, control3" in refusal(deployed)
+    deployed.stop_clusters()
+    assert not refusal(deployed)
+
+
+def test_a_member_is_deleted_from_the_site_once_it_has_left_the_cluster(site, refusal):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.rename("node2", "node3")
+    deployed.edit("nodes.node3.addresses.service", "10.20.0.23")
+    add_program(deployed.node("node1"), "crm_node", "echo node1 node2")
+    assert "cluster.nodes changes from a list with node2 to one without it" in refusal(deployed)
+    add_program(deployed.node("node1"), "crm_node", "echo node1")
+    assert not refusal(deployed)
+
+
 def test_the_domain_is_fixed_only_where_drbd_knows_it(site, refusal):
     deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
     deployed.edit("site.domain", "new.example.org")

@@ -80,6 +80,14 @@ def test_a_refusal_ends_the_run_on_all_nodes(site, role, hosts, setting, value):
     assert "WENT ON" not in output
 
 
+def test_the_firewall_of_a_pair_is_not_written_for_another_node(site):
+    deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
+    deployed.rename("control2", "control3")
+    output = play(deployed, guard("base", "control1"))
+    assert "ha.nodes changes from" in output
+    assert "WENT ON" not in output
+
+
 @pytest.mark.parametrize("engine", ["heartbeat", "pacemaker"])
 def test_reordered_volumes_and_nodes_keep_their_numbers(site, scratch, engine):
     deployed = DeployedSite(site, pair_site(engine)).deploy()

@@ -112,6 +112,14 @@ def _pair_volumes(volumes: "list[dict[str, str]]") -> "Iterator[Edit]":
                 yield Edit(("ha", "volumes", name, key), old, volume[key], _PAIR)
 
 
+def _drbd_nodes(nodes: "list[dict[str, str]]") -> "Iterator[Edit]":
+    """A node that is no longer in site.yml is not asked, but would fence this one."""
+    old = set(re.findall(r"(?m)^\s+on ([^\s.]+)\S* \{", state.read("/etc/drbd.d/*.res")))
+    new = {node["name"].partition(".")[0] for node in nodes}
+    if old and new - old and state.pair_engine():
+        yield Edit(("ha", "nodes"), ", ".join(sorted(old)), ", ".join(sorted(new)), _PAIR)
+
+
 def _drbd_resources(resources: "list[dict[str, Any]]") -> "Iterator[Edit]":
     """The firewall opens only the ports of the wanted minors."""
     wanted = {resource["name"]: int(resource["minor"]) for resource in resources}
@@ -140,6 +148,17 @@ def _cluster_members(members: "dict[str, Any]") -> "Iterator[Edit]":
     if state.corosync_conf() and old[: len(new)] != new[: len(old)]:
         section = "ha" if state.pair_engine() == "pacemaker" else "cluster"
         yield Edit((section, "links"), ", ".join(old), ", ".join(new), _CLUSTER)
+    yield from _dropped_members(members)
+
+
+def _dropped_members(members: "dict[str, Any]") -> "Iterator[Edit]":
+    """A member that still runs would be split off, and either side may fence the other."""
+    dropped = state.corosync_members().keys() - members.keys()
+    if not dropped or not state.corosync_conf() or state.pair_engine() == "pacemaker":
+        return
+    _, joined = state.output("crm_node", "--partition")
+    for name in sorted(dropped.intersection(joined.split())):
+        yield Edit(("cluster", "nodes"), f"a list with {name}", "one without it", _CLUSTER)
 
 
 def _san(new: "dict[str, str]") -> "Iterator[Edit]":
@@ -218,6 +237,7 @@ BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
     "pair_engine": _pair_engine,
     "pair_links": _heartbeat_links,
     "pair_volumes": _pair_volumes,
+    "drbd_nodes": _drbd_nodes,
     "drbd_resources": _drbd_resources,
     "cluster_name": _cluster_name,
     "cluster_members": _cluster_members,
