@@ -163,6 +163,21 @@ def test_a_member_is_deleted_from_the_site_once_it_has_left_the_cluster(site, re
     assert not refusal(deployed)
 
 
+@pytest.mark.parametrize("engine", ["heartbeat", "pacemaker"])
+def test_a_volume_with_images_stays_in_the_pair(site, refusal, engine):
+    deployed = DeployedSite(site, pair_site(engine))
+    for volume, mount in (("stores", STORES), ("own", "/srv/own")):
+        deployed.edit(f"ha.volumes.{volume}.mount", mount)
+        for name in ("control1", "control2"):
+            deployed.edit(f"nodes.{name}.volumes.{volume}", {"purpose": "drbd", "size": "1GiB"})
+    front = deployed.deploy().node("control1")
+    front.write("srv/own/notes")
+    deployed.data = pair_site(engine)
+    assert "ha.volumes changes from a list with stores to one without it" in refusal(deployed)
+    shutil.rmtree(front.root / f".{STORES}/1")
+    assert not refusal(deployed)
+
+
 def test_the_domain_is_fixed_only_where_drbd_knows_it(site, refusal):
     deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
     deployed.edit("site.domain", "new.example.org")

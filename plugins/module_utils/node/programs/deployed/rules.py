@@ -14,6 +14,7 @@ PROCEDURES = "docs/how-to/change-a-fixed-setting.md"
 THIS_NODE = "NODE"
 _PAIR = "the running HA pair"
 _CLUSTER = "the running cluster"
+_CLOUD_FOLDERS = ("/var/lib/one/", "/var/lib/mysql/")
 
 
 class Edit(NamedTuple):
@@ -110,6 +111,11 @@ def _pair_volumes(volumes: "list[dict[str, str]]") -> "Iterator[Edit]":
         for key, old in zip(("mount", "filesystem"), deployed.get(name, ())):
             if old != volume[key]:
                 yield Edit(("ha", "volumes", name, key), old, volume[key], _PAIR)
+    for name in sorted(deployed.keys() - {volume["resource"] for volume in volumes}):
+        mount, _ = deployed[name]
+        if f"{mount}/".startswith(_CLOUD_FOLDERS) and not state.is_empty(mount):
+            used_by = f"the files in {mount}"
+            yield Edit(("ha", "volumes"), f"a list with {name}", "one without it", used_by)
 
 
 def _drbd_nodes(nodes: "list[dict[str, str]]") -> "Iterator[Edit]":
