@@ -65,6 +65,7 @@ class NodeState(BaseModel, frozen=True):
     etc_hosts: dict[str, str]
     vms: str
     has_nat: bool
+    nat_gateway: str
     vlans: frozenset[str] | None
 
 

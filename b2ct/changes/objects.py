@@ -61,7 +61,7 @@ def _edits_on(nodes: Nodes, name: str) -> Iterator[Edit]:
     yield from _images(pools, variables)
     yield from _networks(pools, variables, _new_vlans(nodes))
     if nodes.states[name].has_nat:
-        yield from _nat(nodes.site, pools, variables)
+        yield from _nat(nodes.site, pools, variables, nodes.states[name].nat_gateway)
     if variables.get("opennebula_objects_whole_site"):
         yield from _replaced_ranges(pools, variables)
     if variables.get("opennebula_objects_datastores"):
@@ -154,7 +154,7 @@ def _lease_holders(pools: Pools) -> dict[Element, set[int]]:
     return holders
 
 
-def _nat(site: Site, pools: Pools, variables: Variables) -> Iterator[Edit]:
+def _nat(site: Site, pools: Pools, variables: Variables, deployed_gateway: str) -> Iterator[Edit]:
     """Running VMs keep their route to the gateway, which b2ct would stop or renumber."""
     nat = nat_network(site)
     gateways = {}
@@ -168,6 +168,8 @@ def _nat(site: Site, pools: Pools, variables: Variables) -> Iterator[Edit]:
         name = printable(text_of(network, "NAME"))
         old = printable(text_of(network, "TEMPLATE/GATEWAY"))
         new = gateways.get(network)
+        if network not in gateways and old == deployed_gateway:  # site.yml has replaced it
+            new = variables.get("vm_network_gateway", "").partition("/")[0]
         if nat is None:
             yield Edit(("networks", name, "nat"), "true", "false", vms)
         elif old and new and old != new:

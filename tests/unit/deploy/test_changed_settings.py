@@ -618,6 +618,22 @@ def test_a_new_gateway_behind_nat_needs_consent_while_vms_have_leases(small, clo
     assert not refusal(small)
 
 
+def test_replacing_the_nat_network_needs_consent_while_vms_use_its_gateway(small, cloud, refusal):
+    ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]
+    network = {"vn_mad": "fw", "bridge": NAT_BRIDGE, "template": {"GATEWAY": "10.9.0.1"}}
+    cloud.done("network", name="vms", address_ranges=ranges, **network)
+    cloud.stage.machine("node1", more="NIC=[NETWORK_ID=0]")
+    front = small.node("control1")
+    front.write("etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service")
+    unit = "etc/systemd/system/b2ct-vm-gateway.service"
+    front.write(unit, render("vm_network", unit, {"vm_network_gateway": "10.9.0.1/24"}))
+    ipv4 = {"subnet": "10.8.0.0/16", "gateway": "10.8.0.1", "vm_ranges": ["10.8.0.10-10.8.9.20"]}
+    small.edit("networks.larger", {"purpose": "private", "nat": True, "ipv4": ipv4})
+    assert "from 10.9.0.1 to 10.8.0.1, but the old value is in use by VM 0" in refusal(small)
+    front.write(unit, render("vm_network", unit, {"vm_network_gateway": "10.8.0.1/16"}))
+    assert not refusal(small)
+
+
 def test_a_vm_on_a_reservation_uses_the_gateway_of_its_parent(small, cloud, refusal):
     ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.2", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
     ranges = [{"type": "IP4", "ip": "10.9.0.10", "size": 11}]

@@ -31,6 +31,7 @@ def compare(wanted: "dict[str, Any]") -> "dict[str, Any]":
         "used_homes": state.used_homes() if "batch" in groups or state.exports_homes() else [],
         "database_server": state.database_server(),
         "has_nat": state.has_nat(),
+        "nat_gateway": state.nat_gateway(),
         "vlans": state.vlans(),
         "has_drbd_data": state.has_drbd_data(wanted.get("drbd_resources") or []),
         "etc_hosts": state.etc_hosts() if state.has_cloud() else {},

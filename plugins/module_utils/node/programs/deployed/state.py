@@ -110,6 +110,12 @@ def has_nat() -> bool:
     return at("/etc/systemd/system/multi-user.target.wants/b2ct-vm-network.service").exists()
 
 
+def nat_gateway() -> str:
+    """Return the address that this node has as the gateway of the NAT network, if any."""
+    unit = read("/etc/systemd/system/b2ct-vm-gateway.service")
+    return first_match(r"^ExecStart=\S+ address \w+ ([\d.]+)/", unit)
+
+
 def hostname() -> str:
     """Return the kernel's host name."""
     return read("/proc/sys/kernel/hostname").strip()
