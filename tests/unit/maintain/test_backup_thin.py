@@ -217,6 +217,38 @@ def test_a_failed_restore_leaves_nothing_and_the_next_one_succeeds(group, restor
     assert set(restorer.extensions) == ({f"--size={11 * MIB}b"} if has_pool else set())
 
 
+def test_a_pool_that_is_too_full_for_a_volume_does_not_stay_active(group, restorer, monkeypatch):
+    group.add_pool({})
+    lvm = thin.lvm
+
+    def refuse_new_volumes(verb, *words):
+        if verb == "lvcreate":
+            # It activates the pool to measure it, and leaves it so (lib/metadata/lv_manip.c).
+            restorer.active.add(words[-1])
+            raise extents.VolumeError("free space in thin pool reached threshold")
+        lvm(verb, *words)
+
+    monkeypatch.setattr(thin, "lvm", refuse_new_volumes)
+    with pytest.raises(extents.VolumeError):
+        restorer.restore(bytes(9 * MIB))
+    assert not restorer.active
+    assert group.names() == {POOL}
+
+
+def test_a_pool_that_does_not_fit_into_the_group_changes_nothing(group):
+    group.add_pool({})
+    group.add_thin("survivor", 2, 1)
+    group.lvm("lvcreate", "-an", "-Zn", "-l100%FREE", "-n", "newer", GROUP)
+    before = group.volumes()
+    member = tarfile.TarInfo(f"dev/{GROUP}/disk")
+    member.size = MIB
+    member.gname = "lost-pool"
+    done = group.program("restore", member.tobuf() + bytes(MIB + 1024))
+    assert group.volumes() == before
+    assert done.returncode == 3
+    assert re.search(r"(?is)insufficient free.*not restored \(1\): disk;", done.stderr.decode())
+
+
 def test_an_unfinished_volume_stays_in_a_pool_that_another_host_has_active(group, restorer):
     group.add_pool({})
     group.add_thin(extents.UNFINISHED, 1, 1)

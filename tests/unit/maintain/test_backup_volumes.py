@@ -179,3 +179,21 @@ def test_images_of_the_driver_lvm_come_back_under_its_lock(day, take, san, monke
     run(day, "--only", "volumes")
     assert group.volumes() == {name: content}
     assert "skip" in group.lvm("lvs", "--noheadings", "-o", "lv_skip_activation")
+
+
+def test_a_full_group_gets_the_volumes_that_fit_and_the_restore_can_be_given_up(day, take, group):
+    add_san(day.bench, "fs_lvm_ssh", driver="lvm", volume_group=GROUP)
+    vm = stored_vm(day.bench, "fs_lvm_ssh", "DISK=[TYPE=FS,SIZE=2]\nDISK=[TYPE=FS,SIZE=1]")
+    large, small = (f"lv-one-{vm}-{disk}" for disk in (0, 1))
+    group.create(large, (0, 1, b"a"), (0, 2, b"b"))
+    content = group.create(small, (0, 3, b"c"))
+    take()
+    group.remove(large)
+    group.lvm("lvcreate", "-an", "-Zn", "-l100%FREE", "-n", "newer", GROUP)
+    group.remove(small)
+    before = group.volumes()
+    said = run(day, "--only", "volumes", code=1)
+    assert group.volumes() == before | {small: content}
+    assert f"not restored (1): {large};" in said
+    day.bench.b2ct("give-up")
+    assert day.bench.unfinished() == []

@@ -25,6 +25,7 @@ from .extents import CHUNK, UNFINISHED, LayoutError, VolumeError, chunks, linear
 from .thin import create_thin, describe, layout, pool_of
 
 _LOCKS = Path("/var/lock/one")
+_NAMED = 5
 
 
 def _save_volume(group: str, path: str, output: "IO[bytes]") -> None:
@@ -91,10 +92,24 @@ def _create(group: str, name: str, size: int, content: "IO[bytes]") -> None:
     lvm("lvrename", group, UNFINISHED, name)
 
 
+def _try_to_create(group: str, member: tarfile.TarInfo, content: "IO[bytes]") -> bool:
+    name = Path(member.name).name
+    try:
+        if member.gname:
+            create_thin(group, member.gname, name, member.size, content)
+        else:
+            _create(group, name, member.size, content)
+    except VolumeError as error:
+        print(error, file=sys.stderr)
+        return False
+    return True
+
+
 def restore(group: str, *busy_pools: str) -> int:
     """Create the archive's volumes that the group lacks, and compare the others."""
     differ = []
     busy = []
+    failed = []
     _remove_unfinished(group, busy_pools)
     try:
         with tarfile.open(fileobj=sys.stdin.buffer, mode="r|") as tar:
@@ -109,14 +124,18 @@ def restore(group: str, *busy_pools: str) -> int:
                         differ.append(str(path))
                 elif pool in busy_pools:
                     busy.append(str(path))
-                elif pool:
-                    create_thin(group, pool, path.name, member.size, content)
-                else:
-                    _create(group, path.name, member.size, content)
+                elif not _try_to_create(group, member, content):
+                    failed.append(path.name)
+                    _remove_unfinished(group, busy_pools)
     finally:
         _remove_unfinished(group, busy_pools)
     while sys.stdin.buffer.read(CHUNK):
         pass
+    if failed:
+        names = " ".join(failed[:_NAMED])
+        raise VolumeError(
+            f"volumes not restored ({len(failed)}): {names}; if {group} is full, make room"
+        )
     print(json.dumps({"differ": differ, "replaced": {}, "blocked": [], "busy": busy}))
     return 0
 

@@ -120,7 +120,10 @@ def create_thin(group: str, pool: str, name: str, size: int, content: "IO[bytes]
         lvm("lvchange", "-an", pool_path)
         lvm("lvrename", group, UNFINISHED, name)
     except BaseException:
-        if not survivor and describe(group, pool):
+        if survivor:
+            # lvcreate leaves a pool active if it finds it too full.
+            lvm("lvchange", "-an", pool_path)
+        elif describe(group, pool):
             lvm("lvremove", "--yes", pool_path)
         raise
 
