@@ -4,6 +4,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
+import testinfra
+
+from b2ct.verify.checks import test_cluster
 
 SCRIPT = Path(__file__).parents[2] / "roles/cluster/files/fence-library.sh"
 
@@ -24,3 +27,29 @@ def test_a_link_is_needed_only_while_the_name_is_missing(tmp_path, folder):
     assert needed() == [str(link), str(library)]
     link.symlink_to(library)
     assert needed() == []
+
+
+def test_verify_needs_the_helper_its_library_and_both_functions(tmp_path, monkeypatch):
+    def verify():
+        host = testinfra.get_host("local://")
+        test_cluster.test_dlm_learns_of_fencing(host, {"cluster_locks": True})
+
+    def build_library(*functions):
+        source = "".join(f".globl {name}\n{name}: .byte 0\n" for name in functions)
+        subprocess.run(["as", "-o", tmp_path / "code"], input=source, text=True, check=True)
+        subprocess.run(["ld", "-shared", "-o", library, tmp_path / "code"], check=True)
+
+    program = tmp_path / "dlm_stonith"
+    library = tmp_path / "libstonithd.so.99"
+    monkeypatch.setattr(test_cluster, "DLM_STONITH", str(program))
+    monkeypatch.setenv("LD_LIBRARY_PATH", str(tmp_path))
+    with pytest.raises(AssertionError, match="is missing"):
+        verify()
+    program.write_bytes(b"\x7fELF\0libstonithd.so.99\0")
+    with pytest.raises(AssertionError, match="cannot load stonith_api_time"):
+        verify()
+    build_library("stonith_api_time")
+    with pytest.raises(AssertionError, match="cannot load stonith_api_kick"):
+        verify()
+    build_library("stonith_api_time", "stonith_api_kick")
+    verify()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from itertools import product
 from typing import Any
 
 import pytest
@@ -16,6 +17,8 @@ from b2ct.verify.job import Job
 
 GROUPS = ("cluster",)
 UNITS = ("corosync", "pacemaker")
+
+DLM_STONITH = "/usr/sbin/dlm_stonith"
 
 
 @pytest.fixture(scope="module")
@@ -77,14 +80,15 @@ def test_dlm_learns_of_fencing(host: Host, variables: Mapping[str, Any]) -> None
     """The lock manager can ask Pacemaker whether a member is fenced."""
     if not variables["cluster_locks"]:
         pytest.skip("this cluster shares no file system")
-    pattern = r"libstonithd\.so\.[0-9]+"
-    libraries = host.run("grep -aoE %s /usr/sbin/dlm_stonith", pattern).stdout.split()
+    harm = "so GFS2 would hang while a member is dead"
+    assert host.file(DLM_STONITH).exists, f"{DLM_STONITH} is missing, {harm}: reinstall dlm"
+    libraries = host.run("grep -aoE %s %s", r"libstonithd\.so\.[0-9]+", DLM_STONITH).stdout.split()
     if not libraries:
-        pytest.skip("/usr/sbin/dlm_stonith is missing, or names no library of Pacemaker")
-    for library in libraries:
-        loaded = host.run("python3 -Ic %s", f"import ctypes; ctypes.CDLL({library!r})")
+        pytest.skip(f"{DLM_STONITH} names no library of Pacemaker")
+    for library, function in product(libraries, ("stonith_api_time", "stonith_api_kick")):
+        loaded = host.run("python3 -Ic %s", f"import ctypes; ctypes.CDLL({library!r}).{function}")
         assert loaded.rc == 0, (
-            f"dlm_stonith cannot load {library}, so GFS2 would hang while a member is dead:"
+            f"dlm_stonith cannot load {function} from {library}, {harm}:"
             " run the stage storage again"
         )
 
