@@ -226,3 +226,16 @@ def test_the_reconciliation_does_not_take_a_bare_mount_point_for_an_empty_san(da
     said = day.reconcile()
     assert "recover --delete" not in said and "are missing" not in said
     assert day.locked() == vms
+
+
+def test_a_site_that_check_rejects_is_still_backed_up_and_drained(nights, gfs2, bench):
+    datastores = {"default": {"attributes": {"BRIDGE_LIST": "node1 nod2"}}}
+    bench.data.setdefault("opennebula", {})["datastores"] = datastores
+    bench.save()
+    assert "'nod2' is not a member" in bench.b2ct("check", code=2).output
+    gfs2.image("base")
+    nights.backup()
+    assert nights.files("san") == {"1/base": "data of base"}
+    vm = gfs2.vm(state="running")
+    bench.b2ct("node drain", "node1")
+    assert bench.stage.places()[vm][0] != "node1"

@@ -125,6 +125,7 @@ def test_an_unsafe_live_migration_runs_no_script(site, system, disk, is_shared, 
         ("ceph", "qcow2", False),
         ("local", "local", False),
         ("fs_lvm_ssh", "fs_lvm_ssh", False),
+        ("fs_lvm", "fs_lvm", True),
     ],
 )
 def test_a_safe_live_migration_runs(site, system, disk, is_shared):
@@ -205,9 +206,10 @@ def test_other_steps_keep_their_host(site, host, bridges):
     assert site.calls() == [f"front delete {host}:DS/0/0 0 0"]
 
 
-def test_a_persistent_volume_is_active_while_it_is_copied_back(site):
-    folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
-    assert site.run("tm/fs_lvm_ssh/mvds", f"front:{folder}/disk.0", "/image", 0, 1).returncode == 0
+@pytest.mark.parametrize("driver", ["fs_lvm_ssh", "fs_lvm"])
+def test_a_persistent_volume_is_active_while_it_is_copied_back(site, driver):
+    folder = site.vm(driver, "undeployed", bridges="node2")
+    assert site.run(f"tm/{driver}/mvds", f"front:{folder}/disk.0", "/image", 0, 1).returncode == 0
     assert site.calls() == [
         "node2 sudo -n lvchange -K -ay vg-one-0/lv-one-0-0",
         "front mvds node2:DS/0/0/disk.0 /image 0 1",

@@ -13,6 +13,7 @@ from b2ct.opennebula import storage_contents
 from b2ct.opennebula.shared_datastores import DATASTORES
 from b2ct.opennebula.storage_contents import Contents, Storage
 from b2ct.remote.hosts import CommandResult
+from b2ct.verify.checks import test_storage_contents as checks
 from tests.oned.stage import Stage
 from tests.unit.opennebula.conftest import cloud  # noqa: F401 - a fixture
 
@@ -105,3 +106,19 @@ def test_the_storages_come_from_oned(double):
         Storage(0, "system", "/var/lib/one/datastores/0", ("node2", "node1")),
         Storage(101, "volumes", "vg-one-101", ("node2", "node1")),
     }
+
+
+def test_verify_fails_for_an_orphan_a_missing_image_and_a_wrong_capacity(
+    oned, tmp_path, monkeypatch
+):
+    system, images = (storage(number, tmp_path / str(number)) for number in (0, 1))
+    (tmp_path / "0/0").mkdir(parents=True)
+    checks.test_disks_and_images([system], Hosts(), oned)
+    (tmp_path / "0/6").mkdir()
+    with pytest.raises(AssertionError, match=r"owns these in \S+: 6;.*\n.*lacks the images 0;"):
+        checks.test_disks_and_images([system, images], Hosts(), oned)
+    monkeypatch.setattr(checks, "_MEASURED_S", 0)
+    group = storage(0, "vg-one-0")
+    checks.test_capacities([group], Hosts("100000.00"), oned)
+    with pytest.raises(AssertionError, match="node2 measures 4096 MiB"):
+        checks.test_capacities([group], Hosts("4096.00"), oned)
