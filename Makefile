@@ -169,8 +169,8 @@ real-sites-test: setup-test ## Join two sites, and let the queue of one overflow
 real-starts-test: setup-test ## Let workers give way, and fill a cache of images, with the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_starts
 
-real-san-test: setup-test ## Run VMs on a SAN with the same packages, as root: DRIVER=gfs2, lvm or fs_lvm_ssh; default all
-	for driver in $(or $(DRIVER),gfs2 lvm fs_lvm_ssh); do $(REAL_CLOUD) $$driver; done
+real-san-test: setup-test ## Run VMs on a SAN with the same packages, as root: DRIVER=gfs2, lvm, fs_lvm or fs_lvm_ssh; default all
+	for driver in $(or $(DRIVER),gfs2 lvm fs_lvm fs_lvm_ssh); do $(REAL_CLOUD) $$driver; done
 
 real-datastore-test: setup-test ## Run VMs on other datastores, as root: DRIVER=local, nfs, nfs_ceph or ceph, which covers all
 	$(REAL_CLOUD) $(or $(DRIVER),ceph)

@@ -33,6 +33,15 @@ _BEFORE_THE_MOVE = "written-on-a-local-disk"
 #: It is behind the guest's own files, and before the records of writer.sh.
 _SECTOR = 131000
 
+vm = stages.vm
+test_boot = stages.test_boot
+test_live_migration = stages.test_live_migration
+test_persistent_disk = stages.test_persistent_disk
+test_terminate_undeployed = stages.test_terminate_undeployed
+test_no_old_data = stages.test_no_old_data
+test_restore_volumes = stages.test_restore_volumes
+test_no_leftovers = stages.test_no_leftovers
+
 
 @pytest.fixture
 def cloud() -> Iterator[Cloud]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 from functools import partial
-from typing import Any
 
 from b2ct.model.paths import DATASTORES
 from tests.lab.cloud.variants import GATEWAY, TEMPLATE, SiteData, Variant
@@ -17,13 +16,6 @@ FSID = "3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001"
 #: The name of the image in Ceph, and of its template.
 ON_CEPH = "on-ceph"
 _FOLDERS = {"system": 0, "default": 1, "data": 100}
-
-
-class DatastoreVariant(Variant):
-    """A site without a SAN. Its stages are in datastore_stages.py."""
-
-    def lab_settings(self) -> dict[str, Any]:
-        return super().lab_settings() | {"luns": {}}
 
 
 def _change(site: SiteData, *, nfs: bool = False, ceph: bool = False) -> None:
@@ -62,12 +54,28 @@ def _add_nfs(site: SiteData) -> None:
         site["opennebula"]["datastores"][name] = {"tm_mad": "qcow2"}
 
 
-def _variant(*stages: str, **storage: bool) -> DatastoreVariant:
-    return DatastoreVariant(partial(_change, **storage), ("deploy", *stages, "verify"))
+def _use_fs_lvm(site: SiteData) -> None:
+    """The built-in datastores have their files on NFS, and the VMs' disks on the SAN."""
+    for section in ("cluster", "rocci", "squid"):
+        del site[section]
+    del site["san"]["filesystem"]
+    site["san"] |= {"driver": "lvm", "volume_group": "vg-one-0"}
+    site["nodes"]["control1"]["roles"] = ["control"]
+    site["nfs"] = {"datastores": {"source": f"{NFS_ADDRESS}:{EXPORT}"}}
+    site["opennebula"]["datastores"] = {
+        name: {"tm_mad": "fs_lvm"} for name in ("system", "default")
+    }
+
+
+def _variant(*stages: str, **storage: bool) -> Variant:
+    return Variant(partial(_change, **storage), ("deploy", *stages, "verify"))
 
 
 _MOVE = ("save_vm", "copy_to_nfs", "deploy_nfs", "recreate_vm")
+#: Without a power cut, which could hit the NFS server.
+_ON_SAN = ("boot", "live_migration", "persistent_disk", "no_old_data", "restore_volumes")
 VARIANTS = {
+    "fs_lvm": Variant(_use_fs_lvm, ("deploy", *_ON_SAN, "terminate_undeployed", "no_leftovers")),
     "local": _variant("local", *_MOVE, "nfs"),
     "nfs": _variant("nfs", nfs=True),
     "ceph": _variant("local", "ceph", *_MOVE, "nfs", "ceph_beside_nfs", ceph=True),

@@ -232,6 +232,21 @@ def test_persistent_disk(cloud: Cloud, vm: Vm) -> None:
     cloud.delete_image(image)
 
 
+def test_terminate_undeployed(cloud: Cloud, vm: Vm) -> None:
+    """oned runs this on the front-end. The VM has a volatile disk, too, which must not stop it."""
+    content = secrets.token_hex(16)
+    image = cloud.create_image("outliving", "SIZE=16\nFORMAT=raw\nPERSISTENT=YES")
+    disks = (f"IMAGE={TEMPLATE}", f"IMAGE_ID={image},TARGET=vdb", "TYPE=swap,SIZE=16,TARGET=vdc")
+    owner = Vm.start(cloud, "owner", "\n".join(f"DISK=[{disk}]" for disk in disks))
+    owner.shell("test -b /dev/vdc && dd of=/dev/vdb bs=1M seek=8 conv=fsync", content)
+    owner.act("undeploy-hard", UNDEPLOYED)
+    owner.act("terminate-hard", DONE)
+    cloud.await_image(image)
+    with vm.attached(image) as device:
+        assert vm.shell(f"dd if={device} bs=1M skip=8 count=1 | head -c 32") == content
+    cloud.delete_image(image)
+
+
 def test_no_old_data(cloud: Cloud, vm: Vm) -> None:
     """A new image never holds the data of a deleted one."""
     front_end = cloud.front_end()

@@ -143,7 +143,7 @@ def _use_fs_lvm_ssh(site: SiteData) -> None:
 _START = ("deploy", "verify", "boot")
 _DISKS = ("host_power_cut", "persistent_disk", "no_old_data")
 _END = (*_DISKS, "no_leftovers")
-_LVM_END = (*_DISKS, "restore_volumes", "no_leftovers")
+_LVM_END = (*_DISKS, "restore_volumes", "terminate_undeployed", "no_leftovers")
 VARIANTS = {
     "networks": Variant(bonded_site.use_bond, bonded_site.STAGES),
     "gfs2": Variant(_unchanged, (*_START, "occi", "live_migration", "host_stays_dead", *_END)),
