@@ -28,9 +28,14 @@ _OPTIONS: Final = {
     "control": {"db_backend": "opennebula_frontend_db_backend"},
     "ha": {"drbd_nodes": "drbd_nodes", "drbd_resources": "drbd_resources"},
     "cluster": _COROSYNC,
-    "pair_pacemaker": {"pair_volumes": "pair_pacemaker_volumes", **_COROSYNC},
+    "pair_pacemaker": {
+        "pair_volumes": "pair_pacemaker_volumes",
+        "pair_units": "pair_pacemaker_units",
+        **_COROSYNC,
+    },
     "pair_heartbeat": {
         "pair_volumes": "pair_heartbeat_volumes",
+        "pair_units": "pair_heartbeat_units",
         "pair_links": "pair_heartbeat_links",
     },
 }

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
 from b2ct.check.report import short_list
@@ -42,12 +42,21 @@ class ChangedSetting:
         return Problem(self.file, self.line, self.message, f"{action}: see {self.procedure}")
 
 
+def place(loaded: LoadedSite, *setting: str) -> str:
+    """Return a setting's file and line, such as ``site.yml:12``."""
+    return f"{loaded.path}:{_lines(loaded)(setting)}"
+
+
+def _lines(loaded: LoadedSite) -> Callable[[tuple[str, ...]], int]:
+    file = str(loaded.path)
+    return parse_site(decode(read_bytes(loaded.path), file), file).line
+
+
 def located(loaded: LoadedSite, edits: Sequence[Edit]) -> tuple[ChangedSetting, ...]:
     """Return each change once, with all that uses it, in the order of the file."""
     if not edits:
         return ()
-    file = str(loaded.path)
-    document = parse_site(decode(read_bytes(loaded.path), file), file)
+    line_of = _lines(loaded)
     users: dict[Edit, list[str]] = {}
     for edit in dict.fromkeys(edits):
         users.setdefault(edit._replace(used_by=""), []).append(edit.used_by)
@@ -56,8 +65,8 @@ def located(loaded: LoadedSite, edits: Sequence[Edit]) -> tuple[ChangedSetting, 
         declared = on_change(edit.setting)
         assert declared is not None, edit.setting
         changed = ChangedSetting(
-            file=file,
-            line=document.line(_written_at(loaded.site, edit.setting)),
+            file=str(loaded.path),
+            line=line_of(_written_at(loaded.site, edit.setting)),
             setting=".".join(edit.setting),
             old=edit.old,
             new=edit.new,

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import IO
 
 from b2ct.changes.compare import compare
-from b2ct.changes.report import ChangedSetting, refuse
+from b2ct.changes.report import ChangedSetting, place, refuse
 from b2ct.collection.stages import PRECHECK, STAGES, select_stages
 from b2ct.deploy import installed, lock, playbook, site_lock, state, unfinished
 from b2ct.deploy.checks import Checks
@@ -184,7 +184,11 @@ class Session:
             if unfinished.in_the_way(record, "deploy"):
                 # A node that was down has an old copy.
                 unfinished.refuse(record.read({*answering, *outside}), "deploy", folder)
-        installed.refuse_other_line(hosts, names, site.opennebula.version, folder)
+        try:
+            installed.refuse_other_line(hosts, names, site.opennebula.version, folder)
+        except B2ctError as error:
+            where = place(self.loaded, "opennebula", "version")
+            raise B2ctError(f"{where}: {error.message}", error.hint) from None
 
     @contextlib.contextmanager
     def _runner(self, call: playbook.Call, view: View, interrupted: str) -> Iterator[Runner]:

@@ -19,6 +19,7 @@ options:
   pair_engine: {description: C(heartbeat) or C(pacemaker)., type: str}
   pair_links: {description: As C(pair_heartbeat_links)., type: list, elements: dict}
   pair_volumes: {description: As C(pair_heartbeat_volumes)., type: list, elements: dict}
+  pair_units: {description: As C(pair_heartbeat_units)., type: list, elements: str}
   drbd_nodes: {description: As in the role C(drbd)., type: list, elements: dict}
   drbd_resources: {description: As in the role C(drbd)., type: list, elements: dict}
   cluster_name: {description: As in the role C(cluster)., type: str}
@@ -76,6 +77,7 @@ _OPTIONS: dict[str, Any] = {
     "pair_engine": {"type": "str"},
     "pair_links": {"type": "list", "elements": "dict"},
     "pair_volumes": {"type": "list", "elements": "dict"},
+    "pair_units": {"type": "list", "elements": "str"},
     "drbd_nodes": {"type": "list", "elements": "dict"},
     "drbd_resources": {"type": "list", "elements": "dict"},
     "cluster_name": {"type": "str"},

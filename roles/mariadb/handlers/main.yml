@@ -13,7 +13,7 @@
 # Pacemaker must not count the restart as a failure, nor that of oned, which follows it.
 - name: Restart MariaDB in an HA pair
   ansible.builtin.command:
-    argv: [python3, -I, "-", "{{ __mariadb_service }}", opennebula]
+    argv: [python3, -I, "-", --attempts=3, "{{ __mariadb_service }}", opennebula]
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
   changed_when: true
   tags: [risk_restart]

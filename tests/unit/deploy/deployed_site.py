@@ -150,6 +150,8 @@ def _write_clusters(node: Node, variables: dict[str, Any]) -> None:
     for volume in variables.get("pair_pacemaker_volumes", ()):
         parameters = {"directory": volume["mount"], "fstype": volume["filesystem"]}
         resources |= {"b2ct-address": {}, f"b2ct-fs-{volume['resource']}": parameters}
+    for unit in variables.get("pair_pacemaker_units", ()):
+        resources[f"b2ct-unit-{unit.removesuffix('.service')}"] = {}
     if mount := variables.get("san_mount"):
         device = f"/dev/{variables['san_volume_group']}/{variables['san_filesystem']}"
         resources["shared-files"] = {"device": device, "directory": mount}

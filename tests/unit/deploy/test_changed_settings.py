@@ -87,6 +87,8 @@ def test_a_first_deploy_an_unchanged_one_and_reinstalled_nodes_pass(site, refusa
         ("heartbeat", "ha.volumes.images.filesystem", "xfs", "ext4 to xfs"),
         ("pacemaker", "ha.volumes.images.mount", STORES, f"/var/lib/one to {STORES}"),
         ("pacemaker", "ha.links", ["service"], "10.21.0.11, 10.20.0.11 to 10.20.0.11"),
+        ("heartbeat", "ha.services", [], "a list with mariadb to one without it"),
+        ("pacemaker", "ha.services", ["mariadb"], "a list with opennebula to one without it"),
         ("pacemaker", "site.name", "other", "reference-ha to other-ha"),
         ("heartbeat", "cluster.name", "other", "reference to other"),
         ("heartbeat", "san.filesystem.mount", f"{STORES}/0", f"{STORES} to {STORES}/0"),
@@ -674,3 +676,12 @@ def test_a_new_nfs_mount_hides_no_files(small, refusal):
     assert "/srv/data/thesis on node1" in output
     node.write("proc/mounts", "nas:/data /srv/data nfs4 rw 0 0\n")
     assert not refusal(small)
+
+
+def test_another_version_is_refused_with_its_line(small, b2ct, monkeypatch):
+    monkeypatch.setattr("b2ct.deploy.installed.question", lambda _: "echo it has 7.0; exit 3")
+    line = (small.folder / "site.yml").read_text().splitlines().index("  version: '7.4'") + 1
+    done = b2ct("deploy", "--stage", "base")
+    assert done.exit_code == 2
+    assert f"site.yml:{line}: control1" in done.output
+    assert "b2ct upgrade" in done.output

@@ -66,8 +66,10 @@ def play(deployed, *plays, limit="all"):
     ("role", "hosts", "setting", "value"),
     [
         ("base", "all", "ha.engine", "pacemaker"),
+        ("base", "all", "ha.services", []),
         ("drbd", "ha", "ha.engine", "pacemaker"),
         ("pair_heartbeat", "ha", "ha.volumes.images.filesystem", "xfs"),
+        ("pair_heartbeat", "ha", "ha.services", []),
         ("cluster", "cluster", "cluster.name", "other"),
         ("san", "san", "san.filesystem.name", "other"),
     ],

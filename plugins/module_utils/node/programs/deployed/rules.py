@@ -14,7 +14,7 @@ PROCEDURES = "docs/how-to/change-a-fixed-setting.md"
 THIS_NODE = "NODE"
 _PAIR = "the running HA pair"
 _CLUSTER = "the running cluster"
-_CLOUD_FOLDERS = ("/var/lib/one/", "/var/lib/mysql/")
+_FOLDERS = {"opennebula": "/var/lib/one/", "mariadb": "/var/lib/mysql/"}
 
 
 class Edit(NamedTuple):
@@ -113,9 +113,19 @@ def _pair_volumes(volumes: "list[dict[str, str]]") -> "Iterator[Edit]":
                 yield Edit(("ha", "volumes", name, key), old, volume[key], _PAIR)
     for name in sorted(deployed.keys() - {volume["resource"] for volume in volumes}):
         mount, _ = deployed[name]
-        if f"{mount}/".startswith(_CLOUD_FOLDERS) and not state.is_empty(mount):
+        if f"{mount}/".startswith(tuple(_FOLDERS.values())) and not state.is_empty(mount):
             used_by = f"the files in {mount}"
             yield Edit(("ha", "volumes"), f"a list with {name}", "one without it", used_by)
+
+
+def _pair_units(units: "list[str]") -> "Iterator[Edit]":
+    """A service that leaves the pair would run on a node that may not have its volume."""
+    dropped = state.pair_services() - {unit.partition(".")[0] for unit in units}
+    for service in sorted(dropped & _FOLDERS.keys()):
+        for mount, _ in state.pair_mounts().values():
+            if _FOLDERS[service].startswith(f"{mount}/"):
+                old = f"a list with {service}"
+                yield Edit(("ha", "services"), old, "one without it", f"the DRBD volume {mount}")
 
 
 def _drbd_nodes(nodes: "list[dict[str, str]]") -> "Iterator[Edit]":
@@ -243,6 +253,7 @@ BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
     "pair_engine": _pair_engine,
     "pair_links": _heartbeat_links,
     "pair_volumes": _pair_volumes,
+    "pair_units": _pair_units,
     "drbd_nodes": _drbd_nodes,
     "drbd_resources": _drbd_resources,
     "cluster_name": _cluster_name,

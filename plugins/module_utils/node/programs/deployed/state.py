@@ -237,6 +237,14 @@ def pair_mounts() -> "dict[str, tuple[str, str]]":
     }
 
 
+def pair_services() -> "set[str]":
+    """Return the units of a running HA pair, without their suffix."""
+    resources = (
+        read("/etc/ha.d/haresources") if heartbeat_conf() else " ".join(pacemaker_resources())
+    )
+    return set(re.findall(r"b2ct-unit(?:::|-)([^\s.]+)", resources))
+
+
 def drbd_minors() -> "dict[str, int]":
     """Return the minor of each configured DRBD resource."""
     pattern = r"^resource (\S+) \{\s+device /dev/drbd(\d+);"
