@@ -136,7 +136,8 @@ def packages(version: str) -> tuple[Package, ...]:
         requires_debian=("openssh-client",),
         requires_el=("openssh-clients",),
         pre=_ACCOUNT,
-        post="chown oneadmin: /var/lib/one /var/log/one /var/lib/one/datastores\n",
+        # On NFS with root_squash, root cannot chown the datastores, even to their owner.
+        post="chown --from=root oneadmin: /var/lib/one /var/log/one /var/lib/one/datastores\n",
     )
     server = Package(
         "opennebula",
