@@ -82,6 +82,9 @@ def _attributes(site: Site, store: Datastore) -> dict[str, str]:
     bridges = {"BRIDGE_LIST": " ".join(members[:_MOST_BRIDGES])}
     if store.has_volumes:
         return bridges | {"DISK_TYPE": "BLOCK"}
+    if store.tm_mad in LVM:
+        # Each image copies it. oned derives it only for a new datastore, not for a built-in one.
+        return {"DISK_TYPE": "BLOCK"}
     front_end_is_member = set(site.with_role(Role.CONTROL)) <= set(site.cluster_nodes)
     if store.tm_mad not in SHARED_FOLDER or front_end_is_member:
         return {}

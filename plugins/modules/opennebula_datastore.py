@@ -103,6 +103,7 @@ from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import read_machines
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import LVM
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
@@ -168,6 +169,10 @@ class Datastore(Clustered):
         if type_of(element) == "BACKUP_DS" or self._keeps_driver(element):
             for key in ("TM_MAD", *self._of_driver()):
                 requested.pop(key, None)
+        # oned keeps the disk type of the old driver, and QEMU opens no volume as a file.
+        was_lvm = text_of(element, "TM_MAD") in LVM
+        if "TM_MAD" in requested and (requested["TM_MAD"] in LVM) != was_lvm:
+            requested.setdefault("DISK_TYPE", "FILE" if was_lvm else "BLOCK")
         # The default replaces nothing, and oned refuses it for a datastore with images.
         settled = element.find("IMAGES/ID") is not None or "NFS_AUTO_OPTS" in self.template(element)
         if settled and "NFS_AUTO_OPTS" not in super().requested_template():

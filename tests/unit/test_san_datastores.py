@@ -50,7 +50,7 @@ def test_lvm_alone_gives_thick_volumes_and_leaves_the_images_on_the_front_end(tm
     assert checked(file) == ([], [])
     assert deployed(file) == {
         "system": ("fs_lvm_ssh", MEMBERS | {"DISK_TYPE": "BLOCK"}),
-        "default": ("fs_lvm_ssh", {}),
+        "default": ("fs_lvm_ssh", {"DISK_TYPE": "BLOCK"}),
     }
 
 

@@ -12,6 +12,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.lists import numbe
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Machine
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
     IMAGES_AS_FILES,
+    LVM,
     system_driver,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
@@ -133,7 +134,8 @@ def strandings(
             # Each VM records its drivers. A change to the one that it runs with is a repair.
             stranded = [vm for vm in residents if system_driver(vm) != new]
             stranded += [vm for vm in with_disks if system_driver(vm) in (old, "")]
-            if old in IMAGES_AS_FILES and new in IMAGES_AS_FILES:
+            # Each image records whether a VM gets it as a file or as a block device.
+            if old in IMAGES_AS_FILES and new in IMAGES_AS_FILES and (old in LVM) == (new in LVM):
                 images = []
         if stranded or images:
             numbers = sorted({vm.number for vm in stranded})

@@ -77,3 +77,17 @@ def test_backups_keep_the_password_that_opens_them(cloud):
     assert "only its present RESTIC_PASSWORD opens" in message
     assert "-word" not in message
     assert cloud.attributes("datastore", "default")["RESTIC_PASSWORD"] == "first-word"
+
+
+@pytest.mark.parametrize("name", ["system", "default"])
+@pytest.mark.parametrize("driver", ["fs_lvm", "fs_lvm_ssh"])
+def test_the_disk_type_follows_the_driver(cloud, name, driver):
+    cloud.done("datastore", name=name, tm_mad=driver)
+    assert cloud.one("datastore", name)["disk"] == 2
+    cloud.done("datastore", name=name, tm_mad="local")
+    assert cloud.one("datastore", name)["disk"] == 0
+
+
+def test_images_keep_their_disk_type_and_so_their_kind_of_driver(cloud):
+    add_image(cloud)
+    assert "would strand image 0" in cloud.fails("datastore", name="default", tm_mad="fs_lvm_ssh")
