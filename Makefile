@@ -6,6 +6,7 @@ PYTHON ?= $(shell for python in /usr/bin/python3 python3; do \
 	$$python -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && break; done; echo $$python)
 VENV := .venv
 OLDEST_VENV ?= build/venv-oldest
+NEWEST_VENV ?= build/venv-newest
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.b2ct-stamp
 DOCS_STAMP := $(VENV)/.b2ct-docs-stamp
@@ -38,7 +39,7 @@ QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[he
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 REAL_CLOUD := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(QUICK_PYTHON) $(BIN)/python -m tests.lab.cloud
 
-.PHONY: help system setup setup-test update demo demo-server check workflow-test check-oldest oldest-tests fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-growth-test real-sites-test real-starts-test real-san-test real-datastore-test real-networks-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-growth-test real-sites-test real-starts-test real-san-test real-datastore-test real-networks-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -72,8 +73,11 @@ $(TEST_STAMP): $(DOCS_STAMP) tools/pip-test.txt
 	@touch $@
 
 $(VENV)/.b2ct-oldest-stamp: $(TEST_STAMP) tools/pip-oldest.txt
-	@$(BIN)/python -c 'import sys; sys.exit(sys.version_info >= (3, 13) and "ansible-core 2.16 needs Python 3.11 or 3.12, for example: make PYTHON=python3.11 check-oldest")'
 	$(PIP) --require-hashes -r tools/pip-oldest.txt
+	@touch $@
+
+$(VENV)/.b2ct-newest-stamp: $(TEST_STAMP) tools/pip-newest.txt
+	$(PIP) --require-hashes -r tools/pip-newest.txt
 	@touch $@
 
 setup: system $(STAMP) ## Install b2ct into .venv, and the system packages that it needs
@@ -102,11 +106,31 @@ workflow-test: setup $(TEST_STAMP) ## Check the workflows for GitHub; needs acti
 	@tools/setup-actionlint $(VENV)
 	$(PYTEST) tests/contract/actionlint.py
 
-check-oldest: ## Run the quick tests with the oldest ansible-core, in an environment of its own
-	$(MAKE) VENV=$(OLDEST_VENV) oldest-tests
+.PHONY: setup-oldest setup-newest check-oldest check-newest molecule-oldest molecule-newest
 
-oldest-tests: setup-test $(VENV)/.b2ct-oldest-stamp
-	$(QUICK_TESTS)
+setup-oldest:
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info >= (3, 13) and "ansible-core 2.16 needs Python 3.11 or 3.12, for example: make PYTHON=python3.11 $(MAKECMDGOALS)")'
+	$(MAKE) VENV=$(OLDEST_VENV) setup-test $(OLDEST_VENV)/.b2ct-oldest-stamp
+
+setup-newest:
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 13) and "the newest ansible-core needs Python 3.13 or newer, for example: make PYTHON=python3.13 $(MAKECMDGOALS)")'
+	$(MAKE) VENV=$(NEWEST_VENV) setup-test $(NEWEST_VENV)/.b2ct-newest-stamp
+
+# The quick tests, and the slow ones that tell the releases of ansible-core apart.
+ANSIBLE_TESTS := -m pytest -q -n $(PYTEST_WORKERS) \
+	-m "ansible_release or not (boot or slow or fuzz or install or lab)"
+
+check-oldest: setup-oldest ## Run the quick tests with the oldest ansible-core, in an environment of its own
+	$(QUICK_PYTHON) $(OLDEST_VENV)/bin/python $(ANSIBLE_TESTS)
+
+check-newest: setup-newest ## Run the quick tests with the newest ansible-core, in an environment of its own
+	$(QUICK_PYTHON) $(NEWEST_VENV)/bin/python $(ANSIBLE_TESTS)
+
+molecule-oldest: setup-oldest ## Run site and companions, or SCENARIO=squid, with the oldest ansible-core
+	B2CT_TEST_VENV=$(abspath $(OLDEST_VENV)) $(MOLECULE) $(or $(SCENARIO),site companions)
+
+molecule-newest: setup-newest ## Run site, companions and kills, or SCENARIO=squid, with the newest ansible-core
+	B2CT_TEST_VENV=$(abspath $(NEWEST_VENV)) $(MOLECULE) $(or $(SCENARIO),site companions kills)
 
 boot-test: setup-test ## Boot each layout of install media once with each firmware, in QEMU
 	$(LONG_TESTS) -m "boot and not install"
