@@ -7,9 +7,14 @@ look at its result then do what they would have done. docs/explanation/unchanged
 
 from __future__ import annotations
 
+import json
+import os
 from collections.abc import Mapping
+from functools import partial
+from pathlib import Path
 from typing import Any, Final
 
+from b2ct.deploy import ansible_patches
 from b2ct.deploy.on_host import Unfinished
 
 #: The modules that write the files that they name; others only look at them.
@@ -22,43 +27,34 @@ WRITING: Final = frozenset(
 )
 
 
-def counts_as_changed(
-    unfinished: Unfinished, role: str, module: str, path: str, *, notifies: bool
-) -> bool:
-    """Whether a task may have changed something in the unfinished run.
+def counts_as_changed(hosts: Mapping[str, Unfinished], host: str, task: Any) -> bool:  # noqa: ANN401 - Ansible has no types
+    """Whether a task may have changed something on a host in the unfinished run.
 
     Without evidence only handlers are repeated, because each of them may run at any time.
     """
-    if role in unfinished["finished"]:
-        return False
-    if module in WRITING and path.startswith(tuple(f"{top}/" for top in unfinished["watched"])):
-        folder = f"{path.rstrip('/')}/"
-        return any(file == path or file.startswith(folder) for file in unfinished["written"])
-    return notifies
-
-
-def install(hosts: Mapping[str, Unfinished]) -> None:
-    """Let the Ansible of this process report such tasks as changed.
-
-    No kind of plugin can change a result. An ordinary run does not get here.
-    """
-    from ansible.executor.task_executor import TaskExecutor
     from ansible.playbook.handler import Handler
 
-    execute = TaskExecutor._execute
+    unfinished = hosts.get(host)
+    role = task._role.get_name().rpartition(".")[2] if task._role else ""
+    if unfinished is None or isinstance(task, Handler) or role in unfinished["finished"]:
+        return False
+    if task.action.rpartition(".")[2] not in WRITING:
+        return bool(task.notify)
+    path = str(task.args.get("dest") or task.args.get("path") or "")
+    # The callback plugin sees a path before it is expanded, and so knows only how it starts.
+    start, is_template, _ = path.partition("{{")
+    prefix = start if is_template else f"{path.rstrip('/')}/"
+    is_written = any(file == path or file.startswith(prefix) for file in unfinished["written"])
+    if start.startswith(tuple(f"{top}/" for top in unfinished["watched"])):
+        return is_written
+    return bool(task.notify or (is_template and is_written))
 
-    def execute_and_mark(self: Any, *args: Any, **kwargs: Any) -> dict[str, Any]:  # noqa: ANN401 - Ansible has no types
-        result: dict[str, Any] = execute(self, *args, **kwargs)
-        task, unfinished = self._task, hosts.get(self._host.name)
-        if unfinished is None or isinstance(task, Handler):
-            return result
-        if any(map(result.get, ("skipped", "failed", "unreachable"))):
-            return result
-        role = task._role.get_name().rpartition(".")[2] if task._role else ""
-        path = str(task.args.get("dest") or task.args.get("path") or "")
-        module = task.action.rpartition(".")[2]
-        if counts_as_changed(unfinished, role, module, path, notifies=bool(task.notify)):
-            result["changed"] = True
-        return result
 
-    TaskExecutor._execute = execute_and_mark
+def install(record: Path) -> None:
+    """Let the Ansible of this process report such tasks as changed.
+
+    :param record: a JSON file with what is unfinished on each host; usually nothing.
+    """
+    hosts = json.loads(record.read_bytes())
+    if hosts and not ansible_patches.mark_changed(partial(counts_as_changed, hosts)):
+        os.environ["B2CT_CATCH_UP"] = str(record)  # for the callback plugin b2ct.cloud.catch_up

@@ -10,11 +10,12 @@ import contextlib
 import hashlib
 import json
 import os
-from collections.abc import Callable, Iterator, Sequence
-from functools import wraps
+from collections.abc import Iterator, Sequence
 from importlib import import_module
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
+
+from b2ct.deploy import ansible_patches
 
 #: The variable of the environment with the site's folder, which lets Ansible watch its reading.
 WATCH: Final = "B2CT_WATCH_FOLDER"
@@ -59,7 +60,7 @@ def _files(folder: Path, seen: set[Path]) -> Iterator[Path]:
 def watch(folder: str, covered: Sequence[str]) -> None:
     """Let the Ansible of this process report what it reads outside of a folder, as events.
 
-    No kind of plugin sees that. ``covered`` are further folders that need no report.
+    ``covered`` are further folders that need no report.
     """
     ansible = import_module("ansible")
     tops = [
@@ -85,26 +86,9 @@ def watch(folder: str, covered: Sequence[str]) -> None:
         if name.removeprefix("ansible.builtin.").removeprefix("ansible.legacy.") not in _PURE:
             report(f"the lookup {name}")
 
-    loader = import_module("ansible.parsing.dataloader").DataLoader
-    for method in ("_get_file_contents", "get_real_file"):
-        _spy(loader, method, lambda result, self, path, *_: file(self.path_dwim(path)))
-    _spy(loader, "path_dwim_relative_stack", lambda result, *_: file(result))
-    lookups = import_module("ansible.plugins.loader").lookup_loader
-    _spy(lookups, "get_with_context", lambda result, name, *_: lookup(name))
+    if not ansible_patches.watch_reads(file, lookup):
+        report("files that b2ct cannot track with this release of ansible-core")
 
 
 def _normal(path: Path) -> Path:
     return Path(os.path.normpath(path.absolute()))
-
-
-def _spy(owner: object, name: str, see: Callable[..., None]) -> None:
-    """Let ``see`` have the result and the arguments of each call of a method."""
-    original = getattr(owner, name)
-
-    @wraps(original)
-    def method(*args: object, **kwargs: object) -> Any:  # noqa: ANN401 - Ansible has no types
-        result = original(*args, **kwargs)
-        see(result, *args, *kwargs.values())
-        return result
-
-    setattr(owner, name, method)

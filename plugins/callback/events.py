@@ -84,7 +84,7 @@ class CallbackModule(CallbackBase):
 
     def v2_runner_on_ok(self, result: Any) -> None:  # noqa: ANN401
         """Write the result of a task."""
-        self._result(result, "changed" if result._result.get("changed") else "ok")
+        self._result(result, "changed" if _field(result, "result").get("changed") else "ok")
 
     def v2_runner_on_failed(self, result: Any, ignore_errors: bool = False) -> None:  # noqa: ANN401
         """Write the failure of a task."""
@@ -100,7 +100,7 @@ class CallbackModule(CallbackBase):
 
     def v2_runner_item_on_ok(self, result: Any) -> None:  # noqa: ANN401
         """Record the files of an item of a loop: later only the task's templates are known."""
-        key = str(result._host.get_name()), result._task._uuid
+        key = str(_field(result, "host").get_name()), _field(result, "task")._uuid
         self._paths.setdefault(key, []).extend(_paths(result))
 
     def v2_playbook_on_stats(self, stats: Any) -> None:  # noqa: ANN401
@@ -111,7 +111,9 @@ class CallbackModule(CallbackBase):
     # -- writing of events
 
     def _result(self, result: Any, status: str) -> None:  # noqa: ANN401
-        host, task, found = str(result._host.get_name()), result._task, result._result
+        host = str(_field(result, "host").get_name())
+        task = _field(result, "task")
+        found = _field(result, "result")
         hidden = bool(found.get("_ansible_no_log") or found.get("censored"))
         key = host, task._uuid
         begun = self._begun.pop(key, None)
@@ -149,6 +151,11 @@ class CallbackModule(CallbackBase):
                 return
 
 
+def _field(result: Any, name: str) -> Any:  # noqa: ANN401
+    """Return the host, task or result. Before ansible-core 2.19, they have no public names."""
+    return getattr(result, name if hasattr(result, name) else f"_{name}")
+
+
 def _described(task: Any) -> dict[str, Any]:  # noqa: ANN401
     from ansible.playbook.handler import Handler
 
@@ -172,7 +179,7 @@ def _described(task: Any) -> dict[str, Any]:  # noqa: ANN401
 
 def _paths(result: Any) -> list[str]:  # noqa: ANN401
     """Return the paths that a task names in its arguments, also those of a task with no_log."""
-    given = result._task_fields.get("args") or {}
+    given = _field(result, "task").args or {}
     files = given.get("files")
     several = (
         [file.get("path") for file in files if isinstance(file, Mapping)]
@@ -180,7 +187,7 @@ def _paths(result: Any) -> list[str]:  # noqa: ANN401
         else []
     )
     # The module node_program writes the package of all programs, too.
-    package = result._result.get("package") if given.get("dest") else None
+    package = _field(result, "result").get("package") if given.get("dest") else None
     found = [given.get("dest"), given.get("path"), *several, package]
     return [str(path) for path in found if path and "{{" not in str(path)]
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 
 import pytest
 import yaml
+from ansible.inventory.host import Host
+from ansible.playbook.task import Task
+from ansible.plugins.loader import callback_loader
 
 from b2ct.collection.stages import stage_roles
 from b2ct.deploy import receipts
@@ -108,6 +112,22 @@ def test_after_a_kill_the_plan_shows_the_reloads_and_the_deployment_makes_them(
     assert f"{scratch}/database" not in plan.output
     assert b2ct("deploy", "--stage", "base").exit_code == 0
     assert reloads(scratch) == ["door", "early", "firewall", "unit"]
+
+
+@pytest.mark.parametrize(
+    ("path", "is_marked"),
+    [("/etc/a/x", True), ("/etc/a/y", False), ("/etc/a/{{ x }}", True), ("/etc/b/{{ x }}", False)],
+)
+def test_the_fallback_spares_other_files_and_hosts(path, is_marked, tmp_path, monkeypatch) -> None:
+    unfinished = {"node1": {"watched": ["/etc"], "written": ["/etc/a/x"], "finished": []}}
+    (tmp_path / "record").write_text(json.dumps(unfinished))
+    monkeypatch.setenv("B2CT_CATCH_UP", str(tmp_path / "record"))
+    callback = callback_loader.get("b2ct.cloud.catch_up")
+    task = Task.load({"copy": {"dest": path}, "notify": "reload", "changed_when": ["own"]})
+    callback.v2_runner_on_start(Host("node1"), task)
+    assert task.changed_when == ([True] if is_marked else ["own"])
+    callback.v2_runner_on_start(Host("node2"), task)
+    assert task.changed_when == ["own"]
 
 
 def tasks_of(listed):

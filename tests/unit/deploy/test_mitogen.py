@@ -56,6 +56,7 @@ def last_log(tmp_path):
     return max((tmp_path / "state").rglob("*.log"), key=lambda log: log.stat().st_mtime).read_text()
 
 
+@pytest.mark.ansible_release
 def test_a_plan_is_the_same_with_and_without_it(b2ct, scratch):
     fast = b2ct("plan", *TWO, "--json")
     assert used_mitogen(scratch), fast.output
@@ -83,6 +84,7 @@ def test_it_is_tried_once_and_only_where_there_is_work(b2ct, scratch, stages, si
     assert deploy() == ["ok: [node1]"]
 
 
+@pytest.mark.ansible_release
 def test_its_log_has_no_secret(b2ct, scratch, tmp_path, monkeypatch):
     monkeypatch.setenv("MITOGEN_LOG_LEVEL", "debug")
     done = b2ct("deploy", *TWO, "-vvvv")
@@ -93,6 +95,7 @@ def test_its_log_has_no_secret(b2ct, scratch, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("fault", ["no library", "no Mitogen"])
+@pytest.mark.ansible_release
 def test_the_run_goes_on_with_plain_ssh(b2ct, scratch, library, fault, monkeypatch):
     if fault == "no library":
         library.unlink()

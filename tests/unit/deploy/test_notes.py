@@ -66,6 +66,7 @@ def notes(text: str) -> list[str]:
     return [line.removeprefix("note: ") for line in text.splitlines() if line.startswith("note: ")]
 
 
+@pytest.mark.ansible_release
 def test_a_failed_deployment_has_its_notes_and_the_cause(b2ct: Run, stages: Path) -> None:
     task = {"warner": {"text": "the image is old", "result": APT}, "run_once": True}
     play = [{"hosts": "all", "gather_facts": False, "tasks": [task]}]

@@ -77,6 +77,7 @@ def test_they_run_around_the_stages_until_nothing_changes(
 
 
 @pytest.mark.slow
+@pytest.mark.ansible_release
 @pytest.mark.parametrize(
     ("task", "reads"),
     [
