@@ -16,6 +16,7 @@ from b2ct.compat.old_names import Kind, renamed
 from b2ct.errors import B2ctError, Interrupted, ProblemsError
 from b2ct.node.user_text import printable
 from b2ct.system.gc_tuning import collect_rarely
+from b2ct.text import debug
 from b2ct.text.console import replace_unencodable_text
 from iso_builder.errors import MediaError
 
@@ -131,7 +132,14 @@ def _shown(text: str) -> str:
 
 @click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(__version__, prog_name="b2ct")
-def main() -> None:
+@click.option(
+    "--debug",
+    "with_debug",
+    is_flag=True,
+    help="Log each remote command and API call with its duration to standard error.",
+)
+@click.pass_context
+def main(context: click.Context, with_debug: bool) -> None:
     """Install bare-metal servers and deploy an OpenNebula cloud, from one site file.
 
     \b
@@ -140,3 +148,5 @@ def main() -> None:
       b2ct check inventories/torino
       b2ct usb image inventories/torino --all -o torino.img
     """
+    if with_debug:
+        context.with_resource(debug.enabled())

@@ -16,7 +16,6 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 import sushy
-from requests.adapters import HTTPAdapter
 from sushy import exceptions
 from sushy.auth import SessionOrBasicAuth
 from sushy.connector import Connector
@@ -26,6 +25,7 @@ from b2ct.board.serve import is_served_address
 from b2ct.errors import B2ctError
 from b2ct.model import ResolvedNode, Site
 from b2ct.model.machines.board import ResolvedBoard
+from b2ct.vendor.logged_http import LoggedAdapter
 
 CONNECT_S: Final = 10.0
 #: Some boards answer an insertion only when they have downloaded the whole ISO.
@@ -39,7 +39,7 @@ _CD_SOURCES: Final = {sushy.BootSource.CD, sushy.BootSource.USB_CD}
 logging.getLogger("sushy").addHandler(logging.NullHandler())
 
 
-class _Pinned(HTTPAdapter):
+class _Pinned(LoggedAdapter):
     """Accepts one certificate only, before anything is sent."""
 
     def __init__(self, fingerprint: str) -> None:
@@ -74,8 +74,8 @@ class _Connector(Connector):  # type: ignore[misc] # sushy is untyped
         )
         self._session.trust_env = False  # no proxy, no .netrc
         del self._session.adapters["http://"]
-        if board.fingerprint:
-            self._session.mount("https://", _Pinned(board.fingerprint))
+        adapter = _Pinned(board.fingerprint) if board.fingerprint else LoggedAdapter()
+        self._session.mount("https://", adapter)
 
 
 class Server:

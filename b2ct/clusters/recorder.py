@@ -20,6 +20,7 @@ from typing import IO, Final
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.errors import B2ctError
 from b2ct.remote.connection import Connection, NodeBackend
+from b2ct.text import debug
 
 #: Runs on the active node, and refuses to write unless the volume is mounted.
 _PROGRAM: Final = """
@@ -135,7 +136,8 @@ class Recorder:
 
     def _work(self) -> None:
         while not self._stop.is_set():
-            self._connect()
+            with debug.timed("ssh", "virtual IP", "write test records"):
+                self._connect()
             self._stop.wait(_AGAIN_S)
 
     def _connect(self) -> None:

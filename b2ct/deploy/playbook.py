@@ -22,11 +22,12 @@ from tempfile import TemporaryDirectory
 from typing import IO, Any, Final
 
 from b2ct.deploy import mitogen
-from b2ct.deploy.events import Event, parse
+from b2ct.deploy.events import Event, Result, Status, parse
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.own_playbooks import WATCH
 from b2ct.remote.hosts import AT_ONCE
 from b2ct.system.process import ansible_locale, tied
+from b2ct.text import debug
 from b2ct.text.redact import Redactor
 from iso_builder.memory_file import memory_file
 
@@ -200,11 +201,11 @@ def _environment(events: int, call: Call) -> Mapping[str, str]:
         # Passwords are passed with --vault-id: Ansible would ask these sources a second time.
         if name not in {"ANSIBLE_VAULT_PASSWORD_FILE", "ANSIBLE_VAULT_IDENTITY_LIST"}
     }
-    enabled = [
-        name for name in (kept.get("ANSIBLE_CALLBACKS_ENABLED"), "b2ct.cloud.events") if name
-    ]
+    enabled = [kept.get("ANSIBLE_CALLBACKS_ENABLED"), "b2ct.cloud.events", "b2ct.cloud.catch_up"]
     kept |= {
-        "ANSIBLE_CALLBACKS_ENABLED": ",".join(enabled),
+        "ANSIBLE_CALLBACKS_ENABLED": ",".join(filter(None, enabled)),
+        # A plan shows the arguments of modules, which results lack by default since 2.21.
+        "ANSIBLE_INJECT_INVOCATION": "true",
         "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "true",
         "ANSIBLE_NOCOLOR": "1",
         "B2CT_EVENTS_FD": str(events),
@@ -290,6 +291,9 @@ class _Reader:
         clear = self._redact(line)
         if is_event:
             event = parse(clear)
+            if isinstance(event, Result) and event.status is not Status.SKIPPED:
+                task = f"{event.task.name} ({event.task.module})"
+                debug.log("task", event.host, task, event.seconds, event.status)
             if event is not None:
                 self._on_event(event)
             return

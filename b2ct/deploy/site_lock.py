@@ -28,6 +28,7 @@ from b2ct.deploy import lock, lock_keeper
 from b2ct.errors import B2ctError
 from b2ct.model import Role, Site
 from b2ct.remote.connection import Connection, NodeBackend
+from b2ct.text import debug
 
 #: Where a node keeps the lock. Tests, whose nodes are one machine, set ``B2CT_LOCK_FILE``.
 FILE: Final = "/run/b2ct-lock"
@@ -141,13 +142,17 @@ def _keeper(nodes: list[lock_keeper.Node], owner: str) -> Iterator[subprocess.Po
         who=lock.this_process().as_json(),
         lease_s=LEASE_S,
     )
-    with subprocess.Popen(
-        [sys.executable, "-I", "-S", lock_keeper.__file__],
-        bufsize=0,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        start_new_session=True,
-    ) as keeper:
+    names = ", ".join(node["name"] for node in nodes[:_KEEPERS])
+    with (
+        debug.timed("ssh", names, "site lock"),
+        subprocess.Popen(
+            [sys.executable, "-I", "-S", lock_keeper.__file__],
+            bufsize=0,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            start_new_session=True,
+        ) as keeper,
+    ):
         assert keeper.stdin is not None
         try:
             keeper.stdin.write(f"{json.dumps(request)}\n".encode())

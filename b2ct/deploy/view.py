@@ -14,6 +14,7 @@ from typing import Any, Final, TextIO
 
 from b2ct.deploy.events import Event, Result, Status, TaskBegun
 from b2ct.deploy.run import Failure, StageEnd, View
+from b2ct.text import debug
 from b2ct.text.console import human_time
 
 #: Name of the task that Ansible adds to each role.
@@ -222,4 +223,5 @@ def view(stream: TextIO, stages: tuple[str, ...], *, as_json: bool) -> View:
     """Return the view that fits the stream: JSON, live, or lines."""
     if as_json:
         return Json(stream)
-    return Live(stream, stages) if stream.isatty() else Lines(stream, stages)
+    is_live = stream.isatty() and not debug.is_enabled()  # it would overwrite the debug log
+    return Live(stream, stages) if is_live else Lines(stream, stages)

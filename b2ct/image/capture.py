@@ -23,6 +23,7 @@ from b2ct.model import Family, Release, ResolvedNode, Site
 from b2ct.remote.connection import Connection, NodeBackend
 from b2ct.render import choose_nodes
 from b2ct.system.process import tied
+from b2ct.text import debug
 from b2ct.vendor.store import disk_errors, locked
 from iso_builder.progress import Progress
 
@@ -107,7 +108,8 @@ def capture(
         with tempfile.TemporaryDirectory(prefix=".making-", dir=folder) as temporary:
             made = Path(temporary) / "image"
             made.mkdir()
-            system = _receive(node, argv, typed, made / ARCHIVE, progress)
+            with debug.timed("ssh", node.name, "capture.sh"):
+                system = _receive(node, argv, typed, made / ARCHIVE, progress)
             origin = hashlib.sha256(f"{site.site.name} {node.name}".encode()).hexdigest()
             manifest = Manifest(
                 release=node.release.id.value,

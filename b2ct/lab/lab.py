@@ -25,6 +25,7 @@ from b2ct.lab.port import ask
 from b2ct.lab.qemu import PORT, QMP
 from b2ct.lab.running import Running, RunningGuest
 from b2ct.system.process import Deadline, Process, tied
+from b2ct.text import debug
 from iso_builder import aliases
 from iso_builder.progress import Progress
 
@@ -330,15 +331,17 @@ class Lab:
         script = ["sudo", "-n", "/bin/sh", "-c", shlex.quote(command)]
         try:
             for _ in range(2):
-                done = subprocess.run(
-                    [*argv, "--", *script],
-                    input=stdin,
-                    stdin=subprocess.DEVNULL if stdin is None else None,
-                    capture_output=True,
-                    text=True,
-                    timeout=limit_s,
-                    check=False,
-                )
+                with debug.timed("ssh", name, command) as call:
+                    done = subprocess.run(
+                        [*argv, "--", *script],
+                        input=stdin,
+                        stdin=subprocess.DEVNULL if stdin is None else None,
+                        capture_output=True,
+                        text=True,
+                        timeout=limit_s,
+                        check=False,
+                    )
+                    call.outcome = f"exit code {done.returncode}"
                 # Try again if the shared connection has just ended: the command did not run.
                 if done.returncode != _SSH_FAILED or _NO_SESSION not in done.stderr:
                     break

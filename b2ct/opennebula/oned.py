@@ -18,6 +18,7 @@ from b2ct.opennebula.frontend import ASK_ONED, Frontend
 from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.life import answer_of
+from b2ct.text import debug
 from b2ct.text.console import say
 
 _RELAY: Final = f"""{ASK_ONED}
@@ -64,6 +65,10 @@ class Oned:
         :raises RefusedError: oned refuses it.
         :raises B2ctError: oned does not answer, so the result of the call is unknown.
         """
+        with debug.timed("oned", self.name, method):
+            return self._call(method, *arguments)
+
+    def _call(self, method: str, *arguments: object) -> Any:  # noqa: ANN401 - as above
         self._relay.write(json.dumps([method, *arguments]))
         try:
             line = self._relay.read(_ANSWER_S)

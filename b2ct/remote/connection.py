@@ -11,6 +11,7 @@ import contextlib
 import hashlib
 import json
 import os
+import re
 import select
 import shlex
 import subprocess
@@ -18,15 +19,20 @@ import tempfile
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from testinfra.backend.base import BaseBackend, CommandResult
 
+from b2ct.text import debug
+
 #: ssh's own exit code for "no connection".
 _SSH_FAILED = 255
 #: The longest folder for sockets: a socket's path has at most 107 characters, with all names.
 _LONGEST_PLACE: Final = 55
+#: What :mod:`b2ct.node.client` writes to standard error.
+_ONED_CALL: Final = re.compile(r"b2ct-call (\S+) (\d+\.\d+) (\w+)\n")
 
 
 @dataclass(frozen=True)
@@ -63,12 +69,20 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         self._connection = connection
         self._sockets = sockets
         self._timeout_s = timeout_s
+        debug.hide([connection.become_password or ""])
 
     def run(self, command: str, *args: str, feed: str = "", **_: object) -> CommandResult:
         """Run a shell command on the host, as root. It reads ``feed``, which may be a secret."""
         line = self.quote(command, *args)
+        with debug.timed("ssh", self.hostname, line) as call:
+            result = self._run(line, feed)
+            call.outcome = f"exit code {result.rc}"
+        return result
+
+    def _run(self, line: str, feed: str) -> CommandResult:
         # The mark tells these lines from a password that sudo has not asked for.
-        argv, typed = self.call(f"sed -n 's/^b2ct-feed //p' | {{ {line}\n}}" if feed else line)
+        script = f"sed -n 's/^b2ct-feed //p' | {{ {line}\n}}" if feed else line
+        argv, typed = self.call(_with_call_log(script))
         if feed:
             marked = "".join(f"b2ct-feed {one}\n" for one in feed.splitlines())
             typed = (typed or b"") + marked.encode()
@@ -78,7 +92,7 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
             )
         except subprocess.TimeoutExpired:
             raise self._too_slow(line) from None
-        errors = done.stderr.decode(errors="replace").strip()
+        errors = self._log_oned_calls(done.stderr.decode(errors="replace"))
         if not self._connection.local and done.returncode == _SSH_FAILED:
             lines = errors.splitlines() or ["ssh gave no reason"]
             # What a jump host says about the node comes before ssh's last words.
@@ -90,6 +104,12 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         return self.result(
             done.returncode, line.encode(), done.stdout.decode(errors="replace"), errors
         )
+
+    def _log_oned_calls(self, errors: str) -> str:
+        """Log the API calls that a command has reported, and return its other error output."""
+        for method, seconds, outcome in _ONED_CALL.findall(errors):
+            debug.log("oned", self.hostname, method, float(seconds), outcome)
+        return _ONED_CALL.sub("", errors).strip()
 
     def _too_slow(self, line: str) -> TooSlowError:
         return TooSlowError(f"no answer within {self._timeout_s:.0f} s to: {line}")
@@ -140,6 +160,10 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         raise NotImplementedError("use the fixture 'variables'")
 
 
+def _with_call_log(script: str) -> str:
+    return f"export B2CT_CALL_LOG=1; {script}" if debug.is_enabled() else script
+
+
 #: For the host: reads a shell command in JSON a line, and answers with its code, output and errors.
 _SESSION: Final = """
 import json, subprocess, sys
@@ -163,7 +187,10 @@ class LineProgram:
     """
 
     def __init__(self, backend: NodeBackend, source: str, *arguments: str) -> None:
-        argv, typed = backend.call(f"exec {shlex.join(['python3', '-c', source, *arguments])}")
+        command = shlex.join(["python3", "-c", source, *arguments])
+        argv, typed = backend.call(f"exec {command}")
+        self._log = partial(debug.log, "ssh", backend.hostname, command)
+        self._start = time.monotonic()
         self._errors = tempfile.TemporaryFile()  # noqa: SIM115 - closed in close()
         self._process = subprocess.Popen(
             argv,
@@ -223,6 +250,7 @@ class LineProgram:
         self._process.wait()
         self._process.stdout.close()
         self._errors.close()
+        self._log(time.monotonic() - self._start, "closed")
 
 
 class SessionBackend(NodeBackend):
@@ -232,15 +260,13 @@ class SessionBackend(NodeBackend):
         super().__init__(connection, sockets, timeout_s)
         self._session: LineProgram | None = None
 
-    def run(self, command: str, *args: str, **_: object) -> CommandResult:
-        """Run a shell command on the host, as root."""
-        line = self.quote(command, *args)
+    def _run(self, line: str, feed: str) -> CommandResult:
         answer = self._ask(line)
         if not answer:
             # The host does not answer, or has no Python: a call of its own works, or says why not.
-            return super().run(command, *args)
+            return super()._run(line, feed)
         code, output, errors = json.loads(answer)
-        return self.result(code, line.encode(), output, errors.strip())
+        return self.result(code, line.encode(), output, self._log_oned_calls(errors))
 
     def _ask(self, line: str) -> str:
         """Return the session's answer to a command; nothing when the session has ended."""
@@ -248,7 +274,7 @@ class SessionBackend(NodeBackend):
         if self._session is None:
             limit_s += _START_S
             self._session = LineProgram(self, _SESSION)
-        self._session.write(json.dumps(line))
+        self._session.write(json.dumps(_with_call_log(line)))
         try:
             return self._session.read(limit_s)
         except TimeoutError:

@@ -22,6 +22,7 @@ from b2ct.errors import B2ctError, ProblemsError
 from b2ct.inventory.shared import SITE_FILE, STORES
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
 from b2ct.remote.connection import Connection
+from b2ct.text import debug
 from b2ct.text.suggest import did_you_mean
 
 #: Names of variables that hold secrets, besides those of the vault.
@@ -266,7 +267,9 @@ class _Site:
         }
         secret = (value for key, value in variables.items() if _is_secret(key))
         texts = (leaf for leaf in leaves(list(secret)) if isinstance(leaf, str))
-        return variables, tuple(dict.fromkeys(texts))
+        secrets = tuple(dict.fromkeys(texts))
+        debug.hide(secrets)
+        return variables, secrets
 
     def _role_defaults(self) -> dict[str, Any]:
         defaults: dict[str, Any] = {}

@@ -19,6 +19,7 @@ from b2ct.maintain.backups.restic import CHUNK
 from b2ct.remote.connection import NodeBackend
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.system.process import tied
+from b2ct.text import debug
 
 _BLOCK: Final = 512
 END: Final = bytes(2 * _BLOCK)
@@ -74,7 +75,7 @@ def from_script(
         given = "".join([f"{_NAMES}\n", *(f"{name}\0" for name in names)]).encode()
     argv, typed = NodeBackend(hosts.connections[node], hosts.sockets, 0).call(script)
     pipe = subprocess.PIPE
-    with tempfile.TemporaryFile() as errors:
+    with debug.timed("ssh", node, script), tempfile.TemporaryFile() as errors:
         with subprocess.Popen(tied(argv), stdin=pipe, stdout=pipe, stderr=errors) as tar:
             assert tar.stdout is not None
             feeding = threading.Thread(target=_feed, args=(tar.stdin, (typed or b"") + given))

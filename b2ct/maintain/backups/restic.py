@@ -17,6 +17,7 @@ from b2ct.errors import B2ctError
 from b2ct.inventory.secrets import BACKUP
 from b2ct.load import VAULT_FILE, LoadedSite, VaultOptions, load_secrets
 from b2ct.system.process import tied
+from b2ct.text import debug
 
 CHUNK: Final = 1 << 20
 
@@ -39,7 +40,11 @@ class Restic:
             pipe.write(self.password)
         argv = ["restic", "--repo", self.repository, "--password-file", f"/dev/fd/{reader}", *words]
         own = ("RESTIC_PASSWORD", "RESTIC_REPOSITORY")
-        with tempfile.TemporaryFile() as errors, os.fdopen(reader, "rb"):
+        with (
+            debug.timed("restic", "repository", words[0]),
+            tempfile.TemporaryFile() as errors,
+            os.fdopen(reader, "rb"),
+        ):
             with subprocess.Popen(
                 tied(argv, signal.SIGINT),  # with this signal it removes its lock
                 bufsize=0,

@@ -26,6 +26,7 @@ from b2ct.node import packing
 from b2ct.node.user_text import printable
 from b2ct.remote.connection import NodeBackend
 from b2ct.system.process import tied
+from b2ct.text import debug
 from b2ct.text.console import human_size
 from iso_builder.progress import Progress
 
@@ -56,7 +57,11 @@ def feed(running: RunningSite, node: str, what: str, script: str, chunks: Iterab
     skip = f'while read -r line && [ "$line" != "{_DATA}" ]; do :; done'
     backend = NodeBackend(hosts.connections[node], hosts.sockets, 0)
     argv, typed = backend.call(f"{begin} && {skip} && {script}")
-    with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as errors:
+    with (
+        debug.timed("ssh", node, script),
+        tempfile.TemporaryFile() as output,
+        tempfile.TemporaryFile() as errors,
+    ):
         process = subprocess.Popen(tied(argv), stdin=subprocess.PIPE, stdout=output, stderr=errors)
         with contextlib.suppress(BrokenPipeError), process:  # its error says why
             assert process.stdin is not None

@@ -29,6 +29,7 @@ from b2ct.opennebula.frontend import Frontend
 from b2ct.opennebula.oned import Oned, RefusedError, open_oned
 from b2ct.remote.connection import NodeBackend
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.text import debug
 from b2ct.text.console import say
 from iso_builder.progress import Progress
 
@@ -161,7 +162,11 @@ def open_transfer(
     words = ["python3", "-c", inspect.getsource(courier), front.auth_file, front.copy_folder]
     backend = NodeBackend(hosts.connections[front.name], hosts.sockets, 0)
     argv, typed = backend.call(f"exec {shlex.join([*words, name])}")
-    with tempfile.TemporaryFile() as errors, open_oned(hosts, front) as oned:
+    with (
+        debug.timed("ssh", front.name, f"transfer {name}"),
+        tempfile.TemporaryFile() as errors,
+        open_oned(hosts, front) as oned,
+    ):
         pipe = subprocess.PIPE
         # In its own session it keeps the lock after Ctrl-C, until the images are removed.
         program = subprocess.Popen(

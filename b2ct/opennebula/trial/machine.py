@@ -29,6 +29,7 @@ from b2ct.remote.connection import LineProgram, NodeBackend
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.life import answer_of
 from b2ct.system.ssh_keys import KeyPair, new_key
+from b2ct.text import debug
 from b2ct.text.console import human_time
 from iso_builder.progress import Progress, silent
 
@@ -124,7 +125,8 @@ class _Cloud:
         """
         self._program.write(json.dumps([method, *arguments]))
         try:
-            line = self._program.read(_ANSWER_S)
+            with debug.timed("oned", self._name, f"test VM: {method}"):
+                line = self._program.read(_ANSWER_S)
         except TimeoutError:
             raise B2ctError(f"{self._name}: no answer within {_ANSWER_S:.0f} s") from None
         if not line:

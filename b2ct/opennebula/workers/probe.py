@@ -24,6 +24,7 @@ from b2ct.node.programs.ec2.errors import Ec2Error
 from b2ct.node.user_text import printable, text_of
 from b2ct.opennebula.workers.access import Access
 from b2ct.opennebula.workers.capacity import HostSize, too_many
+from b2ct.text import debug
 from b2ct.text.console import human_count
 
 #: DIRAC counts the machines whose names begin like this.
@@ -184,7 +185,8 @@ def _ask(access: Access, user: str, method: str, *arguments: int) -> ElementTree
         oned = client.Client(
             access.endpoint, timeout=_ANSWER_S, login=login, authority=access.authority
         )
-        return oned.info(method, *arguments)
+        with debug.timed("oned", access.endpoint, method):
+            return oned.info(method, *arguments)
     except client.TooLargeError:
         raise
     except client.RefusedError as error:

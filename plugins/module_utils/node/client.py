@@ -1,9 +1,12 @@
 """The client of oned: XML-RPC with a timeout, and one connection for each call."""
 
 import http.client
+import os
 import re
 import socket
 import ssl
+import sys
+import time
 import xmlrpc.client
 from pathlib import Path
 from typing import Any
@@ -93,6 +96,17 @@ class Client:
         :raises TooLargeError: the answer is too large.
         :raises OneError: oned cannot be reached, or another program answers.
         """
+        start = time.monotonic()
+        outcome = "failed"
+        try:
+            answer = self._call(method, arguments)
+            outcome = "done"
+            return answer
+        finally:
+            if os.environ.get("B2CT_CALL_LOG"):  # for b2ct --debug
+                sys.stderr.write(f"b2ct-call {method} {time.monotonic() - start:.3f} {outcome}\n")
+
+    def _call(self, method: str, arguments: "tuple[Any, ...]") -> Any:  # noqa: ANN401 - as above
         try:
             body = xmlrpc.client.dumps((self._session, *arguments), method).encode("utf-8")
         except OverflowError:  # an ID that a user has written

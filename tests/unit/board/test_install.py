@@ -350,3 +350,10 @@ def test_a_boards_text_cannot_control_the_terminal(room: Room, action: str) -> N
     watch_insertions(room, lambda request, answer: refusal if action in request.path else answer())
     told = room.install("node1", code=1).output
     assert "title" in told and "\nnode9" not in told and told.replace("\n", "").isprintable()
+
+
+def test_debug_logs_the_redfish_calls_without_the_password(room: Room) -> None:
+    room.running("node1")
+    result = CliRunner().invoke(main, ["--debug", "install", str(room.site), "node1"])
+    assert f" s https {urlsplit(room.boards.url).netloc}: GET /redfish/v1/ -> 200" in result.stderr
+    assert PASSWORD not in result.output

@@ -1,0 +1,104 @@
+"""The log of ``b2ct --debug``: one line for each remote command and API call, when it ends.
+
+Callers pass no input, output or API arguments. Known secrets are removed from the rest.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import os
+import re
+import shlex
+import sys
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Final, TextIO
+
+from b2ct.node.user_text import printable
+from b2ct.text.redact import HIDDEN, Redactor
+
+#: Of a long command, such as one that holds a program, so many characters of each end are shown.
+_END_LENGTH: Final = 150
+_URL_LOGIN: Final = re.compile(r"(?<=://)[^/\s]+(?=@)")
+_URL_QUERY: Final = re.compile(r"(://[^\s?]+\?)\S+")
+
+
+class _Log:
+    """Where the lines go, if anywhere, and what they must not contain."""
+
+    def __init__(self) -> None:
+        self.stream: TextIO | None = None
+        self.secrets: set[str] = set()
+
+
+_LOG: Final = _Log()
+
+
+@dataclass
+class Call:
+    """A call in progress. Set ``outcome`` if there is more to say, such as an exit code."""
+
+    outcome: str = "done"
+
+
+@contextlib.contextmanager
+def enabled() -> Iterator[None]:
+    """Write the log to standard error during the block."""
+    with contextlib.ExitStack() as stack:
+        try:
+            # A copy, because pytest redirects standard error while the checks run.
+            copy = os.fdopen(os.dup(sys.stderr.fileno()), "w", errors="replace")
+            _LOG.stream = stack.enter_context(copy)
+        except io.UnsupportedOperation:
+            _LOG.stream = sys.stderr
+        try:
+            yield
+        finally:
+            _LOG.stream = None
+            _LOG.secrets.clear()
+
+
+def is_enabled() -> bool:
+    """Return whether the log is written."""
+    return _LOG.stream is not None
+
+
+def hide(secrets: Iterable[str]) -> None:
+    """Keep secrets out of the log, also where they are quoted for a shell, or for two."""
+    if not is_enabled():
+        return
+    quoted_apostrophe = shlex.quote("'")[1:-1]
+    for secret in secrets:
+        quoted = secret.replace("'", quoted_apostrophe)
+        _LOG.secrets.update([secret, quoted, quoted.replace("'", quoted_apostrophe)])
+
+
+def log(kind: str, place: str, what: str, seconds: float, outcome: str) -> None:
+    """Write the line of a call that has ended."""
+    if _LOG.stream is None:
+        return
+    text = Redactor(_LOG.secrets.copy())(f"{kind} {place}: {what} -> {outcome}")
+    text = _URL_LOGIN.sub(HIDDEN, text)
+    text = _URL_QUERY.sub(rf"\1{HIDDEN}", text)
+    text = " ".join(text.split())
+    if len(text) > 2 * _END_LENGTH:
+        text = f"{text[:_END_LENGTH]} ... {text[-_END_LENGTH:]}"
+    with contextlib.suppress(OSError):  # a closed pipe must not interrupt the work
+        _LOG.stream.write(f"debug: {seconds:.3f} s {printable(text, len(text))}\n")
+        _LOG.stream.flush()
+
+
+@contextlib.contextmanager
+def timed(kind: str, place: str, what: str) -> Iterator[Call]:
+    """Log the block as one call. An error is logged by its type: its text may hold a secret."""
+    call = Call()
+    start = time.monotonic()
+    try:
+        yield call
+    except BaseException as error:
+        call.outcome = type(error).__name__
+        raise
+    finally:
+        log(kind, place, what, time.monotonic() - start, call.outcome)

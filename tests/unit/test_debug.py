@@ -1,0 +1,137 @@
+"""b2ct --debug logs each remote command and API call with its duration, and no secret."""
+
+import contextlib
+import re
+import shutil
+import subprocess
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+import pytest
+
+from b2ct.errors import B2ctError
+from b2ct.opennebula.frontend import ASK_ONED, Frontend
+from b2ct.opennebula.oned import RefusedError, open_oned
+from b2ct.remote.connection import Connection, NodeBackend, SessionBackend, TooSlowError
+from b2ct.remote.hosts import RemoteHosts
+from b2ct.text import debug
+from b2ct.vendor.download import Client, Retries
+from tests.oned import Oned
+from tests.unit.deploy.conftest import EXAMPLE, PASSWORD, ROOT, SECRET
+from tests.unit.site_texts import BASE
+
+LOCAL = Connection("node1", local=True, become=False, become_password="it's sesame")
+
+
+def calls(text):
+    assert "sesame" not in text
+    return re.findall(r"^debug: \d+\.\d{3} s (.*)", text, re.M)
+
+
+@pytest.fixture
+def front(tmp_path):
+    login = tmp_path / "one_auth"
+    login.write_text("oneadmin:open-sesame\n")
+    with Oned(login) as oned:
+        yield Frontend("node1", oned.endpoint, str(login), "")
+
+
+def test_nothing_is_logged_by_default(capsys):
+    assert NodeBackend(LOCAL, None, 60).run("echo $B2CT_CALL_LOG").stdout == "\n"
+    assert capsys.readouterr().err == ""
+
+
+def test_a_command_is_logged_without_input_output_and_secrets(capsys):
+    with debug.enabled():
+        backend = NodeBackend(LOCAL, None, 60)
+        assert backend.run("cat; exit 3", feed="sesame").stdout == "sesame\n"
+        backend.run(": %s https://ada:sesame@host/a?token=sesame", LOCAL.become_password)
+        with pytest.raises(TooSlowError):
+            NodeBackend(LOCAL, None, 0.01).run("exec sleep 60")
+    assert calls(capsys.readouterr().err) == [
+        "ssh node1: cat; exit 3 -> exit code 3",
+        "ssh node1: : '[secret]' https://[secret]@host/a?[secret] -> exit code 0",
+        "ssh node1: exec sleep 60 -> TooSlowError",
+    ]
+
+
+def test_the_duration_is_that_of_the_call(capsys, monkeypatch):
+    with monkeypatch.context() as clock, debug.enabled():
+        clock.setattr(debug.time, "monotonic", lambda: 10.0)
+        with debug.timed("ssh", "node1", "true"):
+            clock.setattr(debug.time, "monotonic", lambda: 12.5)
+    assert capsys.readouterr().err == "debug: 2.500 s ssh node1: true -> done\n"
+
+
+def test_shortening_leaves_no_part_of_a_secret(capsys):
+    with debug.enabled():
+        debug.hide(["sesame" * 40])
+        debug.log("ssh", "node1", "sesame" * 40 + " word" * 1000, 1, "done")
+    (line,) = calls(capsys.readouterr().err)
+    assert len(line) < 400
+
+
+def test_calls_of_oned_are_logged_without_arguments(front, tmp_path, capsys):
+    hosts = RemoteHosts(None, {"node1": LOCAL}, tmp_path)
+    with debug.enabled(), open_oned(hosts, front) as oned:
+        oned.call("one.user.allocate", "ada", "open-sesame", "core", [1])
+        with pytest.raises(RefusedError):
+            oned.call("one.user.info", 99)
+    *api_calls, relay = calls(capsys.readouterr().err)
+    assert api_calls == [
+        "oned node1: one.user.allocate -> done",
+        "oned node1: one.user.info -> RefusedError",
+    ]
+    assert relay.startswith("ssh node1: python3 -c ")
+
+
+@pytest.mark.parametrize("kind", [NodeBackend, SessionBackend])
+def test_calls_inside_a_remote_program_are_logged(front, tmp_path, capsys, kind):
+    program = f"{ASK_ONED}\nask('one.hostpool.info')\nsys.exit('its own error')"
+    words = (sys.executable, program, front.endpoint, front.auth_file)
+    with debug.enabled():
+        result = kind(LOCAL, tmp_path, 60).run("%s -c %s %s %s", *words)
+    assert result.stderr == "its own error"
+    api_call, command = calls(capsys.readouterr().err)
+    assert api_call == "oned node1: one.hostpool.info -> done"
+    assert command.endswith("exit code 1")
+
+
+@pytest.mark.parametrize("path", ["/Sessions/?token=sesame", "/Sessions/sesame"])
+def test_a_request_is_logged_without_credentials(capsys, monkeypatch, path):
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    monkeypatch.setattr(BaseHTTPRequestHandler, "log_message", lambda *_: None)
+    with HTTPServer(("127.0.0.1", 0), BaseHTTPRequestHandler) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        host = f"127.0.0.1:{server.server_port}"
+        with debug.enabled(), contextlib.suppress(B2ctError):
+            Client(Retries(attempts=1)).get_small_file(f"http://ada:sesame@{host}{path}")
+    assert calls(capsys.readouterr().err) == [f"http {host}: GET /Sessions/ -> 501"]
+
+
+def test_each_module_that_starts_ssh_itself_logs_it():
+    sources = {file: file.read_text() for file in ROOT.glob("b2ct/**/*.py")}
+    starting = [file for file, text in sources.items() if re.search(r"typed = .*\.call\(", text)]
+    assert len(starting) > 5
+    assert [file for file in starting if "debug.timed(" not in sources[file]] == []
+
+
+@pytest.mark.slow
+def test_the_option_logs_the_commands_of_checks_without_vault_values(tmp_path):
+    (tmp_path / "site.yml").write_text(BASE)
+    shutil.copy(EXAMPLE / "vault.yml", tmp_path)
+    for folder in ("group_vars", "checks"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "group_vars/all.yml").write_text("ansible_connection: local\nansible_become: no\n")
+    (tmp_path / "checks/test_own.py").write_text(
+        f'GROUPS = ("all",)\ndef test_x(host):\n    """It runs"""\n    host.run(": {SECRET}")\n'
+    )
+    argv = [Path(sys.executable).with_name("b2ct"), "--debug", "verify", tmp_path, "node1"]
+    argv += ["--only", "own", "--vault-password-file", PASSWORD]
+    done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "ssh localhost: : [secret] -> exit code 0" in calls(done.stderr)
+    assert SECRET not in done.stderr
+    assert "debug:" not in done.stdout
