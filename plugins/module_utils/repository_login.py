@@ -7,6 +7,7 @@ from http.client import HTTPException, HTTPResponse
 from urllib.parse import unquote, urlsplit, urlunsplit
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils import no_log
 from ansible_collections.b2ct.cloud.plugins.module_utils.package_access import (
     Settings,
     handlers,
@@ -32,7 +33,7 @@ def key_login(key_url: str, url: str, login: str) -> str:
 
 def hide_logins(module: AnsibleModule, *urls: str) -> None:
     """Keep the logins in some addresses out of a module's result."""
-    module.no_log_values.update(filter(None, (urlsplit(u).netloc.rpartition("@")[0] for u in urls)))
+    no_log.hide(module, filter(None, (urlsplit(u).netloc.rpartition("@")[0] for u in urls)))
 
 
 class _Login(urllib.request.HTTPBasicAuthHandler):

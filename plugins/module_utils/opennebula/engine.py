@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 from xml.etree.ElementTree import Element
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils import no_log
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import (
     DEFAULT_AUTH_FILE,
     DEFAULT_ENDPOINT,
@@ -369,7 +370,7 @@ def _hide(module: AnsibleModule, template: object, params: Mapping[str, Any]) ->
     """Hide secrets of a template in Ansible's output."""
     if template is not None:
         keys = {key.upper() for key in params["secret_attributes"]}
-        module.no_log_values.update(texts.secrets(texts.normalised(template), keys))
+        no_log.hide(module, texts.secrets(texts.normalised(template), keys))
 
 
 def _result(

@@ -49,6 +49,7 @@ class Cloud:
         finally:
             basic._ANSIBLE_ARGS, basic._ANSIBLE_PROFILE = saved
         answer: dict[str, Any] = json.loads(out.getvalue().strip().splitlines()[-1])
+        answer.pop("_ansible_new_secrets", None)  # since 2.22, for the controller to mask
         return answer | {"warnings": [call.args[0] for call in warn.call_args_list]}
 
     def done(self, kind: str, /, **arguments: Any) -> dict[str, Any]:

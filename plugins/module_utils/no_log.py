@@ -1,0 +1,20 @@
+"""Hide secrets that are not whole ``no_log`` options, with each release of ansible-core."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ansible.module_utils.basic import AnsibleModule
+
+try:
+    from ansible.module_utils.secrets import register_secrets
+except ImportError:  # before 2.22
+    register_secrets = None
+
+
+def hide(module: AnsibleModule, secrets: Iterable[str]) -> None:
+    """Keep texts out of Ansible's output. Since 2.22, ``no_log_values`` has no effect."""
+    if register_secrets:
+        register_secrets(secrets)
+    else:
+        module.no_log_values.update(secrets)

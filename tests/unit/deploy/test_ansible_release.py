@@ -1,0 +1,89 @@
+"""What b2ct needs from the installed ansible-core, with its patches and with their fallbacks."""
+
+import contextlib
+import io
+import sys
+from pathlib import Path
+
+import pytest
+
+from b2ct.deploy import playbook
+from b2ct.deploy.events import ReadOutside, Result
+from b2ct.text import debug
+from b2ct.text.redact import Redactor
+
+pytestmark = [pytest.mark.slow, pytest.mark.ansible_release]
+
+HERE = Path(__file__).parent
+RELOADS = """\
+- hosts: all
+  gather_facts: false
+  tasks:
+    - {debug: {msg: "{{ lookup('env', 'HOME') }}"}, notify: reload, register: single}
+    - {debug: {}, loop: [1], notify: reload, register: looped}
+    - {debug: {}, notify: never, when: false}
+    - {name: restart, debug: {}, when: [single is changed, looped is changed]}
+    - {include_vars: "{{ inventory_dir }}/../outside.yml", run_once: true}
+  handlers:
+    - {name: reload, debug: {}}
+    - {name: never, debug: {}}
+"""
+SECRETS = """\
+- hosts: node1
+  gather_facts: false
+  tasks:
+    - {name: open, hider: {name: "ada:{{ 'ses' ~ 'ame' }}", path: "/{{ item }}"}, loop: [a]}
+    - {name: hidden, hider: {name: "bob:{{ 'ses' ~ 'ame' }}", path: "/{{ 'b' }}"}, no_log: true}
+"""
+
+
+def play(folder, text, unfinished=None, **options):
+    """Return the events and the log of a playbook."""
+    inventory = folder / "site/hosts"
+    inventory.parent.mkdir()
+    inventory.write_text(
+        f"node[1:2] ansible_connection=local ansible_python_interpreter={sys.executable}\n"
+    )
+    events = []
+    log = io.StringIO()
+    call = playbook.Call(inventory, **options)
+    with contextlib.closing(playbook.Ansible(call, unfinished)) as ansible:
+        assert ansible.run(text, log, Redactor([]), events.append).code == 0, log.getvalue()
+    return events, log.getvalue()
+
+
+@pytest.mark.parametrize("is_patched", [True, False])
+def test_no_reload_and_no_outside_input_is_missed(tmp_path, monkeypatch, is_patched):
+    if not is_patched:
+        program = (sys.executable, "-P", str(HERE / "unknown_ansible.py"))
+        monkeypatch.setattr(playbook, "_PROGRAM", program)
+    (tmp_path / "outside.yml").write_text("word: hello\n")
+    unfinished = {"node1": {"watched": [], "written": [], "finished": []}}
+    events, _ = play(tmp_path, RELOADS, unfinished, mitogen=False, watch=True)
+    results = [event for event in events if isinstance(event, Result)]
+    reloads = [
+        (result.host, result.task.name)
+        for result in results
+        if result.task.name in {"restart", "reload", "never"} and result.status != "skipped"
+    ]
+    assert reloads == [("node1", "restart"), ("node1", "reload")]
+    outside = {event.what for event in events if isinstance(event, ReadOutside)}
+    if is_patched:
+        assert outside == {"the lookup env", str(tmp_path / "outside.yml")}
+    else:
+        assert outside == {"files that b2ct cannot track with this release of ansible-core"}
+
+
+@pytest.mark.parametrize("mitogen", [True, False])
+def test_results_have_paths_and_warnings_but_no_secret(tmp_path, monkeypatch, capsys, mitogen):
+    monkeypatch.setenv("ANSIBLE_LIBRARY", str(HERE / "library"))
+    with debug.enabled():
+        events, log = play(tmp_path, SECRETS, mitogen=mitogen, verbosity=3)
+    shown, hidden = (event for event in events if isinstance(event, Result))
+    assert shown.items[0].arguments["name"].startswith("ada:")
+    assert (shown.paths, hidden.paths) == (("/a",), ("/b",))
+    assert hidden.hidden
+    assert hidden.warnings == ("the image is old",)
+    debug_log = capsys.readouterr().err
+    assert " s task node1: hidden (hider) -> ok\n" in debug_log
+    assert "sesame" not in f"{events}{log}{debug_log}"
