@@ -86,6 +86,7 @@ from typing import Any
 
 from ansible.errors import AnsibleError, AnsibleParserError
 from ansible.plugins.inventory import BaseInventoryPlugin
+from ansible.release import __version__
 from ansible.utils.unsafe_proxy import wrap_var
 from ansible.vars.plugins import get_vars_from_inventory_sources
 
@@ -114,8 +115,20 @@ except ImportError as error:
 else:
     MISSING = None
 
+#: Before 2.19, a text that looks like JSON becomes data, unless the last filter is ``string``.
+_PARSES_RESULTS = [int(part) for part in __version__.split(".")[:2]] < [2, 19]
 #: The line that marks a file as an inventory of this plugin.
 _OURS = re.compile(rb"^(?:\xef\xbb\xbf)?plugin:\s*['\"]?b2ct\.cloud\.site\b", re.MULTILINE)
+
+
+def _expression(secret: Secret) -> str:
+    """Return the Jinja expression for a variable of the vault."""
+    name = secret.name
+    if secret.optional:
+        return f"{name} | default({{}})"
+    if secret.keys or not _PARSES_RESULTS:
+        return name
+    return f"{name} | string if {name} is string or {name} is vault_encrypted else {name}"
 
 
 def _plain(value: Any) -> Any:  # noqa: ANN401 - JSON's types
@@ -131,8 +144,7 @@ def _plain(value: Any) -> Any:  # noqa: ANN401 - JSON's types
         return [_plain(part) for part in value]
     if isinstance(value, Secret):
         # Ansible expands it from the vault when a task uses it.
-        default = " | default({})" if value.optional else ""
-        return trust_as_template(f"{{{{ {value.name}{default} }}}}")
+        return trust_as_template(f"{{{{ {_expression(value)} }}}}")
     if isinstance(value, Reference):
         return trust_as_template(str(value))
     if not isinstance(value, str):
@@ -259,6 +271,6 @@ class InventoryModule(BaseInventoryPlugin):
         return {str(name): wrap_var(value) for name, value in variables.items()}
 
     def _has_vault_password(self) -> bool:
-        # DataLoader has no public method for it; these attributes exist in 2.17 to 2.19.
+        # DataLoader has no public method for it; these attributes exist in 2.16 to 2.22.
         vault = getattr(self.loader, "_vault", None)
         return bool(getattr(vault, "secrets", None))

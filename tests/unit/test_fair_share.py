@@ -5,7 +5,6 @@ They run in namespaces of their own, whose network has only the loopback device.
 
 from __future__ import annotations
 
-import json
 import re
 import subprocess
 from pathlib import Path
@@ -13,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from b2ct.node.packing import inline
+from tests import role_settings
 from tests.templates import evaluate, load
 from tests.waiting import until
 
@@ -90,7 +90,9 @@ class Slurm:
         self.wait("ss -Hltn", ":6819")
 
     def share(self, shares, groups, option=""):
-        text = json.dumps({"shares": shares, "groups": groups})
+        text = role_settings.settings_text(
+            "batch/shares", batch_shares=shares, batch_user_groups=groups
+        )
         self.run("cat >/run/shares.py", SHARES)
         program = f"/usr/bin/python3 -I /run/shares.py {option}"
         return self.run(f"cat >/etc/b2ct/batch/shares.json; {program}", text)

@@ -19,6 +19,7 @@ from b2ct.node import outages
 from b2ct.node.client import NO_EXISTS, OneError, RefusedError
 from b2ct.node.hypervisors import HostError
 from b2ct.node.programs import host_failure, host_recovery
+from tests import role_settings
 
 NODE_ROLE = Path(__file__).parents[2] / "roles/opennebula_node"
 NOW = 1_790_000_000
@@ -154,7 +155,11 @@ class Site:
 def site(tmp_path, monkeypatch):
     site = Site()
     settings = tmp_path / "settings.json"
-    settings.write_text(json.dumps(dict.fromkeys(("fenced", "cluster", "lvm"), ("node1", "node2"))))
+    hosts = {
+        f"opennebula_frontend_{kind}_hosts": ["node1", "node2"]
+        for kind in ("fenced", "cluster", "lvm")
+    }
+    settings.write_text(role_settings.settings_text("host-failure", **hosts))
     monkeypatch.setattr(outages, "SETTINGS", str(settings))
     monkeypatch.setattr(outages, "run_on", site.ssh)
     monkeypatch.setattr(host_recovery, "run_on", site.ssh)

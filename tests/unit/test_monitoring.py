@@ -23,6 +23,7 @@ from b2ct.node.programs import metrics, status
 from b2ct.node.programs.metrics import cloud, samples, system
 from b2ct.node.programs.status.layout import COLUMNS
 from b2ct.node.user_text import read_xml
+from tests import role_settings
 from tests.node_programs import installed
 from tests.templates import evaluate, load
 from tests.unit.site_texts import BASE, Apple, altered, notes, told
@@ -164,11 +165,12 @@ def _served(answers: dict[str, Any]) -> Iterator[int]:
 
 
 def _wishes(folder: Path, **changes: Any) -> dict[str, Any]:
-    wishes: dict[str, Any] = {
-        "output": str(folder / "b2ct.prom"), "certificates": str(folder / "tls"),
-        "certificate_days": 21, "backups": [], "squid_port": 0, "libvirt": False,
-        "opennebula": {"enabled": False, "endpoint": "", "auth": ""},
-    }  # fmt: skip
+    wishes = role_settings.settings(
+        "metrics",
+        __monitoring_metrics=str(folder),
+        monitoring_certificates=str(folder / "tls"),
+        monitoring_certificate_days=21,
+    )
     return wishes | changes
 
 

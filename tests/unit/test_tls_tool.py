@@ -26,6 +26,7 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.node.packing import script
 from b2ct.node.programs.tls import renewal
+from tests import role_settings
 from tests.unit.site_texts import BASE
 from tests.waiting import FAR_S, until
 
@@ -75,10 +76,15 @@ class Machine:
     def service(self, name: str = "web", **changes: Any) -> Path:
         folder = self.services / name
         folder.mkdir(exist_ok=True)
-        said = {
-            "host": "n1", "names": NAMES, "owner": "root", "group": "root", "reload": [],
-            "key_type": "ec", "renew_days": 30, "authority": "127.0.0.1", "port": 1,
-        }  # fmt: skip
+        said = role_settings.settings(
+            "tls/{{ item.name }}/service",
+            inventory_hostname="n1",
+            item={"hosts": NAMES},
+            tls_key_type="ec",
+            tls_renew_days=30,
+            tls_authority_address="127.0.0.1",
+            tls_publish_port=1,
+        )
         (folder / "service.json").write_text(json.dumps({**said, **changes}))
         return folder
 

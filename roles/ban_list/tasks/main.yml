@@ -5,9 +5,12 @@
   vars:
     companion_name: ban-list
     companion_title: Ban the users who are on a list
-    companion_settings:
-      url: "{{ ban_list_url }}"
-      max_age_days: "{{ ban_list_max_age_days | int }}"
-      proxy: "{{ ban_list_proxy }}"
-      users: "{{ ban_list_users }}"
-      subjects: "{{ ban_list_subjects }}"
+    # One expression: before ansible-core 2.19, a number in a template of its own becomes a text.
+    companion_settings: >-
+      {{ {
+        'url': ban_list_url,
+        'max_age_days': ban_list_max_age_days | int,
+        'proxy': ban_list_proxy,
+        'users': ban_list_users,
+        'subjects': ban_list_subjects,
+      } }}

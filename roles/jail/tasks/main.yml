@@ -33,16 +33,19 @@
     companion_name: jail
     companion_title: Free the virtual machines that pass the check
     companion_secure_logging: "{{ jail_secure_logging }}"
-    companion_settings:
-      bridges: "{{ jail_bridges }}"
-      networks: "{{ jail_networks }}"
-      check: "{{ jail_check }}"
-      check_minutes: "{{ jail_check_minutes | int }}"
-      off_days: "{{ jail_off_days | int }}"
-      mirrors: "{{ jail_mirrors }}"
-      name_servers: "{{ jail_name_servers }}"
-      routers: "{{ jail_routers }}"
-      scanners: "{{ jail_scanners }}"
-      mail: "{{ jail_mail }}"
-      mail_password: "{{ jail_mail_password | string }}"
+    # One expression: before ansible-core 2.19, a number in a template of its own becomes a text.
+    companion_settings: >-
+      {{ {
+        'bridges': jail_bridges,
+        'networks': jail_networks,
+        'check': jail_check,
+        'check_minutes': jail_check_minutes | int,
+        'off_days': jail_off_days | int,
+        'mirrors': jail_mirrors,
+        'name_servers': jail_name_servers,
+        'routers': jail_routers,
+        'scanners': jail_scanners,
+        'mail': jail_mail,
+        'mail_password': jail_mail_password | string,
+      } }}
   when: jail_check | length > 0

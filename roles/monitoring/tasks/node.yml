@@ -66,17 +66,21 @@
     group: root
     mode: "0644"
   vars:
-    __monitoring_settings:
-      output: "{{ __monitoring_metrics }}/b2ct.prom"
-      certificates: "{{ monitoring_certificates }}"
-      certificate_days: "{{ monitoring_certificate_days }}"
-      backups: "{{ monitoring_backups }}"
-      squid_port: "{{ monitoring_squid_port }}"
-      libvirt: "{{ monitoring_libvirt }}"
-      opennebula:
-        enabled: "{{ monitoring_opennebula }}"
-        endpoint: "{{ monitoring_opennebula_endpoint }}"
-        auth: "{{ monitoring_opennebula_auth }}"
+    # One expression: before ansible-core 2.19, a number in a template of its own becomes a text.
+    __monitoring_settings: >-
+      {{ {
+        'output': __monitoring_metrics ~ '/b2ct.prom',
+        'certificates': monitoring_certificates,
+        'certificate_days': monitoring_certificate_days | int,
+        'backups': monitoring_backups,
+        'squid_port': monitoring_squid_port | int,
+        'libvirt': monitoring_libvirt,
+        'opennebula': {
+          'enabled': monitoring_opennebula,
+          'endpoint': monitoring_opennebula_endpoint,
+          'auth': monitoring_opennebula_auth,
+        },
+      } }}
 
 - name: Write the units of b2ct's metrics
   ansible.builtin.template:

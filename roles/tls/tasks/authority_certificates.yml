@@ -27,16 +27,19 @@
     group: root
     mode: "0644"
   vars:
-    __tls_service:
-      host: "{{ inventory_hostname }}"
-      names: "{{ item.hosts }}"
-      owner: "{{ item.owner | default('root') }}"
-      group: "{{ item.group | default('root') }}"
-      reload: "{{ item.reload | default([]) }}"
-      key_type: "{{ tls_key_type }}"
-      renew_days: "{{ tls_renew_days }}"
-      authority: "{{ (item.certificate is defined) | ternary('', tls_authority_address or 'localhost') }}"
-      port: "{{ tls_publish_port }}"
+    # One expression: before ansible-core 2.19, a number in a template of its own becomes a text.
+    __tls_service: >-
+      {{ {
+        'host': inventory_hostname,
+        'names': item.hosts,
+        'owner': item.owner | default('root'),
+        'group': item.group | default('root'),
+        'reload': item.reload | default([]),
+        'key_type': tls_key_type,
+        'renew_days': tls_renew_days | int,
+        'authority': (item.certificate is defined) | ternary('', tls_authority_address or 'localhost'),
+        'port': tls_publish_port | int,
+      } }}
   loop: "{{ tls_certificates }}"
   loop_control:
     label: "{{ item.name }}"

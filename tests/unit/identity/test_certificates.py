@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from b2ct.node.packing import script
 from b2ct.node.programs.x509.revocations import Revocations
 from b2ct.node.programs.x509.tool import RefusedError
+from tests import role_settings
 from tests.unit.identity.pki import Holder, authority
 from tests.waiting import FAR_S
 
@@ -55,11 +56,13 @@ class Front:
         self.folder, self.server, self.program = folder, server, script("x509")
         self.url = f"http://127.0.0.1:{server.server_port}"
         self.lab = {"certificate": authority().pem, "revocation_list": self.url, "max_age_days": 30}
-        self.settings = {
-            "authorities": {"lab": self.lab},
-            "subjects": {"ada": "/O=Lab/CN=Ada King", "zoe": "/O=Lab/CN=Zoë"},
-            **{"lists": str(folder), "proxy": "", "direct": []},
-        }
+        self.settings = role_settings.settings(
+            "identity/x509",
+            identity_authorities={"lab": self.lab},
+            identity_subjects={"ada": "/O=Lab/CN=Ada King", "zoe": "/O=Lab/CN=Zoë"},
+        )
+        self.settings["lists"] = str(folder)
+        self.lab = self.settings["authorities"]["lab"]
 
     def run(self, action, given=""):
         """Return why the program has failed; empty if it has not."""

@@ -20,12 +20,11 @@ from b2ct.maintain.switching.power_machines import NOTE
 from b2ct.node.ours import NOTES_KEY
 from b2ct.node.programs import idle
 from b2ct.opennebula.machines.state import DRAINED
+from tests import role_settings
 from tests.oned import Oned
 from tests.oned.direct import Direct
 from tests.oned.lifecycle import state_name
-from tests.templates import evaluate, load
 
-ROLE = Path(__file__).parents[3] / "roles/idle"
 GIB = 1 << 30
 
 
@@ -127,8 +126,7 @@ class Site:
 
 @pytest.fixture(scope="package")
 def defaults():
-    template = (ROLE / "templates/etc/b2ct/idle.json.j2").read_text()
-    return json.loads(evaluate(template, load(ROLE / "defaults/main.yml")))
+    return role_settings.settings("idle")
 
 
 @pytest.fixture

@@ -13,6 +13,7 @@ from botocore.config import Config
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.ec2.gateway import Gateway
 from b2ct.node.programs.ec2.server import Server
+from tests import role_settings
 from tests.unit.opennebula.client import Client
 
 PASSWORD, USERS = "a-long-password", ("ada", "bob")
@@ -41,10 +42,14 @@ class Site(Client):
         self.share("template", self("one.template.allocate", _TEMPLATE))
         self.asked = tempfile.TemporaryDirectory()
         passwords = dict.fromkeys(USERS, PASSWORD)
-        self.settings = {
-            "endpoint": oned.endpoint, "secrets": SECRETS, "passwords": passwords,
-            "owners": ["oneadmin"], "asked": self.asked.name,
-        }  # fmt: skip
+        self.settings = role_settings.settings(
+            "ec2",
+            ec2_endpoint=oned.endpoint,
+            ec2_users=list(SECRETS),
+            ec2_secrets=SECRETS,
+            ec2_passwords=passwords,
+        )
+        self.settings["asked"] = self.asked.name
 
     def share(self, kind: str, number: int) -> None:
         self(f"one.{kind}.chmod", number, *[-1] * 6, 1, 0, 0)

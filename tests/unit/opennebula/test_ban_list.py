@@ -13,6 +13,7 @@ import trustme
 from b2ct.node import client
 from b2ct.node.bans import Bans, Keeper
 from b2ct.node.programs.ban_list import BanList, apply, download, parse
+from tests import role_settings
 from tests.unit.opennebula.client import LOGIN, Client
 
 NOW, DAY, SUBJECT = 1_800_000_000, 86400, "/O=Lab/CN=Carl Gauss"
@@ -27,10 +28,12 @@ class Site(Client):
             for name, groups in {"ada": [1], "bob": [1], "carl": [1], "boss": [1, 0]}.items()
         }
         self.own = client.Client(oned.endpoint, login=LOGIN)
-        self.settings = {
-            "url": "https://example.org/l", "max_age_days": 7, "subjects": {"carl": SUBJECT},
-            "users": dict.fromkeys(self.users, True),
-        }  # fmt: skip
+        self.settings = role_settings.settings(
+            "ban-list",
+            ban_list_url="https://example.org/l",
+            ban_list_subjects={"carl": SUBJECT},
+            ban_list_users=dict.fromkeys(self.users, True),
+        )
 
     def take(self, text: str | BanList, date: int = NOW) -> list[str]:
         listed = parse(text.encode(), date) if isinstance(text, str) else text

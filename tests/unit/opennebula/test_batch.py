@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 
 from b2ct.node.programs import batch
+from tests import role_settings
 from tests.node_programs import installed
 from tests.oned import Fault, Oned
 from tests.unit.opennebula.client import Client
@@ -100,9 +101,13 @@ def queue(
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     with make_oned() as oned:
         one = Queue(oned, tmp_path, batch)
-        pool = {"name": "belle", "nodes": "belle", "lifetime_hours": 96, "password": PASSWORD}
-        settings = {"endpoint": oned.endpoint, "pools": [pool]}
-        (tmp_path / "pools.json").write_text(json.dumps(settings))
+        settings = role_settings.settings_text(
+            "batch/pools",
+            batch_endpoint=oned.endpoint,
+            batch_pools=[{"name": "belle", "nodes": "belle", "lifetime_hours": 96}],
+            batch_passwords={"belle": PASSWORD},
+        )
+        (tmp_path / "pools.json").write_text(settings)
         (tmp_path / "belle.cloud-config").write_text(f"#cloud-config\nkey: {KEY}\n")
         yield one
     told = "\n".join(logged) + (tmp_path / "calls").read_text()

@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from b2ct.node.programs.image_cache import on_host
+from tests import role_settings
 from tests.node_programs import installed
 
 SSH = """#!/bin/sh
@@ -46,7 +47,10 @@ class Cache:
             (top / name).chmod(0o755)
         (top / "python3").symlink_to(sys.executable)
         (top / "stores").mkdir()
-        (top / "settings").write_text('{"percent": 10}')
+        settings = role_settings.settings_text(
+            "image-cache", opennebula_frontend_image_cache_percent=10
+        )
+        (top / "settings").write_text(settings)
         self.program = installed(
             "image_cache",
             top / "clone.b2ct",

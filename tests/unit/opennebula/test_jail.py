@@ -17,6 +17,7 @@ from b2ct.node.pools import JAIL_TYPE
 from b2ct.node.programs.jail import checks, gate, warden
 from b2ct.node.programs.jail.warden import NOTE, Warden
 from b2ct.node.user_text import read_xml
+from tests import role_settings
 from tests.unit.opennebula.client import LOGIN, Client
 
 DAY = 86400
@@ -36,12 +37,15 @@ class Site(Client):
             self(
                 "one.vn.chmod", self("one.vn.allocate", NETWORK.format(name, number), -1), *[1] * 9
             )
-        self.settings = {
-            "bridges": ["jailed"], "networks": ["jailed"], "check": "false",
-            "check_minutes": 1, "off_days": 30,
-            "mirrors": [["192.0.2.8", 80]], "name_servers": [], "routers": [], "mail": {},
-            "scanners": ["10.0.0.1"], "mail_password": "",
-        }  # fmt: skip
+        self.settings = role_settings.settings(
+            "jail",
+            jail_bridges=["jailed"],
+            jail_networks=["jailed"],
+            jail_check="false",
+            jail_check_minutes=1,
+            jail_mirrors=[["192.0.2.8", 80]],
+            jail_scanners=["10.0.0.1"],
+        )
         self.told, self.silent, self.now = {}, set(), 100 * DAY
         monkeypatch.setattr(warden, "run_on", self.run_on)
         monkeypatch.setattr(checks, "PAUSES_S", (0,))

@@ -18,6 +18,7 @@ from b2ct.node.machines import ACTIVE
 from b2ct.node.ours import NOTES_KEY
 from b2ct.node.programs import machine_secrets
 from b2ct.node.programs.machine_secrets import Courier, archive, on_host
+from tests import role_settings
 from tests.debs import unpack_with_needs
 from tests.unit.opennebula.client import Client
 from tests.waiting import until
@@ -38,7 +39,8 @@ class Site(Client):
         self("one.host.allocate", "node1", "kvm", "kvm", -1)
         (folder / NOTES_KEY).write_text("key")
         self.own, self.sent = client.Client(oned.endpoint, str(folder / "one_auth")), []
-        self.courier, self.error = Courier({"se01": GRANT}), None
+        grants = role_settings.settings("machine-secrets", machine_secrets_grants={"se01": GRANT})
+        self.courier, self.error = Courier(grants), None
         monkeypatch.setattr(machine_secrets, "run_on", self.run_on)
 
     def run_on(self, host: str, command: str, feed: str) -> str:
@@ -139,3 +141,10 @@ def test_the_real_agent_takes_the_files_into_a_ramfs(tmp_path):
             assert Path(f"/proc/{guest.pid}/mounts").read_text().count(" /run/secrets ramfs ") == 1
         finally:
             guest.kill()
+
+
+def test_a_file_that_ansible_has_parsed_is_reported(site):
+    """Before 2.19, that happens to JSON behind a variable of a plain inventory."""
+    courier = Courier({"se01": GRANT | {"files": {"key.json": {"key": "sesame"}}}})
+    (problem,) = courier.round(site.own)
+    assert problem.endswith("key.json is not a text; add the filter string to its variable")

@@ -27,6 +27,7 @@ from b2ct.node.programs.overflow.opennebula import OpenNebula
 from b2ct.node.programs.overflow.tunnel import Tunnel
 from b2ct.node.user_text import read_xml
 from b2ct.opennebula.workers import send_image
+from tests import role_settings
 from tests.oned import Fault
 from tests.unit.opennebula.client import Client
 from tests.unit.opennebula.ec2 import PASSWORD, SECRETS, Site
@@ -56,7 +57,14 @@ class Abroad:
         self.now, self.peers, self.updates = 1_800_000_000.0, {}, []  # 15 January 2027
 
     def restart(self, *clouds):
-        settings = {"device": "", "subnet": "10.99.0.0/22", "lost_minutes": 15}
+        settings = role_settings.settings(
+            "overflow",
+            batch_tunnel={"device": "", "subnet": "10.99.0.0/22"},
+            batch_lost_minutes=15,
+            batch_clouds=[self.cloud],
+            batch_cloud_passwords={"padova": self.cloud["password"]},
+        )
+        (self.cloud,) = settings["clouds"]
         self.program = overflow.Overflow(settings | {"clouds": clouds or [self.cloud]})
 
     def slurm_nodes(self):

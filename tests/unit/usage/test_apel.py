@@ -6,6 +6,7 @@ from collections import Counter
 import pytest
 
 from b2ct.node.programs import apel
+from tests import role_settings
 from tests.oned.year import DAY, END, MONTHS, START, Machine, Past, Run, year
 
 SETTINGS = {
@@ -34,7 +35,7 @@ def send(store, stand_in, monkeypatch):
 
     def run(fault="", **settings):
         monkeypatch.setenv("FAULT", fault)
-        return apel.send(store.db, SETTINGS | settings)
+        return apel.send(store.db, role_settings.settings("apel", usage_apel=SETTINGS | settings))
 
     return run
 

@@ -36,11 +36,18 @@ _SAVING = ("suspend", "stop", "snapshot-create")
 def archive(grant: "dict[str, Any]") -> bytes:
     """Return the files of a grant; the same files give the same bytes.
 
-    :raises ValueError: one is not base64.
+    :raises ValueError: one is not a text, or not base64. The message has no part of it.
     """
+    for name, text in grant["files"].items():
+        if not isinstance(text, str):
+            raise ValueError(f"{name} is not a text; add the filter string to its variable")
     files = {name: text.encode() for name, text in grant["files"].items()}
     for name, text in grant["base64_files"].items():
-        files[name] = base64.b64decode("".join(text.split()), validate=True)
+        try:
+            files[name] = base64.b64decode("".join(text.split()), validate=True)
+        except ValueError:
+            problem = "one of its base64_files is not base64; correct it in the vault"
+            raise ValueError(problem) from None
     stream = io.BytesIO()
     with tarfile.open(fileobj=stream, mode="w") as tar:
         for name in sorted(files):
@@ -90,8 +97,8 @@ class Courier:
         grant, since = self._grants[name], self._failing_since.pop(name, time.monotonic())
         try:
             files = archive(grant)
-        except ValueError:
-            return "one of its base64_files is not base64; correct it in the vault"
+        except ValueError as error:
+            return str(error)
         named = [one for one in machines if _is_named(one, name, grant["owner"]) and one.lcm > 0]
         if len(named) > 1:
             return f"{grant['owner']} runs {len(named)} VMs of this name; rename the others"

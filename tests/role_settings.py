@@ -1,0 +1,64 @@
+"""The configuration files of node programs, as the roles' own tasks render them.
+
+The installed ansible-core does the rendering, because the types of values depend on its release.
+"""
+
+from __future__ import annotations
+
+import json
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from tests.templates import evaluate, load
+
+ROLES = Path(__file__).parents[1] / "roles"
+#: For each file in /etc/b2ct, the role and the file of tasks that write it.
+WRITERS = {
+    "apel": ("usage", "apel"),
+    "ban-list": ("ban_list", "main"),
+    "batch/pools": ("batch", "machines"),
+    "batch/shares": ("batch", "shares"),
+    "ec2": ("ec2", "main"),
+    "fence/{{ item.key }}": ("fence", "devices"),
+    "host-failure": ("opennebula_frontend", "host_failure"),
+    "identity/x509": ("identity", "x509"),
+    "idle": ("idle", "main"),
+    "image-cache": ("opennebula_frontend", "image_cache"),
+    "jail": ("jail", "main"),
+    "jail-gate": ("jail", "gate"),
+    "machine-secrets": ("machine_secrets", "main"),
+    "metrics": ("monitoring", "node"),
+    "overflow": ("batch", "overflow"),
+    "tls/{{ item.name }}/service": ("tls", "authority_certificates"),
+}
+
+
+@cache
+def source(name: str) -> tuple[str, dict[str, Any]]:
+    """Return the template of a file, and the variables of its role and task."""
+    role, tasks = WRITERS[name]
+    variables = {}
+    for file in sorted((ROLES / role).glob("[dv]*s/main.yml")):
+        variables |= load(file)
+    for task in load(ROLES / role / f"tasks/{tasks}.yml"):
+        in_task = variables | task.get("vars", {})
+        if in_task.get("companion_name") == name:
+            return (ROLES / "companion/templates/etc/b2ct/companion.json.j2").read_text(), in_task
+        for arguments in task.values():
+            if isinstance(arguments, dict) and arguments.get("dest") == f"/etc/b2ct/{name}.json":
+                if "content" in arguments:
+                    return arguments["content"], in_task
+                return (ROLES / role / "templates" / arguments["src"]).read_text(), in_task
+    raise LookupError(f"roles/{role}/tasks/{tasks}.yml does not write {name}.json")
+
+
+def settings_text(name: str, /, **variables: Any) -> str:
+    """Return the text of /etc/b2ct/NAME.json for some variables of the inventory."""
+    template, of_role = source(name)
+    return str(evaluate(template, of_role | variables))
+
+
+def settings(name: str, /, **variables: Any) -> Any:
+    """Return what a program reads from that file."""
+    return json.loads(settings_text(name, **variables))

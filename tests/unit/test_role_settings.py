@@ -1,0 +1,103 @@
+"""Node programs get the same settings from their roles with each release of ansible-core."""
+
+import base64
+import io
+import json
+import re
+import tarfile
+
+import pytest
+from ansible.inventory.manager import InventoryManager
+from ansible.parsing.dataloader import DataLoader
+from ansible.parsing.vault import VaultLib, VaultSecret
+from ansible.template import Templar
+
+from b2ct.node import rounds
+from b2ct.node.programs import fence, jail, machine_secrets
+from tests import role_settings
+from tests.role_settings import ROLES, WRITERS
+from tests.templates import trusted
+from tests.unit.site_texts import BASE
+
+TLS = "tls/{{ item.name }}/service"
+
+
+def test_each_configuration_file_of_a_role_is_rendered_for_a_test():
+    tasks = "".join(file.read_text() for file in ROLES.glob("*/tasks/*.yml"))
+    names = {*re.findall(r"dest: /etc/b2ct/(.+)\.json", tasks)} - {"{{ companion_name }}"}
+    names.update(re.findall(r"companion_name: (\S+)", tasks))
+    assert names == set(WRITERS)
+    tests = "".join(file.read_text() for file in ROLES.parent.glob("tests/unit/**/*.py"))
+    assert names == set(re.findall(r'role_settings\.settings(?:_text)?\(\s*"(.+?)"', tests))
+
+
+@pytest.mark.parametrize("given", [12, "12", "{{ 3 * 4 }}"])
+@pytest.mark.parametrize(
+    ("file", "key", "variable"),
+    [
+        ("jail", "off_days", "jail_off_days"),
+        ("jail", "check_minutes", "jail_check_minutes"),
+        ("ban-list", "max_age_days", "ban_list_max_age_days"),
+        ("metrics", "certificate_days", "monitoring_certificate_days"),
+        ("metrics", "squid_port", "monitoring_squid_port"),
+        (TLS, "renew_days", "tls_renew_days"),
+        (TLS, "port", "tls_publish_port"),
+    ],
+)
+def test_a_number_stays_a_number(file, key, variable, given):
+    variables = {variable: given, "inventory_hostname": "node1", "item": {"hosts": []}}
+    assert role_settings.settings(file, **variables)[key] == 12
+
+
+def test_a_script_that_looks_like_a_list_stays_a_text():
+    assert role_settings.settings("jail", jail_check="[ 1 ]")["check"] == "[ 1 ]"
+
+
+@pytest.mark.parametrize("is_inline", [False, True])
+@pytest.mark.parametrize("secret", ['{"key": [1, true]}\n', "[1,2]", "True", '["{{ 1 + 1 }}"]'])
+def test_a_secret_file_reaches_the_vm_byte_for_byte(tmp_path, secret, is_inline):
+    grant = "machine_secrets: {se01: {owner: ada, files: {key: vault_key}}}\n"
+    (tmp_path / "site.yml").write_text(BASE + "opennebula: {users: {ada: {}}}\n" + grant)
+    passwords = [("default", VaultSecret(b"a-vault-password"))]
+    encrypt = VaultLib(passwords).encrypt
+    vault = encrypt(f"vault_key: {json.dumps(secret)}").decode()
+    if is_inline:
+        vault = f"vault_key: !vault {json.dumps(encrypt(secret).decode())}"
+    (tmp_path / "vault.yml").write_text(vault)
+    loader = DataLoader()
+    loader.set_vault_secrets(passwords)
+    inventory = InventoryManager(loader, [str(tmp_path / "site.yml")])
+    template, variables = role_settings.source("machine-secrets")
+    variables = variables | inventory.groups["all"].vars | inventory.hosts["control1"].vars
+    grants = json.loads(Templar(loader, variables).template(trusted(template)))
+    with tarfile.open(fileobj=io.BytesIO(machine_secrets.archive(grants["se01"]))) as tar:
+        assert tar.extractfile("key").read() == secret.encode()
+
+
+def test_the_fence_agent_gets_its_options_and_password(tmp_path, monkeypatch):
+    agent = tmp_path / "agent"
+    agent.write_text('#!/bin/sh\ncat >"$0.input"\n')
+    agent.chmod(0o755)
+    device = {"level": 1, "agent": str(agent), "options": {"ipport": 623}}
+    text = role_settings.settings_text(
+        "fence/{{ item.key }}",
+        item={"key": "node1", "value": [device]},
+        fence_passwords={"node1": "[1,2]"},
+    )
+    (tmp_path / "node1.json").write_text(text)
+    monkeypatch.setattr(fence, "FOLDER", tmp_path)
+    monkeypatch.setattr("sys.argv", ["b2ct-fence", "node1", "status"])
+    assert fence.main() == fence.ON
+    assert (tmp_path / "agent.input").read_text() == "ipport=623\npassword=[1,2]\naction=status\n"
+
+
+def test_the_hook_of_the_quarantine_knows_its_bridges(tmp_path, monkeypatch):
+    text = role_settings.settings_text("jail-gate", jail_bridges=["br"])
+    (tmp_path / "jail-gate.json").write_text(text)
+    nic = "<NIC_ID>0</NIC_ID><BRIDGE>br</BRIDGE><TARGET>one-1-0</TARGET><TARGET>x</TARGET>"
+    vm = f"<VM><ID>1</ID><TEMPLATE><NIC>{nic}</NIC></TEMPLATE></VM>"
+    monkeypatch.setattr(rounds, "SETTINGS", f"{tmp_path}/{{}}.json")
+    monkeypatch.setattr("sys.argv", ["b2ct-jail", "shut"])
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(base64.b64encode(vm.encode()))))
+    with pytest.raises(SystemExit, match="another TARGET"):
+        jail.main()
