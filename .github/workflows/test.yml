@@ -30,6 +30,7 @@ jobs:
           - {debian: 12, python: "3.11", target: test}
           - {debian: 12, python: "3.11", target: integration-test}
           - {debian: 13, python: "3.13", target: check}
+          - {debian: 13, python: "3.13", target: check-newest}
           - {debian: 12, python: "3.11", target: slow-test}
     container:
       image: debian:${{ matrix.debian }}

@@ -21,6 +21,7 @@ from packaging.utils import canonicalize_name
 
 from b2ct import __version__
 from b2ct.cli import COMMANDS
+from b2ct.deploy.ansible_patches import NEWEST_TESTED
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -69,6 +70,18 @@ def test_locked_packages_are_those_of_the_project() -> None:
         assert {name: first[name] for name in common} == {name: second[name] for name in common}
     tools = {Requirement(text).name for text in groups["test"]}
     assert not tools & lists["run"].keys(), "make setup installs no test tools"
+
+
+def test_ansible_core_is_accepted_from_the_oldest_release_without_a_cap() -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    assert project["requires-python"] == ">=3.11"
+    assert "ansible-core>=2.16" in project["dependencies"]
+    assert locked("oldest")["ansible-core"].startswith("2.16.")
+    assert locked("newest")["ansible-core"].startswith("{}.{}.".format(*NEWEST_TESTED))
+
+
+def test_passlib_is_required_by_its_own_name() -> None:
+    assert locked("run").keys() & {"libpass", "passlib"} == {"passlib"}
 
 
 def test_packages_of_dirac_are_locked() -> None:

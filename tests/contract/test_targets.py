@@ -107,3 +107,18 @@ def test_the_coverage_report_lists_only_lines_that_no_other_test_runs():
         "20 0 a (FAILED: see its log in build/coverage)",
         "Not measured, so the own lines are upper bounds: c",
     ]
+
+
+@pytest.mark.parametrize(
+    ("end", "scenarios"), [("oldest", "site companions"), ("newest", "site companions kills")]
+)
+def test_both_ends_of_ansible_core_run_in_locked_environments_of_their_own(end, scenarios):
+    venv = f"build/venv-{end}"
+    options = ["--always-make", f"{end.upper()}_VENV={venv}"]
+    script = commands(*options, f"check-{end}", f"molecule-{end}")
+    assert re.search(
+        rf"^{venv}/bin/python .* --require-hashes -r tools/pip-{end}.txt", script, re.M
+    )
+    assert f" {venv}/bin/python -m pytest " in script
+    assert re.search(rf"B2CT_TEST_VENV={ROOT / venv} .*molecule test {scenarios}$", script, re.M)
+    assert ".venv" not in script

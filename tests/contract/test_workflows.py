@@ -70,3 +70,8 @@ def test_the_quick_tests_run_with_the_oldest_versions_that_the_project_accepts()
     (ansible,) = (r for r in map(Requirement, project["dependencies"]) if r.name == "ansible-core")
     (oldest,) = (part.version for part in ansible.specifier if part.operator == ">=")
     assert f"\nansible-core=={oldest}." in (ROOT / "tools/pip-oldest.txt").read_text()
+
+
+def test_the_quick_tests_run_with_the_newest_ansible_core() -> None:
+    rows = jobs("test.yml")["check"]["strategy"]["matrix"]["include"]
+    assert ("3.13", "check-newest") in {(row["python"], row["target"]) for row in rows}
