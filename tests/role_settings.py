@@ -56,7 +56,9 @@ def source(name: str) -> tuple[str, dict[str, Any]]:
 def settings_text(name: str, /, **variables: Any) -> str:
     """Return the text of /etc/b2ct/NAME.json for some variables of the inventory."""
     template, of_role = source(name)
-    return str(evaluate(template, of_role | variables))
+    rendered = evaluate(template, of_role | variables)
+    # Before 2.19, evaluate() may parse the JSON; the module template does not.
+    return rendered if isinstance(rendered, str) else json.dumps(rendered)
 
 
 def settings(name: str, /, **variables: Any) -> Any:
