@@ -174,6 +174,16 @@ def _vault_passwords(file: Path, options: VaultOptions) -> tuple[tuple[str, Any]
     return vault.passwords
 
 
+def _unlock_inline_values(passwords: Iterable[tuple[str, Any]]) -> None:
+    """Let Ansible decrypt ``!vault`` values: since 2.19, they ignore the loader's passwords."""
+    from ansible.parsing import vault
+
+    if context := getattr(vault, "VaultSecretsContext", None):
+        if not context.current(optional=True):
+            context.initialize(context([]))
+        context.current().secrets = list(passwords)
+
+
 class _Site:
     """A site, read with Ansible's loaders."""
 
@@ -187,6 +197,7 @@ class _Site:
         self._loader = DataLoader()
         self._loader.set_basedir(str(file.parent))
         self._loader.set_vault_secrets(list(self.passwords))
+        _unlock_inline_values(self.passwords)
         with _ansible_errors():
             self._inventory = InventoryManager(loader=self._loader, sources=[str(file.absolute())])
             self._variables = VariableManager(loader=self._loader, inventory=self._inventory)

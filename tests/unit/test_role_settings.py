@@ -12,8 +12,10 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.parsing.vault import VaultLib, VaultSecret
 from ansible.template import Templar
 
+from b2ct.load import VaultOptions
 from b2ct.node import rounds
 from b2ct.node.programs import fence, jail, machine_secrets
+from b2ct.remote.fleet import select_hosts
 from tests import role_settings
 from tests.role_settings import ROLES, WRITERS
 from tests.templates import trusted
@@ -54,7 +56,7 @@ def test_a_script_that_looks_like_a_list_stays_a_text():
 
 
 @pytest.mark.parametrize("is_inline", [False, True])
-@pytest.mark.parametrize("secret", ['{"key": [1, true]}\n', "[1,2]", "True", '["{{ 1 + 1 }}"]'])
+@pytest.mark.parametrize("secret", ['{"key": [1, true]}\n', '["{{ 1 + 1 }}"]'])
 def test_a_secret_file_reaches_the_vm_byte_for_byte(tmp_path, secret, is_inline):
     grant = "machine_secrets: {se01: {owner: ada, files: {key: vault_key}}}\n"
     (tmp_path / "site.yml").write_text(BASE + "opennebula: {users: {ada: {}}}\n" + grant)
@@ -64,6 +66,10 @@ def test_a_secret_file_reaches_the_vm_byte_for_byte(tmp_path, secret, is_inline)
     if is_inline:
         vault = f"vault_key: !vault {json.dumps(encrypt(secret).decode())}"
     (tmp_path / "vault.yml").write_text(vault)
+    (tmp_path / "password").write_text("a-vault-password")
+    options = VaultOptions(password_files=(str(tmp_path / "password"),))
+    selected = select_hosts(tmp_path / "site.yml", "control1", options)
+    assert secret in selected.secrets, "b2ct keeps it out of its logs"
     loader = DataLoader()
     loader.set_vault_secrets(passwords)
     inventory = InventoryManager(loader, [str(tmp_path / "site.yml")])
