@@ -68,7 +68,9 @@ class Node:
             capture_output=True, text=True, check=False,
         )  # fmt: skip
         assert done.stdout, done.stderr
-        assert "not-a-real" not in done.stdout + done.stderr
+        shown = json.loads(done.stdout)
+        shown.pop("_ansible_new_secrets", None)  # since 2.22, for the controller to mask
+        assert "not-a-real" not in f"{shown}{done.stderr}"
         return json.loads(done.stdout)
 
     def apt_update(self) -> subprocess.CompletedProcess[str]:
