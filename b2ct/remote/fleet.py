@@ -22,6 +22,7 @@ from b2ct.errors import B2ctError, ProblemsError
 from b2ct.inventory.shared import SITE_FILE, STORES
 from b2ct.load import VAULT_FILE, Vault, VaultOptions
 from b2ct.remote.connection import Connection
+from b2ct.text import debug
 from b2ct.text.suggest import did_you_mean
 
 #: Names of variables that hold secrets, besides those of the vault.
@@ -173,6 +174,16 @@ def _vault_passwords(file: Path, options: VaultOptions) -> tuple[tuple[str, Any]
     return vault.passwords
 
 
+def _unlock_inline_values(passwords: Iterable[tuple[str, Any]]) -> None:
+    """Let Ansible decrypt ``!vault`` values: since 2.19, they ignore the loader's passwords."""
+    from ansible.parsing import vault
+
+    if context := getattr(vault, "VaultSecretsContext", None):
+        if not context.current(optional=True):
+            context.initialize(context([]))
+        context.current().secrets = list(passwords)
+
+
 class _Site:
     """A site, read with Ansible's loaders."""
 
@@ -186,6 +197,7 @@ class _Site:
         self._loader = DataLoader()
         self._loader.set_basedir(str(file.parent))
         self._loader.set_vault_secrets(list(self.passwords))
+        _unlock_inline_values(self.passwords)
         with _ansible_errors():
             self._inventory = InventoryManager(loader=self._loader, sources=[str(file.absolute())])
             self._variables = VariableManager(loader=self._loader, inventory=self._inventory)
@@ -266,7 +278,9 @@ class _Site:
         }
         secret = (value for key, value in variables.items() if _is_secret(key))
         texts = (leaf for leaf in leaves(list(secret)) if isinstance(leaf, str))
-        return variables, tuple(dict.fromkeys(texts))
+        secrets = tuple(dict.fromkeys(texts))
+        debug.hide(secrets)
+        return variables, secrets
 
     def _role_defaults(self) -> dict[str, Any]:
         defaults: dict[str, Any] = {}
