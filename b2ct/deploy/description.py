@@ -9,6 +9,8 @@ from typing import Any
 from b2ct.deploy.events import Item, Task
 
 SERVICES = ("service", "systemd", "systemd_service")
+#: The modules that apply a list of objects, and return a diff with a header for each changed one.
+WITH_ENTRIES = tuple(f"opennebula_{kind}" for kind in ("user", "group", "quota", "acl", "template"))
 _STATES = {"started": "start", "stopped": "stop", "restarted": "restart", "reloaded": "reload"}
 
 
@@ -21,6 +23,8 @@ def describe(task: Task, item: Item, *, hidden: bool = False, certain: bool = Tr
         return f"{_plain(task)} (its contents are secret)"
     if not certain:
         return f"may run: {_plain(task)}"
+    if task.module in WITH_ENTRIES and item.diffs and item.diffs[0].after_header:
+        return f"{_plain(task)}: {item.diffs[0].after_header}"
     describe_item = _DESCRIPTIONS.get(task.module)
     return (describe_item and describe_item(item.arguments, item)) or _plain(task)
 

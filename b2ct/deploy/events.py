@@ -48,6 +48,7 @@ class Diff:
     before: str = ""
     after: str = ""
     prepared: str = ""
+    after_header: str = ""
 
 
 @dataclass(frozen=True)

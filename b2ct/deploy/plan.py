@@ -9,7 +9,7 @@ from enum import IntEnum
 from typing import TextIO
 
 from b2ct.changes.report import ChangedSetting
-from b2ct.deploy.description import SERVICES, describe
+from b2ct.deploy.description import SERVICES, WITH_ENTRIES, describe
 from b2ct.deploy.events import Diff, Event, Item, Notified, Result, Status, Task
 from b2ct.deploy.run import Failure, Outcome, StageEnd
 from b2ct.deploy.view import Lines, Live
@@ -148,7 +148,7 @@ class Planner(Live):
         notified = [handler for handler in self._handlers if _notifies(task, handler)]
         risk = max([risk_of(task), *(risk_of(handler) for handler in notified)])
         certain = result.status is Status.CHANGED
-        for item in result.items or (Item(),):
+        for item in _items(result):
             yield Change(
                 host=result.host,
                 stage=stage,
@@ -160,6 +160,14 @@ class Planner(Live):
                 handlers=tuple(dict.fromkeys(handler.name for handler in notified)),
                 certain=certain,
             )
+
+
+def _items(result: Result) -> Sequence[Item]:
+    """Return the items of a loop, or one for each object that a module with entries changes."""
+    diffs = [diff for item in result.items for diff in item.diffs if diff.after_header]
+    if diffs and result.task.module in WITH_ENTRIES:
+        return [Item(diffs=(diff,)) for diff in diffs]
+    return result.items or (Item(),)
 
 
 def _unknown(failures: Iterable[Failure]) -> tuple[Unknown, ...]:

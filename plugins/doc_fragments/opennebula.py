@@ -82,6 +82,21 @@ options:
     default: []
 """
 
+    ENTRIES = r"""
+options:
+  entries:
+    description:
+      - Several objects in one call, which is much faster than a loop. Each entry is a mapping with
+        this module's options for a single object, and optionally its own C(state). Only O(state),
+        the connection options and C(owners) can be set beside this list.
+      - An invalid or refused entry does not stop the others. The task fails after the last entry,
+        and names each failed one. It stops early if oned no longer answers.
+      - The list is not shown in the output, because it may contain secrets.
+    type: list
+    elements: dict
+    version_added: "0.5.0"
+"""
+
     OWNED = r"""
 options:
   owner:

@@ -17,20 +17,20 @@ author:
   - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
+  - b2ct.cloud.opennebula.entries
   - b2ct.cloud.opennebula.owners
 options:
   users:
     description:
       - Who gets the rights. C(*) for everybody, C(@group), or C(#user), by name or ID.
+      - Required without O(entries).
     type: str
-    required: true
   resources:
-    description: Kinds of resources.
+    description: Kinds of resources. Required without O(entries).
     type: list
     elements: str
     choices: [VM, HOST, NET, IMAGE, USER, TEMPLATE, GROUP, DATASTORE, CLUSTER, DOCUMENT, ZONE,
       SECGROUP, VDC, VROUTER, MARKETPLACE, MARKETPLACEAPP, VMGROUP, VNTEMPLATE, BACKUPJOB]
-    required: true
   which:
     description:
       - Resources to which the rule applies. C(*) for all, C(@group) for those of a group,
@@ -66,9 +66,15 @@ changes:
   sample: ['add the rule @100 HOST/%101 USE+MANAGE #0']
 id:
   description: ID of the object; null when it does not exist (yet).
-  returned: success
+  returned: success, without O(entries)
   type: int
   sample: 100
+problems:
+  description: The error of each failed entry.
+  returned: when all O(entries) were tried
+  type: list
+  elements: str
+  version_added: "0.5.0"
 """
 
 from typing import Any, ClassVar
@@ -82,8 +88,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
     Kind,
     Plan,
     Step,
-    run,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
 
 
 class Acl(Kind):
@@ -102,7 +108,13 @@ class Acl(Kind):
         return [name for name in rules.RESOURCES if name in self.params["resources"]]
 
     def find(self) -> Element | None:
-        return self.client.info("one.acl.info")
+        return self.directory.rules()
+
+    def before(self, step: Step) -> None:
+        self.directory.forget_rules()
+
+    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
+        return self.find()  # no name has changed, so the cached pools stay valid
 
     def plan(self, element: Element | None) -> Plan:
         wanted = rules.scope(self.params, self.directory.number)
@@ -138,7 +150,7 @@ def _words(rights: int) -> str:
 
 def main() -> None:
     """Run the module."""
-    run(
+    run_with_entries(
         Acl,
         {
             **OWNERS,

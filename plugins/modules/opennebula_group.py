@@ -18,8 +18,13 @@ author:
   - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
+  - b2ct.cloud.opennebula.entries
   - b2ct.cloud.opennebula.template
 options:
+  name:
+    description: Name of the group. Either this or O(entries) is required.
+    type: str
+    required: false
   admins:
     description: Names of all administrators of the group. Not changed when omitted.
     type: list
@@ -43,23 +48,33 @@ changes:
   sample: [create group 'belle']
 id:
   description: ID of the object; null when it does not exist (yet).
-  returned: success
+  returned: success, without O(entries)
   type: int
   sample: 100
+problems:
+  description: The error of each failed entry.
+  returned: when all O(entries) were tried
+  type: list
+  elements: str
+  version_added: "0.5.0"
 """
 
 from typing import Any
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Kind, Step, run
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
+    Numerous,
+    Step,
+)
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
 _VIEWS = "GROUP_ADMIN_VIEWS"
 _FOR_ADMINS = {_VIEWS: "groupadmin", "GROUP_ADMIN_DEFAULT_VIEW": "groupadmin"}
 
 
-class Group(Kind):
+class Group(Numerous):
     """A group."""
 
     noun = "group"
@@ -105,7 +120,7 @@ class Group(Kind):
 
 def main() -> None:
     """Run the module."""
-    run(Group, {"admins": {"type": "list", "elements": "str"}})
+    run_with_entries(Group, {"admins": {"type": "list", "elements": "str"}})
 
 
 if __name__ == "__main__":

@@ -25,14 +25,36 @@ options:
     required: false
   hosts:
     description:
-      - Several hosts, each a mapping with C(name), and optionally C(cluster), C(status),
-        C(drivers) (both O(im_mad) and O(vm_mad); C(kvm) by default), C(attributes) (as O(template))
-        and C(secret_attributes).
+      - Several hosts.
       - All are added or changed first. Then the module waits for those, until none has become ready
         for O(wait_timeout). Hosts that oned cannot monitor are only listed in RV(problems).
     type: list
     elements: dict
     version_added: "0.3.0"
+    suboptions:
+      name:
+        description: Name of the host.
+        type: str
+        required: true
+      cluster:
+        description: Like O(cluster).
+        type: str
+      status:
+        description: Like O(status).
+        type: str
+        choices: [enabled, disabled, offline]
+      drivers:
+        description: Both O(im_mad) and O(vm_mad).
+        type: str
+        default: kvm
+      attributes:
+        description: Like O(template).
+        type: raw
+      secret_attributes:
+        description: Like O(secret_attributes).
+        type: list
+        elements: str
+        default: []
   not_ready:
     description: Names of O(hosts) that are changed if they exist, but not added or waited for.
     type: list
@@ -124,6 +146,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import templ
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     WAITING,
     Kind,
+    Numerous,
     Step,
     manage,
     run,
@@ -133,10 +156,13 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.host_changes
 _STATUS = {"enabled": 0, "disabled": 1, "offline": 2}
 #: States of a host: monitored, in error, disabled, offline; in any other state it waits for
 #: monitoring.
-_ON, _ERROR, _DISABLED, _OFFLINE = 2, 3, 4, 8
+_ON = 2
+_ERROR = 3
+_DISABLED = 4
+_OFFLINE = 8
 
 
-class Host(Kind):
+class Host(Numerous):
     """A hypervisor."""
 
     noun = "host"
@@ -146,10 +172,6 @@ class Host(Kind):
         "check on the front-end whether oneadmin can log in (ssh HOST true), and read"
         " /var/log/one/monitor.log and oned.log"
     )
-
-    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
-        # Not in the pool, whose size grows with the hosts. The answer to a creation is the ID.
-        return self.read(answer if element is None else number_of(element, "ID"))
 
     def settings(self, element: Element) -> dict[str, Any]:
         state = number_of(element, "STATE")

@@ -123,7 +123,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.network_chan
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.ranges import Ranges
 
-_LOCK_CREATE, _ERROR = 2, 5
+_LOCK_CREATE = 2
+_ERROR = 5
 
 
 class Network(Clustered):

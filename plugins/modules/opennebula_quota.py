@@ -18,6 +18,7 @@ author:
   - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
+  - b2ct.cloud.opennebula.entries
   - b2ct.cloud.opennebula.owners
 options:
   user:
@@ -64,6 +65,12 @@ EXAMPLES = r"""
       images: {SIZE: 200000, IMAGES: unlimited}
     networks:
       public: {LEASES: 20}
+
+- name: Limit several users in one call
+  b2ct.cloud.opennebula_quota:
+    entries:
+      - {user: ada, vm: {VMS: 10}}
+      - {user: grace, vm: {VMS: 20}}
 """
 
 RETURN = r"""
@@ -75,9 +82,15 @@ changes:
   sample: [limit CPU of group 'belle' to 200]
 id:
   description: ID of the object; null when it does not exist (yet).
-  returned: success
+  returned: success, without O(entries)
   type: int
   sample: 100
+problems:
+  description: The error of each failed entry.
+  returned: when all O(entries) were tried
+  type: list
+  elements: str
+  version_added: "0.5.0"
 """
 
 from collections.abc import Iterable
@@ -92,8 +105,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine impor
     Kind,
     Plan,
     Step,
-    run,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
 
 
 class Quota(Kind):
@@ -126,6 +139,9 @@ class Quota(Kind):
         if number < 0:
             return None
         return self.client.info(f"one.{self.whose}.info", number)
+
+    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
+        return self.find()  # no name has changed, so the cached pools stay valid
 
     def plan(self, element: Element | None) -> Plan:
         if element is None:  # in check mode, before its user or group exists
@@ -209,7 +225,7 @@ class Quota(Kind):
 
 def main() -> None:
     """Run the module."""
-    run(
+    run_with_entries(
         Quota,
         OWNERS
         | {"user": {"type": "str"}, "group": {"type": "str"}}

@@ -15,6 +15,10 @@ description:
 author:
   - The b2ct maintainers
 options:
+  name:
+    description: Name of the template. Either this or O(entries) is required.
+    type: str
+    required: false
   system_drivers:
     description:
       - Set C(SCHED_DS_REQUIREMENTS) to the system datastores with these transfer drivers. An empty
@@ -23,6 +27,7 @@ options:
     elements: str
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
+  - b2ct.cloud.opennebula.entries
   - b2ct.cloud.opennebula.template
   - b2ct.cloud.opennebula.owned
 """
@@ -56,9 +61,15 @@ changes:
   sample: [create template 'worker']
 id:
   description: ID of the object; null when it does not exist (yet).
-  returned: success
+  returned: success, without O(entries)
   type: int
   sample: 100
+problems:
+  description: The error of each failed entry.
+  returned: when all O(entries) were tried
+  type: list
+  elements: str
+  version_added: "0.5.0"
 """
 
 
@@ -69,7 +80,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers im
     system_requirement,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import text_of
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import run
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import Numerous
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.owned import Owned
 
 _REQUIREMENT = "SCHED_DS_REQUIREMENTS"
@@ -77,7 +89,7 @@ _REQUIREMENT = "SCHED_DS_REQUIREMENTS"
 _DERIVED = "B2CT_DS_REQUIREMENTS"
 
 
-class Template(Owned):
+class Template(Numerous, Owned):
     """A template of virtual machines."""
 
     noun = "template"
@@ -100,7 +112,7 @@ class Template(Owned):
 
 def main() -> None:
     """Run the module."""
-    run(Template, {"system_drivers": {"type": "list", "elements": "str"}})
+    run_with_entries(Template, {"system_drivers": {"type": "list", "elements": "str"}})
 
 
 if __name__ == "__main__":

@@ -16,8 +16,13 @@ author:
   - The b2ct maintainers
 extends_documentation_fragment:
   - b2ct.cloud.opennebula
+  - b2ct.cloud.opennebula.entries
   - b2ct.cloud.opennebula.template
 options:
+  name:
+    description: Name of the user. Either this or O(entries) is required.
+    type: str
+    required: false
   password:
     description:
       - Password of the user. With another driver than C(core), whatever identifies the user to that
@@ -53,6 +58,12 @@ EXAMPLES = r"""
     name: factory
     password: "{{ vault_one_factory_password }}"
     groups: [belle]
+
+- name: Create several users in one call
+  b2ct.cloud.opennebula_user:
+    entries:
+      - {name: ada, password: "{{ vault_one_ada_password }}", groups: [belle]}
+      - {name: grace, auth_driver: ldap}
 """
 
 RETURN = r"""
@@ -64,9 +75,15 @@ changes:
   sample: [create user 'factory']
 id:
   description: ID of the object; null when it does not exist (yet).
-  returned: success
+  returned: success, without O(entries)
   type: int
   sample: 100
+problems:
+  description: The error of each failed entry.
+  returned: when all O(entries) were tried
+  type: list
+  elements: str
+  version_added: "0.5.0"
 """
 
 import hashlib
@@ -77,18 +94,19 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.bans import Bans
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
-    Kind,
+    Numerous,
     Plan,
     Step,
-    run,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.entries import run_with_entries
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.template import escaped_subject
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.xml import ids_of
 
-_GIVEN, _OTHER = "as given", "another"
+_GIVEN = "as given"
+_OTHER = "another"
 
 
-class User(Kind):
+class User(Numerous):
     """A user."""
 
     noun = "user"
@@ -230,7 +248,7 @@ class User(Kind):
 
 def main() -> None:
     """Run the module."""
-    run(
+    run_with_entries(
         User,
         {
             "password": {"type": "str", "no_log": True},

@@ -13,7 +13,14 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import (
     printable,
     text_of,
 )
-from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import KINDS, OWNED
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import (
+    KINDS,
+    OWNED,
+    by_name,
+)
+
+#: An error lists at most so many existing names.
+_MOST_NAMES = 20
 
 
 class Directory:
@@ -34,10 +41,23 @@ class Directory:
         self.checking = checking
         self._owners = owners or {}
         self._pools: dict[str, list[Element]] = {}
+        self._by_name: dict[str, dict[str, list[Element]]] = {}
+        self._rules: Element | None = None
 
     def forget(self) -> None:
         """Clear the cache after a change."""
         self._pools.clear()
+        self._by_name.clear()
+
+    def rules(self) -> Element:
+        """Return the ACL rules."""
+        if self._rules is None:
+            self._rules = self.client.info("one.acl.info")
+        return self._rules
+
+    def forget_rules(self) -> None:
+        """Clear the cache of the ACL rules."""
+        self._rules = None
 
     def every(self, kind: str) -> list[Element]:
         """Return all objects of a kind, as their pool lists them."""
@@ -49,7 +69,9 @@ class Directory:
 
     def find(self, kind: str, name: str, owner: str = "") -> Element | None:
         """Return the site's object of a name, as its pool lists it."""
-        named = [one for one in self.every(kind) if text_of(one, "NAME") == name]
+        if kind not in self._by_name:
+            self._by_name[kind] = by_name(self.every(kind))
+        named = self._by_name[kind].get(name, [])
         if kind not in OWNED or not named:
             return named[0] if named else None
         if len(named) == 1 and text_of(named[0], "UNAME") in (owner, self.client.user):
@@ -76,7 +98,10 @@ class Directory:
                 f" {printable(', '.join(sorted(others)))}",
                 "to use it, list it in site.yml with its owner, or name that in the option owners",
             )
-        known = ", ".join(sorted(text_of(one, "NAME") for one in self.every(kind))) or "none"
+        names = sorted(self._by_name[kind])
+        known = ", ".join(names[:_MOST_NAMES]) or "none"
+        if len(names) > _MOST_NAMES:
+            known += f" and {len(names) - _MOST_NAMES} more"
         raise OneError(f"the {kind} {name!r} does not exist", f"existing ones: {printable(known)}")
 
     def name(self, kind: str, number: int) -> str:

@@ -232,13 +232,12 @@ class Kind:
             pause = min(pause * 1.5, _LONGEST_PAUSE_S)
             element = self.read(number_of(element, "ID"))
 
-    def wait_until_gone(self) -> None:
+    def wait_until_gone(self, element: Element) -> None:
         """Wait until the deleted object no longer exists."""
         limit = self.params.get("wait_timeout") or _DELETION_S
         deadline, pause = time.monotonic() + limit, 0.05
         while True:
-            self.directory.forget()
-            left = self.find()
+            left = self.find_again(element, None)
             if left is None:
                 return
             self.still_there(left)
@@ -308,7 +307,32 @@ class Kind:
         )
 
 
+class Numerous(Kind):
+    """A kind of which one call changes many objects, so its pool is not read after each change."""
+
+    def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401
+        # The answer to a creation is the ID.
+        number = answer if element is None else number_of(element, "ID")
+        try:
+            encrypted = self.client.info(f"{self.prefix}.info", number)
+        except RefusedError as refusal:
+            if refusal.code != NO_EXISTS:
+                raise
+            return None
+        return self.read_listed(encrypted)
+
+
 class _Module(AnsibleModule):
+    """Does not echo ``entries``: the secrets of an invalid or untried entry are not known."""
+
+    def exit_json(self, **result: object) -> None:
+        self.params.pop("entries", None)
+        super().exit_json(**result)
+
+    def fail_json(self, msg: str, **result: object) -> None:
+        self.params.pop("entries", None)
+        super().fail_json(msg, **result)
+
     def log(self, *_arguments: object, **_options: object) -> None:
         """Write nothing: Ansible would put the whole template, with its secrets, in the journal."""
 
@@ -351,9 +375,9 @@ def run(
     params = module.params
     done: list[str] = []
     try:
-        _hide(module, params.get("template"), params)
+        hide_secrets(module, params.get("template"), params)
         for host in params.get("hosts") or ():
-            _hide(module, host["attributes"], host)
+            hide_secrets(module, host["attributes"], host)
         client = connect(
             params["endpoint"], params["auth_file"], params["ca_file"], params["timeout"]
         )
@@ -365,7 +389,7 @@ def run(
         module.exit_json(**result)
 
 
-def _hide(module: AnsibleModule, template: object, params: Mapping[str, Any]) -> None:
+def hide_secrets(module: AnsibleModule, template: object, params: Mapping[str, Any]) -> None:
     """Hide secrets of a template in Ansible's output."""
     if template is not None:
         keys = {key.upper() for key in params["secret_attributes"]}
@@ -444,5 +468,5 @@ def _absent(module: AnsibleModule, subject: Kind, done: list[str]) -> dict[str, 
         return _result(subject, element, plan, [step.words])
     subject.client.call(step.method, *step.arguments)
     done.append(step.words)
-    subject.wait_until_gone()
+    subject.wait_until_gone(element)
     return _result(subject, element, plan, [step.words])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
@@ -36,7 +37,15 @@ _TAGS = {
 }
 #: Kinds whose names are unique only for each owner.
 OWNED = ("template", "image", "network", "security group", "backup job")
-__all__ = ["KINDS", "OWNED", "RECORD_TYPE", "Pools", "read_pools"]
+__all__ = ["KINDS", "OWNED", "RECORD_TYPE", "Pools", "by_name", "read_pools"]
+
+
+def by_name(objects: Iterable[Element]) -> dict[str, list[Element]]:
+    """Group objects by their names."""
+    index: dict[str, list[Element]] = {}
+    for element in objects:
+        index.setdefault(text_of(element, "NAME"), []).append(element)
+    return index
 
 
 class Pools:
@@ -49,6 +58,7 @@ class Pools:
             kind: {number_of(one, "ID"): one for one in root.findall(tag)}
             for kind, tag in _TAGS.items()
         }
+        self._by_name = {kind: by_name(self.every(kind).values()) for kind in _TAGS}
         #: By kind and ID, a sentence about each object that exists, but cannot be read.
         self.left_out = {
             (text_of(one, "KIND"), number_of(one, "ID")): text_of(one, "WHY")
@@ -62,10 +72,10 @@ class Pools:
 
     def find(self, kind: str, name: str, owner: str = "") -> Element | None:
         """Return the object that the modules would take for a name."""
-        every = self.every(kind).values()
+        named = self._by_name[kind].get(name, [])
         if kind in OWNED:
-            return self._ours.find(kind, every, name, owner)
-        return next((one for one in every if text_of(one, "NAME") == name), None)
+            return self._ours.find(kind, named, name, owner)
+        return named[0] if named else None
 
     def namesakes(self, kind: str, name: str, owner: str = "") -> list[str]:
         """Describe the objects that have the name of one of the site's, and are not the site's."""

@@ -100,6 +100,12 @@ class Comparison:
         self.pools = pools
         self.lists = lists
         self.stored = Record.read(pools)
+        self._memberships = {
+            (kind, user, number)
+            for kind, path in (("member", "USERS/ID"), ("admin", "ADMINS/ID"))
+            for number, group in pools.every("group").items()
+            for user in ids_of(group, path)
+        }
         wishes = list(self._wishes())
         self.named = {key for wish in wishes for key in self.keys(wish, exact=False)}
         made = {key for key in self.stored.made if self._is_unknown(key) or self._exists(key)}
@@ -248,8 +254,7 @@ class Comparison:
         if kind == "range":
             return key[1] in every("network") and self.range(*key[1:]) is not None
         if kind in ("member", "admin"):
-            path = "USERS/ID" if kind == "member" else "ADMINS/ID"
-            return key[2] in every("group") and key[1] in ids_of(every("group")[key[2]], path)
+            return tuple(key) in self._memberships
         if kind == "limit":
             return key[2] in every(key[1]) and not quotas.equal(
                 self.limit(*key[1:]), _unset(key[1], key[3])

@@ -83,5 +83,13 @@
         - name: Manage quotas, ACL rules and hooks
           ansible.builtin.include_tasks: rules.yml
 
+        # It enables returning users, who must have their new passwords by then.
         - name: Record what was made
           ansible.builtin.include_tasks: record.yml
+          when: __opennebula_objects_failed_entries | length == 0
+      # Only now, so that one bad user does not leave the others without their quotas.
+      always:
+        - name: Report the objects that could not be applied
+          ansible.builtin.fail:
+            msg: "{{ __opennebula_objects_failed_entries | join('\n') }}"
+          when: __opennebula_objects_failed_entries | length > 0

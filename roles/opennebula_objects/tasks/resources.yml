@@ -94,17 +94,13 @@
 
 - name: Manage the templates of virtual machines
   b2ct.cloud.opennebula_template:
-    name: "{{ item.name }}"
-    owner: "{{ item.owner | default(omit) }}"
-    group: "{{ item.group | default(omit) }}"
-    mode: "{{ item.mode | default(omit) }}"
-    system_drivers: "{{ item.system_drivers | default([]) }}"
-    template: "{{ opennebula_objects_templates[__opennebula_objects_index].attributes | default(omit) }}"
-    secret_attributes: "{{ item.secret_attributes | default(omit) }}"
-  loop: "{{ opennebula_objects_templates | map('combine', __opennebula_objects_no_attributes) }}"
-  loop_control:
-    index_var: __opennebula_objects_index
-    label: "{{ item.name }}"
+    entries: >-
+      {{ opennebula_objects_templates
+         | b2ct.cloud.opennebula_entries(['name', 'owner', 'group', 'mode', 'system_drivers', 'attributes', 'secret_attributes'],
+                                         defaults={'system_drivers': []}) }}
+  when: opennebula_objects_templates | length > 0
+  register: __opennebula_objects_templates_result
+  failed_when: __opennebula_objects_templates_result.problems is not defined
 
 - name: Manage the backup jobs
   b2ct.cloud.opennebula_backup_job:

@@ -2,28 +2,22 @@
 - name: Manage the quotas
   b2ct.cloud.opennebula_quota:
     owners: "{{ __opennebula_objects_owners }}"
-    user: "{{ item.user | default(omit) }}"
-    group: "{{ item.group | default(omit) }}"
-    all_users: "{{ item.all_users | default(omit) }}"
-    vm: "{{ item.vm | default(omit) }}"
-    clusters: "{{ item.clusters | default(omit) }}"
-    datastores: "{{ item.datastores | default(omit) }}"
-    networks: "{{ item.networks | default(omit) }}"
-    images: "{{ item.images | default(omit) }}"
-  loop: "{{ opennebula_objects_quotas }}"
-  loop_control:
-    label: "{{ item.group | default(item.user) | default('all users') }}"
+    entries: >-
+      {{ opennebula_objects_quotas
+         | b2ct.cloud.opennebula_entries(['user', 'group', 'all_users', 'vm', 'clusters', 'datastores', 'networks', 'images']) }}
+  when: opennebula_objects_quotas | length > 0
+  register: __opennebula_objects_quotas_result
+  failed_when: __opennebula_objects_quotas_result.problems is not defined
 
 - name: Manage the ACL rules
   b2ct.cloud.opennebula_acl:
     owners: "{{ __opennebula_objects_owners }}"
-    users: "{{ item.users }}"
-    resources: "{{ item.resources }}"
-    which: "{{ item.which | default(omit) }}"
-    rights: "{{ item.rights }}"
-  loop: "{{ opennebula_objects_acls }}"
-  loop_control:
-    label: "{{ item.users ~ ' ' ~ item.resources | join('+') }}"
+    entries: >-
+      {{ opennebula_objects_acls
+         | b2ct.cloud.opennebula_entries(['users', 'resources', 'which', 'rights']) }}
+  when: opennebula_objects_acls | length > 0
+  register: __opennebula_objects_acls_result
+  failed_when: __opennebula_objects_acls_result.problems is not defined
 
 - name: Manage the hooks
   b2ct.cloud.opennebula_hook:

@@ -24,6 +24,13 @@ __opennebula_objects_all:
   backup_jobs: "{{ opennebula_objects_backup_jobs | map('combine', __opennebula_objects_no_attributes) | list }}"
   quotas: "{{ opennebula_objects_quotas }}"
   acls: "{{ opennebula_objects_acls }}"
+__opennebula_objects_failed_entries: >-
+  {{ __opennebula_objects_groups_result.problems | default([])
+     + __opennebula_objects_users_result.problems | default([])
+     + __opennebula_objects_admins_result.problems | default([])
+     + __opennebula_objects_templates_result.problems | default([])
+     + __opennebula_objects_quotas_result.problems | default([])
+     + __opennebula_objects_acls_result.problems | default([]) }}
 __opennebula_objects_owners:
   security_groups: "{{ opennebula_objects_security_groups | selectattr('owner', 'defined') | items2dict(key_name='name', value_name='owner') }}"
   networks: "{{ opennebula_objects_networks | selectattr('owner', 'defined') | items2dict(key_name='name', value_name='owner') }}"

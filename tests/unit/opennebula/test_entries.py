@@ -1,0 +1,197 @@
+"""Users, groups, quotas, ACL rules and templates in one module call per kind."""
+
+from __future__ import annotations
+
+import ast
+import io
+import json
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from b2ct.deploy import playbook
+from b2ct.deploy.plan import Planner
+from b2ct.deploy.run import Outcome
+from b2ct.text.redact import Redactor
+from tests.oned.faults import Fault
+from tests.unit.opennebula.cases import CASES, Case
+from tests.unit.opennebula.conftest import Cloud
+
+ROOT = Path(__file__).parents[3]
+KINDS = ("group", "user", "template", "quota", "acl")
+
+
+def entries(kind: str, count: int) -> list[dict[str, Any]]:
+    return [
+        {
+            "group": {"name": name},
+            "user": {"name": name, "password": f"hidden-{name}", "groups": [name]},
+            "template": {"name": name, "owner": name},
+            "quota": {"user": name, "vm": {"VMS": 3}},
+            "acl": {"users": f"#{name}", "resources": ["HOST"], "rights": ["USE"]},
+        }[kind]
+        for name in (f"n{number}" for number in range(count))
+    ]
+
+
+@pytest.mark.parametrize("case", [it for it in CASES if it.kind in KINDS], ids=lambda it: it.kind)
+def test_an_entry_does_what_the_arguments_for_a_single_object_do(cloud: Cloud, case: Case) -> None:
+    for kind, task in case.needs:
+        cloud.done(kind, **task)
+    for task in (case.first, case.first | case.later, case.gone):
+        cloud.oned.calls.clear()
+        single = cloud.done(case.kind, check=True, **task)
+        listed = cloud.done(case.kind, check=True, entries=[task])
+        assert cloud.oned.changes() == []
+        assert listed["changes"] == single["changes"] != []
+        assert listed["diff"][0].items() > single["diff"].items()
+        assert cloud.done(case.kind, entries=[task])["changed"]
+        assert not cloud.done(case.kind, **task)["changed"]
+        assert not cloud.done(case.kind, entries=[task])["changed"]
+
+
+def test_pools_are_read_once_and_each_entry_costs_a_few_calls(cloud: Cloud) -> None:
+    count = 10
+    creation = [(kind, "present") for kind in KINDS]
+    removal = [(kind, "absent") for kind in reversed(KINDS)]
+    for kind, state in creation + removal:
+        cloud.oned.calls.clear()
+        assert len(cloud.done(kind, entries=entries(kind, count), state=state)["diff"]) == count
+        calls = Counter(method for method, _, _ in cloud.oned.calls)
+        assert {calls[method] for method in calls if "pool" in method} == {1}
+        assert calls.total() < 7 * count
+    cloud.oned.calls.clear()
+    rules = [rule | {"users": f"#{at}"} for at, rule in enumerate(entries("acl", count))]
+    cloud.done("acl", entries=rules, state="absent")
+    assert len(cloud.oned.calls) == 1
+
+
+def test_bad_entries_neither_stop_nor_hide_the_others(cloud: Cloud) -> None:
+    users = [
+        {"name": "refused", "password": "hidden-1"},
+        {"name": "typed", "password": "hidden-2", "enabled": "perhaps"},
+        {"name": "misspelt", "pasword": "hidden-3"},  # codespell:ignore pasword
+        {"password": "hidden-4"},
+        {"name": "nested", "template": {"TOKEN": "hidden-5", "A": None}},
+        {"name": "homeless", "password": "hidden-6", "groups": ["nowhere"]},
+        {"name": "ada", "password": "hidden-7", "template": {"PIN": "hidden-8"}}
+        | {"secret_attributes": ["PIN"]},
+    ]
+    cloud.oned.faults.append(Fault("one.user.allocate", "refuse", words="hidden-1 is weak"))
+    answer = cloud.run("user", entries=users)
+    assert answer["failed"] and answer["changed"]
+    assert [line.partition(":")[0] for line in answer["msg"].splitlines()] == [
+        *("user 'refused'", "entry 2 (typed)", "entry 3 (misspelt)", "entry 4"),
+        *("entry 5 (nested)", "user 'homeless'"),
+    ]
+    assert cloud.attributes("user", "ada")["PIN"] == "hidden-8"
+    assert "hidden-" not in str(answer)
+
+
+@pytest.mark.parametrize("wrong", [{"name": "ada"}, {"colour": "red"}, {"auth_file": "/missing"}])
+def test_a_refused_task_shows_no_password(cloud: Cloud, wrong: dict[str, str]) -> None:
+    answer = cloud.run("user", entries=entries("user", 1), **wrong)
+    assert answer["failed"]
+    assert "hidden-" not in str(answer)
+
+
+def test_a_single_object_still_needs_its_required_options(cloud: Cloud) -> None:
+    assert "name, entries" in cloud.fails("user")
+    assert "name has no value" in cloud.fails("user", name=None)
+    assert "resources, entries" in cloud.fails("acl", users="*")
+
+
+def test_a_lost_call_stops_the_list_only_if_oned_is_gone(cloud: Cloud) -> None:
+    cloud.oned.faults.append(Fault("one.group.allocate", "drop-before"))
+    assert cloud.run("group", entries=entries("group", 2))["changes"] == ["create group 'n1'"]
+    for method in ("one.group.allocate", "one.system.version"):
+        cloud.oned.faults.append(Fault(method, "drop-before", times=9))
+    answer = cloud.run("group", entries=entries("group", 4))
+    assert "stopped with 3 of the entries left" in answer["msg"]
+    assert "problems" not in answer
+
+
+def test_a_repeated_name_changes_the_same_object(cloud: Cloud) -> None:
+    cloud.done("group", entries=[{"name": "a"}, {"name": "a", "template": {"B": "c"}}])
+    assert cloud.attributes("group", "a")["B"] == "c"
+
+
+def test_no_module_assigns_to_a_tuple_of_which_ansible_doc_warns() -> None:
+    for file in (ROOT / "plugins/modules").glob("*.py"):
+        for line in ast.parse(file.read_text()).body:
+            assert all(isinstance(it, ast.Name) for it in getattr(line, "targets", ())), file
+
+
+@pytest.mark.slow
+def test_the_keys_of_hosts_are_documented(cloud: Cloud) -> None:
+    name = "b2ct.cloud.opennebula_host"
+    argv = [sys.executable, "-m", "ansible", "doc", "--json", name]
+    printed = subprocess.run(argv, capture_output=True, check=True, stdin=subprocess.DEVNULL)
+    keys = json.loads(printed.stdout)[name]["doc"]["options"]["hosts"]["suboptions"]
+    refusal = cloud.fails("host", hosts=[{"name": "node1", "colour": "red"}])
+    assert f"include: {', '.join(sorted(keys))}." in refusal
+
+
+def run_role(
+    cloud: Cloud, folder: Path, count: int, *, check: bool = False, without_password: str = ""
+) -> tuple[int, str, list[str]]:
+    """Apply so many objects of each kind; return the exit code, the log and the plan's lines."""
+    settings: dict[str, Any] = {f"{kind}s": entries(kind, count) for kind in KINDS}
+    passwords = {user["name"]: user.pop("password") for user in settings["users"]}
+    passwords.pop(without_password, None)
+    settings |= {"user_passwords": passwords, "whole_site": True, "copy_folder": str(folder)}
+    settings |= {"endpoint": cloud.oned.endpoint, "auth_file": str(cloud.auth_file)}
+    variables = {f"opennebula_objects_{key}": value for key, value in settings.items()}
+    variables |= {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}
+    inventory = folder / "hosts.yml"
+    inventory.write_text(yaml.safe_dump({"control": {"hosts": {"control1": variables}}}))
+    play = "- {hosts: control, gather_facts: false, roles: [b2ct.cloud.opennebula_objects]}"
+    log = io.StringIO()
+    planner = Planner(io.StringIO(), ("opennebula",))
+    ansible = playbook.Ansible(playbook.Call(inventory, check=check, verbosity=3, mitogen=False))
+    try:
+        code = ansible.run(play, log, Redactor(()), planner.event).code
+    finally:
+        ansible.close()
+    assert "hidden-" not in log.getvalue()
+    changes = planner.plan(("control1",), Outcome(())).changes
+    return code, log.getvalue(), [f"{change.description}\n{change.diff}" for change in changes]
+
+
+@pytest.mark.slow
+def test_the_number_of_module_calls_does_not_depend_on_the_number_of_users(
+    cloud: Cloud, tmp_path: Path
+) -> None:
+    for count in (1, 30):
+        code, log, _ = run_role(cloud, tmp_path, count)
+        assert code == 0, log[-3000:]
+        modules = [line for line in log.splitlines() if line.startswith("Using module file")]
+        calls = Counter(Path(line).stem for line in modules if "opennebula_" in line)
+        assert calls == {f"opennebula_{kind}": 1 for kind in KINDS} | {"opennebula_record": 2}
+    assert cloud.oned.world.authenticate("n29:hidden-n29") is not None
+
+
+@pytest.mark.slow
+def test_the_role_names_a_bad_user_and_gives_the_others_their_quotas(
+    cloud: Cloud, tmp_path: Path
+) -> None:
+    code, log, _ = run_role(cloud, tmp_path, 2, without_password="n0")
+    assert code == 2
+    assert "user 'n0' is new and has no password" in log
+    assert "Record what was made, and enable" not in log
+    assert cloud.one("user", "n1")["quotas"]["VM"][""]["VMS"] == "3"
+
+
+@pytest.mark.slow
+def test_a_plan_has_one_change_for_each_object(cloud: Cloud, tmp_path: Path) -> None:
+    code, log, changes = run_role(cloud, tmp_path, 2, check=True)
+    assert code == 0, log[-3000:]
+    assert cloud.oned.changes() == []
+    first, second = (change for change in changes if change.startswith("manage the templates"))
+    assert "template 'n0'\n" in first and "+owner: n0" in first
+    assert "template 'n1'\n" in second and "n0" not in second
