@@ -5,8 +5,9 @@ A failed check makes its roles run. They may not mend it, so it is asked again a
 
 from __future__ import annotations
 
+import re
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -28,11 +29,23 @@ _SLOW: Final = "opennebula_frontend"
 
 
 class Checks:
-    """The checks of one deployment."""
+    """The checks of one deployment.
 
-    def __init__(self, loaded: LoadedSite, fleet: Fleet) -> None:
+    :param unreachable: hypervisors. A check that fails because of them runs no role.
+    :param note: gets the host of such a check, and a message.
+    """
+
+    def __init__(
+        self,
+        loaded: LoadedSite,
+        fleet: Fleet,
+        unreachable: Collection[str],
+        note: Callable[[str, str], object],
+    ) -> None:
         self._loaded = loaded
         self._fleet = fleet
+        self._unreachable = unreachable
+        self._note = note
         self._areas: dict[str, Area] = {}
         #: The areas that were asked on each host.
         self._asked: dict[str, set[str]] = {}
@@ -53,6 +66,9 @@ class Checks:
         self._asked |= {host: self._asked.get(host, set()) | mine for host, mine in asked.items()}
         found: dict[tuple[str, str], list[Check]] = {}
         for check in self._run(asked, sockets):
+            if self._needs_unreachable_host(check):
+                self._note(check.host, f"a check does not pass yet: {check.title}: {check.detail}")
+                continue
             # A host that stops answering is in no area.
             area, mine = self._areas.get(check.area), {*roles[check.host]}
             for role in mine & {*area.menders(check.name)} if area else mine:
@@ -102,6 +118,17 @@ class Checks:
         # New connections: the run may have changed the network.
         failed = self._run(asked)
         return [one for one in failed if _key(one) in keys or one.area not in self._areas]
+
+    def _needs_unreachable_host(self, check: Check) -> bool:
+        """Whether a check fails for a hypervisor that is down, which no role can fix."""
+        area = self._areas.get(check.area)
+        if area is None or check.name.partition("[")[0] not in area.of_hypervisors:
+            return False
+        named = self._loaded.site.nodes.keys() & re.findall(r"[\w-]+", check.detail)
+        if named:
+            return named.issubset(self._unreachable)
+        groups = (self._fleet.groups.get(group, ()) for group in area.groups if group != "all")
+        return any(name in members for members in groups for name in self._unreachable)
 
     def _can_wait(self, check: Check) -> bool:
         """Whether a check may fail although the run has done all that it can."""

@@ -32,7 +32,7 @@ from b2ct.inventory import LOCAL_FILES
 from b2ct.inventory.shared import SITE_FILE, Shared
 from b2ct.model.opennebula.lines import TABLE
 from b2ct.remote.fleet import Fleet
-from b2ct.remote.hosts import ANSWER_S, RemoteHosts
+from b2ct.remote.hosts import ANSWER_S, CommandResult, RemoteHosts
 from iso_builder.formats import refuse_newer
 
 #: Where a host keeps its receipts.
@@ -96,10 +96,19 @@ class Receipts:
         #: Hashes that many hosts need, so that the work does not grow with the square of the site.
         self._of_shared: dict[int, str] = {}
         self._of_members: dict[StageRole, str | None] = {}
-        self._of_others: dict[tuple[str, str], tuple[str, str] | None] = {}
+        self._of_others: dict[tuple[str, StageRole], tuple[str, str] | None] = {}
         #: The stage that :meth:`finish` has begun on some hosts, and their answers.
         self._early: tuple[Due, dict[str, dict[str, Any]]] = {}, {}
-        self._answers, _ = self._ask("read", {name: {} for name in self._targets})
+        self._answers, failures = self._ask("read", {name: {} for name in self._targets})
+        #: The hypervisors that are not control nodes, too.
+        self._hypervisors = {*fleet.groups.get("hypervisor", ())}
+        self._hypervisors -= {*fleet.groups.get(_CONTROL, ())}
+        #: Those of them that this run cannot connect to.
+        self.unreachable_hypervisors = frozenset(
+            name for name in self._hypervisors & failures.keys() if failures[name].error
+        )
+        #: The hosts that are not in this run, gave no receipts, or were left out later.
+        self.absent = {*fleet.groups.get(_ALL, ())} - self._answers.keys()
         self._all_there = True
 
     @property
@@ -144,6 +153,14 @@ class Receipts:
         failed = failed_checks(self._hosts_roles(stepped)) if any(stepped.values()) else {}
         return self._with_others({role: {} for role in ran}, failed)
 
+    def after_precheck(self, due: Due, left_out: Collection[str]) -> Due:
+        """Add what must run together with a hypervisor that Ansible has reached after all."""
+        if self.unreachable_hypervisors.issubset(left_out):
+            return due
+        self.unreachable_hypervisors = self.unreachable_hypervisors.intersection(left_out)
+        later = {role: hosts for role, hosts in due.items() if role.stage != PRECHECK}
+        return {**due, **self._with_others(later, {})}
+
     def _hosts_roles(self, hosts: Mapping[StageRole, Collection[str]]) -> dict[str, set[str]]:
         return {name: {it.name for it in hosts if name in hosts[it]} for name in self._answers}
 
@@ -170,7 +187,7 @@ class Receipts:
                 due[role] = dict.fromkeys(members, FOLLOWS) | due[role]
             if role.stage == AFTER and any([*due.values(), *own.values()]):
                 due[role] = dict.fromkeys(members, LAST) | due[role]
-            if source.together and due[role]:
+            if source.together and due[role].keys() - self.unreachable_hypervisors:
                 due[role] = dict.fromkeys(members, TOGETHER) | due[role]
         for role in own:
             if role.stage == PRECHECK:
@@ -191,12 +208,17 @@ class Receipts:
         early = self._early[1] if self._early[0] == due else {}
         self._early = {}, {}
         missing = {name: one for name, one in self._beginning(due).items() if name not in early}
-        answers, silent = self._ask("look" if check else "write", missing, _BEGIN_S)
+        answers, failures = self._ask("look" if check else "write", missing, _BEGIN_S)
+        silent = {name: failure.reason for name, failure in failures.items()}
         found = {name: one["unfinished"] for name, one in (early | answers).items()}
         return {name: one for name, one in found.items() if one}, {} if check else silent
 
     def finish(
-        self, due: Due, files: Mapping[tuple[str, str], Collection[str]], following: Due
+        self,
+        due: Due,
+        files: Mapping[tuple[str, str], Collection[str]],
+        following: Due,
+        incomplete: Collection[str] = (),
     ) -> None:
         """Write the receipts of roles that have run without failure.
 
@@ -204,7 +226,12 @@ class Receipts:
 
         :param files: the paths of the files that a role manages, by host and role.
         :param following: the next stage. It begins in the same call, on the hosts that need one.
+        :param incomplete: the names of roles that have left work undone for an absent host.
         """
+        complete = {role for role in due if self._had_its_hosts(role, incomplete)}
+
+        def hashed(role: StageRole, name: str) -> str | None:
+            return self._hash(role, name) if role in complete else None
 
         def paths(role: StageRole, name: str) -> set[str]:
             before = self._answers[name]["receipts"].get(str(role), {})
@@ -216,7 +243,7 @@ class Receipts:
             name: {
                 **beginning.get(name, {}),
                 "receipts": {
-                    str(role): [self._hash(role, name), sorted(paths(role, name))] for role in roles
+                    str(role): [hashed(role, name), sorted(paths(role, name))] for role in roles
                 },
             }
             for name, roles in self._by_host(due).items()
@@ -239,28 +266,41 @@ class Receipts:
         return datetime.fromtimestamp(max(times), UTC) if times else datetime.now(UTC)
 
     def miss_a_host(self) -> None:
-        """Write no more receipts of roles that depend on other hosts: one of them is missing."""
+        """Write no more receipts of roles that depend on other hosts: any may be missing."""
         self._all_there = False
 
     def _members(self, role: StageRole) -> list[str]:
         return [name for name in self._fleet.matching(role.pattern) if name in self._targets]
 
+    def _had_its_hosts(self, role: StageRole, incomplete: Collection[str]) -> bool:
+        """Whether a role has run with all the hosts that it needs outside of its steps."""
+        which = _source(role.name).others
+        if not which:
+            return True
+        is_complete = self._all_there and role.name not in incomplete
+        return is_complete and self.absent.isdisjoint(self._needed(role, which))
+
+    def _needed(self, role: StageRole, which: str) -> set[str]:
+        if which != _NEAR:
+            return {*self._fleet.groups.get(which, ())}
+        near = {*self._fleet.groups.get(_ALL, ())} - self._hypervisors
+        return near.union(self._fleet.matching(role.pattern))
+
     def _others(self, role: StageRole, which: str) -> tuple[str, str] | None:
         """Hash what some hosts know each other by, and their groups; None if one is missing."""
-        key, groups = (which, role.pattern), self._fleet.groups
+        key, groups = (which, role), self._fleet.groups
         if key not in self._of_others:
-            names = {*groups.get(_ALL if which == _NEAR else which, ())}
-            if which == _NEAR:
-                names -= {*groups.get("hypervisor", ())} - {*groups.get(_CONTROL, ())}
-                names.update(self._fleet.matching(role.pattern))
+            names = identified = self._needed(role, which)
+            if which == _NEAR and _source(role.name).together:
+                # A replaced member's own receipt makes the role due on all, so it may be down now.
+                identified = names - self._hypervisors
             self._of_others[key] = None
-            if names <= self._answers.keys():
-                known = {
-                    it: [self._answers[it]["identity"], self._values(it, _NAMES)] for it in names
-                }
+            if names <= self._targets.keys() and identified <= self._answers.keys():
+                identities = {it: self._answers[it]["identity"] for it in identified}
+                known = {it: [identities.get(it), self._values(it, _NAMES)] for it in names}
                 among = {group: sorted(names.intersection(groups[group])) for group in groups}
                 self._of_others[key] = self._keyed(known), self._keyed(among)
-        return self._of_others[key] if self._all_there else None
+        return self._of_others[key]
 
     def _by_host(self, due: Due) -> dict[str, list[StageRole]]:
         """Return the roles that are due on each host that has answered and has any."""
@@ -306,7 +346,7 @@ class Receipts:
         source = _source(role.name)
         values = self._values(name, source.steps[file])
         both = self._others(role, _ALL) if source.others else ("", "")
-        others = both and both[0]
+        others = None if source.others and self.absent else both and both[0]
         return self._keyed([file, values, others, self._run if None in (values, others) else ""])
 
     def _main_hash(self, role: StageRole, name: str) -> str | None:
@@ -367,7 +407,7 @@ class Receipts:
 
     def _ask(
         self, do: str, requests: Mapping[str, Mapping[str, Any]], timeout_s: float = ANSWER_S
-    ) -> tuple[dict[str, dict[str, Any]], dict[str, str]]:
+    ) -> tuple[dict[str, dict[str, Any]], dict[str, CommandResult]]:
         """Return the answers to requests by host, and why the other hosts gave none."""
         commands, source = {}, inspect.getsource(on_host)
         for name, request in requests.items():
@@ -382,7 +422,7 @@ class Receipts:
         answers = {name: json.loads(done.text) for name, done in results.items() if not done.code}
         for name, answer in answers.items():
             refuse_newer(answer, f"{FILE} on {name}", B2ctError)
-        return answers, {name: done.reason for name, done in results.items() if done.code}
+        return answers, {name: done for name, done in results.items() if done.code}
 
 
 def steps(why: str) -> list[str]:

@@ -165,11 +165,17 @@ class Runner:
         """Keep a note for the end of the run."""
         self._notes.setdefault(" ".join(text.split()), set()).add(host)
 
+    def start(self) -> None:
+        """Let Ansible start while b2ct asks the hosts; :meth:`close` ends it."""
+        self._ansible = playbook.Ansible(self.call)
+
     def prepare(self, hosts: Collection[str]) -> None:
         """Start Ansible for some hosts that have let b2ct in; :meth:`close` ends it."""
         # The site's own playbooks may install what Mitogen needs.
         if self.call.mitogen and stages.BEFORE not in self.own:
             self._first = frozenset(hosts)
+        if self._ansible:
+            return
         self._trying = 0 < len(self._first) <= _BESIDE_CHECKS
         first = mitogen.trial(self._first) if self._trying else ""
         self._ansible = playbook.Ansible(self.call, first=first)
@@ -206,6 +212,7 @@ class Runner:
         receipts = None if self.call.check else self.receipts
         unfinished: list[Failure] = []
         while True:
+            self.view.stage(stage)
             before, silent = (
                 self.receipts.begin(self._due(stage), check=self.call.check)
                 if self.receipts
@@ -216,7 +223,6 @@ class Runner:
                 self._try_mitogen(first, begun=self._trying)
             if not (silent or stage == PRECHECK or stage in self.own) and self._untried():
                 self._try_mitogen(self._untried())
-            self.view.stage(stage)
             failed = [
                 Failure(stage, host, "Remove the receipts", why, unreachable=True, alone=True)
                 for host, why in silent.items()
@@ -225,18 +231,23 @@ class Runner:
             left = self._leave_out(played.failed)
             unfinished += [*left, *played.unfinished]
             failed = [one for one in played.failed if one not in left]
-            if receipts and (unfinished or played.missed):
-                receipts.miss_a_host()
+            if receipts:
+                receipts.absent |= self._left_out
+                if not played.lacks_only(receipts.absent):
+                    receipts.miss_a_host()
             if receipts and failed:
                 receipts.unmark(played.settled(self._due(stage), before))
             # If the loss of a node has ended the playbook for the others, they need it again.
             if failed or not left or played.whole or self._nothing_due(stage):
                 break
+        if self.receipts and stage == PRECHECK:
+            self.due = self.receipts.after_precheck(self.due, self._left_out)
         if receipts and not failed and played.outside:
             receipts.unmark(self._due(stage))
             say(f"note: the stage {stage} runs each time, because it reads {played.outside}")
         elif receipts and not failed:
-            receipts.finish(self._due(stage), played.paths, self._due(self._following()))
+            following = self._due(self._following())
+            receipts.finish(self._due(stage), played.paths, following, played.incomplete)
         seconds, once = time.monotonic() - begun, tuple(dict.fromkeys(unfinished))
         end = StageEnd(stage, seconds, tuple(dict.fromkeys(failed)), unfinished=once)
         self.view.ended(end)
@@ -374,6 +385,8 @@ class _Played:
     plays: int = 0
     #: A task went on without a host that it asked.
     missed: bool = False
+    #: The roles of such tasks, and of those that report unfinished work.
+    incomplete: set[str] = field(default_factory=set)
     changed_network: bool = False
     #: The first thing that was read although no receipt covers it.
     outside: str = ""
@@ -385,6 +398,12 @@ class _Played:
     _ran: set[tuple[str, str]] = field(default_factory=set)
     #: For each host that failed, the number of that play.
     _failed_in: dict[str, int] = field(default_factory=dict)
+
+    def lacks_only(self, absent: Collection[str]) -> bool:
+        """Whether some absent hosts explain all that was left undone."""
+        if self.missed and not absent:
+            return False
+        return all(failure.host in absent for failure in self.unfinished)
 
     def settled(self, due: Due, before: Mapping[str, Unfinished]) -> Due:
         """Return the roles that owe no reload although the stage has failed, with their hosts."""
@@ -424,6 +443,8 @@ class _Played:
             role = self._role.get(event.host, "")
             self.paths.setdefault((event.host, role), set()).update(event.paths)
         self.missed |= event.missed
+        if event.missed:
+            self.incomplete.add(task.role)
         self.changed_network |= event.status is Status.CHANGED and _NETWORK in task.tags
         if event.status.bad:
             self._failed_in.setdefault(event.host, self.plays)
@@ -435,5 +456,6 @@ class _Played:
             )
         elif _UNFINISHED in task.tags and event.status is Status.OK:
             for line in event.message.splitlines():
+                self.incomplete.add(task.role)
                 host, _, why = line.partition(": ")
                 self.unfinished.append(Failure(self.stage, host, task.name, why))

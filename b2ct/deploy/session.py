@@ -149,6 +149,8 @@ class Session:
         if not full:
             say("Looking for what has changed since the last run.")
         runner.call = replace(runner.call, extra=(*runner.call.extra, *installed.CHECKED))
+        if full:
+            runner.start()
         site, runner.waves = self.loaded.site, Waves(fleet)
         remote = RemoteHosts(site, {one.name: one.connection for one in fleet.targets}, sockets)
         key = key_from((password for _, password in self.selected.vault), site.site.name)
@@ -160,7 +162,7 @@ class Session:
             busy = {name for hosts in every.values() for name in hosts}
             runner.prepare(busy.intersection(runner.receipts.answering))
             return None
-        checks = Checks(self.loaded, fleet)
+        checks = Checks(self.loaded, fleet, runner.receipts.unreachable_hypervisors, runner.note)
         runner.due = runner.receipts.due(names, partial(checks.failed, sockets), runner.prepare)
         for line in reasons(runner.due, every):
             say(line)

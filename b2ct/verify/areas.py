@@ -13,7 +13,8 @@ mend is named with them, as in ``ALSO = ("test_port base",)``.
 
 If the check still fails then, so does the deployment, unless one of two more constants names it.
 ``LATER`` has the checks that no deployment can make pass at once, and ``OF_OTHERS`` those that need
-nodes which ``--limit`` may leave out.
+nodes which ``--limit`` may leave out. ``OF_HYPERVISORS`` has those that fail while a hypervisor is
+down, and then run no role.
 
 They are read without importing the file: only the process that runs the checks imports it.
 """
@@ -33,7 +34,8 @@ from b2ct.text.suggest import did_you_mean
 BUILTIN_CHECKS = Path(__file__).parent / "checks"
 #: The folder in a site's folder with checks that the site's admin wrote.
 SITE_CHECKS = "checks"
-_CONSTANTS = frozenset({"GROUPS", "UNITS", "ROLES", "LATER", "OF_OTHERS", "ALSO"})
+_OF_CHECKS = ("LATER", "OF_OTHERS", "ALSO", "OF_HYPERVISORS")
+_CONSTANTS = frozenset({"GROUPS", "UNITS", "ROLES", *_OF_CHECKS})
 
 
 @dataclass(frozen=True)
@@ -48,6 +50,7 @@ class Area:
     later: tuple[str, ...] = ()
     of_others: tuple[str, ...] = ()
     also: tuple[str, ...] = ()
+    of_hypervisors: tuple[str, ...] = ()
 
     def menders(self, check: str) -> tuple[str, ...]:
         """Return the roles that can make a failed check pass."""
@@ -105,7 +108,7 @@ def _area(file: Path) -> Area:
         )
     units = _names(file, "UNITS", constants["UNITS"])
     roles = _names(file, "ROLES", constants["ROLES"])
-    more = (_names(file, it, constants.get(it, ())) for it in ("LATER", "OF_OTHERS", "ALSO"))
+    more = (_names(file, it, constants.get(it, ())) for it in _OF_CHECKS)
     return Area(name, file, _today(Kind.GROUP, groups), units, _today(Kind.ROLE, roles), *more)
 
 

@@ -15,6 +15,7 @@ from b2ct.clusters.cluster import CRM_MON, ClusterMembers, read_cluster
 from b2ct.verify.job import Job
 
 GROUPS = ("cluster",)
+OF_HYPERVISORS = ("test_quorum", "test_links", "test_lock_managers")
 UNITS = ("corosync", "pacemaker")
 
 

@@ -16,6 +16,7 @@ from b2ct.model.paths import CONFIGURATION
 from b2ct.verify.files import age_s
 
 GROUPS = ("all",)
+OF_HYPERVISORS = ("test_every_machine_answers_prometheus", "test_no_alert_is_raised")
 UNITS = (
     "prometheus-node-exporter",
     "b2ct-metrics",

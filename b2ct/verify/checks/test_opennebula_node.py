@@ -13,6 +13,7 @@ from testinfra.host import Host
 from b2ct.model.paths import ONEADMIN_HOME
 
 GROUPS = ("hypervisor",)
+OF_HYPERVISORS = ("test_host_keys_are_known",)
 UNITS = ("libvirtd", "b2ct-hugepages", "b2ct-virtual-functions")
 #: Memory that is in use needs a restart of the node.
 LATER = ("test_large_pages",)

@@ -33,6 +33,7 @@ from b2ct.verify.job import Job
 from b2ct.verify.objects import AGAIN, TAGS, Cloud, noun
 
 GROUPS = ("control",)
+OF_HYPERVISORS = ("test_hosts_are_on", "test_hosts_offer_their_pci_devices")
 UNITS = ("opennebula",)
 #: The front-end's role also lets that of the hypervisors run again.
 ALSO = (

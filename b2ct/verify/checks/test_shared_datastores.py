@@ -16,6 +16,7 @@ from b2ct.remote.hosts import RemoteHosts
 from b2ct.verify.job import Job
 
 GROUPS = ("control",)
+OF_HYPERVISORS = ("test_folders_are_shared", "test_volume_groups")
 ROLES = ("opennebula_objects",)
 
 

@@ -139,7 +139,12 @@ def test_the_areas_name_checks_that_they_have() -> None:
     named = [
         (one, name)
         for one in areas([BUILTIN_CHECKS])
-        for name in (*one.later, *one.of_others, *(line.split()[0] for line in one.also))
+        for name in (
+            *one.later,
+            *one.of_others,
+            *one.of_hypervisors,
+            *(line.split()[0] for line in one.also),
+        )
     ]
     assert named
     functions = [(one, name.partition("[")[0]) for one, name in named]

@@ -1,0 +1,205 @@
+"""The work of a deployment grows with the change, not with the site.
+
+The runner, the receipts and the example site are real. Ansible and the checks only report.
+"""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from b2ct.collection import stages
+from b2ct.deploy import playbook
+from b2ct.deploy.checks import Checks
+from b2ct.deploy.events import Result, Status, Task
+from b2ct.deploy.receipts import Receipts, steps
+from b2ct.deploy.run import Runner, View
+from b2ct.load import read_site
+from b2ct.remote.fleet import Fleet
+from b2ct.text.redact import Redactor
+from b2ct.verify.model import Check, Outcome
+from tests.unit.deploy.conftest import Run
+from tests.unit.deploy.test_receipts import EXAMPLE, Machines, deploy, nothing_fails, read
+
+CONTROL = {"control1", "control2"}
+
+
+@dataclass
+class Recording(Runner):
+    """Keeps the plays instead of running them. ``results`` are reported in their stages."""
+
+    results: dict[str, list[Result]] = field(default_factory=dict)
+    plays: list[dict[str, Any]] = field(default_factory=list)
+
+    def stage(self, stage: str) -> Any:
+        self.reports = self.results.get(stage, [])
+        return super().stage(stage)
+
+    def _run(self, plays: Any, on_event: playbook.OnEvent) -> playbook.Ended:
+        self.plays += stages.read(plays)
+        for result in self.reports:
+            on_event(result)
+        return playbook.Ended(any(result.status.bad for result in self.reports), ())
+
+    def whole_roles(self, without: str = "") -> set[str]:
+        return {
+            role.name
+            for role, hosts in self.due.items()
+            if any(name != without and not steps(why) for name, why in hosts.items())
+        }
+
+
+def result(host: str, role: str, status: Status = Status.OK, **more: Any) -> Result:
+    task = Task(name="Any", role=role, module="any", tags=more.pop("tags", ()))
+    return Result(host=host, task=task, status=status, **more)
+
+
+def run(
+    machines: Machines, site: Fleet, dead: str = "", reports: Sequence[Result] = ()
+) -> Recording:
+    receipts = Receipts(machines, site, b"key")
+    runner = Recording(playbook.Call(EXAMPLE, mitogen=False), io.StringIO(), Redactor(()), View())
+    runner.receipts, runner.due = receipts, receipts.due(stages.STAGES, nothing_fails)
+    runner.hosts = site.groups["all"]
+    runner.optional = frozenset(runner.hosts) - CONTROL
+    if dead:
+        runner.results["precheck"] = [result(dead, "precheck", Status.UNREACHABLE)]
+        runner.results["opennebula"] = [result("control1", "known_hosts", missed=True), *reports]
+    assert not runner.run(list(stages.STAGES)).stopped
+    return runner
+
+
+@pytest.fixture(scope="module")
+def example(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
+    return read(tmp_path_factory.mktemp("example"))
+
+
+@pytest.fixture
+def machines(tmp_path: Path, example: Fleet) -> Machines:
+    deployed = Machines(tmp_path)
+    deploy(deployed, example)
+    return deployed
+
+
+@pytest.fixture(scope="module")
+def one_more_user(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
+    user = ("\n  users:\n", "\n  users:\n    grace: {}\n")
+    return read(tmp_path_factory.mktemp("user"), user)
+
+
+def test_adding_a_user_runs_no_task_on_a_hypervisor(
+    machines: Machines, one_more_user: Fleet
+) -> None:
+    runner = run(machines, one_more_user)
+    assert runner.whole_roles() == {"precheck", "opennebula_objects"}
+    hosts = {name for play in runner.plays for name in one_more_user.matching(play["hosts"])}
+    assert hosts == CONTROL
+
+
+def test_adding_a_user_still_checks_every_host_and_repairs_a_stopped_service(
+    machines: Machines, one_more_user: Fleet
+) -> None:
+    checked = {}
+
+    def libvirt_is_stopped(roles: Any) -> dict[tuple[str, str], str]:
+        checked.update(roles)
+        return {("node3", "opennebula_node"): "libvirt runs"}
+
+    due = Receipts(machines, one_more_user, b"key").due(stages.STAGES, libvirt_is_stopped)
+    assert all("base" in checked[name] for name in one_more_user.groups["all"])
+    assert {role.name for role in due if "node3" in due[role]} == {"precheck", "opennebula_node"}
+
+
+@pytest.mark.parametrize("dead", ["node3", "node2"], ids=["alone", "member of the cluster"])
+def test_a_dead_hypervisor_reruns_no_role_on_other_hosts(
+    machines: Machines, example: Fleet, dead: str
+) -> None:
+    machines.changed[dead] = None
+    for _ in range(2):
+        assert run(machines, example, dead).whole_roles(without=dead) == set()
+    del machines.changed[dead]
+    back = run(machines, example)
+    assert back.whole_roles() == set()
+    assert "peers.yml" in str(back.plays)
+    assert run(machines, example).plays == []
+
+
+def test_a_change_that_a_dead_member_has_missed_stays_due(
+    machines: Machines, tmp_path: Path
+) -> None:
+    changed = read(tmp_path / "site", ("journals: 4", "journals: 5"))
+    machines.changed["node2"] = None
+    for _ in range(2):
+        assert run(machines, changed, "node2").whole_roles("node2") == {"precheck", "san"}
+
+
+@pytest.mark.parametrize("about", ["node3", "control2"])
+def test_unfinished_work_for_a_dead_hypervisor_keeps_only_its_role_due(
+    machines: Machines, example: Fleet, tmp_path: Path, about: str
+) -> None:
+    changed = read(tmp_path / "site", ("number: 50", "number: 51"))
+    machines.changed["node3"] = None
+    report = result("control1", "opennebula_objects", tags=("unfinished",), message=f"{about}: no")
+    run(machines, changed, "node3", [report])
+    again = run(machines, changed, "node3").whole_roles("node3")
+    assert "opennebula_objects" in again
+    assert ("opennebula_node" in again) == (about != "node3")
+
+
+def test_a_member_that_is_back_for_the_precheck_does_not_run_alone(
+    machines: Machines, example: Fleet
+) -> None:
+    machines.changed["node2"] = None
+    assert run(machines, example).whole_roles(without="node2") == {"cluster", "san"}
+
+
+@pytest.mark.parametrize(
+    ("dead", "area", "name", "detail", "repairs"),
+    [
+        ("node3", "opennebula_objects", "test_hosts_are_on", "node3 cannot be monitored", False),
+        ("node3", "opennebula_objects", "test_hosts_are_on", "node1 is off; node3 is off", True),
+        ("node3", "opennebula_objects", "test_hosts_are_on", "oned gives no answer", True),
+        ("node3", "opennebula_objects", "test_hosts_are_in_their_clusters", "node3 is not", True),
+        ("node3", "monitoring", "test_no_alert_is_raised", "Prometheus is down", True),
+        ("node2", "cluster", "test_links", "0 of 2 links are connected", False),
+        ("node3", "cluster", "test_links", "0 of 2 links are connected", True),
+    ],
+)
+def test_a_check_that_fails_for_a_dead_hypervisor_runs_no_role(
+    example: Fleet, dead: str, area: str, name: str, detail: str, repairs: bool
+) -> None:
+    notes = []
+    checks = Checks(read_site(EXAMPLE), example, {dead}, lambda _, text: notes.append(text))
+    failure = Check(
+        host="control1", area=area, name=name, title="Any", outcome=Outcome.FAILED, detail=detail
+    )
+    checks._run = lambda *_: [failure]
+    assert bool(checks.failed(None, {"control1": [area]})) is repairs
+    assert (detail in str(notes)) is not repairs
+
+
+@pytest.mark.slow
+def test_full_starts_ansible_before_it_asks_the_hosts_and_runs_no_checks(
+    b2ct: Run, scratch: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    order = []
+
+    def watch(kind: type) -> None:
+        original = kind.__init__
+
+        def noted(*arguments: Any, **options: Any) -> None:
+            order.append(kind)
+            original(*arguments, **options)
+
+        monkeypatch.setattr(kind, "__init__", noted)
+
+    for kind in (playbook.Ansible, Receipts, Checks):
+        watch(kind)
+    (scratch / "flag").touch()
+    assert b2ct("deploy", "--full").exit_code == 0
+    assert order == [playbook.Ansible, Receipts]
