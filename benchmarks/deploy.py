@@ -47,7 +47,6 @@ SMALL = {
     "one line of squid's settings": ("memory: 64MiB", "memory: 65MiB"),
     "one line of oned.conf": ("\nopennebula:", "\nopennebula:\n  settings: {MAX_CONN: 100}"),
 }
-AIMS = {FIRST: 0.7, SAME: 0.5, **dict.fromkeys(SMALL, 0.15)}
 _RATIO = "ratio | at equal speed"
 #: Scenarios start a program for each address of their packages. Real sites have plain values.
 _LOOKUP = re.compile(r"\{\{ lookup\([^)]*tests\.opennebula\.which (\w+)'\) \}\}")
@@ -104,15 +103,16 @@ class Site:
     file: Path
     environment: dict[str, str]
 
-    def use(self, commit: str) -> None:
-        """Run the b2ct and the collection of a commit from now on, with today's libraries."""
-        collections = self.session.folder / "collections"
+    def at(self, commit: str) -> Site:
+        """Return the same site with the b2ct and collection of a commit, and today's libraries."""
+        collections = self.session.folder / "collections" / commit
         tree = collections / "ansible_collections/b2ct/cloud"
         tree.mkdir(parents=True)
         packed = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
         subprocess.run(["tar", "-x", "-C", tree], input=packed, check=True)
         subprocess.run([sys.executable, "-m", "compileall", "-q", tree / "b2ct"], check=True)
-        self.environment |= {"PYTHONPATH": str(tree), "ANSIBLE_COLLECTIONS_PATH": str(collections)}
+        paths = {"PYTHONPATH": str(tree), "ANSIBLE_COLLECTIONS_PATH": str(collections)}
+        return replace(self, environment=self.environment | paths)
 
     @contextmanager
     def without(self, *nodes: str) -> Iterator[None]:
@@ -212,15 +212,14 @@ def against(commit: str) -> Iterator[str]:
             hosts.file.write_text(hosts.file.read_text().replace(*texts))
             now[what] = hosts.measure("deploy", changes=True)
     with site() as hosts:
-        hosts.use(commit)
-        then = _rounds(hosts)
-    yield f"| deploy | wall s | controller, CPU s | hosts, CPU s | against, s | {_RATIO} | aim |"
-    yield "|---|---|---|---|---|---|---|---|"
+        then = _rounds(hosts.at(commit))
+    yield f"| deploy | wall s | controller, CPU s | hosts, CPU s | against, s | {_RATIO} |"
+    yield "|---|---|---|---|---|---|---|"
     for what, one in now.items():
         name, other = (commit, then[what]) if what in then else ("its `--full`", then[FULL])
         ratio = f"{name}: {other.wall_s:.0f} | {one.against(other)}"
         figures = f"{one.wall_s:.0f} | {one.controller_s:.0f} | {one.hosts_s:.0f}"
-        yield f"| {what} | {figures} | {ratio} | {AIMS.get(what, '')} |"
+        yield f"| {what} | {figures} | {ratio} |"
 
 
 def growth(counts: Sequence[int]) -> Iterator[str]:

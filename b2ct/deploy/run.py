@@ -265,6 +265,7 @@ class Runner:
         if ended.code:
             why = [f"{one.host}: {one.message}" for one in played.failed]
             why += [line for line in ended.last if "ERROR" in line] or ["the log says why"]
+            self.view.close()  # its next drawing would erase the note
             say(f"note: plain ssh is used, because Mitogen fails: {why[0]}")
             self.call = replace(self.call, mitogen=False)
 

@@ -56,7 +56,7 @@ class Recording(Runner):
 
 def result(host: str, role: str, status: Status = Status.OK, **more: Any) -> Result:
     task = Task(name="Any", role=role, module="any", tags=more.pop("tags", ()))
-    return Result(host=host, task=task, status=status, **more)
+    return Result(host=host, task=task, status=status, seconds=0, **more)
 
 
 def run(
@@ -88,7 +88,7 @@ def machines(tmp_path: Path, example: Fleet) -> Machines:
 
 @pytest.fixture(scope="module")
 def one_more_user(tmp_path_factory: pytest.TempPathFactory) -> Fleet:
-    user = ("\n  users:\n", "\n  users:\n    grace: {}\n")
+    user = ("\nopennebula:\n", "\nopennebula:\n  users: {grace: {}}\n")
     return read(tmp_path_factory.mktemp("user"), user)
 
 
@@ -176,7 +176,14 @@ def test_a_check_that_fails_for_a_dead_hypervisor_runs_no_role(
     notes = []
     checks = Checks(read_site(EXAMPLE), example, {dead}, lambda _, text: notes.append(text))
     failure = Check(
-        host="control1", area=area, name=name, title="Any", outcome=Outcome.FAILED, detail=detail
+        host="control1",
+        area=area,
+        name=name,
+        title="Any",
+        outcome=Outcome.FAILED,
+        detail=detail,
+        begun=0,
+        seconds=0,
     )
     checks._run = lambda *_: [failure]
     assert bool(checks.failed(None, {"control1": [area]})) is repairs

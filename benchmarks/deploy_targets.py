@@ -1,0 +1,193 @@
+"""Measure whether the time of `b2ct deploy` grows with the change, and not with the site.
+
+    .venv/bin/python benchmarks/deploy_targets.py [--row ROW]… [--against COMMIT]
+
+    one-user    adding the 301st user, against adding the 2nd
+    many-users  creating 300 users with quotas, against the commit
+    full        the time until the first stage of --full, and its first result, against the commit
+    site        the first deployment and an unchanged site, against the commit
+
+The hosts are the containers of benchmarks/deploy.py. Both commits use the installed libraries. The
+exit code is 1 if a ratio of wall times misses its target. On a busy machine, read the CPU ratio.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import signal
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import yaml
+from deploy import Site, site, usage, which
+
+USERS = 300
+#: The allowance for "no slower".
+NOISE = 1.1
+
+
+class Cost(NamedTuple):
+    """Wall time, and the CPU time of controller and hosts together."""
+
+    wall_s: float
+    cpu_s: float
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """A line of the table. ``cost`` and ``baseline`` name measurements."""
+
+    title: str
+    cost: str
+    baseline: str
+    target: float | None
+
+
+ROWS = {
+    "one-user": [Comparison("the 301st user, against the 2nd", "last user", "second user", 1.3)],
+    "many-users": [Comparison("300 users with quotas", "users", "former users", 0.25)],
+    "full": [
+        Comparison("`--full`, until its first stage", "stage", "former stage", 0.6),
+        Comparison("`--full`, until its first task ends", "result", "former result", None),
+    ],
+    "site": [
+        Comparison("first deployment", "first", "former first", NOISE),
+        Comparison("unchanged site", "unchanged", "former unchanged", NOISE),
+    ],
+}
+
+
+def median(costs: Sequence[Cost]) -> Cost:
+    """Return the median of each figure."""
+    return Cost(*map(statistics.median, zip(*costs, strict=True)))
+
+
+def deployment(hosts: Site, *, changes: bool = True) -> Cost:
+    """Measure one deployment."""
+    measured = hosts.measure("deploy", changes=changes)
+    return Cost(measured.wall_s, measured.cpu_s)
+
+
+def with_users(hosts: Site, count: int) -> Cost:
+    """Deploy the site with so many users, each with a password and a quota."""
+    names = [f"user{number}" for number in range(count)]
+    settings = yaml.safe_load(hosts.file.read_text())
+    settings["opennebula"]["users"] = {name: {"quota": {"vm": {"VMS": 10}}} for name in names}
+    hosts.file.write_text(yaml.safe_dump(settings, sort_keys=False))
+    file = hosts.file.parent / "group_vars/all.yml"
+    variables = yaml.safe_load(file.read_text())
+    variables["vault_opennebula_user_passwords"] = {name: f"{name}-horse-battery" for name in names}
+    file.write_text(yaml.safe_dump(variables))
+    return deployment(hosts)
+
+
+def start_of_full(hosts: Site) -> dict[str, Cost]:
+    """Measure `--full` until its first events `stage` and `result`, and interrupt it there."""
+    session = hosts.session
+    # A background job would inherit that SIGINT is ignored.
+    argv = ["env", "--default-signal=INT", "b2ct", "deploy", str(hosts.file), "--full", "--json"]
+    costs: dict[str, Cost] = {}
+    cpu_before = sum(usage.cpu_seconds(session))
+    start = time.monotonic()
+    with subprocess.Popen(
+        session.command(argv),
+        env=session.environment() | hosts.environment,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        start_new_session=True,
+    ) as process:
+        for line in process.stdout:
+            cost = Cost(time.monotonic() - start, sum(usage.cpu_seconds(session)) - cpu_before)
+            costs.setdefault(json.loads(line)["event"], cost)
+            if "result" in costs:
+                os.killpg(process.pid, signal.SIGINT)
+                process.communicate()
+                return costs
+    raise SystemExit("b2ct deploy --full ended before its first task")
+
+
+def starts_of_full(hosts: Site, former: Site, rounds: int) -> dict[str, Cost]:
+    """Let both commits take turns on one site, so that a busy moment hits both."""
+    samples: dict[str, list[Cost]] = {}
+    for _ in range(rounds):
+        for prefix, version in (("", hosts), ("former ", former)):
+            for event, cost in start_of_full(version).items():
+                samples.setdefault(prefix + event, []).append(cost)
+    return {name: median(costs) for name, costs in samples.items()}
+
+
+def new_site(hosts: Site, rows: Collection[str], rounds: int) -> dict[str, Cost]:
+    """Deploy a site for the first time, and measure it unchanged if that row is selected."""
+    costs = {"first": deployment(hosts)}
+    if "site" in rows:
+        costs["unchanged"] = median([deployment(hosts, changes=False) for _ in range(rounds)])
+    return costs
+
+
+def user_costs(hosts: Site) -> dict[str, Cost]:
+    """Add users to a site that has none."""
+    with_users(hosts, 1)
+    costs = {"second user": with_users(hosts, 2)}
+    # So many are new. The last one then finds two more than its row says.
+    costs["users"] = with_users(hosts, 2 + USERS)
+    costs["last user"] = with_users(hosts, 3 + USERS)
+    return costs
+
+
+def measure(rows: Collection[str], commit: str, hypervisors: int, rounds: int) -> dict[str, Cost]:
+    """Return the measurements that some rows need."""
+    with site(hypervisors) as hosts, hosts.without("cache1"):
+        costs = new_site(hosts, rows, rounds)
+        if "full" in rows:
+            costs |= starts_of_full(hosts, hosts.at(commit), rounds)
+        if "one-user" in rows or "many-users" in rows:
+            costs |= user_costs(hosts)
+    if "site" in rows or "many-users" in rows:
+        with site(hypervisors) as hosts, hosts.without("cache1"):
+            former = hosts.at(commit)
+            costs |= {f"former {key}": cost for key, cost in new_site(former, rows, rounds).items()}
+            if "many-users" in rows:
+                costs["former users"] = with_users(former, USERS)
+    return costs
+
+
+def report(rows: Collection[str], costs: dict[str, Cost]) -> bool:
+    """Print the table; return whether all targets are met."""
+    print("| deploy | s | against, s | ratio | CPU s | against, CPU s | CPU ratio | target |")
+    print("|---|---|---|---|---|---|---|---|")
+    met = True
+    for line in (line for row in rows for line in ROWS[row]):
+        cost, baseline = costs[line.cost], costs[line.baseline]
+        pairs = zip(cost, baseline, strict=True)
+        cells = " | ".join(f"{own:.1f} | {other:.1f} | {own / other:.2f}" for own, other in pairs)
+        print(f"| {line.title} | {cells} | {line.target or ''} |")
+        met &= line.target is None or cost.wall_s <= line.target * baseline.wall_s
+    return met
+
+
+def main() -> int:
+    """Measure the selected rows."""
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--row", action="append", choices=ROWS, help="default: all")
+    parser.add_argument("--against", default="09e8e9a", metavar="COMMIT")
+    parser.add_argument("--hypervisors", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=3, help="of the runs that change nothing")
+    options = parser.parse_args()
+    rows = options.row or list(ROWS)
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed b2ct is compiled
+    print(f"{os.cpu_count()} cores; load {os.getloadavg()[0]:.1f}\n{which.told()}\n", flush=True)
+    costs = measure(rows, options.against, options.hypervisors, options.rounds)
+    return int(not report(rows, costs))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
