@@ -45,6 +45,8 @@ from b2ct.text.redact import Redactor
 _URGENT = frozenset({"evacuate", "node drain", "ha switch", "shutdown", "startup"})
 _PATIENT = ("backup", "disk replace")
 _OF_PATIENT = re.compile(rf"\S+ ({'|'.join(_PATIENT)})( |$)")
+#: Tells the precheck that the run can go on even if all the nodes that it sees are unreachable.
+_OTHERS_ANSWER = ("--extra-vars", '{"__b2ct_others_answer": true}')
 
 
 @dataclass(frozen=True)
@@ -162,6 +164,8 @@ class Session:
             busy = {name for hosts in every.values() for name in hosts}
             runner.prepare(busy.intersection(runner.receipts.answering))
             return None
+        if runner.receipts.answering:
+            runner.call = replace(runner.call, extra=(*runner.call.extra, *_OTHERS_ANSWER))
         checks = Checks(self.loaded, fleet, runner.receipts.unreachable_hypervisors, runner.note)
         runner.due = runner.receipts.due(names, partial(checks.failed, sockets), runner.prepare)
         for line in reasons(runner.due, every):

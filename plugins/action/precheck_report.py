@@ -42,7 +42,9 @@ class ActionModule(ActionBase):
         hosts = len({problem["host"] for problem in problems})
         problems = [*unfit, *problems]
         result |= {"changed": False, "problems": problems}
-        if left_out == set(found) or any(one["host"] not in left_out for one in problems):
+        # b2ct deploy skips the precheck of unchanged nodes.
+        none_answers = left_out == set(found) and not (task_vars or {}).get("__b2ct_others_answer")
+        if none_answers or any(one["host"] not in left_out for one in problems):
             lines = [
                 f"{problem['host']}: {problem['what']}; {problem['remedy']}" for problem in problems
             ]

@@ -105,6 +105,23 @@ def test_the_others_are_deployed_and_the_rest_follows_when_it_is_back(
     assert (scratch / "peers").read_text() == "node1 node2"
 
 
+def test_its_death_in_an_unchanged_site_neither_stops_the_run_nor_reruns_a_role(
+    b2ct: Run, site: Path, stages: Path, tmp_path: Path
+) -> None:
+    shutil.copytree(tmp_path / "roles/idler", tmp_path / "roles/precheck")  # for its receipts
+    (tmp_path / "roles/writer/meta/b2ct.yml").write_text("hosts: together\n")
+    for stage in ("network", "opennebula"):
+        shutil.copy(stages / "cache.yml", stages / f"{stage}.yml")
+    variables = site / "host_vars/node2.yml"
+    variables.write_text(yaml.safe_dump(MODEST | DEAD | {"ansible_connection": "local"}))
+    assert b2ct("deploy").exit_code == 0
+    switch(site, "node2", on=False)
+    done = b2ct("deploy", "--json")
+    assert "Not finished: node2.\n" in done.stderr, done.output
+    rows = map(json.loads, done.stdout.splitlines())
+    assert {row["host"] for row in rows if row["event"] == "result"} == {"node2"}
+
+
 def test_a_plan_goes_on_and_names_it(b2ct: Run) -> None:
     plan = b2ct("plan")
     assert plan.exit_code == 1, plan.output
