@@ -12,6 +12,7 @@ from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
+from ansible_collections.b2ct.cloud.plugins.module_utils import no_log
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import (
     CONNECTION,
@@ -87,7 +88,7 @@ def _subject(
     secrets = [
         given.get(key) for key, spec in validator.argument_spec.items() if spec.get("no_log")
     ]
-    module.no_log_values.update(str(secret) for secret in secrets if secret)
+    no_log.hide(module, [str(secret) for secret in secrets if secret])
     validation = validator.validate({"state": task.params["state"], **given})
     if validation.unsupported_parameters:
         raise OneError(
