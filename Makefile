@@ -208,6 +208,13 @@ lab-test: setup-test ## Test all clusters on virtual machines: power cuts, pulle
 molecule: setup-test ## Run all scenarios of the roles in containers, or one with SCENARIO=squid
 	$(MOLECULE) $(SCENARIO)
 
+.PHONY: setup-molecule plain-molecule-test
+setup-molecule: setup $(TEST_STAMP) ## Install b2ct and Molecule, for `molecule test -s NAME` with your own Podman or Docker
+
+test-all: plain-molecule-test
+plain-molecule-test: setup-test ## Run plain molecule as an ordinary user, with Podman and Docker inside a container
+	$(PYTEST) tests/containers/plain_molecule.py
+
 fuzz: setup-test ## Run the property tests and the simulated lives with new random input
 	B2CT_HYPOTHESIS=fuzz $(PYTEST) -n $(WORKERS) -m "not boot and not install and not lab" $$(grep -rl "^from hypothesis" tests/unit) tests/life
 

@@ -107,3 +107,29 @@ jobs:
           # The scenario released takes the code of earlier releases from the history.
           fetch-depth: ${{ matrix.scenario == 'released' && '0' || '1' }}
       - run: make molecule SCENARIO=${{ matrix.scenario }}
+
+  # With the official images, so on real Enterprise Linux.
+  plain-molecule:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        engine: [podman, docker]
+        scenario: [squid, mariadb]
+        include:
+          - {engine: docker, scenario: base}
+          - {engine: docker, scenario: tls}
+    env:
+      B2CT_ENGINE: ${{ matrix.engine }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1  # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Load the bridge filter, which a container cannot do
+        if: matrix.scenario == 'base'
+        run: sudo modprobe br_netfilter
+      - run: |
+          make setup-molecule
+          . .venv/bin/activate
+          molecule test -s ${{ matrix.scenario }}

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [lab-test, boot-test]
+        target: [lab-test, boot-test, plain-molecule-test]
     container:
       image: debian:12
       options: --privileged --init

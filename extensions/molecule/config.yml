@@ -1,6 +1,6 @@
 ---
 # What all scenarios share; a scenario's molecule.yml says only what differs.
-# Run them with `make molecule` or tools/molecule: it makes the images and a session of its own.
+# Run one with `molecule test -s NAME`: see docs/how-to/run-molecule-scenarios.md.
 prerun: false
 dependency:
   name: galaxy
@@ -18,6 +18,14 @@ ansible:
         - --inventory=${MOLECULE_SCENARIO_DIRECTORY}/inventory
   env:
     ANSIBLE_CONFIG: ${MOLECULE_PROJECT_DIRECTORY}/extensions/molecule/ansible.cfg
+    ANSIBLE_REMOTE_USER: ada
+    # The step create writes both files.
+    ANSIBLE_PRIVATE_KEY_FILE: ${MOLECULE_EPHEMERAL_DIRECTORY}/id_ed25519
+    ANSIBLE_SSH_COMMON_ARGS: -F "${MOLECULE_EPHEMERAL_DIRECTORY}/relay_config"
+    ANSIBLE_SSH_CONTROL_PATH_DIR: ~/.ansible/cp/b2ct-${MOLECULE_SCENARIO_NAME}
+    B2CT_SESSION_FOLDER: ${MOLECULE_EPHEMERAL_DIRECTORY}
+    B2CT_TEST_CACHE: ${MOLECULE_EPHEMERAL_DIRECTORY}/cache
+    XDG_STATE_HOME: ${MOLECULE_EPHEMERAL_DIRECTORY}/state
   playbooks:
     create: ${MOLECULE_PROJECT_DIRECTORY}/extensions/molecule/shared/create.yml
     destroy: ${MOLECULE_PROJECT_DIRECTORY}/extensions/molecule/shared/destroy.yml

@@ -94,7 +94,8 @@ def environment_of(names: Sequence[str], session: Session) -> dict[str, str]:
 
 def molecule(*arguments: str) -> list[str]:
     """Give a molecule command with the shared configuration."""
-    return ["molecule", "--base-config", str(SCENARIOS / "config.yml"), *arguments]
+    files = (SCENARIOS / "config.yml", Path(__file__).with_name("session-config.yml"))
+    return ["molecule", *(f"--base-config={file}" for file in files), *arguments]
 
 
 def test(name: str, *, quiet: bool) -> Outcome:

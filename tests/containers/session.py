@@ -28,8 +28,8 @@ from tests.containers.places import CACHE, IMAGES, ROOT, SESSIONS
 _INIT = Path(__file__).with_name("session-init.sh")
 #: The admin of every scenario, as whom Ansible comes.
 ADMIN = "ada"
-#: Made anew from this wherever it is needed: it opens containers of the tests only, which nothing
-#: outside their session can reach. Its public half is in the scenarios' site.yml.
+#: Made anew from this wherever it is needed: it opens containers of the tests only, which no other
+#: host can reach. Its public half is in the scenarios' site.yml.
 _KEY_SEED = b"b2ct: the key of the admin in the test containers"
 #: These would send podman's commands to another store than the session's.
 _OTHER_PODMAN = ("CONTAINER_HOST", "CONTAINER_CONNECTION", "CONTAINERS_CONF_OVERRIDE")
@@ -85,6 +85,18 @@ def admin_public_key() -> str:
         serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH
     ).decode()
     return f"{raw} test"
+
+
+def write_admin_key(file: Path) -> None:
+    """Write the private key for ssh."""
+    file.touch(mode=0o600)
+    file.write_bytes(
+        admin_key().private_bytes(
+            serialization.Encoding.PEM,
+            serialization.PrivateFormat.OpenSSH,
+            serialization.NoEncryption(),
+        )
+    )
 
 
 class Session:
@@ -174,15 +186,7 @@ class Session:
         (self.folder / "networks").mkdir()
         # slirp4netns answers there and asks the host's name servers.
         (self.folder / "resolv.conf").write_text("nameserver 10.0.2.3\n")
-        key = self.folder / "id_ed25519"
-        key.touch(mode=0o600)
-        key.write_bytes(
-            admin_key().private_bytes(
-                serialization.Encoding.PEM,
-                serialization.PrivateFormat.OpenSSH,
-                serialization.NoEncryption(),
-            )
-        )
+        write_admin_key(self.folder / "id_ed25519")
 
     def environment(self) -> dict[str, str]:
         """Give the environment of commands inside."""
@@ -241,7 +245,7 @@ class Session:
 
 
 def _remove_empty_groups(session_folder: Path) -> None:
-    """Remove the control groups that the session's containers made (shared/create.yml)."""
+    """Remove the control groups that the session's containers made (own-cgroup.sh)."""
     events = session_folder / "events.log"
     if not events.exists():
         return

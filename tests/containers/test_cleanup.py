@@ -45,15 +45,15 @@ def contents(session):
     }
 
 
-def test_plain_molecule_stops_and_removes_nothing(store):
+def test_plain_molecule_stops_where_it_needs_the_runner_and_removes_nothing(store):
     podman(store, "network", "create", "service")
     before = contents(store)
     assert len(before["volumes"]) == 2
-    argv = ["env", "--unset=B2CT_SESSION", "molecule", "test", "--scenario-name=squid"]
-    done = store.run(argv, capture_output=True)
+    argv = ["env", "--unset=B2CT_SESSION", "molecule", "test", "--scenario-name=batch"]
+    done = store.run(argv, extra={"B2CT_ENGINE": "podman"}, capture_output=True)
     assert contents(store) == before
     assert done.returncode != 0
-    assert "make molecule SCENARIO=squid" in " ".join((done.stdout + done.stderr).split())
+    assert "make molecule SCENARIO=batch" in " ".join((done.stdout + done.stderr).split())
 
 
 def test_destroy_removes_only_what_has_the_label_of_the_session(store):

@@ -1,12 +1,13 @@
 """Runs a scenario's checks: those of `b2ct verify` for its roles, and its own tests.
 
-Usage, inside a session: python -m tests.containers.verify extensions/molecule/NAME
+Usage, from Molecule or in a session: python -m tests.containers.verify extensions/molecule/NAME
 """
 
 from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -14,6 +15,7 @@ from pathlib import Path
 
 import yaml
 
+from tests.containers.engine import ScenarioError, chosen_engine, in_session
 from tests.containers.places import ROOT
 from tests.containers.session import ADMIN
 
@@ -66,6 +68,8 @@ def main(scenario: Path) -> int:
         )  # fmt: skip
     if own.is_dir():
         hosts = _hosts(scenario, folder / "ssh_config")
+        if not in_session():
+            use_engine(hosts, folder)
         os.environ["B2CT_TEST_HOSTS"] = " ".join(f"ssh://{host}" for host in hosts)
         codes.append(
             _run(
@@ -83,6 +87,23 @@ def main(scenario: Path) -> int:
     return max(codes)
 
 
+def use_engine(hosts: Sequence[str], folder: Path) -> None:
+    """Let the tests' `podman exec NAME` reach the scenario's containers, and no others."""
+    engine = chosen_engine()
+    if missing := sorted(set(hosts) - set(engine.own_containers())):
+        raise ScenarioError(
+            f"The scenario has no container {', '.join(missing)} in {engine.program};"
+            " run `molecule destroy`, then `molecule converge`."
+        )
+    if engine.program == "docker":
+        os.environ["B2CT_ENGINE"] = "docker"  # for tests that run create.yml
+        link = folder / "bin/podman"
+        link.parent.mkdir(exist_ok=True)
+        link.unlink(missing_ok=True)
+        link.symlink_to(shutil.which("docker"))
+        os.environ["PATH"] = f"{link.parent}{os.pathsep}{os.environ['PATH']}"
+
+
 def _hosts(scenario: Path, file: Path) -> list[str]:
     """Write how ssh reaches the containers by their names, and give these."""
     listed = subprocess.run(
@@ -95,6 +116,8 @@ def _hosts(scenario: Path, file: Path) -> list[str]:
         "Host *\n  StrictHostKeyChecking no\n  UserKnownHostsFile /dev/null\n  LogLevel ERROR\n"
         f"  User {ADMIN}\n  IdentityFile {os.environ['ANSIBLE_PRIVATE_KEY_FILE']}\n"
     )
+    if not in_session():
+        lines.append(f'Include "{file.with_name("relay_config")}"\n')
     file.write_text("".join(lines))
     return list(hosts)
 
@@ -104,4 +127,7 @@ def _run(argv: Sequence[str]) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(Path(sys.argv[1]).resolve()))
+    try:
+        sys.exit(main(Path(sys.argv[1]).resolve()))
+    except ScenarioError as error:
+        sys.exit(str(error))

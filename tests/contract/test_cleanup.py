@@ -44,7 +44,7 @@ def test_an_unsafe_command_is_recognised(command):
 def test_containers_are_labelled_and_removed_only_by_label_or_name():
     argv = ["git", "grep", "--untracked", "-lIE", "podman|docker"]
     files = subprocess.check_output(argv, cwd=ROOT, text=True).splitlines()
-    assert "extensions/molecule/shared/destroy.yml" in files
+    assert "tests/containers/engine.py" in files
     # Both tests of this name spell out such commands on purpose.
     files = [file for file in files if Path(file).name != "test_cleanup.py"]
     found = {file: list(unsafe_commands((ROOT / file).read_text())) for file in files}
@@ -53,7 +53,7 @@ def test_containers_are_labelled_and_removed_only_by_label_or_name():
 
 def test_a_playbook_that_names_containers_first_requires_a_session():
     """Molecule can run each step alone, as in `molecule prepare`."""
-    exempt = {SCENARIOS / "shared/destroy.yml", SCENARIOS / "shared/session.yml"}
+    exempt = {SCENARIOS / "shared/session.yml"}
     playbooks = {file for file in SCENARIOS.glob("*/*.yml") if "podman" in file.read_text()}
     assert playbooks > exempt
     for file in playbooks - exempt:

@@ -44,6 +44,16 @@ def test_every_scenario_and_the_lab_have_a_job() -> None:
     assert set(targets) <= set(re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(), re.M))
 
 
+def test_a_hosted_job_runs_plain_molecule_with_the_official_images() -> None:
+    job = jobs("test.yml")["plain-molecule"]
+    matrix = job["strategy"]["matrix"]
+    assert matrix["engine"] == ["podman", "docker"]
+    assert all("el9" in runner.images_of(name) for name in matrix["scenario"])
+    assert "B2CT_IMAGE" not in TEXTS["test.yml"]
+    commands = job["steps"][-1]["run"].replace("${{ matrix.scenario }}", "squid")
+    assert commands in (ROOT / "docs/how-to/run-molecule-scenarios.md").read_text()
+
+
 def test_each_target_of_the_ci_script_has_a_job() -> None:
     targets = re.findall(r"^make (.+)", (ROOT / ".ci/run").read_text(), re.M)
     rows = jobs("test.yml")["check"]["strategy"]["matrix"]["include"]

@@ -1,5 +1,5 @@
 ---
-# The scenarios use fixed container names and subnets. Outside a session, these could be the user's own.
+# For playbooks that call podman with fixed names. Outside a session, these could be the user's own.
 - name: Require a session
   hosts: localhost
   gather_facts: false

@@ -1,8 +1,5 @@
 ---
 # The checks that `b2ct verify` runs on a real site, then the scenario's own tests.
-- name: Require a session
-  ansible.builtin.import_playbook: session.yml
-
 - name: Verify
   hosts: localhost
   gather_facts: false

@@ -43,10 +43,10 @@
     - name: Name the server
       ansible.builtin.lineinfile:
         path: /etc/hosts
-        line: 10.89.0.21 stratum-one.example.org elsewhere.example.org a.openhtc.example.org packages.example.org images.example.org
+        line: 10.189.0.21 stratum-one.example.org elsewhere.example.org a.openhtc.example.org packages.example.org images.example.org
         unsafe_writes: true
 
     - name: Find the way back to the stranger
       ansible.builtin.command:
-        argv: [ip, route, add, 192.0.2.66/32, via, 10.89.0.21]
+        argv: [ip, route, add, 192.0.2.66/32, via, 10.189.0.21]
       changed_when: true

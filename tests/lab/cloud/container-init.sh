@@ -27,7 +27,7 @@ systemctl() { :; }
 cat /proc/sys/kernel/random/uuid >/run/boot_id
 mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
 
-# A control group of its own, as in extensions/molecule/shared/create.yml.
+# A control group of its own, as in tests/containers/own-cgroup.sh.
 group=$(sed -n 's/.*:name=systemd://p' /proc/self/cgroup)
 if [ -n "$group" ] && mount -t cgroup2 none /mnt; then
     mkdir -p "/mnt$group"

@@ -16,7 +16,7 @@ from testinfra.host import Host
 
 from tests.containers.places import SCENARIOS
 
-CACHES = {"cache1": "10.89.0.31:3128", "cache2": "10.89.0.32:3128"}
+CACHES = {"cache1": "10.189.0.31:3128", "cache2": "10.189.0.32:3128"}
 SERVER = "http://stratum-one.example.org:8000"
 STRANGER = "192.0.2.66"
 Connect = Callable[[str], Host]
@@ -103,7 +103,7 @@ def test_a_stranger_is_refused(client: Host, cache: str, path: str) -> None:
     "url",
     [
         "http://elsewhere.example.org:8000/x",  # not on the list, though it is the same machine
-        "http://10.89.0.21:8000/x",  # by its address
+        "http://10.189.0.21:8000/x",  # by its address
         "http://stratum-one.example.org:8001/x",  # another port
         "http://127.0.0.1:8000/x",
         "http://stratum-one.example.org.evil.invalid:8000/x",
@@ -152,7 +152,7 @@ def test_the_log_is_turned_without_a_restart(node: Connect) -> None:
 
 @pytest.mark.parametrize("control", ["control1", "control2"])
 def test_wpad_is_understood_by_clients(node: Connect, client: Host, control: str) -> None:
-    address = {"control1": "10.89.0.11", "control2": "10.89.0.12"}[control]
+    address = {"control1": "10.189.0.11", "control2": "10.189.0.12"}[control]
     script = client.check_output(
         'python3 -c "import urllib.request as u;'
         f" r = u.Request('http://{address}/wpad.dat', headers={{'Host': 'wpad'}});"
@@ -160,7 +160,7 @@ def test_wpad_is_understood_by_clients(node: Connect, client: Host, control: str
     )
     pacparser.init()
     pacparser.parse_pac_string(script)
-    pacparser.setmyip("10.89.0.21")
+    pacparser.setmyip("10.189.0.21")
     found = pacparser.find_proxy(SERVER + "/cvmfs/x", "stratum-one.example.org")
     direct = pacparser.find_proxy("http://elsewhere.example.org/", "elsewhere.example.org")
     pacparser.cleanup()

@@ -1,0 +1,97 @@
+"""What a scenario needs from the user's engine; checked before anything is created."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Sequence
+from ipaddress import ip_network
+
+from tests.containers.engine import (
+    BASIC_CAPABILITIES,
+    UNMASK_SYSCTL,
+    Container,
+    Engine,
+    ScenarioError,
+)
+
+_TUTORIAL = "changes the SSH and network settings of the host that runs it"
+#: These scenarios need the private namespaces of tools/molecule.
+RUNNER_ONLY = {
+    "batch": "runs a simulated oned on the host, which starts more containers",
+    "first_cloud": _TUTORIAL,
+    "first_services": _TUTORIAL,
+    "first_year": _TUTORIAL,
+    "growth": _TUTORIAL,
+    "network": "tests which of the nodes' changing addresses the host can reach",
+    "opennebula_cloud": "adds a name to the host's /etc/hosts",
+    "released": "runs earlier releases of b2ct, and replaces containers while it runs",
+    "two_sites": _TUTORIAL,
+}
+#: These scenarios build mock packages on the host.
+BUILD_PACKAGES = {"companions", "cvmfs_client", "kills", "opennebula", "opennebula_classic", "site"}
+_PACKAGE_TOOLS = ("createrepo_c", "dpkg-deb", "gpg", "openssl", "rpmbuild", "rpmsign")
+
+
+def privileges(containers: Sequence[Container]) -> list[str]:
+    """Return what the containers need beyond the rights of a rootless container."""
+    needed = set()
+    for container in containers:
+        needed |= set(container.capabilities) - BASIC_CAPABILITIES
+        for option in container.options:
+            if option == UNMASK_SYSCTL:
+                needed.add("a writable /proc/sys")
+            elif option.startswith(("--device", "--privileged")):
+                needed.add(option.removeprefix("--device="))
+    return sorted(needed)
+
+
+def check_host(scenario: str) -> None:
+    if reason := RUNNER_ONLY.get(scenario):
+        raise ScenarioError(
+            f"The scenario {scenario} needs root and private namespaces, because it {reason}."
+            f" Run: sudo make molecule SCENARIO={scenario}"
+        )
+    programs = ["ssh", "python", "b2ct"]
+    if scenario in BUILD_PACKAGES:
+        programs += _PACKAGE_TOOLS
+    if missing := [program for program in programs if not shutil.which(program)]:
+        raise ScenarioError(
+            f"The scenario {scenario} needs {', '.join(missing)} on the PATH;"
+            " see docs/how-to/run-molecule-scenarios.md"
+        )
+
+
+def check_privileges(engine: Engine, scenario: str, containers: Sequence[Container]) -> str:
+    """Refuse an engine that cannot run the containers; return which privileges they get."""
+    info = engine.info()
+    needed = privileges(containers)
+    if needed and info.rootless:
+        raise ScenarioError(
+            f"The scenario {scenario} needs privileges ({', '.join(needed)}), but {engine.program}"
+            f' is rootless. Run: sudo env "PATH=$PATH" molecule test -s {scenario}'
+        )
+    if not info.cgroup_v2 and (info.rootless or engine.program == "docker"):
+        raise ScenarioError(
+            f"systemd in the containers needs cgroup v2, but {engine.program} uses v1."
+            f" Run: sudo make molecule SCENARIO={scenario}"
+        )
+    if engine.program == "docker" and "SYS_ADMIN" not in needed:
+        needed.append("SYS_ADMIN to start systemd")
+    mode = "rootless" if info.rootless else "rootful"
+    return f"Engine: {mode} {engine.program}. Extra privileges: {', '.join(needed) or 'none'}."
+
+
+def check_conflicts(engine: Engine, containers: Sequence[Container], subnet: str) -> None:
+    """Refuse if a name or the subnet is in use; the scenarios' tests rely on both."""
+    foreign = set(engine.all_containers()) - set(engine.own_containers())
+    if taken := [container.name for container in containers if container.name in foreign]:
+        raise ScenarioError(
+            f"These container names are in use: {', '.join(taken)}. Rename the containers, or run"
+            " `molecule destroy -s NAME` if they belong to another scenario."
+        )
+    for used, network in engine.subnets().items():
+        if network != engine.network and ip_network(used).overlaps(ip_network(subnet)):
+            raise ScenarioError(
+                f"The scenario needs the subnet {subnet}, but the network {network} has {used}."
+                " Give that network another subnet, or use `sudo make molecule`."
+            )
