@@ -24,6 +24,7 @@ RUNNER_ONLY = {
     "growth": _TUTORIAL,
     "network": "tests which of the nodes' changing addresses the host can reach",
     "opennebula_cloud": "adds a name to the host's /etc/hosts",
+    "plain": "connects to the nodes' addresses from an Ansible installation of its own",
     "released": "runs earlier releases of b2ct, and replaces containers while it runs",
     "two_sites": _TUTORIAL,
 }

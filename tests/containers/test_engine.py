@@ -117,10 +117,13 @@ def test_missing_programs_are_named(install):
 
 @pytest.mark.parametrize("scenario", requirements.RUNNER_ONLY)
 def test_a_scenario_that_changes_its_host_needs_the_runner(scenario, install):
-    assert scenario in runner.scenarios()
     assert f"`{scenario}`" in re.search(r"^\| b2ct's runner .*", PAGE, re.M)[0]
     with pytest.raises(ScenarioError, match=f"sudo make molecule SCENARIO={scenario}"):
         requirements.check_host(scenario)
+
+
+def test_the_scenarios_with_the_real_opennebula_need_the_runner():
+    assert set(runner.REAL) <= set(requirements.RUNNER_ONLY)
 
 
 def test_the_scenarios_that_the_docs_call_rootless_ask_for_no_privilege():
