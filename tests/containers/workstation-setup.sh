@@ -17,7 +17,7 @@ printf '[[registry]]\nlocation = "docker.io"\nblocked = true\n' >/etc/containers
 
 apt-get -qq update
 DEBIAN_FRONTEND=noninteractive apt-get -qq --yes install aardvark-dns crun dbus-user-session docker.io \
-    '?exact-name(docker-cli)' fuse-overlayfs iptables netavark nftables passt podman slirp4netns uidmap
+    '?exact-name(docker-cli)' fuse-overlayfs iptables netavark nftables passt podman slirp4netns uidmap # codespell:ignore passt
 
 useradd --create-home --shell /bin/bash --groups docker tester
 for home in /root /home/tester; do
