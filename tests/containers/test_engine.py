@@ -117,7 +117,7 @@ def test_missing_programs_are_named(install):
 
 @pytest.mark.parametrize("scenario", requirements.RUNNER_ONLY)
 def test_a_scenario_that_changes_its_host_needs_the_runner(scenario, install):
-    assert f"`{scenario}`" in re.search(r"^\| b2ct's runner .*", PAGE, re.M)[0]
+    assert f"`{scenario}`" in re.search(r"\*b2ct's runner:[^.]*", PAGE)[0]
     with pytest.raises(ScenarioError, match=f"sudo make molecule SCENARIO={scenario}"):
         requirements.check_host(scenario)
 
@@ -127,7 +127,7 @@ def test_the_scenarios_with_the_real_opennebula_need_the_runner():
 
 
 def test_the_scenarios_that_the_docs_call_rootless_ask_for_no_privilege():
-    names = re.findall(r"`(\w+)`", re.search(r"^\| no privileges .*", PAGE, re.M)[0])
+    names = re.findall(r"`(\w+)`", re.search(r"\*No privileges:[^.]*", PAGE)[0])
     assert "squid" in names
     for name in names:
         files = SCENARIOS.glob(f"{name}/inventory/**/*.yml")
