@@ -33,6 +33,8 @@ APART = {
     "opennebula_node": "control",
     "tls": "control",
 }
+#: These read the groups only in place of variables that a site always sets.
+GROUPS_AS_FALLBACK = ("opennebula_frontend", "opennebula_node")
 #: Ansible sets these while it runs. The receipts cover the facts that roles use by themselves.
 OF_THE_RUN = (
     *("ansible_check_mode", "ansible_diff_mode", "ansible_facts", "ansible_failed_"),
@@ -76,6 +78,8 @@ def differences(folder: Path, settings: frozenset[str]) -> list[str]:
         if name in settings
         or (name.startswith(("ansible_", "b2ct_", "vault_")) and not name.startswith(OF_THE_RUN))
     }
+    if role in GROUPS_AS_FALLBACK:
+        read.discard("groups")
     hosts = "together" if text.looks_at_others else "others" if text.knows_others else "alone"
     hosts = APART.get(role, hosts)
     too_few = ["alone", "control", "others", "together"].index

@@ -4,6 +4,15 @@ argument_specs:
     short_description: Ban users from a central ban list
     description:
       - Installs a service that runs alongside oned, and fetches the list every five minutes.
+    examples: |
+      # Run the role opennebula_frontend first.
+      - name: Ban the users on a list
+        hosts: control
+        become: true
+        vars:
+          ban_list_url: https://security.example.org/bans.txt
+        roles:
+          - b2ct.cloud.ban_list
     options:
       ban_list_url:
         type: str

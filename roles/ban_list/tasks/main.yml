@@ -1,4 +1,7 @@
 ---
+- name: Check the requirements
+  ansible.builtin.import_tasks: validate.yml
+
 - name: Set up the program that applies the list
   ansible.builtin.include_role:
     name: b2ct.cloud.companion

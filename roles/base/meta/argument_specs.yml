@@ -10,6 +10,19 @@ argument_specs:
         SSH password logins are disabled only if at least one admin can log in with a key. If C(sshd) rejects the new
         configuration, the previous one is restored.
       - The SELinux mode is not changed.
+    examples: |
+      - name: Set up admins, SSH, time and the firewall
+        hosts: all
+        become: true
+        vars:
+          base_admins:
+            - name: ada
+              ssh_keys: [ssh-ed25519 YOUR-PUBLIC-KEY]
+          base_time_servers: [ntp.example.org]
+          base_firewall_rules:
+            - {name: web, ports: ["443"], sources: [192.0.2.0/24]}
+        roles:
+          - b2ct.cloud.base
     options:
       base_hostname:
         type: str

@@ -1,4 +1,12 @@
 ---
+- name: Require the variables that have no usable default
+  ansible.builtin.assert:
+    that:
+      - base_admins | length > 0 or not base_ssh_harden
+    quiet: true
+    fail_msg: >-
+      base_admins is empty, so disabling SSH passwords could lock you out. List an admin, or set base_ssh_harden to false.
+
 - name: Compare host name and clusters with what is deployed
   b2ct.cloud.deployed:
     hostname: "{{ base_hostname }}"

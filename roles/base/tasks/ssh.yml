@@ -10,7 +10,7 @@
     fail_msg: >-
       No admin can log in with a key on {{ inventory_hostname }}, so ssh still accepts passwords there.
       {{ __base_logins.problems | join('; ') or 'base_admins is empty' }}.
-      Correct it (site.admins in site.yml), and run the stage base again.
+      Correct it (base_admins, or site.admins in site.yml), and run the stage base again.
     quiet: true
   # In check mode the accounts and keys of this run do not exist yet.
   when: not ansible_check_mode

@@ -5,6 +5,19 @@ argument_specs:
     description:
       - Installs the Slurm controller. It starts VMs in OpenNebula when jobs are waiting, and deletes them when idle.
       - Exports the batch users' home directories to the VMs over NFS.
+    examples: |
+      # Run the role opennebula_objects, with a user and a worker template for each pool, first.
+      - name: Set up a Slurm queue whose workers are VMs
+        hosts: batch
+        become: true
+        vars:
+          batch_pools:
+            - {name: belle, nodes: belle, number: 3, cpus: 1, memory: 2048, lifetime_hours: 96, controller: 192.0.2.11}
+          batch_passwords:
+            belle: "{{ vault_belle_password }}"
+          batch_networks: [192.0.2.192/26]
+        roles:
+          - b2ct.cloud.batch
     options:
       batch_pools:
         type: list

@@ -1,4 +1,7 @@
 ---
+- name: Check the requirements
+  ansible.builtin.import_tasks: validate.yml
+
 - name: Install Slurm
   b2ct.cloud.package:
     name: "{{ __batch_packages + (__batch_accounting_packages if batch_shares else []) }}"

@@ -8,6 +8,18 @@ argument_specs:
         OpenNebula's drivers, and stores the key as a libvirt secret. Other files in C(/etc/ceph) are left alone.
       - New settings and keys are applied only after the cluster has accepted them.
       - Run it after the C(opennebula_node) role, which sets up libvirt and oneadmin.
+    examples: |
+      # Run the role opennebula_node first.
+      - name: Connect KVM hosts to Ceph
+        hosts: hypervisor
+        become: true
+        vars:
+          ceph_client_monitors: [192.0.2.41, 192.0.2.42, 192.0.2.43]
+          ceph_client_fsid: 3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001
+          ceph_client_libvirt_uuid: d94f66a9-cb37-58ae-a8a1-b004b0a93524
+          ceph_client_key: "{{ vault_ceph_key }}"
+        roles:
+          - b2ct.cloud.ceph_client
     options:
       ceph_client_monitors:
         type: list

@@ -7,8 +7,17 @@
       - ceph_client_fsid | length > 0
       - ceph_client_libvirt_uuid | length > 0
       - ceph_client_key is match('A[A-Za-z0-9+/]{37,}={0,2}$')
-    fail_msg: The role needs monitors, fsid, the UUID for libvirt, and the key as 'ceph auth get-key' prints it (vault_ceph_key).
+    fail_msg: >-
+      Set ceph_client_monitors, ceph_client_fsid, ceph_client_libvirt_uuid, and in ceph_client_key
+      the key as 'ceph auth get-key' prints it (vault_ceph_key).
     quiet: true
+
+- name: Require libvirt
+  ansible.builtin.wait_for:
+    path: /usr/bin/virsh
+    timeout: 3
+    msg: The package opennebula-node-kvm is not installed. Run the role opennebula_node first.
+  when: not ansible_check_mode
 
 - name: Install Ceph's client and QEMU's driver
   b2ct.cloud.package:

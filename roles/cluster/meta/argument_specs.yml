@@ -6,6 +6,33 @@ argument_specs:
       - >-
         Sets up Corosync on one or more networks, and Pacemaker with each member's fence devices. For shared storage, it
         also runs dlm and lvmlockd on all members. The role fails if a fence device does not respond.
+    examples: |
+      - name: Set up Corosync and Pacemaker with fencing
+        hosts: node1:node2
+        become: true
+        vars:
+          cluster_name: cloud
+          cluster_members:
+            node1: {id: 1, addresses: [192.0.2.21]}
+            node2: {id: 2, addresses: [192.0.2.22]}
+          cluster_fencing:
+            node1:
+              - name: fence-node1-1
+                agent: fence_ipmilan
+                level: 1
+                plug: node1
+                options: {ip: bmc-node1.example.org, username: fence, lanplus: "1"}
+            node2:
+              - name: fence-node2-1
+                agent: fence_ipmilan
+                level: 1
+                plug: node2
+                options: {ip: bmc-node2.example.org, username: fence, lanplus: "1"}
+          cluster_fence_passwords:
+            node1: "{{ vault_bmc_password }}"
+            node2: "{{ vault_bmc_password }}"
+        roles:
+          - b2ct.cloud.cluster
     options:
       cluster_name:
         type: str

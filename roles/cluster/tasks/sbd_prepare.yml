@@ -54,7 +54,7 @@
     msg: >-
       {{ inventory_hostname }} has no hardware watchdog, and uses softdog instead: it does not reset a member whose kernel hangs,
       although the others then consider that member dead. Load the driver of the hardware watchdog (ipmi_watchdog, iTCO_wdt, hpwdt) and name it in site.yml:
-      cluster, sbd, watchdog_module.
+      cluster, sbd, watchdog_module (the variable cluster_sbd_watchdog_module).
   when: __cluster_watchdog.software
   tags: [note]
 

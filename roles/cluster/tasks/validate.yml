@@ -8,7 +8,7 @@
     quiet: true
     fail_msg: >-
       {{ ('no fencing is configured for ' ~ __cluster_unfenced | join(', ') ~ ': when such a member fails, its storage stays locked or'
-          ~ ' is written by two members; add fence: to the node in site.yml') if __cluster_unfenced
+          ~ ' is written by two members; add fence: to the node in site.yml, or set cluster_fencing') if __cluster_unfenced
          else 'cluster_name must have at most 15 characters, and cluster_members must contain this host' }}
   vars:
     __cluster_unfenced: "{{ cluster_members.keys() | reject('in', cluster_fencing) | list }}"

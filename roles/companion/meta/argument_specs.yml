@@ -6,6 +6,22 @@ argument_specs:
       - >-
         Installs the service with its settings and systemd unit, and waits for its first cycle. Used by the C(ec2),
         C(machine_secrets), C(jail) and C(ban_list) roles.
+    examples: |
+      # Run the role opennebula_frontend first.
+      - name: Run a helper service beside oned, as the role ban_list does
+        hosts: control
+        become: true
+        vars:
+          companion_name: ban-list
+          companion_title: Ban the users who are on a list
+          companion_settings:
+            url: https://security.example.org/bans.txt
+            max_age_days: 7
+            proxy: ""
+            users: {}
+            subjects: {}
+        roles:
+          - b2ct.cloud.companion
     options:
       companion_name:
         type: str

@@ -1,4 +1,7 @@
 ---
+- name: Check the requirements
+  ansible.builtin.import_tasks: validate.yml
+
 - name: Install the program b2ct-{{ companion_name }}
   b2ct.cloud.node_program:
     name: "{{ companion_name | replace('-', '_') }}"

@@ -5,6 +5,7 @@ argument_specs:
     short_description: The old name of the role pair_pacemaker
     description:
       - Runs the role C(pair_pacemaker), with the old names of its variables.
+    examples: '# See the example of the role pair_pacemaker.'
     options:
       control_ha_address:
         type: str

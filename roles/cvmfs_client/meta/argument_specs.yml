@@ -5,6 +5,15 @@ argument_specs:
     description:
       - Installs the CernVM-FS client from the upstream repository, after checking the signing key's fingerprint.
       - Mounts repositories under C(/cvmfs) on demand, through the site's caches.
+    examples: |
+      - name: Mount CVMFS through Squid
+        hosts: cvmfs
+        become: true
+        vars:
+          cvmfs_client_repositories: [belle.cern.ch]
+          cvmfs_client_proxies: ["http://192.0.2.31:3128"]
+        roles:
+          - b2ct.cloud.cvmfs_client
     options:
       cvmfs_client_repositories:
         type: list

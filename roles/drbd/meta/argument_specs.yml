@@ -11,6 +11,20 @@ argument_specs:
         When the peer fails, writes block until its copy is marked outdated or it is fenced. After a split brain, only
         an unchanged copy is discarded automatically; otherwise the admin must decide.
       - A weekly timer compares both copies block by block.
+    examples: |
+      # Run the role fence first.
+      - name: Replicate a volume between two hosts
+        hosts: control1:control2
+        become: true
+        vars:
+          drbd_engine: heartbeat
+          drbd_nodes:
+            - {name: control1, host: control1, address: 192.0.2.11}
+            - {name: control2, host: control2, address: 192.0.2.12}
+          drbd_resources:
+            - {name: database, minor: 0, port: 7788, disk: /dev/vg0/database, mount: /var/lib/mysql, filesystem: ext4}
+        roles:
+          - b2ct.cloud.drbd
     options:
       drbd_nodes:
         type: list

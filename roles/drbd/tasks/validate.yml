@@ -14,7 +14,7 @@
     that: ansible_facts['nodename'] == __drbd_here.name
     quiet: true
     fail_msg: >-
-      The host name of this node is {{ ansible_facts['nodename'] }}, but DRBD expects {{ __drbd_here.name }}; run the stage base
+      The host name of this node is {{ ansible_facts['nodename'] }}, but DRBD expects {{ __drbd_here.name }} (drbd_nodes); run the stage base
       first
 
 - name: Check whether the logical volumes exist
@@ -30,7 +30,7 @@
     that: item.stat.exists
     quiet: true
     fail_msg: >-
-      {{ item.item.disk }} is missing: the node was installed without the volume {{ item.item.name }} of purpose drbd;
+      {{ item.item.disk }} is missing (drbd_resources): the node was installed without the volume {{ item.item.name }} of purpose drbd;
       create it with lvcreate, in the same size as on the other node
   loop: "{{ __drbd_disks.results }}"
   loop_control:

@@ -5,6 +5,19 @@ argument_specs:
     description:
       - Installs a gateway that runs alongside oned, and calls it as the user who signed the request.
       - With C(opennebula_frontend_ec2), nginx serves it at C(/ec2/).
+    examples: |
+      # Run the role opennebula_frontend, with opennebula_frontend_ec2 and opennebula_frontend_workers, first.
+      - name: Offer the EC2 API
+        hosts: control
+        become: true
+        vars:
+          ec2_users: [ada]
+          ec2_secrets:
+            ada: "{{ vault_ada_ec2_secret }}"
+          ec2_passwords:
+            ada: "{{ vault_ada_password }}"
+        roles:
+          - b2ct.cloud.ec2
     options:
       ec2_users:
         type: list

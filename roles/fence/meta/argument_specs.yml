@@ -9,6 +9,25 @@ argument_specs:
       - >-
         Heartbeat, DRBD and OpenNebula's host failure hook call C(b2ct-fence). Pacemaker uses its own fence resources
         instead.
+    examples: |
+      - name: Let two hosts power each other off
+        hosts: control1:control2
+        become: true
+        vars:
+          fence_nodes:
+            control1:
+              - agent: fence_ipmilan
+                level: 1
+                options: {ip: bmc-control1.example.org, username: fence, lanplus: "1"}
+            control2:
+              - agent: fence_ipmilan
+                level: 1
+                options: {ip: bmc-control2.example.org, username: fence, lanplus: "1"}
+          fence_passwords:
+            control1: "{{ vault_bmc_password }}"
+            control2: "{{ vault_bmc_password }}"
+        roles:
+          - b2ct.cloud.fence
     options:
       fence_nodes:
         type: dict

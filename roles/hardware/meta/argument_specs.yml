@@ -6,6 +6,15 @@ argument_specs:
       - Manages arguments on the kernel command line. It never reboots the host, but reports when a reboot is needed.
       - Binds PCI devices to vfio-pci at each boot, and refuses devices that the host needs.
       - Removes its configuration when it is no longer requested.
+    examples: |
+      - name: Reserve a GPU for VMs
+        hosts: hypervisor
+        become: true
+        vars:
+          hardware_kernel_arguments: [intel_iommu=on, iommu=pt]
+          hardware_passthrough: ["10de:20b5"]
+        roles:
+          - b2ct.cloud.hardware
     options:
       hardware_kernel_arguments:
         type: list

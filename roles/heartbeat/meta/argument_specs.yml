@@ -5,6 +5,7 @@ argument_specs:
     short_description: The old name of the role pair_heartbeat
     description:
       - Runs the role C(pair_heartbeat), with the old names of its variables.
+    examples: '# See the example of the role pair_heartbeat.'
     options:
       heartbeat_address:
         type: str

@@ -9,6 +9,25 @@ argument_specs:
       - >-
         Runs on all front-ends together, after the C(opennebula_objects) role. The C(opennebula_frontend) role enables
         the drivers in C(oned.conf).
+    examples: |
+      # Run the role opennebula_frontend first, with this in opennebula_frontend_settings:
+      # {DEFAULT_AUTH: b2ct_ldap, AUTH_MAD: {AUTHN: "ssh,x509,ldap,b2ct_ldap"}}
+      - name: Set up LDAP authentication
+        hosts: control
+        become: true
+        vars:
+          identity_ldap:
+            servers:
+              - {host: ldap.example.org, port: 636, method: simple_tls}
+            base: dc=example,dc=org
+            bind_dn: cn=cloud,dc=example,dc=org
+            login_attribute: uid
+            membership: member
+            groups:
+              - {dn: "cn=cloud-users,dc=example,dc=org", name: users}
+          identity_ldap_password: "{{ vault_ldap_password }}"
+        roles:
+          - b2ct.cloud.identity
     options:
       identity_ldap:
         type: dict

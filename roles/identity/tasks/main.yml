@@ -1,4 +1,7 @@
 ---
+- name: Check the requirements
+  ansible.builtin.import_tasks: validate.yml
+
 - name: Prepare the folders
   ansible.builtin.import_tasks: folders.yml
 

@@ -7,6 +7,16 @@ argument_specs:
         Installs a timer that runs alongside oned. It notifies the owners of idle VMs, and undeploys those VMs after a
         grace period.
       - It can also wake VMs that have been off for a long time, and then return them to their previous state.
+    examples: |
+      # Run the role usage first.
+      - name: Report idle VMs
+        hosts: control
+        become: true
+        vars:
+          idle_action: report
+          idle_days: 30
+        roles:
+          - b2ct.cloud.idle
     options:
       idle_site:
         type: str

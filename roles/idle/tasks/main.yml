@@ -1,4 +1,7 @@
 ---
+- name: Check the requirements
+  ansible.builtin.import_tasks: validate.yml
+
 - name: Create the folder of the settings
   ansible.builtin.file:
     path: /etc/b2ct

@@ -5,6 +5,19 @@ argument_specs:
     description:
       - On a hypervisor, an OpenNebula network driver hook blocks a VM's NICs before they are created.
       - On a front-end, a service alongside oned runs the check, and tells the hypervisors which NICs to release.
+    examples: |
+      # Run the role opennebula_frontend or opennebula_node first.
+      - name: Quarantine new VMs until they pass a check
+        hosts: control:hypervisor
+        become: true
+        vars:
+          jail_bridges: [br0]
+          jail_networks: [lan]
+          jail_scanners: [192.0.2.11]
+          jail_hypervisor: "{{ 'hypervisor' in group_names }}"
+          jail_check: "{{ '/usr/local/bin/scan-vm $ADDRESS' if 'control' in group_names else '' }}"
+        roles:
+          - b2ct.cloud.jail
     options:
       jail_bridges:
         type: list

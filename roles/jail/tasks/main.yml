@@ -1,4 +1,11 @@
 ---
+- name: Require the package opennebula
+  ansible.builtin.wait_for:
+    path: /etc/one/oned.conf
+    timeout: 3
+    msg: The package opennebula is not installed. Run the role opennebula_frontend first.
+  when: jail_check | length > 0 and not ansible_check_mode
+
 - name: Set up the filter
   ansible.builtin.include_tasks: gate.yml
   when: jail_hypervisor

@@ -10,6 +10,29 @@ argument_specs:
         The servers have the VIPs on their loopback interface, and do not answer ARP requests for them. A host can be
         both director and server.
       - Both directors need the same list of services. A service must listen on all addresses of its servers.
+    examples: |
+      - name: Balance a web service; on lvs2, swap source and peer and lower the priority
+        hosts: lvs1
+        become: true
+        vars:
+          lvs_director: true
+          lvs_directors: [lvs1, lvs2]
+          lvs_instances:
+            - {name: lan, interface: eno1, source: 192.0.2.51, peer: 192.0.2.52, priority: 150, addresses: [192.0.2.50]}
+          lvs_services:
+            - name: web
+              instance: lan
+              address: 192.0.2.50  # the servers run this role with it in lvs_held_addresses
+              port: 80
+              mark: 1
+              scheduler: wlc
+              persistence: 0
+              check: http
+              path: /
+              servers:
+                - {name: web1, address: 192.0.2.61, weight: 1}
+        roles:
+          - b2ct.cloud.lvs
     options:
       lvs_director:
         type: bool

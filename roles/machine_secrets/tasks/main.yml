@@ -1,4 +1,11 @@
 ---
+- name: Require the package opennebula
+  ansible.builtin.wait_for:
+    path: /etc/one/oned.conf
+    timeout: 3
+    msg: The package opennebula is not installed. Run the role opennebula_frontend first.
+  when: machine_secrets_grants | length > 0 and not ansible_check_mode
+
 - name: Install libvirt's binding, which reaches the guest agents
   b2ct.cloud.package:
     name: python3-libvirt

@@ -5,6 +5,14 @@ argument_specs:
     description:
       - Sets up a MariaDB server for local connections, or a Galera cluster, with OpenNebula's database and account.
       - A timer dumps the database every day; C(playbooks/database_restore.yml) restores a dump.
+    examples: |
+      - name: Set up OpenNebula's database
+        hosts: database
+        become: true
+        vars:
+          mariadb_password: "{{ vault_opennebula_db_password }}"
+        roles:
+          - b2ct.cloud.mariadb
     options:
       mariadb_member:
         type: str

@@ -10,7 +10,7 @@
     quiet: true
     fail_msg: >-
       {{ __mariadb_cert }} is missing, and the members of a cluster communicate over TLS only. The role tls creates it: run the
-      stage base first
+      stage base first (the role tls), or correct mariadb_galera_certificate
 
 - name: Create the folder of the unit's drop-in
   ansible.builtin.file:

@@ -4,6 +4,7 @@
     msg: >-
       The password of {{ mariadb_user }} is missing, shorter than {{ __mariadb_least_password }} characters, or contains a
       quote, a backslash or a character outside ASCII; set vault_opennebula_db_password with: b2ct vault edit SITE
+      (without site.yml, set mariadb_password)
   when: mariadb_password | default('', true) is not match(__mariadb_good_password)
 
 - name: Refuse a cluster with too few or an even number of members

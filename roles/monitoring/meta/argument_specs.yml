@@ -10,6 +10,14 @@ argument_specs:
         Hosts with O(monitoring_server) run Prometheus with alert rules, password-protected and only on loopback. They
         also generate a static status page, which nginx serves.
       - If O(monitoring_nrpe_hosts) lists Nagios servers, the host answers them through NRPE.
+    examples: |
+      - name: Export metrics for Prometheus
+        hosts: all
+        become: true
+        vars:
+          monitoring_address: "{{ ansible_facts['default_ipv4']['address'] }}"
+        roles:
+          - b2ct.cloud.monitoring
     options:
       monitoring_enabled:
         type: bool

@@ -50,7 +50,8 @@
     quiet: true
     fail_msg: >-
       No repository has {{ __monitoring_node_program }}: it comes from {{ __monitoring_source }}; add that
-      repository to install.repositories of site.yml, or switch monitoring off (monitoring: enabled: false)
+      repository to install.repositories of site.yml, or switch monitoring off (monitoring: enabled: false).
+      The variables are base_repositories and monitoring_enabled.
 
 - name: Install the program that collects b2ct's metrics
   b2ct.cloud.node_program:

@@ -35,7 +35,8 @@
     quiet: true
     fail_msg: >-
       No repository has /usr/bin/prometheus and /usr/bin/promtool: they come from {{ __monitoring_source }}; add that
-      repository to install.repositories of site.yml, or switch monitoring off (monitoring: enabled: false)
+      repository to install.repositories of site.yml, or switch monitoring off (monitoring: enabled: false).
+      The variables are base_repositories and monitoring_enabled.
 
 - name: Protect Prometheus and Alertmanager with passwords
   ansible.builtin.include_tasks: passwords.yml

@@ -11,6 +11,19 @@ argument_specs:
         confirm over a new SSH connection in time, the timer restores the previous files and network, and the play
         fails.
       - If nothing differs, it changes nothing and starts no timer.
+    examples: |
+      - name: Set a static address; needs the Python package b2ct on the controller
+        hosts: node1
+        become: true
+        vars:
+          network_interfaces:
+            - name: eno1
+              type: card
+              dns: true
+              ipv4: {method: static, address: 192.0.2.21/24, gateway: 192.0.2.1, default: true}
+          network_dns_servers: [192.0.2.1]
+        roles:
+          - b2ct.cloud.network
     options:
       network_interfaces:
         type: list

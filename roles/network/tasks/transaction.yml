@@ -45,7 +45,7 @@
           {{ inventory_hostname }} could not be reached over ssh at {{ __network_address }} within
           {{ network_confirm_seconds }} seconds after its network had changed. The change was undone, and
           the host answers at {{ __network_current_address }} again.
-          Undone: {{ __network_changes }}. Correct site.yml (address, gateway, VLAN, bond, bridge) or the
+          Undone: {{ __network_changes }}. Correct network_interfaces or site.yml (address, gateway, VLAN, bond, bridge) or the
           switch, then run again.
         __network_unreachable: >-
           {{ inventory_hostname }} answers neither at {{ __network_address }} nor at

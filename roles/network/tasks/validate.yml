@@ -1,11 +1,15 @@
 ---
 - name: Refuse to leave a host without a network
   ansible.builtin.assert:
-    that: network_interfaces | length > 0
+    that:
+      - network_interfaces | length > 0
+      # Without the Python package b2ct, this filter fails and says so.
+      - "[] | b2ct.cloud.network_files('networkd', inventory_hostname, [], []) is iterable"
     quiet: true
     fail_msg: >-
       network_interfaces is empty: {{ inventory_hostname }} would lose its network.
-      Give the node attach: and addresses: in site.yml
+      Give the node attach: and addresses: in site.yml. Without site.yml, set network_interfaces,
+      or keep the present network with --skip-tags network
 
 - name: Refuse a timeout that is too short
   ansible.builtin.assert:

@@ -8,6 +8,15 @@ argument_specs:
         nothing is written to the local disk.
       - Refuses a mount point that contains files or has another file system mounted.
       - Tests that oneadmin can write to datastore mounts, and that all hosts in the play see the same files.
+    examples: |
+      - name: Mount the datastores from an NFS server
+        hosts: control:hypervisor
+        become: true
+        vars:
+          nfs_client_mounts:
+            - {source: "filer.example.org:/export/one", path: /var/lib/one/datastores, options: [], datastore: true}
+        roles:
+          - b2ct.cloud.nfs_client
     options:
       nfs_client_mounts:
         type: list

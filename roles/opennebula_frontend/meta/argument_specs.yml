@@ -12,6 +12,20 @@ argument_specs:
         Sunstone on 6.10), XML-RPC at C(/RPC2), OneFlow under C(/oneflow/) and OneGate under C(/onegate/). Any request
         with a guest's token also goes to OneGate.
       - Needs a certificate in O(opennebula_frontend_certificate), such as the one that the C(tls) role installs.
+    examples: |
+      # Run the role tls first.
+      - name: Set up an OpenNebula front-end with SQLite
+        hosts: control
+        become: true
+        vars:
+          # Also copy the restricted attributes (opennebula_frontend_settings) from inventories/plain.
+          opennebula_frontend_version: "7.4"
+          opennebula_frontend_repository: https://downloads.opennebula.io/repo/7.4/Debian/13
+          opennebula_frontend_names: [cloud.example.org]
+          opennebula_frontend_address: 192.0.2.11
+          opennebula_frontend_password: "{{ vault_oneadmin_password }}"
+        roles:
+          - b2ct.cloud.opennebula_frontend
     options:
       opennebula_frontend_version:
         type: str
@@ -102,7 +116,7 @@ argument_specs:
       opennebula_frontend_node_networks:
         type: list
         elements: str
-        description: Hypervisor subnets from which monitoring data is accepted. Used by the C(base) role's firewall.
+        description: Has no effect. Open the port for host monitoring with C(base_firewall_rules).
       opennebula_frontend_certificate:
         type: str
         description: Directory with C(fullchain.pem) and C(key.pem).
@@ -180,6 +194,7 @@ argument_specs:
         elements: str
         description: >-
           Inventory names of the hosts that oneadmin connects to over SSH; their host keys are added to known_hosts.
+          If empty, the groups C(control) and C(hypervisor).
       opennebula_frontend_secure_logging:
         type: bool
         description: Whether to hide passwords in Ansible's output.

@@ -18,5 +18,11 @@
     opennebula_repository_gpg_fingerprint: "{{ opennebula_frontend_gpg_fingerprint }}"
   when: opennebula_frontend_repository | length > 0
 
+- name: Require a repository that was set up by other means
+  ansible.builtin.include_role:
+    name: b2ct.cloud.opennebula_repository
+    tasks_from: available.yml
+  when: opennebula_frontend_repository | length == 0 and not ansible_check_mode
+
 - name: Install OpenNebula
   ansible.builtin.import_tasks: packages.yml

@@ -3,5 +3,5 @@
   ansible.builtin.include_role:
     name: b2ct.cloud.known_hosts
   vars:
-    known_hosts_peers: "{{ opennebula_frontend_peers }}"
-  when: opennebula_frontend_peers | length > 0
+    known_hosts_peers: "{{ __opennebula_frontend_peers }}"
+  when: __opennebula_frontend_peers | length > 0

@@ -6,6 +6,7 @@
       - opennebula_frontend_password | default('', true) is not search('\s')
     fail_msg: >-
       oneadmin needs a password of 12 characters or more, without spaces: set vault_oneadmin_password in vault.yml
+      (without site.yml, set opennebula_frontend_password)
     quiet: true
   no_log: "{{ opennebula_frontend_secure_logging }}"
   register: __opennebula_frontend_password_good
@@ -21,7 +22,7 @@
     that: opennebula_frontend_db_backend != 'mysql' or opennebula_frontend_db_password | default('', true) | length >= 12
     fail_msg: >-
       the database needs a password of 12 characters or more: set vault_opennebula_db_password in vault.yml, or
-      opennebula: {database: sqlite} in site.yml
+      opennebula: {database: sqlite} in site.yml (without site.yml, set opennebula_frontend_db_password)
     quiet: true
 
 - name: Check whether the TLS certificate exists
@@ -33,7 +34,8 @@
   ansible.builtin.assert:
     that: __opennebula_frontend_tls.stat.exists or ansible_check_mode
     fail_msg: >-
-      {{ opennebula_frontend_certificate }}/fullchain.pem is missing; run the stage base (role tls) first
+      {{ opennebula_frontend_certificate }}/fullchain.pem is missing; run the stage base (role tls) first,
+      with a certificate named opennebula in tls_certificates, or set opennebula_frontend_certificate
     quiet: true
 
 - name: Check whether oned was started before
@@ -55,4 +57,5 @@
     fail_msg: >-
       OpenNebula's data are in {{ __opennebula_frontend_db_now.stdout | default('') }}, but site.yml now selects
       {{ opennebula_frontend_db_backend }}: migrate them with onedb first, or undo the change in site.yml
+      (the variable opennebula_frontend_db_backend)
     quiet: true

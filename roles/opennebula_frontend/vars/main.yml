@@ -71,3 +71,4 @@ __opennebula_frontend_pci:
 __opennebula_frontend_recovered_hosts: "{{ opennebula_frontend_fenced_hosts + opennebula_frontend_cluster_hosts + opennebula_frontend_lvm_hosts }}"
 # Each node of a cloud has it.
 __opennebula_frontend_peer_file: /var/lib/one/.ssh/known_hosts
+__opennebula_frontend_peers: "{{ opennebula_frontend_peers or (groups['control'] | default([]) + groups['hypervisor'] | default([])) | unique }}"

@@ -7,6 +7,17 @@ argument_specs:
         Installs the KVM node package from the OpenNebula repository, authorizes the front-ends' oneadmin SSH keys, and
         configures libvirt to run VMs as oneadmin.
       - Refuses a host whose CPU does not support virtualization (vmx or svm).
+    examples: |
+      # Run the role opennebula_frontend on control1 first.
+      - name: Set up KVM hosts
+        hosts: hypervisor
+        become: true
+        vars:
+          opennebula_node_version: "7.4"
+          opennebula_node_repository: https://downloads.opennebula.io/repo/7.4/Debian/13
+          opennebula_node_frontends: [control1]
+        roles:
+          - b2ct.cloud.opennebula_node
     options:
       opennebula_node_version:
         type: str
@@ -23,17 +34,18 @@ argument_specs:
       opennebula_node_frontends:
         type: list
         elements: str
-        description: Inventory names of the front-ends whose oneadmin may log in here as oneadmin.
+        description: Inventory names of the front-ends whose oneadmin may log in here as oneadmin. If empty, the group C(control).
       opennebula_node_peers:
         type: list
         elements: str
         description: >-
           Inventory names of the hosts that oneadmin connects to over SSH; their host keys are added to known_hosts.
+          If empty, the groups C(control) and C(hypervisor).
       opennebula_node_networks:
         type: list
         elements: str
         description: >-
-          Subnets from which migration and console connections are accepted. Used by the C(base) role's firewall.
+          Has no effect. Open the ports for migration and consoles with C(base_firewall_rules).
       opennebula_node_datastore_folders:
         type: list
         elements: str

@@ -14,5 +14,11 @@
     opennebula_repository_gpg_fingerprint: "{{ opennebula_node_gpg_fingerprint }}"
   when: opennebula_node_repository | length > 0
 
+- name: Require a repository that was set up by other means
+  ansible.builtin.include_role:
+    name: b2ct.cloud.opennebula_repository
+    tasks_from: available.yml
+  when: opennebula_node_repository | length == 0 and not ansible_check_mode
+
 - name: Install the node's packages
   ansible.builtin.import_tasks: packages.yml

@@ -20,7 +20,7 @@
   ansible.builtin.stat:
     path: /var/lib/one/.ssh/id_rsa.pub
   delegate_to: "{{ item }}"
-  loop: "{{ opennebula_node_frontends }}"
+  loop: "{{ __opennebula_node_frontends }}"
   register: __opennebula_node_key_files
 
 - name: Refuse a front-end without an ssh key

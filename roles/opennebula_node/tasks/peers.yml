@@ -3,5 +3,5 @@
   ansible.builtin.include_role:
     name: b2ct.cloud.known_hosts
   vars:
-    known_hosts_peers: "{{ opennebula_node_peers }}"
-  when: opennebula_node_peers | length > 0
+    known_hosts_peers: "{{ __opennebula_node_peers }}"
+  when: __opennebula_node_peers | length > 0

@@ -6,6 +6,18 @@ argument_specs:
       - Creates and changes clusters, hosts, datastores, networks, images, templates, users, groups, quotas, ACL rules, security groups and hooks.
       - Changes only the objects and attributes listed here, unless opennebula_objects_whole_site is set.
       - An object may list attribute names in secret_attributes, to hide their values in the output.
+    examples: |
+      # Run the role opennebula_frontend first.
+      - name: Register a KVM host and a group
+        hosts: control
+        become: true
+        vars:
+          opennebula_objects_hosts:
+            - {name: node1, drivers: kvm}
+          opennebula_objects_groups:
+            - {name: physics}
+        roles:
+          - b2ct.cloud.opennebula_objects
     options:
       opennebula_objects_here:
         type: bool

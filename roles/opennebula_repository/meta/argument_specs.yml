@@ -5,6 +5,14 @@ argument_specs:
     description:
       - Fetches the repository's key over TLS, checks its fingerprint, and then trusts it for this repository only.
       - On EL it also enables EPEL and CRB, which OpenNebula's packages need.
+    examples: |
+      - name: Add OpenNebula's package repository
+        hosts: control:hypervisor
+        become: true
+        vars:
+          opennebula_repository_url: https://downloads.opennebula.io/repo/7.4/Debian/13
+        roles:
+          - b2ct.cloud.opennebula_repository
     options:
       opennebula_repository_url:
         type: str

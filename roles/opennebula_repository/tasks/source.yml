@@ -7,6 +7,7 @@
     fail_msg: >-
       OpenNebula's repository and its key must be https:// addresses, and are
       {{ [opennebula_repository_url, opennebula_repository_gpg_key] | map('regex_replace', '//[^/]*@', '//') | join(' and ') }}
+      (opennebula_repository_url and opennebula_repository_gpg_key)
     quiet: true
 
 # dnf installs nothing while it cannot read one of its repositories.

@@ -11,6 +11,24 @@ argument_specs:
         At boot, a host waits until the replicated volumes are connected. Without its peer, it starts the group only
         with the admin's consent (C(b2ct-ha-alone)).
       - Needs the C(drbd) and C(fence) roles.
+    examples: |
+      # Run the role fence and then drbd first.
+      - name: Fail over a VIP, a volume and MariaDB with Heartbeat
+        hosts: control1:control2
+        become: true
+        vars:
+          pair_heartbeat_nodes:
+            - {name: control1, host: control1}
+            - {name: control2, host: control2}
+          pair_heartbeat_address: 192.0.2.10/24
+          pair_heartbeat_volumes:
+            - {resource: database, device: /dev/drbd0, mount: /var/lib/mysql, filesystem: ext4}
+          pair_heartbeat_units: [mariadb.service]
+          pair_heartbeat_links:
+            - interface: eth0
+              peer: "{{ '192.0.2.12' if inventory_hostname == 'control1' else '192.0.2.11' }}"
+        roles:
+          - b2ct.cloud.pair_heartbeat
     options:
       pair_heartbeat_nodes:
         type: list

@@ -8,7 +8,7 @@
   ansible.builtin.assert:
     that: ansible_facts['os_family'] == 'Debian'
     quiet: true
-    fail_msg: "Heartbeat is not packaged for {{ ansible_facts['distribution'] }}; use pacemaker (site.yml, ha: engine)"
+    fail_msg: "Heartbeat is not packaged for {{ ansible_facts['distribution'] }}; use pacemaker (site.yml, ha: engine; or the role pair_pacemaker)"
 
 - name: Refuse anything but a pair of machines
   ansible.builtin.assert:
@@ -21,7 +21,8 @@
     quiet: true
     fail_msg: >-
       An HA pair needs two nodes, a link, a replicated volume and a VIP; pair_heartbeat_nodes has
-      {{ pair_heartbeat_nodes | map(attribute='host') | join(', ') }}, this is {{ inventory_hostname }}
+      {{ pair_heartbeat_nodes | map(attribute='host') | join(', ') }}, this is {{ inventory_hostname }}.
+      Also check pair_heartbeat_links, pair_heartbeat_volumes and pair_heartbeat_address
 
 - name: List the network interfaces
   ansible.builtin.find:
@@ -36,7 +37,7 @@
     quiet: true
     fail_msg: >-
       Heartbeat needs the interface {{ __pair_heartbeat_missing | join(' and ') }}, but this node has
-      {{ __pair_heartbeat_names | join(', ') }}; give the NICs in site.yml the names that they have here
+      {{ __pair_heartbeat_names | join(', ') }}; give the NICs in site.yml the names that they have here (pair_heartbeat_links)
   vars:
     __pair_heartbeat_names: "{{ __pair_heartbeat_interfaces.files | map(attribute='path') | map('basename') | sort }}"
     __pair_heartbeat_missing: "{{ pair_heartbeat_links | map(attribute='interface') | difference(__pair_heartbeat_names) }}"
@@ -52,4 +53,11 @@
     quiet: true
     fail_msg: >-
       /etc/b2ct/fence/{{ __pair_heartbeat_peer.host }}.json is missing: without fencing both nodes could write at the same time; add fence:
-      to {{ __pair_heartbeat_peer.host }} in site.yml, and run the role fence first
+      to {{ __pair_heartbeat_peer.host }} in site.yml (fence_nodes), and run the role fence first
+
+- name: Require the package drbd-utils
+  ansible.builtin.wait_for:
+    path: /usr/sbin/drbdadm
+    timeout: 3
+    msg: The package drbd-utils is not installed. Run the role drbd first.
+  when: not ansible_check_mode

@@ -7,6 +7,21 @@ argument_specs:
         Configures Pacemaker to promote the replicated volumes on one host at a time. That host runs the file systems,
         the virtual IP (VIP) and systemd units as one group. There is no automatic failback.
       - Needs the C(drbd) and C(cluster) roles, and working fencing.
+    examples: |
+      # Run the role drbd and then cluster first.
+      - name: Fail over a VIP, a volume and MariaDB with Pacemaker
+        hosts: control1:control2
+        become: true
+        vars:
+          pair_pacemaker_nodes:
+            - {name: control1, host: control1}
+            - {name: control2, host: control2}
+          pair_pacemaker_address: 192.0.2.10/24
+          pair_pacemaker_volumes:
+            - {resource: database, device: /dev/drbd0, mount: /var/lib/mysql, filesystem: ext4}
+          pair_pacemaker_units: [mariadb.service]
+        roles:
+          - b2ct.cloud.pair_pacemaker
     options:
       pair_pacemaker_nodes:
         type: list

@@ -9,4 +9,12 @@
     quiet: true
     fail_msg: >-
       An HA pair needs two nodes, a replicated volume and a VIP; pair_pacemaker_nodes has
-      {{ pair_pacemaker_nodes | map(attribute='host') | join(', ') }}, this is {{ inventory_hostname }}
+      {{ pair_pacemaker_nodes | map(attribute='host') | join(', ') }}, this is {{ inventory_hostname }}.
+      Also check pair_pacemaker_volumes and pair_pacemaker_address
+
+- name: Require the package pacemaker
+  ansible.builtin.wait_for:
+    path: /usr/sbin/cibadmin
+    timeout: 3
+    msg: The package pacemaker is not installed. Run the role cluster first.
+  when: not ansible_check_mode

@@ -5,6 +5,15 @@ argument_specs:
     description:
       - Checks every node in the play without changing it, then fails once with all problems found.
       - Also reports nodes that are unreachable, or lack Python or sudo. Needs no gathered facts.
+    examples: |
+      - name: Check that servers can run VMs
+        hosts: hypervisor
+        gather_facts: false
+        vars:
+          precheck_virtualization: true
+          precheck_memory_mb: 8000
+        roles:
+          - b2ct.cloud.precheck
     options:
       precheck_family:
         type: str

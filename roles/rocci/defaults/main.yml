@@ -1,6 +1,6 @@
 ---
 # Every variable is described in meta/argument_specs.yml.
-rocci_enabled: false
+rocci_enabled: null
 rocci_system: ""
 rocci_sha256: ""
 rocci_names: []

@@ -3,17 +3,33 @@ argument_specs:
   main:
     short_description: Isolated rOCCI-server 2.0 for OpenNebula
     description:
-      - Sets up rOCCI-server, last released in 2017, for clients that support only OCCI. Disabled by default.
+      - Sets up rOCCI-server, last released in 2017, for clients that support only OCCI.
       - >-
         It runs in its own minimal Debian 11 system with that release's Ruby and Rails, which C(b2ct image build SITE
         --rocci) builds on the workstation.
       - >-
         It listens only on a Unix socket; nginx serves it over TLS. It stores no OpenNebula credentials; each request
         carries its user's.
+    examples: |
+      # Run the role opennebula_frontend first.
+      - name: Offer the OCCI API
+        hosts: control
+        become: true
+        vars:
+          rocci_names: [cloud.example.org]
+          rocci_clients: [192.0.2.0/24]
+          rocci_certificate: /etc/b2ct/tls/opennebula
+          # The archive that `b2ct image build SITE --rocci` builds.
+          rocci_system: /srv/images/rocci.tar.gz
+          rocci_sha256: YOUR-ARCHIVE-SHA256
+        roles:
+          - b2ct.cloud.rocci
     options:
       rocci_enabled:
         type: bool
-        description: Whether to set up rOCCI-server. V(false) stops a service set up by an earlier run.
+        description: >-
+          Whether to set up rOCCI-server; by default, if O(rocci_names) is set. V(false) stops a service set up by an
+          earlier run.
       rocci_system:
         type: str
         description: Path of its system archive on the Ansible controller. If empty, the node keeps its current system.

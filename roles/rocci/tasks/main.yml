@@ -4,16 +4,16 @@
 
 - name: Check the settings
   ansible.builtin.include_tasks: validate.yml
-  when: rocci_enabled
+  when: __rocci_enabled | bool
 
 - name: Install rOCCI-server
   ansible.builtin.include_tasks: install.yml
-  when: rocci_enabled
+  when: __rocci_enabled | bool
 
 - name: Start rOCCI-server
   ansible.builtin.include_tasks: run.yml
-  when: rocci_enabled
+  when: __rocci_enabled | bool
 
 - name: Remove rOCCI-server
   ansible.builtin.include_tasks: remove.yml
-  when: not rocci_enabled
+  when: not __rocci_enabled | bool

@@ -22,6 +22,7 @@
     fail_msg: >-
       The system in which rOCCI-server runs is neither on the node nor on this workstation. Nothing was changed.
       Build it with: b2ct image build SITE --rocci
+      (without site.yml, also set rocci_system and rocci_sha256 to that archive and its checksum)
 
 - name: Refuse a service without protection
   ansible.builtin.assert:

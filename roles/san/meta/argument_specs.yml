@@ -6,6 +6,19 @@ argument_specs:
       - >-
         Sets up iSCSI logins, stable LUN names and one volume group. With the V(gfs2) driver, it also creates a file
         system that all cluster members mount. Nothing is erased without consent. Run the C(cluster) role first.
+    examples: |
+      # Run the role cluster first.
+      - name: Share a LUN with clustered LVM and GFS2
+        hosts: node1:node2
+        become: true
+        vars:
+          san_members: [node1, node2]
+          san_cluster: cloud
+          san_transport: fc
+          san_luns:
+            disk1: {wwid: "3600508b400105e210000900000490000", paths: 2}
+        roles:
+          - b2ct.cloud.san
     options:
       san_members:
         type: list

@@ -1,4 +1,7 @@
 ---
+- name: Check the requirements
+  ansible.builtin.import_tasks: validate.yml
+
 - name: Compare the settings with what is deployed
   ansible.builtin.include_tasks: protect.yml
 

@@ -5,6 +5,17 @@ argument_specs:
     description:
       - Installs Squid as a proxy that only the site's networks can use, and only to reach the listed hosts.
       - The disk cache size is limited by its partition; a larger size is refused before anything is changed.
+    examples: |
+      - name: Cache packages and CVMFS
+        hosts: cache
+        become: true
+        vars:
+          squid_client_networks: [192.0.2.0/24]
+          squid_package_hosts: [deb.debian.org]
+          squid_stratum_ones: [cvmfs-stratum-one.cern.ch]
+          squid_cache_size: 50GB
+        roles:
+          - b2ct.cloud.squid
     options:
       squid_flavour:
         type: str
@@ -65,17 +76,17 @@ argument_specs:
         type: bool
         description: Whether clients may open TLS tunnels to port 443 of image, package and additional hosts. This traffic is not cached.
       squid_cache_size:
-        type: int
-        description: Disk cache size in bytes; 0 uses 50 GB, or less if the partition is too small.
+        type: raw
+        description: Disk cache size in bytes, or with a unit as in V(50GB), where 1 GB is 1024 MB; 0 uses 50 GB, or less if the partition is too small.
       squid_memory:
-        type: int
-        description: Memory for cached objects in bytes, in addition to what Squid itself needs.
+        type: raw
+        description: Memory for cached objects, in bytes or as in V(256MB), in addition to what Squid itself needs.
       squid_maximum_object:
-        type: int
-        description: Maximum size in bytes of an object in the disk cache.
+        type: raw
+        description: Maximum size, in bytes or as in V(1MB), of an object in the disk cache.
       squid_maximum_object_in_memory:
-        type: int
-        description: Maximum size in bytes of an object in the memory cache.
+        type: raw
+        description: Maximum size, in bytes or as in V(1MB), of an object in the memory cache.
       squid_file_descriptors:
         type: int
         description: Maximum number of open files and connections; at least 8192.

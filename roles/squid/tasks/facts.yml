@@ -20,4 +20,4 @@
     quiet: true
     fail_msg: >-
       {{ squid_flavour }} squid is not packaged for {{ ansible_facts['distribution'] }};
-      choose {{ __squid_flavours | join(' or ') }} (squid: flavour: in site.yml)
+      choose {{ __squid_flavours | join(' or ') }} (squid_flavour, or squid: flavour: in site.yml)

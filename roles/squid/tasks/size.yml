@@ -24,4 +24,4 @@
       {{ __squid_mount }} has {{ __squid_partition | int | human_readable }}, of which the cache may use
       {{ __squid_percent }} %, that is {{ __squid_most | int | human_readable }}, and less than
       {{ __squid_least_cache_size | human_readable }} is too small to help. Mount a larger volume at
-      {{ __squid_chosen.cache }}, or write another size (squid: size: in site.yml)
+      {{ __squid_chosen.cache }}, or write another size (squid_cache_size, or squid: size: in site.yml)

@@ -1,4 +1,15 @@
 ---
+- name: Refuse a size that cannot be read
+  ansible.builtin.assert:
+    that: __squid_unreadable | length == 0
+    quiet: true
+    fail_msg: "{{ __squid_unreadable | map('first') | join(', ') }} must be a number of bytes, or a size such as 512MB or 50GB"
+  vars:
+    __squid_sizes: [squid_cache_size, squid_memory, squid_maximum_object, squid_maximum_object_in_memory]
+    __squid_unreadable: >-
+      {{ __squid_sizes | zip(query('ansible.builtin.vars', *__squid_sizes) | map('string'))
+         | rejectattr(1, 'match', '[0-9]+([.][0-9]+)? ?[KMGT]?B?$') | list }}
+
 - name: Refuse a cache that is open to the world, or to nobody
   ansible.builtin.assert:
     that:

@@ -14,7 +14,7 @@ __squid_partition: "{{ __squid_df.stdout_lines[1].split(none, 1)[0] }}"
 __squid_mount: "{{ __squid_df.stdout_lines[1].split(none, 1)[1] }}"
 __squid_percent: "{{ __squid_system_share_percent if __squid_mount in __squid_system_mounts else __squid_share_percent }}"
 __squid_most: "{{ __squid_partition | int * __squid_percent | int // 100 }}"
-__squid_size: "{{ squid_cache_size if squid_cache_size > 0 else [__squid_default_cache_size, __squid_most | int] | min }}"
+__squid_size: "{{ squid_cache_size | human_to_bytes or [__squid_default_cache_size, __squid_most | int] | min }}"
 __squid_icp_port: 3130
 __squid_snmp_port: 3401
 # Shorter prefixes are wider than any site.

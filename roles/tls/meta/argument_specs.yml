@@ -14,6 +14,16 @@ argument_specs:
       - >-
         A daily timer (C(b2ct-tls-renew.timer)) renews certificates before they expire, and reloads the units that use
         them. Other hosts fetch their renewed certificates, which are public, from the CA host on O(tls_publish_port).
+    examples: |
+      - name: Create a CA and a server certificate
+        hosts: control
+        become: true
+        vars:
+          tls_permitted: [example.org]
+          tls_certificates:
+            - {name: opennebula, hosts: [cloud.example.org], reload: [nginx.service]}
+        roles:
+          - b2ct.cloud.tls
     options:
       tls_authority:
         type: str

@@ -5,6 +5,13 @@ argument_specs:
     description:
       - Adds a CPU time probe to the OpenNebula front-end, which copies it to the hypervisors.
       - While oned runs, a timer totals wall time, CPU time and memory in C(/var/lib/one/b2ct/usage.db).
+    examples: |
+      # Run the role opennebula_frontend first.
+      - name: Record what VMs use
+        hosts: control
+        become: true
+        roles:
+          - b2ct.cloud.usage
     options:
       usage_purge_after_days:
         type: int

@@ -1,4 +1,7 @@
 ---
+- name: Check the requirements
+  ansible.builtin.import_tasks: validate.yml
+
 - name: Set up the counting
   ansible.builtin.import_tasks: collector.yml
 

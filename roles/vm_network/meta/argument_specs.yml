@@ -9,6 +9,21 @@ argument_specs:
       - >-
         One host is the NAT gateway. Through it, VMs reach the internet, but only the listed ports on the site's own
         hosts.
+    examples: |
+      # Run the role base first.
+      - name: Set up the NAT gateway of a private VM network
+        hosts: control1
+        become: true
+        vars:
+          vm_network_address: 192.0.2.11
+          vm_network_peers: [192.0.2.21, 192.0.2.22]
+          # On the KVM hosts, set only the two variables above.
+          vm_network_subnet: 10.213.0.0/22
+          vm_network_gateway: 10.213.0.1/22
+          vm_network_uplinks: [eno1]
+          vm_network_closed_subnets: [192.0.2.0/24]
+        roles:
+          - b2ct.cloud.vm_network
     options:
       vm_network_bridge:
         type: str

@@ -1,4 +1,7 @@
 ---
+- name: Check the requirements
+  ansible.builtin.import_tasks: validate.yml
+
 - name: Connect this machine to the network of virtual machines
   ansible.builtin.include_tasks: bridge.yml
 

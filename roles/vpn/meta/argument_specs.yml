@@ -4,6 +4,23 @@ argument_specs:
     short_description: Site-to-site WireGuard VPN
     description:
       - Runs on the gateway of the C(vm_network) role.
+    examples: |
+      # Run the role vm_network, with vm_network_tunnel set to b2ct-sites, first.
+      - name: Connect the VM network to another site
+        hosts: control1
+        become: true
+        vars:
+          vpn_key: "{{ vault_vpn_key }}"
+          vpn_gateway: 10.213.0.1/22
+          vpn_sites:
+            - name: padova
+              endpoint: vpn.padova.example.org:51820
+              public_key: 3p7bfXt9wbTTW2HC7OQ1Nz+DQ8hbeGdNrfx+FG+IK08=
+              subnets: [10.214.0.0/22]
+              gateway: 10.214.0.1
+              allow: []
+        roles:
+          - b2ct.cloud.vpn
     options:
       vpn_mtu:
         type: int

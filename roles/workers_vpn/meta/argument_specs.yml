@@ -4,6 +4,16 @@ argument_specs:
     short_description: WireGuard VPN for remote workers in other clouds
     description:
       - It defines no peers; the C(batch) role adds one for each VM.
+    examples: |
+      # Run the role base first.
+      - name: Accept remote workers over WireGuard
+        hosts: batch
+        become: true
+        vars:
+          workers_vpn_address: 10.99.0.1/22
+          workers_vpn_reach: ["6817", 60001-61000, "2049", "4482", "4483"]
+        roles:
+          - b2ct.cloud.workers_vpn
     options:
       workers_vpn_mtu:
         type: int

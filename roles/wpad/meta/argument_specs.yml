@@ -5,6 +5,15 @@ argument_specs:
     description:
       - Serves wpad.dat with nginx over plain HTTP, as the protocol requires.
       - Does nothing if there is no cache.
+    examples: |
+      - name: Publish Squid in wpad.dat
+        hosts: control
+        become: true
+        vars:
+          wpad_proxies: ["192.0.2.31:3128"]
+          wpad_hosts: [deb.debian.org]
+        roles:
+          - b2ct.cloud.wpad
     options:
       wpad_proxies:
         type: list
