@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
@@ -19,8 +20,11 @@ from b2ct.commands._silence import needs_nodes, no_node_answers, stop
 from b2ct.commands._site_path import SitePath
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
-from b2ct.remote.fleet import Login
+from b2ct.remote.fleet import Login, plain_fleet
 from b2ct.text.console import ProgressPrinter
+
+if TYPE_CHECKING:
+    from b2ct.verify import Report
 
 EXIT_FAILED = 1
 
@@ -39,9 +43,13 @@ class _Verify(click.Command):
 
 
 def _is_site(word: object) -> bool:
+    from b2ct.verify.plain import inventory_file
+
     if not isinstance(word, str):
         return False
     path = SitePath().convert(word, None, None)
+    if inventory_file(path):
+        return True
     return path.is_file() if path.suffix == ".yml" else (path / "site.yml").is_file()
 
 
@@ -106,6 +114,9 @@ def command(
     failed if it is unreachable or no check could run on it. Put your own checks in the directory
     checks/ next to site.yml.
 
+    SITE may also be a plain Ansible inventory in INI or YAML format. Checks that need a site.yml
+    are then skipped.
+
     The report also lists what b2ct created and site.yml no longer lists. Such a leftover is a
     failure only if it still grants access.
 
@@ -124,37 +135,52 @@ def command(
     from b2ct import verify
     from b2ct.deploy.session import warn_of_other_run
     from b2ct.leftovers import sources
+    from b2ct.verify import plain
 
     if sign is not None and html is None:
         raise B2ctError("--sign needs an acceptance report", "add --html FILE")
-    loaded = read_site(site)
-    areas = verify.find_areas(loaded.path.parent, only)
-    fleet = verify.fleet(loaded.path, nodes, vault, login)
-    warn_of_other_run(loaded, fleet.connection_to)
+    if inventory := plain.inventory_file(site):
+        if html is not None:
+            raise B2ctError("the acceptance report needs a site.yml", "use --junit or --json")
+        model = plain.no_site(inventory)
+        areas = verify.find_areas(inventory.parent, only)
+        fleet = plain.prepared(plain_fleet(inventory, nodes, vault, login))
+    else:
+        loaded = read_site(site)
+        model = loaded.site
+        areas = verify.find_areas(loaded.path.parent, only)
+        fleet = verify.fleet(loaded.path, nodes, vault, login)
+        warn_of_other_run(loaded, fleet.connection_to)
     with ProgressPrinter(unit="hosts") as progress:
         limits = verify.Limits(workers=jobs, narrow=bool(only))
-        report = verify.verify(loaded.site, fleet, areas, limits, progress)
-    if any(area.name == "leftovers" for area in areas):
+        report = verify.verify(model, fleet, areas, limits, progress)
+    if not inventory and any(area.name == "leftovers" for area in areas):
         silent = {check.host for check in report.failed if check.area == verify.CONNECTION}
         asked = tuple(target for target in fleet.targets if target.name not in silent)
-        found = sources.search(loaded.site, replace(fleet, targets=asked))
+        found = sources.search(model, replace(fleet, targets=asked))
         report = replace(report, leftovers=tuple(found.leftovers), not_searched=found.unknown)
     unreached = [one for one in report.failed if one.name == "reachable"]
     silence = no_node_answers(ask=True) if len(unreached) == len(fleet.targets) else None
-    if str(json_file) == "-":
-        click.echo(verify.json_text(report), nl=False)
-    else:
-        if not silence:
-            click.echo(verify.text(report, verbose=not quiet), nl=False)
-        if json_file is not None:
-            write_output(json_file, verify.json_text(report))
+    _print(report, json_file, quiet=quiet, is_silent=bool(silence))
     if junit is not None:
         write_output(junit, verify.junit(report))
     if html is not None:
-        write_output(html, verify.html(report, loaded.site))
+        write_output(html, verify.html(report, model))
         if sign is not None:
             click.echo(f"wrote {verify.sign(html, sign)}", err=True)
     if silence:
         stop(silence)
     if not report.good:
         click.get_current_context().exit(EXIT_FAILED)
+
+
+def _print(report: Report, json_file: Path | None, *, quiet: bool, is_silent: bool) -> None:
+    from b2ct import verify
+
+    if str(json_file) == "-":
+        click.echo(verify.json_text(report), nl=False)
+    else:
+        if not is_silent:
+            click.echo(verify.text(report, verbose=not quiet), nl=False)
+        if json_file is not None:
+            write_output(json_file, verify.json_text(report))

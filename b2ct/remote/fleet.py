@@ -108,6 +108,14 @@ def fleet(
         return site.fleet(site.named(tuple(names)), login or Login())
 
 
+def plain_fleet(file: Path, names: Iterable[str], vault: VaultOptions, login: Login) -> Fleet:
+    """Read the hosts of a plain inventory, whose variables may refer to ``hostvars``."""
+    inventory = _Site(file, vault)
+    inventory.offer_hostvars()
+    with _ansible_errors():
+        return inventory.fleet(inventory.named(tuple(names)), login)
+
+
 def select_hosts(
     file: Path, limit: str | None, vault: VaultOptions, login: Login | None = None
 ) -> SelectedHosts:
@@ -199,6 +207,11 @@ class _Site:
             lambda name: self.connection(name, login),
             self.matching,
         )
+
+    def offer_hostvars(self) -> None:
+        from ansible.vars.hostvars import HostVars
+
+        HostVars(self._inventory, self._variables, self._loader)  # registers with the manager
 
     def all(self) -> list[str]:
         return [str(host.name) for host in self._inventory.get_hosts("all")]

@@ -24,7 +24,7 @@ from b2ct.remote.connection import NodeBackend, SessionBackend, socket_folder
 from b2ct.remote.fleet import Fleet, Target
 from b2ct.remote.hosts import AT_ONCE
 from b2ct.system.process import contained, lead_group
-from b2ct.verify import reach, worker
+from b2ct.verify import plain, reach, worker
 from b2ct.verify.areas import BUILTIN_CHECKS, SITE_CHECKS, Area, areas, select_areas
 from b2ct.verify.job import Job
 from b2ct.verify.model import CONNECTION, Check, HostResult, Outcome, Report
@@ -89,6 +89,11 @@ def verify(
         (target, tuple(area for area in available if area.concerns(target.groups)))
         for target in fleet.targets
     ]
+    if not plain.has_site(site) and not limits.narrow:
+        plan = [
+            (target, tuple(area for area in mine if plain.is_used(area, target)))
+            for target, mine in plan
+        ]
     if not any(mine for _, mine in plan):
         names = ", ".join(area.name for area in available)
         raise B2ctError(f"these checks do not apply to any of the hosts: {names}")
@@ -96,13 +101,14 @@ def verify(
         plan = [(target, mine) for target, mine in plan if mine]
     begun, epoch = datetime.now(UTC), time.time()
     hosts = run_areas(site, fleet, plan, limits, progress, shared=shared)
+    has_reach = plain.has_site(site) and any(area.name == reach.AREA for area in available)
     return Report(
         site=site.site.name,
         begun=begun,
         seconds=time.time() - epoch,
         version=__version__,
         hosts=hosts,
-        reach=reach.reaches(site, hosts) if reach.AREA in (one.name for one in available) else (),
+        reach=reach.reaches(site, hosts) if has_reach else (),
     )
 
 

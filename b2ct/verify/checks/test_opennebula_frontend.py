@@ -19,6 +19,7 @@ from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import is_active
 from b2ct.verify import clients
 from b2ct.verify.job import Job
+from b2ct.verify.plain import has_site
 
 GROUPS = ("control",)
 UNITS = (
@@ -240,10 +241,16 @@ def test_server_accounts(variables: Mapping[str, Any], guard: Mapping[str, Any])
         pytest.skip(f"none, but these names cannot log in to the web services: {names[:20]}")
 
 
+def _hypervisors(job: Job) -> list[str]:
+    if not has_site(job.site):
+        return list(job.fleet.groups["hypervisor"])
+    simulated = {n for n, one in job.site.opennebula.hosts.items() if one.drivers == "dummy"}
+    return [name for name in job.site.with_role(Role.HYPERVISOR) if name not in simulated]
+
+
 def test_drivers_log_in(host: Host, job: Job, active: None) -> None:
     """oneadmin logs in over ssh to the front-end, to each hypervisor, and from there on"""
-    simulated = {n for n, one in job.site.opennebula.hosts.items() if one.drivers == "dummy"}
-    hypervisors = [name for name in job.site.with_role(Role.HYPERVISOR) if name not in simulated]
+    hypervisors = _hypervisors(job)
     front = _setting(host, "HOSTNAME") or host.check_output("hostname --fqdn")
     # The groups are of even size: a hypervisor alone in one would log in to no other.
     lines, groups = [], -(-len(hypervisors) // LOGINS) or 1
@@ -267,10 +274,10 @@ def test_plain_http_is_sent_to_tls(host: Host, variables: Mapping[str, Any]) -> 
     assert done.stdout.strip() == "301 https://front/RPC2", done.stdout
 
 
-def test_secrets_are_private(host: Host, variables: Mapping[str, Any], job: Job) -> None:
+def test_secrets_are_private(host: Host, variables: Mapping[str, Any]) -> None:
     """Passwords of OpenNebula are readable by oneadmin and root only"""
     assert host.file(ONED_CONF).mode & 0o007 == 0
-    moving = [str(volume.mount) for volume in job.site.ha.volumes.values()] if job.site.ha else []
+    moving = [volume.get("mount") for volume in variables["drbd_resources"]]
     if ONEADMIN_HOME in moving and not is_active(host.check_output, variables):
         pytest.skip(f"{ONEADMIN_HOME} is mounted on the active front-end")
     auth = host.file(f"{ONEADMIN_HOME}/.one/one_auth")

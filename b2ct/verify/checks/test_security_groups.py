@@ -8,6 +8,7 @@ from testinfra.host import Host
 from b2ct.derived.cloud_resolved import virtual_networks
 from b2ct.model.opennebula.cloud import FILTERING
 from b2ct.verify.job import Job
+from b2ct.verify.plain import has_site
 
 GROUPS = ("hypervisor",)
 ROLES = ("opennebula_node",)
@@ -26,6 +27,8 @@ iptables -w 3 -A FORWARD -m set ! --match-set addresses src
 
 @pytest.fixture(autouse=True)
 def _is_needed(job: Job) -> None:
+    if not has_site(job.site):
+        return
     if not any(one.vn_mad in FILTERING for one in virtual_networks(job.site).values()):
         pytest.skip("no virtual network of site.yml has a driver that filters")
 

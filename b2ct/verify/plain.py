@@ -1,0 +1,111 @@
+"""Verify a plain Ansible inventory, which has no site.yml."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, Final, NoReturn, cast
+
+import pytest
+
+from b2ct.collection.roles import role_variables
+from b2ct.documents.leaves import leaves
+from b2ct.errors import B2ctError
+from b2ct.model import Site
+from b2ct.remote.fleet import Fleet, Target
+from b2ct.verify.areas import BUILTIN_CHECKS, Area
+
+_FILE_NAMES: Final = ("hosts.ini", "hosts.yml", "hosts.yaml", "hosts")
+#: A line that only a site file has, and one that a YAML inventory has.
+_SITE_LINE: Final = re.compile(r"(?m)^plugin:.*b2ct|^site:")
+_INVENTORY_LINE: Final = re.compile(r"(?m)^ +(hosts|children):")
+#: A site runs these roles on every node. A plain inventory may leave them out.
+_OPTIONAL_ROLES: Final = frozenset({"base", "hardware", "monitoring", "network", "tls"})
+#: These areas check what only b2ct's own commands create.
+_SITE_AREAS: Final = frozenset(
+    {"backup", "consents", "desktops", "leftovers", "reach", "revoked_images", "unfinished", "vm"}
+)
+_SECRET_NAME: Final = re.compile(r"_(passwords?|secrets|logins?|webhook)$|^(vpn|ceph_client)_key$")
+
+
+class NoSite:
+    """Takes the place of the site, and skips each check that reads more than its name."""
+
+    def __init__(self, name: str) -> None:
+        self.site = SimpleNamespace(name=name)
+
+    def __getattr__(self, name: str) -> NoReturn:
+        pytest.skip("this check needs a site.yml")
+
+
+def no_site(inventory: Path) -> Site:
+    """Return the placeholder for an inventory's site, named after its folder."""
+    return cast("Site", NoSite(inventory.resolve().parent.name))
+
+
+def has_site(site: object) -> bool:
+    """Whether the checks run against a site.yml."""
+    return not isinstance(site, NoSite)
+
+
+def inventory_file(path: Path) -> Path | None:
+    """Return the plain inventory that a path names; None if it may be a site."""
+    try:
+        if path.is_dir():
+            files = (path / name for name in ("site.yml", *_FILE_NAMES))
+            path = next((file for file in files if file.exists()), path)
+        if path.name == "site.yml" or not path.is_file():
+            return None
+        text = path.read_text(encoding="utf-8", errors="replace")
+    except (OSError, ValueError):
+        return None  # the loader of sites explains it
+    if _SITE_LINE.search(text):
+        return None
+    is_ini = path.suffix == ".ini" or re.search(r"(?m)^\[[\w:]+\]", text)
+    return path if is_ini or _INVENTORY_LINE.search(text) else None
+
+
+def is_used(area: Area, target: Target) -> bool:
+    """Whether an area applies to a host. An optional role counts if a variable of it is set."""
+    if area.file.parent != BUILTIN_CHECKS:
+        return True
+    if area.name not in _OPTIONAL_ROLES:
+        return area.name not in _SITE_AREAS
+    defaults = role_variables(area.name, "defaults/main")
+    return any(target.variables.get(name) != value for name, value in defaults.items())
+
+
+def prepared(fleet: Fleet) -> Fleet:
+    """Return the hosts with what the inventory plugin would have provided."""
+    if not fleet.targets:
+        raise B2ctError("the inventory has no hosts", "see docs/how-to/use-a-plain-inventory.md")
+    groups = {"control": (), "hypervisor": (), **fleet.groups}
+    targets = tuple(_prepared(target, groups) for target in fleet.targets)
+    return replace(fleet, targets=targets, groups=groups)
+
+
+class _Variables(dict[str, Any]):
+    """A host's variables. A check that reads one which could not be expanded says why it fails."""
+
+    def __missing__(self, name: str) -> NoReturn:
+        raise B2ctError(
+            f"{name} is not set, or depends on facts or on an undefined variable",
+            "set it in the inventory",
+        )
+
+
+def _prepared(target: Target, groups: dict[str, tuple[str, ...]]) -> Target:
+    variables = _Variables(target.variables)
+    # The roles have the same fallbacks.
+    if not variables.get("opennebula_node_frontends"):
+        variables["opennebula_node_frontends"] = list(groups["control"])
+    if not variables.get("opennebula_node_peers"):
+        variables["opennebula_node_peers"] = [*groups["control"], *groups["hypervisor"]]
+    if variables.get("rocci_enabled") is None:
+        variables["rocci_enabled"] = bool(variables.get("rocci_names"))
+    # Here a secret need not come from a variable named vault_*.
+    values = [value for name, value in variables.items() if _SECRET_NAME.search(name)]
+    secrets = [leaf for leaf in leaves(values) if leaf and isinstance(leaf, str)]
+    return replace(target, variables=variables, secrets=(*target.secrets, *secrets))

@@ -1,0 +1,97 @@
+"""`b2ct verify` with an inventory that has no site.yml. The one host is the local machine."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from b2ct.load import VaultOptions
+from b2ct.remote.fleet import Login, plain_fleet
+from b2ct.verify import find_areas, plain
+
+INVENTORIES = {
+    "hosts.ini": "[cache]\nproxy1\n",
+    "hosts": "[cache]\nproxy1\n",
+    "hosts.yml": "cache:\n  hosts:\n    proxy1:\n",
+}
+VARIABLES = """
+ansible_connection: local
+ansible_become: false
+squid_visible_name: "{{ hostvars[groups['cache'][0]].inventory_hostname }}.example.org"
+squid_parent: "{{ ansible_facts['fqdn'] }}"
+mariadb_password: not-for-the-report
+tls_days: 90
+"""
+CHECKS = """
+GROUPS = ("cache",)
+def test_name(variables): assert variables["squid_visible_name"] == "proxy1.example.org"
+def test_site(job): assert job.site.nodes
+def test_fact(variables): assert variables["squid_parent"]
+def test_secret(variables): assert not variables["mariadb_password"]
+"""
+
+
+def write(folder: Path, name: str) -> Path:
+    files = {name: INVENTORIES[name], "group_vars/all.yml": VARIABLES, "checks/test_own.py": CHECKS}
+    for path, text in files.items():
+        (folder / path).parent.mkdir(exist_ok=True)
+        (folder / path).write_text(text)
+    return folder / name
+
+
+def verify(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+    argv = [Path(sys.executable).with_name("b2ct"), "verify", *arguments, "--only", "own"]
+    return subprocess.run(argv, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize("name", INVENTORIES)
+def test_an_inventory_is_found_unless_its_folder_has_a_site(tmp_path: Path, name: str) -> None:
+    file = write(tmp_path, name)
+    assert plain.inventory_file(tmp_path) == file
+    (tmp_path / "site.yml").touch()
+    assert plain.inventory_file(tmp_path) is None
+    assert plain.inventory_file(file) == file
+
+
+def test_a_site_under_another_name_is_no_plain_inventory(tmp_path: Path) -> None:
+    (tmp_path / "torino.yml").write_text("plugin: b2ct.cloud.site\nopennebula:\n  hosts: {}\n")
+    assert plain.inventory_file(tmp_path / "torino.yml") is None
+
+
+def test_optional_roles_are_checked_if_a_variable_is_set(tmp_path: Path) -> None:
+    (target,) = plain_fleet(write(tmp_path, "hosts.ini"), (), VaultOptions(), Login()).targets
+    areas = [area for area in find_areas(tmp_path, ()) if area.concerns(target.groups)]
+    used = {area.name for area in areas if plain.is_used(area, target)}
+    assert used == {"own", "squid", "system", "tls"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["hosts.ini", "hosts.yml"])
+def test_checks_run_against_a_plain_inventory(tmp_path: Path, name: str) -> None:
+    done = verify(write(tmp_path, name))
+    assert done.returncode == 1, done.stderr
+    assert "ok own: name" in " ".join(done.stdout.split())
+    assert "this check needs a site.yml" in done.stdout
+    assert "squid_parent is not set, or depends on facts" in done.stdout
+    assert "not-for-the-report" not in done.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("text", "options", "message"),
+    [
+        ("[cache]\n", (), "has no hosts"),
+        ("[cache]\nproxy1 nonsense\n", (), "hosts.ini"),
+        ("[cache]\nproxy1\n", ("--html", "/dev/null"), "needs a site.yml"),
+    ],
+)
+def test_bad_input_is_refused(tmp_path: Path, text: str, options: tuple, message: str) -> None:
+    file = write(tmp_path, "hosts.ini")
+    file.write_text(text)
+    done = verify(file, *options)
+    assert done.returncode == 2
+    assert message in done.stderr
+    assert "Traceback" not in done.stderr
