@@ -16,6 +16,8 @@ manifest:
   omit_default_directives: true
   directives:
     - include CHANGELOG.md LICENSE README.md meta/runtime.yml meta/*.json playbooks/*.yml
+    - include inventories/plain/hosts.ini inventories/plain/cloud.yml
+    - recursive-include inventories/plain/group_vars all.yml cache.yml frontend.yml hypervisor.yml objects.yml
     - recursive-include plugins *.py
     - recursive-include roles *
     - global-exclude *.py[co] *~ *.sw? *.img *.iso

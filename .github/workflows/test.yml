@@ -85,6 +85,7 @@ jobs:
           - opennebula
           - opennebula_classic
           - opennebula_cloud
+          - plain
           - precheck
           - released
           - rocci

@@ -199,8 +199,8 @@ def test_galaxy_shows_a_readme_of_each_role(tmp_path: Path) -> None:
     for role in (path.name for path in (ROOT / "roles").iterdir()):
         assert f"`b2ct.cloud.{role}`" in texts["README.md"]
         text = texts[f"roles/{role}/README.md"]
-        (play,) = yaml.safe_load(text.split("```yaml\n")[1].split("```")[0])
-        assert play["tasks"][0]["ansible.builtin.import_role"] == {"name": f"b2ct.cloud.{role}"}
+        specs = yaml.safe_load((ROOT / "roles" / role / "meta/argument_specs.yml").read_text())
+        assert f"```yaml\n{specs['argument_specs']['main']['examples'].strip()}\n```" in text
 
 
 def test_links_of_the_documents_lead_somewhere() -> None:

@@ -51,8 +51,9 @@ def lab_of(site: Path, folder: Path) -> Iterator[Lab]:
 
 
 def play(inventory: Path, playbook: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run a playbook on the folder of a site."""
-    argv = [sys.executable, "-m", "ansible", "playbook", "-i", str(inventory / "site.yml")]
+    """Run a playbook on the folder of a site, or on an inventory file."""
+    file = inventory / "site.yml" if inventory.is_dir() else inventory
+    argv = [sys.executable, "-m", "ansible", "playbook", "-i", str(file)]
     settings = ANSIBLE if os.environ.get("B2CT_LAB_PLAIN") == "1" else ANSIBLE | FAST
     return subprocess.run(
         [*argv, str(playbook), *arguments],

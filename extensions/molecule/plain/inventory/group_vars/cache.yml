@@ -1,0 +1,2 @@
+---
+test_capabilities: [SYS_ADMIN]

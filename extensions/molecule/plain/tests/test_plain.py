@@ -1,0 +1,126 @@
+"""Follow docs/how-to/use-a-plain-inventory.md. The tests run in their order."""
+
+from __future__ import annotations
+
+import os
+import re
+from xml.etree import ElementTree
+
+import pytest
+import yaml
+
+from tests import plain
+from tests.containers.session import admin_public_key
+from tests.opennebula import small_guest, which
+from tests.opennebula.first_site import FOLDER, attempt, on, oneadmin, run
+from tests.plain import Workstation
+from tests.waiting import until
+
+INVENTORY = FOLDER / "mycloud"
+PACKAGES = "packages.scenario.example.org"
+IMAGE = "/var/tmp/guest.qcow2"
+
+
+def edit_inventory() -> None:
+    """Replace the example's values, as the how-to says."""
+    replacements = {
+        r".*\bnode2\b.*\n": "",
+        r"192\.0\.2\.": "10.89.0.",
+        r"https://downloads\.opennebula\.io/repo": which.answer("address"),
+        r"https://cloud\.debian\.org/\S+": IMAGE,
+        r"deb\.debian\.org": PACKAGES,
+        "ssh-ed25519 YOUR-PUBLIC-KEY": admin_public_key(),
+        "MEMORY: 1024": "MEMORY: 256",
+    }
+    for file in INVENTORY.rglob("*.*"):
+        text = file.read_text()
+        for pattern, value in replacements.items():
+            text = re.sub(pattern, value, text)
+        file.write_text(text)
+    file = INVENTORY / "group_vars/all.yml"
+    variables = yaml.safe_load(file.read_text())
+    variables["base_hosts_extra"] = [{"address": "10.89.0.5", "names": [PACKAGES]}]
+    for role in ("opennebula_frontend", "opennebula_node"):
+        variables[f"{role}_gpg_key"] = which.answer("key")
+        variables[f"{role}_gpg_fingerprint"] = which.fingerprint()
+    file.write_text(yaml.safe_dump(variables))
+
+
+def provide_image() -> None:
+    if which.is_real():
+        small_guest.build(FOLDER / "guest.qcow2")
+        run("podman", "cp", FOLDER / "guest.qcow2", f"control1:{IMAGE}")
+    else:
+        on("control1", f"truncate --size=1M {IMAGE}")
+
+
+def test_ansible_has_only_the_galaxy_collection(workstation: Workstation) -> None:
+    assert "No module named 'b2ct'" in workstation.attempt("python -c 'import b2ct'").stdout
+    collections = workstation.run("ansible-galaxy collection list b2ct.cloud")
+    assert re.findall(r"(?m)^# (.*)", collections) == [
+        f"{FOLDER}/.ansible/collections/ansible_collections"
+    ]
+    assert list(INVENTORY.rglob("site.yml")) == []
+    assert "squid_client_networks" in workstation.run(plain.ROLE_DOC)
+
+
+def test_the_inventory_deploys_without_missing_groups(workstation: Workstation) -> None:
+    edit_inventory()
+    if not (FOLDER / "vault-password").exists():
+        provide_image()
+        workstation.run(plain.PASSWORD)
+    assert "Could not match" not in workstation.run(plain.DEPLOY)
+
+
+def test_oneadmin_logs_in_to_the_kvm_host() -> None:
+    assert oneadmin("ssh -o StrictHostKeyChecking=yes node1 hostname").strip() == "node1"
+
+
+def test_squid_serves_a_client_and_takes_a_size_with_a_unit() -> None:
+    fetch = f"/usr/lib/apt/apt-helper download-file http://{PACKAGES}/hello $(mktemp -u)"
+    on("node1", f"{fetch} -o Acquire::http::Proxy=http://cache1:3128")
+    until("Squid logs it", lambda: "/hello" in on("cache1", "cat /var/log/squid/access.log"), 60)
+    assert on("cache1", "grep ^cache_dir /etc/squid/squid.conf").split()[3] == "2048"
+
+
+def test_the_testinfra_checks_pass(workstation: Workstation) -> None:
+    report = workstation.attempt(plain.VERIFY).stdout
+    others = "\n".join(line for line in report.splitlines() if "  ok  " not in line)
+    print(others)
+    assert "mycloud: accepted" in report, others
+    passed = set(re.findall(r"(?m)^ +ok +(\w+):", report))
+    assert passed >= {"base", "tls", "squid", "security_groups"}
+    assert passed >= {"opennebula_frontend", "opennebula_node", "opennebula_objects"}
+
+
+def test_the_testinfra_checks_find_a_stopped_service(workstation: Workstation) -> None:
+    on("cache1", "systemctl stop squid")
+    done = workstation.attempt(f"{plain.VERIFY.strip()} --only squid")
+    on("cache1", "systemctl start squid")
+    assert done.returncode == 1
+    assert "systemctl start squid" in done.stdout
+
+
+@pytest.mark.skipif(not which.is_real(), reason="the test double of oned starts no VM")
+def test_a_vm_starts_and_accepts_the_ssh_key() -> None:
+    vm = oneadmin(plain.START_VM).split()[-1]
+
+    def shown(path: str) -> str:
+        document = ElementTree.fromstring(oneadmin(f"onevm show --xml {vm}"))
+        assert not document.findtext("USER_TEMPLATE/ERROR")
+        return document.findtext(path, "")
+
+    until("the VM runs", lambda: shown("LCM_STATE") == "3", pause_s=5)
+    options = ("-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null", "-oBatchMode=yes")
+    key = os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
+    ssh = ("ssh", "-i", key, *options, f"root@{shown('TEMPLATE/NIC/IP')}", "true")
+    until("the VM accepts the key", lambda: attempt(*ssh).returncode == 0, pause_s=3)
+    oneadmin(f"onevm terminate --hard {vm}")
+
+
+def test_a_second_run_with_all_stages_changes_nothing(workstation: Workstation) -> None:
+    all_stages = "b2ct.cloud.site --skip-tags network,monitoring"
+    output = workstation.run(plain.DEPLOY.replace("mycloud/cloud.yml", all_stages))
+    changed_tasks = [task for task in output.split("TASK ") if "\nchanged: " in task]
+    assert changed_tasks == []
+    assert output.count("changed=0") == 3

@@ -1,0 +1,107 @@
+"""Run each role by itself on a bare Debian, from a YAML inventory."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+import yaml
+
+from tests.plain import ROLES, Workstation, example
+
+#: What a role names when it has no variables.
+WITHOUT_VARIABLES = {
+    "ban_list": "ban_list_url",
+    "base": "base_admins",
+    "batch": "batch_pools",
+    "ceph_client": "ceph_client_monitors",
+    "cluster": "cluster_members",
+    "companion": "companion_name",
+    "dnf_repositories": "dnf",
+    "drbd": "drbd_nodes",
+    "ec2": "package opennebula",
+    "identity": "package opennebula",
+    "idle": "package opennebula",
+    "mariadb": "mariadb_password",
+    "monitoring": "monitoring_address",
+    "network": "set network_interfaces",
+    "opennebula_frontend": "opennebula_frontend_password",
+    "opennebula_node": "opennebula_node_repository",
+    "opennebula_repository": "opennebula_repository_url",
+    "pair_heartbeat": "pair_heartbeat_nodes",
+    "pair_pacemaker": "pair_pacemaker_nodes",
+    "san": "san_luns",
+    "squid": "squid_client_networks",
+    "usage": "package opennebula",
+    "vm_network": "vm_network_address",
+    "vpn": "vpn_key",
+    "workers_vpn": "workers_vpn_address",
+}
+#: What a role names when it has the variables of its example, but no other role has run.
+WITH_EXAMPLE = {
+    "ban_list": "package opennebula",
+    "ceph_client": "package opennebula-node-kvm",
+    "ec2": "package opennebula",
+    "jail": "package opennebula",
+    "machine_secrets": "package opennebula",
+    "network": "Python package b2ct",
+    "opennebula_frontend": "tls_certificates",
+    "opennebula_objects": "one_auth",
+    "pair_heartbeat": "fence_nodes",
+    "pair_pacemaker": "package pacemaker",
+    "rocci": "rocci_system",
+    "san": "package pacemaker",
+    "vm_network": "package nftables",
+    "vpn": "package nftables",
+    "workers_vpn": "package nftables",
+}
+#: By default cvmfs_client downloads from CERN. Its own scenario runs it alone, with a mirror.
+WORKING = sorted(set(ROLES) - set(WITHOUT_VARIABLES) - {"cvmfs_client"})
+
+
+def play(workstation: Workstation, role: str, variables: dict) -> tuple[int, str]:
+    secrets = dict.fromkeys(re.findall(r"vault_\w+", str(variables)), "A" * 40)
+    inventory = {"control": {"hosts": {"control1": {"ansible_host": "10.89.0.41", **secrets}}}}
+    playbook = [
+        {
+            "hosts": "all",
+            "become": True,
+            "gather_subset": ["min"],
+            "vars": variables,
+            "roles": [f"b2ct.cloud.{role}"],
+        }
+    ]
+    (workstation.home / "hosts.yml").write_text(yaml.safe_dump(inventory))
+    (workstation.home / "role.yml").write_text(yaml.safe_dump(playbook))
+    fact_cache = "ANSIBLE_CACHE_PLUGIN=jsonfile ANSIBLE_CACHE_PLUGIN_CONNECTION=facts"
+    done = workstation.attempt(f"{fact_cache} ansible-playbook -i hosts.yml role.yml")
+    return done.returncode, done.stdout
+
+
+def refusal(workstation: Workstation, role: str, variables: dict) -> str:
+    """Return the message with which a role stops, having changed nothing."""
+    code, output = play(workstation, role, variables)
+    assert code == 2, output
+    assert "changed=0" in output, output
+    return " ".join(output.rpartition("msg:")[2].split())
+
+
+@pytest.mark.parametrize("role", WITHOUT_VARIABLES)
+def test_a_role_names_the_missing_variable(workstation: Workstation, role: str) -> None:
+    assert WITHOUT_VARIABLES[role] in refusal(workstation, role, {})
+
+
+@pytest.mark.parametrize("role", WITH_EXAMPLE)
+def test_a_role_names_the_missing_prerequisite(workstation: Workstation, role: str) -> None:
+    assert WITH_EXAMPLE[role] in refusal(workstation, role, example(role)["vars"])
+
+
+def test_squid_names_a_size_that_it_cannot_read(workstation: Workstation) -> None:
+    message = refusal(workstation, "squid", {"squid_memory": "much"})
+    assert "squid_memory must be a number" in message
+
+
+@pytest.mark.parametrize("role", WORKING)
+def test_the_other_roles_work_alone(workstation: Workstation, role: str) -> None:
+    code, output = play(workstation, role, {})
+    assert code == 0, output

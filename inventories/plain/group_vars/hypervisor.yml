@@ -1,0 +1,11 @@
+---
+opennebula_node_version: "{{ cloud_version }}"
+opennebula_node_repository: "{{ cloud_repository }}"
+precheck_virtualization: true
+
+base_firewall_bridges: true
+base_firewall_guest_bridges: [onebr*]
+base_firewall_guest_ports: [one-*]
+cloud_hypervisor_ports:
+  - {name: live migration, ports: [49152-49215], sources: ["{{ cloud_subnet }}"]}
+  - {name: consoles, ports: [5900-32767], sources: ["{{ cloud_frontend_address }}"]}

@@ -1,0 +1,72 @@
+"""The plain inventories and the roles' example playbooks agree with the roles."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
+
+from b2ct.collection.roles import arguments
+from b2ct.inventory import Secret, inventory
+from b2ct.load import VaultOptions, load_site
+from b2ct.remote.fleet import Login, plain_fleet
+from tests.contract.test_roles import tasks
+from tests.plain import ROLES, ROOT, example, specification
+
+DECLARED = frozenset().union(*arguments().values())
+
+
+def plain_variables(folder: Path, host: str) -> dict:
+    (target,) = plain_fleet(folder / "hosts.ini", [host], VaultOptions(), Login()).targets
+    return dict(target.variables)
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_each_role_has_a_valid_example_playbook(role: str) -> None:
+    play = example(role)
+    options = specification(role)["options"]
+    variables = play.get("vars", {})
+    assert play["roles"] == [f"b2ct.cloud.{role}"]
+    assert set(variables) <= set(options)
+    literals = {name: value for name, value in variables.items() if str(value)[:2] != "{{"}
+    assert ArgumentSpecValidator(options).validate(literals).error_messages == []
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_a_message_about_site_yml_also_names_a_variable_or_role(role: str) -> None:
+    for place, task in tasks(role):
+        for module in ("assert", "fail", "debug"):
+            given = task.get(f"ansible.builtin.{module}", {})
+            message = str(given.get("fail_msg") or given.get("msg"))
+            printed = re.sub(r"\{\{ [\w.]+ \}\}", "", message)
+            if re.search(r"(site|vault)\.yml", printed):
+                assert DECLARED & set(re.findall(r"\w+", printed)) or "the role " in printed, place
+
+
+def test_the_shipped_inventory_sets_only_declared_variables() -> None:
+    files = ROOT.glob("inventories/plain/group_vars/**/*.yml")
+    names = {name for file in files for name in re.findall(r"(?m)^(\w+):", file.read_text())}
+    assert {name.partition("_")[0] for name in names - DECLARED} == {"cloud"}
+
+
+def test_the_shipped_inventory_restricts_the_same_attributes_as_a_site() -> None:
+    site = inventory(load_site(ROOT / "extensions/molecule/plain/inventory"))
+    settings = site.host_variables["control1"]["opennebula_frontend_settings"]
+    restricted = {name: value for name, value in settings.items() if "RESTRICTED" in name}
+    shipped = plain_variables(ROOT / "inventories/plain", "control1")
+    assert shipped["opennebula_frontend_settings"] == restricted
+
+
+@pytest.mark.parametrize(("name", "host"), [("ha2", "control2"), ("san3", "node1")])
+def test_the_plain_inventories_of_the_lab_match_their_sites(name: str, host: str) -> None:
+    site = inventory(load_site(ROOT / "tests/lab/sites" / name))
+    variables = plain_variables(ROOT / "tests/lab/plain" / name, host)
+    expected = {
+        key: value
+        for key, value in site.host_variables[host].items()
+        if re.match("(fence|drbd|pair|cluster|san)_", key) and not isinstance(value, Secret)
+    }
+    assert expected
+    assert {key: variables[key] for key in expected} == expected

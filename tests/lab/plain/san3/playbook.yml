@@ -1,0 +1,8 @@
+---
+- name: Share a LUN
+  hosts: all
+  become: true
+  gather_subset: [min]
+  roles:
+    - b2ct.cloud.cluster
+    - b2ct.cloud.san

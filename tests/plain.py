@@ -1,0 +1,88 @@
+"""What the tests of plain inventories share: role examples, and an Ansible without b2ct."""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+import subprocess
+import sys
+import venv
+from importlib.metadata import distribution
+from pathlib import Path
+
+import yaml
+from packaging.requirements import Requirement
+
+from b2ct.compat.old_names import Kind, renamed
+
+ROOT = Path(__file__).resolve().parents[1]
+ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(renamed(Kind.ROLE)))
+HOW_TO = (ROOT / "docs/how-to/use-a-plain-inventory.md").read_text()
+INSTALL, PASSWORD, DEPLOY, START_VM, VERIFY, ROLE_DOC = re.findall(r"(?s)```sh\n(.*?)```", HOW_TO)
+
+
+@functools.cache
+def specification(role: str) -> dict:
+    text = (ROOT / "roles" / role / "meta/argument_specs.yml").read_text()
+    return yaml.load(text, yaml.CSafeLoader)["argument_specs"]["main"]
+
+
+def example(role: str) -> dict:
+    (play,) = yaml.safe_load(specification(role)["examples"])
+    return play
+
+
+def _link_package(name: str, site_packages: Path) -> None:
+    package = distribution(name)
+    for top in {file.parts[0] for file in package.files} - {"..", "__pycache__"}:
+        if not (site_packages / top).exists():
+            (site_packages / top).symlink_to(package.locate_file(top))
+    for requirement in map(Requirement, package.requires or ()):
+        if not requirement.marker or requirement.marker.evaluate({"extra": ""}):
+            _link_package(requirement.name, site_packages)
+
+
+class Workstation:
+    """A home directory with ansible-core, its dependencies, and the built collection."""
+
+    def __init__(self, home: Path) -> None:
+        self.home = home
+        self.programs = home / "venv/bin"
+        if not (home / "mycloud").exists():
+            self._install_ansible()
+            subprocess.run([sys.executable, ROOT / "tools/collection", home], check=True)
+            self.run(INSTALL)
+
+    def _install_ansible(self) -> None:
+        venv.create(self.programs.parent, symlinks=True)
+        _link_package("ansible-core", next(self.home.glob("venv/lib/*/site-packages")))
+        for name in ("ansible-doc", "ansible-galaxy", "ansible-playbook", "ansible-vault"):
+            script = Path(sys.executable).with_name(name).read_text().partition("\n")[2]
+            (self.programs / name).write_text(f"#!{self.programs}/python\n{script}")
+            (self.programs / name).chmod(0o755)
+
+    def attempt(self, script: str) -> subprocess.CompletedProcess[str]:
+        environment = {
+            "HOME": str(self.home),
+            "PATH": f"{self.programs}:{os.environ['PATH']}",
+            "LC_ALL": "C.UTF-8",
+            "ANSIBLE_CONFIG": str(ROOT / "extensions/molecule/ansible.cfg"),
+            "ANSIBLE_REMOTE_USER": os.environ["ANSIBLE_REMOTE_USER"],
+            "ANSIBLE_PRIVATE_KEY_FILE": os.environ["ANSIBLE_PRIVATE_KEY_FILE"],
+        }
+        return subprocess.run(
+            ["sh", "-ec", script],
+            cwd=self.home,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+
+    def run(self, script: str) -> str:
+        done = self.attempt(script)
+        assert done.returncode == 0, done.stdout[-8000:]
+        return done.stdout
