@@ -1,4 +1,7 @@
 ---
+- name: Require a session
+  ansible.builtin.import_playbook: ../shared/session.yml
+
 - name: Prepare as for the first tutorial
   ansible.builtin.import_playbook: ../first_cloud/prepare.yml
 

@@ -1,12 +1,13 @@
 ---
-# With --limit the facts of the other machines are not gathered yet.
+# With --limit the facts of the other machines are not gathered yet. Without site.yml, the facts also tell the FQDN,
+# which the role base may just have changed.
 - name: Gather the machines' host keys
   b2ct.cloud.peer:
-    gather_subset: ["!all", "!min", ssh_pub_keys]
+    gather_subset: "{{ ['!all', '!min', 'ssh_pub_keys'] + ([] if hostvars[item].b2ct_fqdn | default('') else ['platform']) }}"
   delegate_to: "{{ item }}"
   delegate_facts: true
   loop: "{{ __known_hosts_new }}"
-  when: hostvars[item].ansible_facts.ssh_host_key_ed25519_public is not defined
+  when: hostvars[item].ansible_facts.ssh_host_key_ed25519_public is not defined or not hostvars[item].b2ct_fqdn | default('')
   register: __known_hosts_asked
 
 # A machine that does not answer gets none in place of its lines.
@@ -16,7 +17,8 @@
       {%- set made = dict(__known_hosts_found) -%}
       {%- for asked in __known_hosts_asked.results -%}
       {%- set peer, lines = hostvars[asked.item], [] -%}
-      {%- set names = [asked.item, peer.b2ct_fqdn | default(''), peer.ansible_host | default('')] | select | unique | join(',') -%}
+      {%- set fqdn = peer.b2ct_fqdn | default('') or peer.ansible_facts.fqdn | default('') | regex_search('^(?!localhost)[A-Za-z0-9.-]+$') -%}
+      {%- set names = [asked.item, fqdn, peer.ansible_host | default('')] | select | unique | join(',') -%}
       {%- for short, long in __known_hosts_types.items() if peer.ansible_facts['ssh_host_key_' ~ short ~ '_public'] | default('') -%}
       {%- set key = 'ssh_host_key_' ~ short ~ '_public' -%}
       {%- set _ = lines.append([names, peer.ansible_facts[key ~ '_keytype'] | default(long), peer.ansible_facts[key]] | join(' ')) -%}

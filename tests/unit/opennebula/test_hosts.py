@@ -24,7 +24,8 @@ def played(
     folder: Path, hosts: dict[str, Any], role: dict[str, Any], *before: str, on: str = "front"
 ) -> str:
     """Run a role on ``front`` alone, or on other hosts; return Ansible's output."""
-    (folder / "hosts.yml").write_text(yaml.safe_dump({"all": {"hosts": {"front": HERE, **hosts}}}))
+    group = {"hosts": {"front": HERE, **hosts}, "vars": {"b2ct_fqdn": "{{ inventory_hostname }}"}}
+    (folder / "hosts.yml").write_text(yaml.safe_dump({"all": group}))
     play = {"hosts": on, "gather_facts": False, "roles": [role]}
     (folder / "play.yml").write_text(yaml.safe_dump([play]))
     done = subprocess.run(

@@ -74,6 +74,7 @@ def test_the_inventory_deploys_without_missing_groups(workstation: Workstation) 
 
 def test_oneadmin_logs_in_to_the_kvm_host() -> None:
     assert oneadmin("ssh -o StrictHostKeyChecking=yes node1 hostname").strip() == "node1"
+    on("node1", "ssh-keygen -F control1.cloud.example.org -f /etc/ssh/ssh_known_hosts")
 
 
 def test_squid_serves_a_client_and_takes_a_size_with_a_unit() -> None:
