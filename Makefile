@@ -231,6 +231,16 @@ docs-serve: docs ## Build the handbook, and serve it at http://127.0.0.1:8000
 collection: setup $(DOCS_STAMP) ## Build the Ansible collection for Galaxy
 	$(BIN)/python tools/collection
 
+SANITY_VENV := build/venv-sanity
+$(SANITY_VENV)/.b2ct-stamp: tools/pip-sanity.txt
+	$(PYTHON) -m venv --clear $(SANITY_VENV)
+	$(SANITY_VENV)/bin/pip --quiet --disable-pip-version-check install --no-deps --require-hashes -r $<
+	@touch $@
+
+.PHONY: sanity
+sanity: setup $(DOCS_STAMP) $(SANITY_VENV)/.b2ct-stamp ## Check the built collection with ansible-test sanity and galaxy-importer
+	tools/sanity $(SANITY_VENV)
+
 format: setup ## Format the source code
 	$(BIN)/ruff format . && $(BIN)/ruff check --fix .
 

@@ -18,6 +18,7 @@ manifest:
     - include CHANGELOG.md LICENSE README.md meta/runtime.yml meta/*.json playbooks/*.yml
     - include inventories/plain/hosts.ini inventories/plain/cloud.yml
     - recursive-include inventories/plain/group_vars all.yml cache.yml frontend.yml hypervisor.yml objects.yml
+    - include tests/sanity/ignore-*.txt
     - recursive-include plugins *.py
     - recursive-include roles *
     - global-exclude *.py[co] *~ *.sw? *.img *.iso

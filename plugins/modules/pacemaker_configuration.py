@@ -273,8 +273,9 @@ def main() -> None:
     )
     cluster = Cluster(module)
     described = ("properties", "resource_defaults", "absent", *lists)
-    requested = with_secrets({name: module.params[name] for name in described},
-                          module.params["secrets"])  # fmt: skip
+    requested = with_secrets(
+        {name: module.params[name] for name in described}, module.params["secrets"]
+    )
     known = cluster.configuration()
     before = known or _EMPTY
     try:

@@ -294,6 +294,7 @@ def hidden(root: Path = Path("/proc")) -> list[str]:
     names = set()
     for folder in root.iterdir():
         if folder.name.isdigit():
+            name = f"process {folder.name}"
             try:
                 name = (folder / "comm").read_text(encoding="utf-8", errors="replace").strip()
                 for descriptor in (folder / "fd").iterdir():

@@ -73,7 +73,7 @@ def test_the_collection_holds_what_ansible_needs_only(
     (archive,) = tmp_path.glob("*.tar.gz")
     with tarfile.open(archive) as tar:
         packed = {member.name for member in tar if member.isfile()}
-    needed = ("playbooks/", "plugins/", "roles/", "inventories/plain/")
+    needed = ("playbooks/", "plugins/", "roles/", "inventories/plain/", "tests/sanity/")
     wanted = {name for name in tracked if name.startswith(needed)}
     wanted |= {"CHANGELOG.md", "LICENSE", "README.md"}
     wanted |= {"meta/runtime.yml", "meta/opennebula_lines.json"}
