@@ -76,4 +76,4 @@ def test_each_exception_from_the_sanity_tests_has_a_reason() -> None:
     lock = (ROOT / "tools/pip-sanity.txt").read_text()
     (version,) = re.findall(r"(?m)^ansible-core==(\d+\.\d+)", lock)
     for line in (ROOT / f"tests/sanity/ignore-{version}.txt").read_text().splitlines():
-        assert re.fullmatch(r"\S+ [\w.:-]+ # \S.+", line)
+        assert re.fullmatch(r"\S+ [\w.:!-]+ # \S.+", line)

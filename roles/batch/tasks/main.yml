@@ -2,10 +2,8 @@
 - name: Check the requirements
   ansible.builtin.import_tasks: validate.yml
 
-- name: Install Slurm
-  b2ct.cloud.package:
-    name: "{{ __batch_packages + (__batch_accounting_packages if batch_shares else []) }}"
-  register: __batch_installed
+- name: Install the packages
+  ansible.builtin.import_tasks: install.yml
 
 - name: Set up the accounts of the users
   ansible.builtin.include_tasks: users.yml

@@ -1,10 +1,18 @@
 ---
-- name: List the disabled repositories
-  ansible.builtin.command:
-    argv: [dnf, -q, repolist, --disabled]
-  register: __dnf_repositories_disabled
-  changed_when: false  # it only asks
-  check_mode: false
+- name: Ask dnf
+  block:
+    - name: List the disabled repositories
+      ansible.builtin.command:
+        argv: [dnf, -q, repolist, --disabled]
+      register: __dnf_repositories_disabled
+      changed_when: false  # it only asks
+      check_mode: false
+  rescue:
+    - name: Refuse a host without a working dnf
+      ansible.builtin.fail:
+        msg: >-
+          This role needs the package dnf of Enterprise Linux, but dnf repolist fails:
+          {{ __dnf_repositories_disabled.stderr | default('') or __dnf_repositories_disabled.msg }}
 
 - name: Enable the needed repositories
   when: __dnf_repositories_needed | length > 0

@@ -17,7 +17,7 @@ WITHOUT_VARIABLES = {
     "ceph_client": "ceph_client_monitors",
     "cluster": "cluster_members",
     "companion": "companion_name",
-    "dnf_repositories": "dnf",
+    "dnf_repositories": "package dnf",
     "drbd": "drbd_nodes",
     "ec2": "package opennebula",
     "identity": "package opennebula",
