@@ -81,6 +81,8 @@ def test_commands_in_pages_and_messages_need_no_checkout() -> None:
         for file, text in texts.items()
         for pattern, instead in NOT_EVERYWHERE.items()
         if (found := re.search(pattern, text))
+        # That page's readers have Ansible, and may not have b2ct.
+        if (file.name, instead) != ("use-a-plain-inventory.md", "b2ct vault")
     ] == []
     call = r"ansible-playbook\b[^`\n]* b2ct\.cloud\.(\w+)"
     named = {name for text in texts.values() for name in re.findall(call, text)}
