@@ -86,6 +86,7 @@ jobs:
           - opennebula
           - opennebula_classic
           - opennebula_cloud
+          - plain
           - precheck
           - released
           - rocci
