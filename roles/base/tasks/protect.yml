@@ -5,7 +5,7 @@
     groups: "{{ __base_groups if __base_of_site else omit }}"
     nat: "{{ 'vm_network' in __base_groups if __base_of_site else omit }}"
     drbd_nodes: "{{ drbd_nodes | default(omit, true) }}"
-    pair_units: "{{ pair_heartbeat_units | default(pair_pacemaker_units) | default(omit) }}"
+    pair_units: "{{ __base_pair_units if __base_knows_pair_units else omit }}"
     pair_links: "{{ pair_heartbeat_links | default(omit, true) }}"
   register: __base_deployed
   failed_when: false  # with any_errors_fatal here, an unreachable node would end the run, too

@@ -6,7 +6,7 @@
     groups: "{{ __base_groups if __base_of_site else omit }}"
     batch_users: "{{ batch_users | default([]) if __base_of_site else omit }}"
     gateway: "{{ vm_network_gateway | default('') | length > 0 }}"
-    pair_units: "{{ pair_heartbeat_units | default(pair_pacemaker_units) | default(omit) }}"
+    pair_units: "{{ __base_pair_units if __base_knows_pair_units else omit }}"
   register: __base_withdrawn
   tags: [risk_restart]
 

@@ -26,3 +26,6 @@ __base_fstab: /etc/fstab
 __base_of_site: "{{ b2ct_site | default('') | length > 0 }}"
 # Not the node's own list of them: the whole role would run again after any change of that.
 __base_groups: "{{ groups | dict2items | selectattr('value', 'contains', inventory_hostname) | map(attribute='key') | list }}"
+# An empty list may be only the default of another role in the play.
+__base_pair_units: "{{ pair_heartbeat_units | default([]) or pair_pacemaker_units | default([]) }}"
+__base_knows_pair_units: "{{ __base_pair_units | length > 0 or (__base_of_site and 'ha' in __base_groups) }}"

@@ -82,6 +82,24 @@ def test_a_refusal_ends_the_run_on_all_nodes(site, role, hosts, setting, value):
     assert "WENT ON" not in output
 
 
+def test_the_default_of_the_other_engine_takes_no_service_out_of_a_pair(site):
+    deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
+    unused_role = guard("pair_heartbeat", "control1")["tasks"][0] | {"when": False}
+    assert "WENT ON" in play(deployed, guard("base", "control1", unused_role), limit="control1")
+
+
+def test_base_keeps_the_units_that_only_the_role_of_the_pair_is_given(site):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    front = deployed.node("control1")
+    resources = front.read("etc/ha.d/haresources")
+    # What base sees with an admin's own inventory: the default of pair_heartbeat.
+    variables = {"b2ct_site": "", "pair_heartbeat_units": []}
+    withdraw = {"import_role": {"name": "b2ct.cloud.base", "tasks_from": "withdraw.yml"}}
+    base = guard("base", "control1", withdraw) | {"vars": variables}
+    assert "WENT ON" in play(deployed, base, limit="control1")
+    assert front.read("etc/ha.d/haresources") == resources
+
+
 def test_the_firewall_of_a_pair_is_not_written_for_another_node(site):
     deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
     deployed.rename("control2", "control3")
