@@ -103,12 +103,16 @@ from xml.etree.ElementTree import Element
 
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import OneError
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import read_machines
-from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import LVM
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
+    IMAGES_AS_FILES,
+    LVM,
+)
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula import template as texts
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.clustered import Clustered
 from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.datastore_changes import (
     TYPES,
+    can_use_images,
     guarded_changes,
     has_disk_from,
     strandings,
@@ -171,7 +175,8 @@ class Datastore(Clustered):
                 requested.pop(key, None)
         # oned keeps the disk type of the old driver, and QEMU opens no volume as a file.
         was_lvm = text_of(element, "TM_MAD") in LVM
-        if "TM_MAD" in requested and (requested["TM_MAD"] in LVM) != was_lvm:
+        driver = requested.get("TM_MAD")
+        if driver in (*IMAGES_AS_FILES, *LVM) and (driver in LVM) != was_lvm:
             requested.setdefault("DISK_TYPE", "FILE" if was_lvm else "BLOCK")
         # The default replaces nothing, and oned refuses it for a datastore with images.
         settled = element.find("IMAGES/ID") is not None or "NFS_AUTO_OPTS" in self.template(element)
@@ -205,11 +210,13 @@ class Datastore(Clustered):
         if self.params["update_tm_mad"] == "on_create":
             return True
         if self._used:
+            remedy = f"To consent, set tm_mad: {wanted} for it"
+            if element.find("IMAGES/ID") is not None and not can_use_images(wanted, element):
+                remedy = f"Its images cannot follow: set tm_mad: {present} for it, and add another"
             self.directory.warn(
                 f"{self.label} keeps the driver {present} instead of {wanted}, because there are"
-                f" images or VMs in {', '.join(self._used)}. To consent, set tm_mad: {wanted} for"
-                " it; first see docs/explanation/shared-storage.md, Change a datastore that is in"
-                " use"
+                f" images or VMs in {', '.join(self._used)}. {remedy}; first see"
+                " docs/explanation/shared-storage.md, Change a datastore that is in use"
             )
         return bool(self._used)
 

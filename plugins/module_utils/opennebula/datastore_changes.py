@@ -35,6 +35,7 @@ LOCATIONS = {
 }
 #: With images, oned refuses any other text for it, even NO for none. Each VM disk has a copy.
 _THIN = "LVM_THIN_ENABLE"
+_BLOCK = 2
 _SERVERS = ("NFS_AUTO_HOST", "ISCSI_HOST", "RSYNC_HOST", "RESTIC_SFTP_SERVER")
 _ANY_CASE = ("TYPE", "NFS_AUTO_ENABLE", "RESTIC_BACKEND")
 
@@ -115,6 +116,17 @@ def _as_stored(key: str, value: object) -> str:
     return text.upper() if key in _ANY_CASE else text
 
 
+def can_use_images(driver: str, store: Element) -> bool:
+    """Return whether another transfer driver can use the images of a datastore."""
+    present = text_of(store, "TM_MAD")
+    if present not in IMAGES_AS_FILES or driver not in IMAGES_AS_FILES:
+        return False
+    if (present in LVM) == (driver in LVM):
+        return True
+    # Each image has a copy of the disk type, which oned does not change with the driver.
+    return (number_of(store, "DISK_TYPE") == _BLOCK) == (driver in LVM)
+
+
 def strandings(
     store: Element, requested: Mapping[str, Any], vms: Sequence[Machine]
 ) -> list[Stranding]:
@@ -134,8 +146,7 @@ def strandings(
             # Each VM records its drivers. A change to the one that it runs with is a repair.
             stranded = [vm for vm in residents if system_driver(vm) != new]
             stranded += [vm for vm in with_disks if system_driver(vm) in (old, "")]
-            # Each image records whether a VM gets it as a file or as a block device.
-            if old in IMAGES_AS_FILES and new in IMAGES_AS_FILES and (old in LVM) == (new in LVM):
+            if can_use_images(new, store):
                 images = []
         if stranded or images:
             numbers = sorted({vm.number for vm in stranded})

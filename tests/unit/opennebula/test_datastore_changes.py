@@ -91,3 +91,23 @@ def test_the_disk_type_follows_the_driver(cloud, name, driver):
 def test_images_keep_their_disk_type_and_so_their_kind_of_driver(cloud):
     add_image(cloud)
     assert "would strand image 0" in cloud.fails("datastore", name="default", tm_mad="fs_lvm_ssh")
+
+
+def test_images_that_stayed_files_can_leave_lvm(cloud):
+    """Earlier releases changed only the driver of a built-in datastore."""
+    cloud.done("datastore", name="default", tm_mad="fs_lvm_ssh", template={"DISK_TYPE": "FILE"})
+    add_image(cloud)
+    assert cloud.done("datastore", name="default", tm_mad="local")["changed"]
+
+
+def test_block_images_change_only_between_lvm_drivers(cloud):
+    cloud.done("datastore", name="default", tm_mad="fs_lvm")
+    add_image(cloud)
+    assert "would strand image 0" in cloud.fails("datastore", name="default", tm_mad="local")
+    assert cloud.done("datastore", name="default", tm_mad="fs_lvm_ssh")["changed"]
+
+
+def test_another_block_driver_keeps_the_disk_type_of_lvm(cloud):
+    cloud.done("datastore", name="default", tm_mad="fs_lvm")
+    cloud.done("datastore", name="default", tm_mad="dev")
+    assert cloud.one("datastore", "default")["disk"] == 2

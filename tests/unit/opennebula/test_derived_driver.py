@@ -57,3 +57,11 @@ def test_an_explicit_driver_is_the_consent(cloud):
     cloud.done("datastore", name="default", tm_mad="qcow2")
     derive(cloud, "system")
     assert cloud.attributes("datastore", "system")["TM_MAD"] == "qcow2"
+
+
+def test_no_consent_is_suggested_that_would_be_refused(cloud):
+    add_image(cloud)
+    options = {"tm_mad": "fs_lvm_ssh", "update_tm_mad": "while_unused"}
+    (warning,) = cloud.done("datastore", name="default", **options)["warnings"]
+    assert "set tm_mad: local" in warning
+    assert cloud.done("datastore", name="default", tm_mad="local")["warnings"] == []
