@@ -158,3 +158,11 @@ def test_thin_volumes_get_a_warning(tmp_path):
 def test_lvm_that_copies_folders_is_refused_on_nfs(tmp_path):
     (problem,), _ = checked(san_site(tmp_path, THICK, nfs=NFS))
     assert "the driver 'fs_lvm_ssh' would delete the files of a VM" in problem
+
+
+def test_an_lvm_image_datastore_can_be_added_beside_one_that_keeps_its_files(tmp_path):
+    existing = "system: {tm_mad: fs_lvm_ssh}, default: {tm_mad: local}"
+    added = "raw: {ds_mad: fs, tm_mad: fs_lvm_ssh}"
+    file = san_site(tmp_path, THICK, f"datastores: {{{existing}, {added}}}")
+    assert checked(file) == ([], [])
+    assert deployed(file)["raw"] == ("fs_lvm_ssh", {"DISK_TYPE": "BLOCK"})
