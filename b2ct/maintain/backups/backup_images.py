@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import PurePosixPath
 from typing import Final
 
@@ -30,6 +31,25 @@ class ChangedError(B2ctError):
     """The archive has a file that is not whole. The next one leaves it out."""
 
 
+@dataclass(frozen=True)
+class _Guard:
+    """Paths that a VM may start to write to, which only oned can tell."""
+
+    owner: str
+    paths: list[str]
+    is_at_rest: Callable[[], bool]
+    reason: str
+
+
+def _guards(running: RunningSite, listed: Listing) -> Iterator[_Guard]:
+    """Yield each VM's disks that stay in place when it starts, then each image's volume."""
+    for vm in dict.fromkeys(listed.writers.values()):
+        paths = [path for path, writer in listed.writers.items() if writer is vm]
+        yield _Guard(str(vm), paths, partial(is_still_stored, running, vm), _STARTED)
+    for path, image in listed.resting.items():
+        yield _Guard(listed.owners[path], [path], partial(is_unchanged, running, image), _USED)
+
+
 @dataclass
 class Images:
     """Makes the archive; what it cannot read comes from that of the backup ``before``."""
@@ -50,8 +70,8 @@ class Images:
         """Iterate over the bytes of the archive."""
         self.held, unfit = {}, listed.unfit | self._spoiled
         wanted = [path for path in listed.owners if path not in unfit]
-        yield from self._guarded(listed, unfit)
-        yield from self._image_volumes(listed, unfit)
+        for guard in _guards(self.running, listed):
+            yield from self._guarded(guard, unfit)
         guarded = {*listed.writers, *listed.resting}
         if others := [path for path in wanted if path not in guarded]:
             yield from self._fresh(others, unfit)
@@ -70,33 +90,18 @@ class Images:
             for path, who in lost.items()
         ] + listed.elsewhere
 
-    def _guarded(self, listed: Listing, unfit: dict[str, str]) -> Iterator[bytes]:
-        """Read the disks that stay in place when their VM starts, one VM at a time."""
-        for vm in dict.fromkeys(listed.writers.values()):
-            paths = [path for path, writer in listed.writers.items() if writer is vm]
-            paths = [path for path in paths if path not in unfit]
-            if not paths:
-                continue
-            if not is_still_stored(self.running, vm):
-                unfit |= dict.fromkeys(paths, _STARTED)
-                continue
-            yield from self._fresh(paths, unfit)
-            if not is_still_stored(self.running, vm):
-                self._spoiled |= dict.fromkeys(paths, _STARTED)
-                raise ChangedError(f"{vm} was started while its disks were read")
-
-    def _image_volumes(self, listed: Listing, unfit: dict[str, str]) -> Iterator[bytes]:
-        """Ask oned about each before and after reading it. Unlike a file, it has no mtime."""
-        for path, image in listed.resting.items():
-            if path in unfit:
-                continue
-            if not is_unchanged(self.running, image):
-                unfit[path] = _USED
-                continue
-            yield from self._fresh([path], unfit)
-            if not is_unchanged(self.running, image):
-                self._spoiled[path] = _USED
-                raise ChangedError(f"a VM used {listed.owners[path]} while it was read")
+    def _guarded(self, guard: _Guard, unfit: dict[str, str]) -> Iterator[bytes]:
+        """Ask oned before and after reading the paths."""
+        paths = [path for path in guard.paths if path not in unfit]
+        if not paths:
+            return
+        if not guard.is_at_rest():
+            unfit |= dict.fromkeys(paths, guard.reason)
+            return
+        yield from self._fresh(paths, unfit)
+        if not guard.is_at_rest():
+            self._spoiled |= dict.fromkeys(paths, guard.reason)
+            raise ChangedError(f"{guard.owner} is not saved: {guard.reason}")
 
     def _fresh(self, paths: list[str], unfit: dict[str, str]) -> Iterator[bytes]:
         wanted = set(paths)
