@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import struct
 from collections.abc import Mapping
 from typing import Any
@@ -61,7 +62,7 @@ def limit(value: Any, where: str) -> str:  # noqa: ANN401 - YAML data
         number = float(text)
     except ValueError:
         number = -1.0
-    if number < 0 or isinstance(value, bool):
+    if not 0 <= number < math.inf or isinstance(value, bool):
         raise OneError(
             f"{where} {value!r} is not a valid limit", "write a number, unlimited or default"
         )

@@ -93,6 +93,13 @@ def test_bad_entries_neither_stop_nor_hide_the_others(cloud: Cloud) -> None:
     assert "hidden-" not in str(answer)
 
 
+@pytest.mark.parametrize("limit", ["inf", "nan"])
+def test_a_limit_that_is_no_finite_number_stops_no_other_quota(cloud: Cloud, limit: str) -> None:
+    quotas = [{"all_users": True, "vm": {"VMS": limit}}, {"group": "users", "vm": {"VMS": 3}}]
+    assert "write a number, unlimited or default" in cloud.fails("quota", entries=quotas)
+    assert cloud.one("group", "users")["quotas"]["VM"][""]["VMS"] == "3"
+
+
 @pytest.mark.parametrize("wrong", [{"name": "ada"}, {"colour": "red"}, {"auth_file": "/missing"}])
 def test_a_refused_task_shows_no_password(cloud: Cloud, wrong: dict[str, str]) -> None:
     answer = cloud.run("user", entries=entries("user", 1), **wrong)
