@@ -15,6 +15,7 @@ from b2ct.documents.leaves import leaves
 from b2ct.errors import B2ctError
 from b2ct.model import Site
 from b2ct.remote.fleet import Fleet, Target
+from b2ct.text import debug
 from b2ct.verify.areas import BUILTIN_CHECKS, Area
 
 _FILE_NAMES: Final = ("hosts.ini", "hosts.yml", "hosts.yaml", "hosts")
@@ -108,4 +109,5 @@ def _prepared(target: Target, groups: dict[str, tuple[str, ...]]) -> Target:
     # Here a secret need not come from a variable named vault_*.
     values = [value for name, value in variables.items() if _SECRET_NAME.search(name)]
     secrets = [leaf for leaf in leaves(values) if leaf and isinstance(leaf, str)]
+    debug.hide(secrets)
     return replace(target, variables=variables, secrets=(*target.secrets, *secrets))

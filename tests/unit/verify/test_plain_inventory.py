@@ -10,6 +10,7 @@ import pytest
 
 from b2ct.load import VaultOptions
 from b2ct.remote.fleet import Login, plain_fleet
+from b2ct.text import debug
 from b2ct.verify import find_areas, plain
 
 INVENTORIES = {
@@ -66,6 +67,15 @@ def test_optional_roles_are_checked_if_a_variable_is_set(tmp_path: Path) -> None
     areas = [area for area in find_areas(tmp_path, ()) if area.concerns(target.groups)]
     used = {area.name for area in areas if plain.is_used(area, target)}
     assert used == {"own", "squid", "system", "tls"}
+
+
+def test_the_debug_log_hides_a_password_that_is_not_named_vault(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with debug.enabled():
+        plain.prepared(plain_fleet(write(tmp_path, "hosts.ini"), (), VaultOptions(), Login()))
+        debug.log("ssh", "proxy1", "mariadb -pnot-for-the-report", 1, "done")
+    assert "mariadb -p[secret]" in capsys.readouterr().err
 
 
 @pytest.mark.slow
