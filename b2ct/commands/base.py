@@ -243,7 +243,7 @@ def add_command(
         click.echo(json.dumps(_record_data(record), indent=2))
     else:
         _report(record, "verified")
-        if entry and record.vendor_name != entry.file and "*" not in entry.file:
+        if entry and not sha256 and record.vendor_name != entry.file and "*" not in entry.file:
             click.echo(f"  note: the distribution calls it {record.vendor_name}, not {entry.file}")
 
 
