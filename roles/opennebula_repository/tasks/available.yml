@@ -1,7 +1,12 @@
 ---
 - name: Look for OpenNebula's packages
   ansible.builtin.command:
-    argv: "{{ (['apt-cache', 'show'] if ansible_facts['pkg_mgr'] == 'apt' else ['dnf', '-qy', 'info']) + ['opennebula-common'] }}"
+    argv:
+      - sh
+      - -c
+      # dnf fails if any repository is unreachable, even for an installed package.
+      - "{{ 'apt-cache show $0' if ansible_facts['pkg_mgr'] == 'apt' else 'rpm -q $0 || dnf -qy info $0' }}"
+      - opennebula-common
   register: __opennebula_repository_available
   changed_when: false
   failed_when: false

@@ -298,3 +298,15 @@ def test_nat_stays_while_vms_run_behind_it(site):
     ipv4 = {"subnet": "10.9.0.0/24", "gateway": "10.9.0.1", "vm_ranges": ["10.9.0.10-10.9.0.20"]}
     deployed.edit("networks.vms", {"purpose": "private", "nat": True, "ipv4": ipv4})
     assert "WENT ON" in play(deployed, guard("base", "all"))
+
+
+def test_installed_packages_of_opennebula_need_no_repository(site):
+    deployed = DeployedSite(site, pair_site())
+    for name, rpm in (("node1", "true"), ("node2", "false")):
+        add_program(deployed.node(name), "rpm", rpm)
+        add_program(deployed.node(name), "dnf", "false")  # as with any unreachable repository
+    role = {"name": "b2ct.cloud.opennebula_repository", "tasks_from": "available.yml"}
+    task = {"import_role": role, "vars": {"ansible_facts": {"pkg_mgr": "dnf"}}}
+    output = play(deployed, {"hosts": "hypervisor", "tasks": [task]}, limit="hypervisor")
+    assert re.findall(r"fatal: \[(\w+)", output) == ["node2"], output
+    assert "No repository has the package" in output
