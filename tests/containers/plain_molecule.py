@@ -17,6 +17,7 @@ from tests.containers.workstation import Workstation
 
 HOW_TO = ROOT / "docs/how-to"
 ENGINES = ("podman", "docker")
+SQUID = "molecule test -s squid"
 
 
 @pytest.fixture(scope="module")
@@ -83,7 +84,7 @@ def run_documented_scenario(workstation, command):
 
 
 def test_squid_runs_with_rootless_podman(workstation):
-    output = run_documented_scenario(workstation, "molecule test -s squid")
+    output = run_documented_scenario(workstation, SQUID)
     assert "Engine: rootless podman. Extra privileges: none." in output
 
 

@@ -40,15 +40,15 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(image_module.Client, "get_small_file", lambda *_: KEY)
 
 
-def build(release: ReleaseId) -> None:
-    """Put an image for the example site into the store; its files are short texts."""
+def build(release: ReleaseId, site: Path = EXAMPLE) -> None:
+    """Put an image for a site into the store; its files are short texts."""
     folder = images_folder() / release
     folder.mkdir(parents=True)
     for name in (SYSTEM, *STARTERS):
         (folder / name).write_text(f"{name} of {release}")
     manifest = Manifest(
         release=release.value,
-        recipe=digest(recipe(load_site(EXAMPLE), RELEASES[release])),
+        recipe=digest(recipe(load_site(site), RELEASES[release])),
         inputs="",
         date="2026-01-02T00:00:00Z",
         size=1,

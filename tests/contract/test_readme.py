@@ -1,0 +1,45 @@
+"""The commands in the README's table "Try it" are commands that tests run."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from b2ct.cli import main
+from b2ct.model import ReleaseId
+from iso_builder.keyinspect import read_key_folder
+from tests import plain
+from tests.containers import plain_molecule
+from tests.unit.media.test_image_key import build, store  # noqa: F401 - a fixture
+from tests.unit.site_texts import SSH_KEY
+
+
+def commands(purpose: str) -> list[str]:
+    (row,) = re.findall(rf"(?m)^\| {purpose} .*", (plain.ROOT / "README.md").read_text())
+    return [code for code in re.findall(r"`(.*?)`", row) if " " in code]
+
+
+def test_a_new_site_gives_a_usb_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    new, usb_image = (line.split()[1:] for line in commands("build USB installers"))
+    # What a user answers in a terminal, where debian-13 is the suggestion.
+    answers = ["--release=debian-13", "--domain=example.org", "--admin=ada", "--dns=192.0.2.53"]
+    result = CliRunner().invoke(main, [*new, *answers, "--ssh-key", SSH_KEY])
+    assert result.exit_code == 0, result.output
+    build(ReleaseId.DEBIAN_13, tmp_path / "inventories/torino")
+    result = CliRunner().invoke(main, usb_image)
+    assert result.exit_code == 0, result.output
+    assert "/b2ct/debian-13/system.squashfs" in read_key_folder(tmp_path / "torino.img", "/b2ct")
+
+
+def test_the_scenario_plain_runs_the_playbook_command() -> None:
+    assert commands("run playbooks") == plain.DEPLOY.splitlines()
+
+
+def test_the_molecule_commands_are_those_of_the_tests() -> None:
+    setup, scenario = commands("check roles")
+    assert f" {setup}\n" in (plain.ROOT / ".github/workflows/test.yml").read_text()
+    assert scenario == plain_molecule.SQUID
