@@ -36,3 +36,7 @@ class CarryData(BuildHookInterface):  # type: ignore[type-arg]  # its parameters
                 subprocess.run(argv, check=True)
             for page in sorted(Path(build, "man").glob("*.1")):
                 build_data["shared_data"][str(page)] = f"share/man/man1/{page.name}"
+            # Messages and --help refer to these pages.
+            for page in sorted(Path(self.root, "docs").rglob("*.md")):
+                name = page.relative_to(self.root)
+                build_data["shared_data"][str(page)] = f"share/doc/b2ct/{name}"

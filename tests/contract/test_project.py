@@ -131,6 +131,8 @@ def test_wheel_works_from_any_folder(tmp_path: Path) -> None:
     assert "b2ct/verify/checks/test_system.py" in names
     pages = {Path(name).name for name in names if "/data/share/man/man1/" in name}
     assert pages == {"b2ct.1", *(f"b2ct-{command}.1" for command in COMMANDS)}
+    handbook = {name.partition("/data/share/doc/b2ct/")[2] for name in names}
+    assert handbook >= {str(page.relative_to(ROOT)) for page in ROOT.glob("docs/**/*.md")}
     assert not [name for name in names if name.startswith(("tests/", "benchmarks/"))]
     # The dependencies are those of the running environment; only b2ct itself is the wheel's.
     builder = venv.EnvBuilder(with_pip=False, system_site_packages=False)
