@@ -1,8 +1,13 @@
 ---
+- name: Require a repository to mount
+  ansible.builtin.assert:
+    that: cvmfs_client_repositories | length > 0
+    quiet: true
+    fail_msg: Set cvmfs_client_repositories to the repositories to mount, such as belle.cern.ch.
+
 - name: Refuse settings that the client cannot use
   ansible.builtin.assert:
     that:
-      - cvmfs_client_repositories | length > 0
       - cvmfs_client_repositories | reject('match', '^[a-z0-9][a-z0-9.-]*[.][a-z0-9-]+$') | length == 0
       - cvmfs_client_proxies | reject('match', '^http://[A-Za-z0-9.:\[\]-]+:[0-9]+$') | length == 0
       - cvmfs_client_quota >= 1073741824

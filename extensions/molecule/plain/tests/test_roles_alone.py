@@ -101,6 +101,11 @@ def test_squid_names_a_size_that_it_cannot_read(workstation: Workstation) -> Non
     assert "squid_memory must be a number" in message
 
 
+def test_cvmfs_client_names_its_empty_list(workstation: Workstation) -> None:
+    message = refusal(workstation, "cvmfs_client", {"cvmfs_client_repositories": []})
+    assert "Set cvmfs_client_repositories" in message
+
+
 @pytest.mark.parametrize("role", WORKING)
 def test_the_other_roles_work_alone(workstation: Workstation, role: str) -> None:
     code, output = play(workstation, role, {})
