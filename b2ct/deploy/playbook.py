@@ -16,7 +16,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import IO, Any, Final
@@ -191,6 +191,8 @@ def _argv(call: Call, secrets: Sequence[tuple[str, int]], become: int | None) ->
         argv += ["--become-password-file", f"/dev/fd/{become}"]
     if call.verbosity:
         argv.append("-" + "v" * call.verbosity)
+    if debug.is_enabled():
+        argv += ["--extra-vars", '{"__b2ct_debug_environment": {"B2CT_CALL_LOG": "1"}}']
     return [*argv, *call.extra]
 
 
@@ -291,9 +293,8 @@ class _Reader:
         clear = self._redact(line)
         if is_event:
             event = parse(clear)
-            if isinstance(event, Result) and event.status is not Status.SKIPPED:
-                task = f"{event.task.name} ({event.task.module})"
-                debug.log("task", event.host, task, event.seconds, event.status)
+            if isinstance(event, Result) and debug.is_enabled():
+                event = _logged(event)
             if event is not None:
                 self._on_event(event)
             return
@@ -301,6 +302,15 @@ class _Reader:
         self._log.flush()
         if clear.strip():
             self.last = [*self.last[-9:], clear]
+
+
+def _logged(result: Result) -> Result:
+    """Log a task for ``--debug``; return it without the warnings that only report API calls."""
+    warnings = [debug.log_oned_calls(result.host, warning) for warning in result.warnings]
+    if result.status is not Status.SKIPPED:
+        task = f"{result.task.name} ({result.task.module})"
+        debug.log("task", result.host, task, result.seconds, result.status)
+    return replace(result, warnings=tuple(filter(None, warnings)))
 
 
 def _end(process: subprocess.Popen[bytes]) -> None:

@@ -11,7 +11,6 @@ import contextlib
 import hashlib
 import json
 import os
-import re
 import select
 import shlex
 import subprocess
@@ -31,8 +30,6 @@ from b2ct.text import debug
 _SSH_FAILED = 255
 #: The longest folder for sockets: a socket's path has at most 107 characters, with all names.
 _LONGEST_PLACE: Final = 55
-#: What :mod:`b2ct.node.client` writes to standard error.
-_ONED_CALL: Final = re.compile(r"b2ct-call (\S+) (\d+\.\d+) (\w+)\n")
 
 
 @dataclass(frozen=True)
@@ -92,7 +89,7 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
             )
         except subprocess.TimeoutExpired:
             raise self._too_slow(line) from None
-        errors = self._log_oned_calls(done.stderr.decode(errors="replace"))
+        errors = debug.log_oned_calls(self.hostname, done.stderr.decode(errors="replace"))
         if not self._connection.local and done.returncode == _SSH_FAILED:
             lines = errors.splitlines() or ["ssh gave no reason"]
             # What a jump host says about the node comes before ssh's last words.
@@ -104,12 +101,6 @@ class NodeBackend(BaseBackend):  # type: ignore[misc] # testinfra is untyped
         return self.result(
             done.returncode, line.encode(), done.stdout.decode(errors="replace"), errors
         )
-
-    def _log_oned_calls(self, errors: str) -> str:
-        """Log the API calls that a command has reported, and return its other error output."""
-        for method, seconds, outcome in _ONED_CALL.findall(errors):
-            debug.log("oned", self.hostname, method, float(seconds), outcome)
-        return _ONED_CALL.sub("", errors).strip()
 
     def _too_slow(self, line: str) -> TooSlowError:
         return TooSlowError(f"no answer within {self._timeout_s:.0f} s to: {line}")
@@ -266,7 +257,7 @@ class SessionBackend(NodeBackend):
             # The host does not answer, or has no Python: a call of its own works, or says why not.
             return super()._run(line, feed)
         code, output, errors = json.loads(answer)
-        return self.result(code, line.encode(), output, self._log_oned_calls(errors))
+        return self.result(code, line.encode(), output, debug.log_oned_calls(self.hostname, errors))
 
     def _ask(self, line: str) -> str:
         """Return the session's answer to a command; nothing when the session has ended."""

@@ -23,6 +23,8 @@ from b2ct.text.redact import HIDDEN, Redactor
 _END_LENGTH: Final = 150
 _URL_LOGIN: Final = re.compile(r"(?<=://)[^/\s]+(?=@)")
 _URL_QUERY: Final = re.compile(r"(://[^\s?]+\?)\S+")
+#: What :mod:`b2ct.node.client` reports. Ansible may have masked a part of it as a secret.
+_ONED_CALL: Final = re.compile(r"b2ct-call (\S+) (?:(\d+\.\d+)|\S+) (\S+).*\n?")
 
 
 class _Log:
@@ -88,6 +90,13 @@ def log(kind: str, place: str, what: str, seconds: float, outcome: str) -> None:
     with contextlib.suppress(OSError):  # a closed pipe must not interrupt the work
         _LOG.stream.write(f"debug: {seconds:.3f} s {printable(text, len(text))}\n")
         _LOG.stream.flush()
+
+
+def log_oned_calls(host: str, output: str) -> str:
+    """Log the API calls that a command or module has reported, and return its other output."""
+    for method, seconds, outcome in _ONED_CALL.findall(output):
+        log("oned", host, method, float(seconds or "nan"), outcome)
+    return _ONED_CALL.sub("", output).strip()
 
 
 @contextlib.contextmanager

@@ -44,9 +44,9 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node import serveradmin
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import (
     DEFAULT_AUTH_FILE,
     DEFAULT_ENDPOINT,
-    Client,
     OneError,
 )
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.engine import ModuleClient
 
 
 def main() -> None:
@@ -59,7 +59,7 @@ def main() -> None:
         supports_check_mode=True,
     )
     try:
-        oned = Client(module.params["endpoint"], module.params["auth_file"])
+        oned = ModuleClient(module.params["endpoint"], module.params["auth_file"])
         changed = bool(serveradmin.differences(oned))
         if changed and not module.check_mode:
             serveradmin.put_behind_guard(oned)

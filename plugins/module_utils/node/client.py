@@ -104,7 +104,10 @@ class Client:
             return answer
         finally:
             if os.environ.get("B2CT_CALL_LOG"):  # for b2ct --debug
-                sys.stderr.write(f"b2ct-call {method} {time.monotonic() - start:.3f} {outcome}\n")
+                self._log(f"b2ct-call {method} {time.monotonic() - start:.3f} {outcome}")
+
+    def _log(self, line: str) -> None:
+        sys.stderr.write(f"{line}\n")
 
     def _call(self, method: str, arguments: "tuple[Any, ...]") -> Any:  # noqa: ANN401 - as above
         try:

@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 from xml.etree.ElementTree import Element
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible.module_utils.common.warnings import warn
 from ansible_collections.b2ct.cloud.plugins.module_utils import no_log
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.client import (
     DEFAULT_AUTH_FILE,
@@ -338,9 +339,16 @@ class _Module(AnsibleModule):
         """Write nothing: Ansible would put the whole template, with its secrets, in the journal."""
 
 
+class ModuleClient(Client):
+    """Reports its calls to ``b2ct --debug`` as warnings, which ``no_log`` does not hide."""
+
+    def _log(self, line: str) -> None:
+        warn(f"{line} at {time.time()}")  # Ansible drops repeated warnings
+
+
 def connect(endpoint: str, auth_file: str, ca_file: str | None = None, timeout: int = 60) -> Client:
     """Return the client of a module, unless others can read its login on the way or in the file."""
-    client, address = Client(endpoint, auth_file, ca_file, timeout), urlsplit(endpoint)
+    client, address = ModuleClient(endpoint, auth_file, ca_file, timeout), urlsplit(endpoint)
     try:
         is_own = ipaddress.ip_address(address.hostname or "").is_loopback
     except ValueError:

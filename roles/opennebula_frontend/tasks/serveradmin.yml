@@ -1,6 +1,7 @@
 ---
 - name: Put serveradmin behind the guard; everybody logs in to the web interface again
   b2ct.cloud.opennebula_serveradmin:
+  environment: "{{ __b2ct_debug_environment | default({}) }}"
   register: __opennebula_frontend_serveradmin
   notify: "{{ __opennebula_frontend_listening | map(attribute='unit') | map('regex_replace', '^', 'Restart ') | list }}"
 

@@ -49,6 +49,7 @@
 
     - name: Manage OpenNebula's objects
       when: __opennebula_objects_login.stat.exists or not ansible_check_mode
+      environment: "{{ __b2ct_debug_environment | default({}) }}"
       module_defaults:
         group/b2ct.cloud.opennebula:
           endpoint: "{{ opennebula_objects_endpoint }}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import io
 import json
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -15,8 +16,10 @@ import pytest
 import yaml
 
 from b2ct.deploy import playbook
+from b2ct.deploy.events import Event
 from b2ct.deploy.plan import Planner
 from b2ct.deploy.run import Outcome
+from b2ct.text import debug
 from b2ct.text.redact import Redactor
 from tests.oned.faults import Fault
 from tests.unit.opennebula.cases import CASES, Case
@@ -145,7 +148,13 @@ def test_the_keys_of_hosts_are_documented(cloud: Cloud) -> None:
 
 
 def run_role(
-    cloud: Cloud, folder: Path, count: int, *, check: bool = False, without_password: str = ""
+    cloud: Cloud,
+    folder: Path,
+    count: int,
+    *,
+    check: bool = False,
+    without_password: str = "",
+    mitogen: bool = False,
 ) -> tuple[int, str, list[str]]:
     """Apply so many objects of each kind; return the exit code, the log and the plan's lines."""
     settings: dict[str, Any] = {f"{kind}s": entries(kind, count) for kind in KINDS}
@@ -160,9 +169,14 @@ def run_role(
     play = "- {hosts: control, gather_facts: false, roles: [b2ct.cloud.opennebula_objects]}"
     log = io.StringIO()
     planner = Planner(io.StringIO(), ("opennebula",))
-    ansible = playbook.Ansible(playbook.Call(inventory, check=check, verbosity=3, mitogen=False))
+    ansible = playbook.Ansible(playbook.Call(inventory, check=check, verbosity=3, mitogen=mitogen))
+
+    def on_event(event: Event) -> None:
+        assert "b2ct-call" not in str(event)
+        planner.event(event)
+
     try:
-        code = ansible.run(play, log, Redactor(()), planner.event).code
+        code = ansible.run(play, log, Redactor(()), on_event).code
     finally:
         ansible.close()
     assert "hidden-" not in log.getvalue()
@@ -202,3 +216,18 @@ def test_a_plan_has_one_change_for_each_object(cloud: Cloud, tmp_path: Path) -> 
     first, second = (change for change in changes if change.startswith("manage the templates"))
     assert "template 'n0'\n" in first and "+owner: n0" in first
     assert "template 'n1'\n" in second and "n0" not in second
+
+
+@pytest.mark.slow
+@pytest.mark.ansible_release
+@pytest.mark.parametrize("mitogen", [False, True])
+def test_debug_logs_each_call_of_the_modules_once(
+    cloud: Cloud, tmp_path: Path, capsys: pytest.CaptureFixture[str], mitogen: bool
+) -> None:
+    with debug.enabled():
+        code, log, _ = run_role(cloud, tmp_path, 2, mitogen=mitogen)
+    assert code == 0, log[-3000:]
+    printed = capsys.readouterr().err
+    logged = re.findall(r"(?m)^debug: \d+\.\d+ s oned control1: (\S+) -> ", printed)
+    assert Counter(logged) == Counter(method for method, _, _ in cloud.oned.calls)
+    assert "hidden-" not in printed
