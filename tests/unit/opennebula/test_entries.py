@@ -206,6 +206,9 @@ def test_the_role_names_a_bad_user_and_gives_the_others_their_quotas(
     assert "user 'n0' is new and has no password" in log
     assert "Record what was made, and enable" not in log
     assert cloud.one("user", "n1")["quotas"]["VM"][""]["VMS"] == "3"
+    # What the failed run has created is still withdrawn when the site drops it.
+    withdrawn = cloud.done("record", objects={}, moment="before")["changes"]
+    assert "disable user 'n1'" in withdrawn
 
 
 @pytest.mark.slow
