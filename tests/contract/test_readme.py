@@ -25,8 +25,8 @@ def commands(purpose: str) -> list[str]:
 def test_a_new_site_gives_a_usb_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     new, usb_image = (line.split()[1:] for line in commands("build USB installers"))
-    # What a user answers in a terminal, where debian-13 is the suggestion.
-    answers = ["--release=debian-13", "--domain=example.org", "--admin=ada", "--dns=192.0.2.53"]
+    # What a user answers in a terminal.
+    answers = ["--domain=example.org", "--admin=ada", "--dns=192.0.2.53"]
     result = CliRunner().invoke(main, [*new, *answers, "--ssh-key", SSH_KEY])
     assert result.exit_code == 0, result.output
     build(ReleaseId.DEBIAN_13, tmp_path / "inventories/torino")

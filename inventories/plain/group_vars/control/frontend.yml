@@ -5,6 +5,8 @@ opennebula_frontend_password: "{{ vault_oneadmin_password }}"
 opennebula_frontend_address: "{{ cloud_frontend_address }}"
 opennebula_frontend_url: https://{{ cloud_frontend_address }}
 opennebula_frontend_names: ["{{ inventory_hostname }}.{{ cloud_domain }}", "{{ cloud_frontend_address }}"]
+# A new front-end refuses to start an empty cloud if these hosts have VMs.
+opennebula_frontend_peers: "{{ (groups['control'] + groups['hypervisor']) | unique }}"
 
 tls_certificates:
   - {name: opennebula, hosts: "{{ opennebula_frontend_names }}", reload: [nginx.service]}
