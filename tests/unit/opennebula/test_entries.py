@@ -74,6 +74,15 @@ def test_pools_are_read_once_and_each_entry_costs_a_few_calls(cloud: Cloud) -> N
     assert len(cloud.oned.calls) == 1
 
 
+def as_callbacks_see(answer: dict[str, Any]) -> str:
+    """Since 2.22, the controller masks the secrets that a module has registered."""
+    try:
+        from ansible.module_utils.secrets import mask_secrets
+    except ImportError:
+        return str(answer)
+    return mask_secrets(str(answer))
+
+
 def test_bad_entries_neither_stop_nor_hide_the_others(cloud: Cloud) -> None:
     users = [
         {"name": "refused", "password": "hidden-1"},
@@ -93,7 +102,7 @@ def test_bad_entries_neither_stop_nor_hide_the_others(cloud: Cloud) -> None:
         *("entry 5 (nested)", "user 'homeless'"),
     ]
     assert cloud.attributes("user", "ada")["PIN"] == "hidden-8"
-    assert "hidden-" not in str(answer)
+    assert "hidden-" not in as_callbacks_see(answer)
 
 
 @pytest.mark.parametrize("limit", ["inf", "nan"])
