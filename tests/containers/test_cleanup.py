@@ -50,7 +50,8 @@ def test_plain_molecule_stops_where_it_needs_the_runner_and_removes_nothing(stor
     before = contents(store)
     assert len(before["volumes"]) == 2
     argv = ["env", "--unset=B2CT_SESSION", "molecule", "test", "--scenario-name=batch"]
-    done = store.run(argv, extra={"B2CT_ENGINE": "podman"}, capture_output=True)
+    # With colours, Molecule wraps the message inside a frame.
+    done = store.run(argv, extra={"B2CT_ENGINE": "podman", "NO_COLOR": "1"}, capture_output=True)
     assert contents(store) == before
     assert done.returncode != 0
     assert "make molecule SCENARIO=batch" in " ".join((done.stdout + done.stderr).split())
