@@ -30,8 +30,16 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 QUICK_SCENARIOS := base
 QUICK_BOOT := tests/boot/test_site_boot.py::test_key_of_the_example_site
 # Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
+# The contracts, the Galera guard and the tests of secrets stay regardless: coverage does not see what they check.
 CHOSEN_SLOW := tests/contract/test_ansible_lint.py tests/contract/test_targets.py tests/unit/test_galera_guard.py \
-	tests/unit/lab/test_ipv6.py $(patsubst %,tests/unit/test_%.py,secrets variable_files load_vault vault_command)
+	$(patsubst %,tests/unit/test_%.py,secrets variable_files load_vault vault_command vm_network_reach network_judges) \
+	tests/unit/lab/test_ipv6.py tests/unit/maintain/test_backup_thin.py tests/unit/verify/test_vms_at_risk.py \
+	tests/unit/operate/test_desktop_machines.py::test_there_and_back_and_there_again \
+	tests/unit/verify/test_virtual_networks.py::test_from_a_network_that_does_not_filter_to_one_that_does \
+	tests/unit/test_selinux.py::test_the_policy_allows_what_the_roles_set_up \
+	tests/unit/verify/test_vm.py::test_the_reports_show_the_steps \
+	tests/unit/precheck/test_precheck.py::test_all_problems_of_all_hosts_are_told_at_once \
+	tests/unit/verify/test_plain_inventory.py::test_checks_run_against_a_plain_inventory
 
 # The tests of the failover pair that are in `make lab-quick-test`.
 QUICK_PAIR := the_roles_make_a_pair the_active_node_s_plug_is_pulled_under_load the_checks_of_verify_hold
