@@ -237,8 +237,10 @@ def test_base_repairs_the_sources_of_a_node(node: Node, tmp_path: Path) -> None:
     for name, (_, _, stays) in cases.items():
         assert (tmp_path / name / "opennebula.repo").exists() == stays, name
     assert f"password={PASSWORD}\n" in (tmp_path / "cache/own.repo").read_text()
-    steps = [str(task) for task in yaml.safe_load((ROLES / "base/tasks/main.yml").read_text())]
-    assert "repositories.yml" in steps[2], "before anything calls apt or dnf"
+    tasks = yaml.safe_load((ROLES / "base/tasks/main.yml").read_text())
+    steps = [task.get("ansible.builtin.import_tasks") for task in tasks]
+    earlier = steps[: steps.index("repositories.yml")]
+    assert earlier == ["distribution.yml", "protect.yml", "access.yml"], "none calls apt or dnf"
 
 
 @pytest.mark.parametrize("url_type", ["metalink", "mirrorlist"])
