@@ -131,6 +131,11 @@ ANSIBLE_TESTS := -m pytest -q -n $(PYTEST_WORKERS) \
 check-oldest: setup-oldest ## Run the quick tests with the oldest ansible-core, in an environment of its own
 	$(QUICK_PYTHON) $(OLDEST_VENV)/bin/python $(ANSIBLE_TESTS)
 
+# A released target: it installs the oldest ansible-core into VENV.
+.PHONY: oldest-tests
+oldest-tests:
+	$(MAKE) OLDEST_VENV=$(VENV) check-oldest
+
 check-newest: setup-newest ## Run the quick tests with the newest ansible-core, in an environment of its own
 	$(QUICK_PYTHON) $(NEWEST_VENV)/bin/python $(ANSIBLE_TESTS)
 
