@@ -10,6 +10,7 @@ argument_specs:
       - name: Set up Corosync and Pacemaker with fencing
         hosts: node1:node2
         become: true
+        any_errors_fatal: true
         vars:
           cluster_name: cloud
           cluster_members:

@@ -11,6 +11,7 @@ argument_specs:
       - name: Share a LUN with clustered LVM and GFS2
         hosts: node1:node2
         become: true
+        any_errors_fatal: true
         vars:
           san_members: [node1, node2]
           san_cluster: cloud

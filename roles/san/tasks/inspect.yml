@@ -7,6 +7,7 @@
     erase: "{{ san_erase }}"
     mount: "{{ (san_driver == 'gfs2') | ternary(san_mount, '') }}"
   register: __san_seen
+  any_errors_fatal: true  # no other member may format a disk that one has refused
 
 - name: Refuse disks whose sizes differ between the hosts
   ansible.builtin.assert:

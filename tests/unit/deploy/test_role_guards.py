@@ -82,6 +82,19 @@ def test_a_refusal_ends_the_run_on_all_nodes(site, role, hosts, setting, value):
     assert "WENT ON" not in output
 
 
+def test_a_disk_that_one_member_refuses_stops_all_members(site):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    inspect = {"import_role": {"name": "b2ct.cloud.san", "tasks_from": "inspect.yml"}}
+    variables = {
+        "missing": {"disk1": {"wwid": "3" + "0" * 32, "paths": 1}},
+        "san_luns": "{{ missing if inventory_hostname == 'node2' else {} }}",
+    }
+    output = play(deployed, {"hosts": "san", "vars": variables, "tasks": [inspect]})
+    assert "ok: [node1]" in output
+    assert "fatal: [node2]" in output
+    assert "WENT ON" not in output
+
+
 def test_the_default_of_the_other_engine_takes_no_service_out_of_a_pair(site):
     deployed = DeployedSite(site, pair_site("pacemaker")).deploy()
     unused_role = guard("pair_heartbeat", "control1")["tasks"][0] | {"when": False}
