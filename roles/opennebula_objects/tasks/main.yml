@@ -47,6 +47,15 @@
         - ansible_check_mode
         - not __opennebula_objects_login.stat.exists
 
+    # The task that manages the users hides its errors with no_log.
+    - name: Require the login of oneadmin
+      ansible.builtin.fail:
+        msg: "{{ opennebula_objects_auth_file }} does not exist. Run the role opennebula_frontend first."
+      when:
+        - not ansible_check_mode
+        - not __opennebula_objects_login.stat.exists
+        - opennebula_objects_users | length > 0
+
     - name: Manage OpenNebula's objects
       when: __opennebula_objects_login.stat.exists or not ansible_check_mode
       environment: "{{ __b2ct_debug_environment | default({}) }}"

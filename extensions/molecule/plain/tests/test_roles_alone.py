@@ -101,6 +101,11 @@ def test_squid_names_a_size_that_it_cannot_read(workstation: Workstation) -> Non
     assert "squid_memory must be a number" in message
 
 
+def test_no_log_does_not_hide_that_users_need_opennebula(workstation: Workstation) -> None:
+    variables = {"opennebula_objects_users": [{"name": "ada"}]}
+    assert "one_auth" in refusal(workstation, "opennebula_objects", variables)
+
+
 def test_cvmfs_client_names_its_empty_list(workstation: Workstation) -> None:
     message = refusal(workstation, "cvmfs_client", {"cvmfs_client_repositories": []})
     assert "Set cvmfs_client_repositories" in message
