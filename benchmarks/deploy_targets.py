@@ -149,6 +149,8 @@ def measure(rows: Collection[str], commit: str, hypervisors: int, rounds: int) -
             costs |= starts_of_full(hosts, hosts.at(commit), rounds)
         if "one-user" in rows or "many-users" in rows:
             costs |= user_costs(hosts)
+    for name, cost in costs.items():  # in case the other commit fails
+        print(f"{name}: {cost.wall_s:.1f} s, {cost.cpu_s:.1f} CPU s", file=sys.stderr)
     if "site" in rows or "many-users" in rows:
         with site(hypervisors) as hosts, hosts.without("cache1"):
             former = hosts.at(commit)

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [lab-test, boot-test, plain-molecule-test]
+        target: [lab-test, boot-test, plain-molecule-test, sanity]
     container:
       image: debian:12
       options: --privileged --init

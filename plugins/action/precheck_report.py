@@ -44,7 +44,7 @@ class ActionModule(ActionBase):
         result |= {"changed": False, "problems": problems}
         # b2ct deploy skips the precheck of unchanged nodes.
         none_answers = left_out == set(found) and not (task_vars or {}).get("__b2ct_others_answer")
-        if none_answers or any(one["host"] not in left_out for one in problems):
+        if none_answers or any(problem["host"] not in left_out for problem in problems):
             lines = [
                 f"{problem['host']}: {problem['what']}; {problem['remedy']}" for problem in problems
             ]

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
+import os
 import shutil
+import subprocess
 from collections.abc import Sequence
 from ipaddress import ip_network
 
@@ -67,9 +70,11 @@ def check_privileges(engine: Engine, scenario: str, containers: Sequence[Contain
     info = engine.info()
     needed = privileges(containers)
     if needed and info.rootless:
+        choices = [name for name in os.environ if name.startswith(("B2CT_ENGINE", "B2CT_IMAGE_"))]
+        kept = "".join(f'"{name}={os.environ[name]}" ' for name in choices)
         raise ScenarioError(
             f"The scenario {scenario} needs privileges ({', '.join(needed)}), but {engine.program}"
-            f' is rootless. Run: sudo env "PATH=$PATH" molecule test -s {scenario}'
+            f' is rootless. Run: sudo env "PATH=$PATH" {kept}molecule test -s {scenario}'
         )
     if not info.cgroup_v2 and (info.rootless or engine.program == "docker"):
         raise ScenarioError(
@@ -90,9 +95,25 @@ def check_conflicts(engine: Engine, containers: Sequence[Container], subnet: str
             f"These container names are in use: {', '.join(taken)}. Rename the containers, or run"
             " `molecule destroy -s NAME` if they belong to another scenario."
         )
-    for used, network in engine.subnets().items():
+    subnets = engine.subnets()
+    # A rootful engine puts its bridge on the host, where it would hide a LAN or a VPN.
+    if not engine.info().rootless:
+        subnets = _host_routes() | subnets
+    for used, network in subnets.items():
         if network != engine.network and ip_network(used).overlaps(ip_network(subnet)):
             raise ScenarioError(
                 f"The scenario needs the subnet {subnet}, but the network {network} has {used}."
                 " Give that network another subnet, or use `sudo make molecule`."
             )
+
+
+def _host_routes() -> dict[str, str]:
+    """Return the interface of each routed subnet, without default routes and their halves."""
+    if not shutil.which("ip"):
+        return {}
+    routes = json.loads(subprocess.check_output(["ip", "-json", "route"]))
+    return {
+        route["dst"]: f"on {route['dev']}"
+        for route in routes
+        if "dev" in route and route["dst"] not in ("default", "0.0.0.0/1", "128.0.0.0/1")
+    }

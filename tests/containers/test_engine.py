@@ -99,6 +99,28 @@ def test_a_privilege_is_announced_to_root_and_refused_rootless(container, privil
         requirements.check_privileges(engine, "x", [container])
 
 
+def test_the_sudo_hint_keeps_the_chosen_image(monkeypatch):
+    monkeypatch.setenv("B2CT_IMAGE_el9", "rockylinux:9")
+    engine = Podman("test", "test")
+    engine.info = lambda: Info(rootless=True, cgroup_v2=True)
+    with pytest.raises(ScenarioError, match='"B2CT_IMAGE_el9=rockylinux:9" molecule test'):
+        requirements.check_privileges(engine, "x", [node(capabilities=["SYS_NICE"])])
+
+
+def test_a_rootful_bridge_hides_no_route_of_the_host(install, tmp_path):
+    routes = '[{"dst": "default", "dev": "eth0"}, {"dst": "10.89.0.0/16", "dev": "tun0"}]'
+    (tmp_path / "ip").write_text(f"#!/bin/sh\necho '{routes}'\n")
+    (tmp_path / "ip").chmod(0o755)
+    engine = Podman("test", "test")
+    engine.all_containers = engine.own_containers = engine.subnets = dict
+    engine.info = lambda: Info(rootless=True, cgroup_v2=True)
+    requirements.check_conflicts(engine, [node()], "10.89.0.0/24")
+    engine.info = lambda: Info(rootless=False, cgroup_v2=True)
+    requirements.check_conflicts(engine, [node()], "10.189.0.0/24")
+    with pytest.raises(ScenarioError, match="the network on tun0 has"):
+        requirements.check_conflicts(engine, [node()], "10.89.0.0/24")
+
+
 def test_rootless_containers_need_cgroup_v2():
     engine = Podman("test", "test")
     engine.info = lambda: Info(rootless=False, cgroup_v2=False)

@@ -105,5 +105,6 @@ class Workstation:
     def output(self, script: str, user: str = "tester") -> str:
         """Run commands that must succeed."""
         done = self.run(script, user)
-        assert done.returncode == 0, done.stdout[-8000:]
+        print(done.stdout)  # pytest shows it after a failure
+        assert done.returncode == 0
         return done.stdout

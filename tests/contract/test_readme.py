@@ -22,6 +22,15 @@ def commands(purpose: str) -> list[str]:
     return [code for code in re.findall(r"`(.*?)`", row) if " " in code]
 
 
+def test_the_first_screen_says_what_b2ct_is_and_sets_up() -> None:
+    introduction, _, _ = (plain.ROOT / "README.md").read_text().partition("\n## ")
+    terms = (
+        *("command-line tool", "Ansible collection", "kickstart", "ISO", "USB", "testinfra"),
+        *("OpenNebula on KVM", "Squid", "rOCCI", "CLVM", "GFS2", "Heartbeat", "DRBD"),
+    )
+    assert [term for term in terms if term not in introduction] == []
+
+
 def test_a_new_site_gives_a_usb_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     new, usb_image = (line.split()[1:] for line in commands("build USB installers"))
