@@ -19,6 +19,7 @@ import sushy
 from sushy import exceptions
 from sushy.auth import SessionOrBasicAuth
 from sushy.connector import Connector
+from urllib3.util.ssl_ import create_urllib3_context
 
 from b2ct.board import idrac
 from b2ct.board.serve import is_served_address
@@ -47,6 +48,8 @@ class _Pinned(LoggedAdapter):
         super().__init__()
 
     def init_poolmanager(self, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 - as in requests
+        # Without a context, urllib3 loads all of the system's CAs for each request.
+        kwargs["ssl_context"] = create_urllib3_context(cert_reqs=ssl.CERT_NONE)
         super().init_poolmanager(*args, assert_fingerprint=self._fingerprint, **kwargs)
 
 
