@@ -66,7 +66,11 @@ class Machines(Namespaces):
         gateway = address.rpartition(".")[0] + ".1"
         if not bridge:
             bridge = "lan" + address.split(".")[1]
-            add = f"ip link add {bridge} up type bridge; ip address add {gateway}/24 dev {bridge}"
+            # Without a MAC of its own, it may take that of a new port, and ARP caches go stale.
+            add = (
+                f"ip link add {bridge} address 02:00:00:00:00:01 up type bridge;"
+                f" ip address add {gateway}/24 dev {bridge}"
+            )
             self.sh(into, f"ip link show {bridge} || {{ {add}; }}")
         self.add(name)
         self.plug(name, "eno1", into, bridge, f"{address}/24")
