@@ -164,10 +164,12 @@ def test_ansible_lists_the_example_with_its_vault(tmp_path: Path) -> None:
     assert sorted(hosts) == sorted(described.host_variables)
     for name, variables in described.host_variables.items():
         for key, value in {**described.site_variables, **variables}.items():
-            told = value
             if isinstance(value, Secret):
-                told = "{{ " + value.name + " | default({})" * value.optional + " }}"
-            assert hosts[name][key] == told, key
+                # Before ansible-core 2.19, a filter follows that keeps a text from becoming data.
+                start = "{{ " + value.name + " | default({})" * value.optional
+                assert hosts[name][key].startswith((start + " }}", start + " | string if ")), key
+            else:
+                assert hosts[name][key] == value, key
     assert listed["debian"] == {"children": ["debian12", "debian13"]}
     assert listed["control"] == {"hosts": ["control1", "control2"]}
     assert set(hosts["node1"]["vault_admin_passwords"]) == {"ada"}
