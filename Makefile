@@ -26,12 +26,13 @@ JOBS ?= 2
 SIDE_BY_SIDE := --jobs=$(JOBS) --output-sync=target
 MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 
-# `make test` must take at most 25 minutes on a slow machine: it has one scenario, one boot, and few slow tests.
+# `make test` must take at most 25 minutes on a slow machine: it has one short scenario and one boot.
+GATE_SCENARIO := mariadb
 QUICK_SCENARIOS := base
 QUICK_BOOT := tests/boot/test_site_boot.py::test_key_of_the_example_site
-# Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
-# The contracts, the Galera guard and the tests of secrets stay regardless: coverage does not see what they check.
-CHOSEN_SLOW := tests/contract/test_ansible_lint.py tests/contract/test_targets.py tests/unit/test_galera_guard.py \
+# The slow tests of CI. Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
+# The contract, the Galera guard and the tests of secrets stay regardless: coverage does not see what they check.
+CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/test_galera_guard.py \
 	$(patsubst %,tests/unit/test_%.py,secrets variable_files load_vault vault_command vm_network_reach network_judges) \
 	tests/unit/lab/test_ipv6.py tests/unit/maintain/test_backup_thin.py tests/unit/verify/test_vms_at_risk.py \
 	tests/unit/operate/test_desktop_machines.py::test_there_and_back_and_there_again \
@@ -151,8 +152,16 @@ boot-test: setup-test ## Boot each layout of install media once with each firmwa
 slow-test: setup-test ## Run the tests that are too slow for make check: Ansible, LVM, the installers' scripts
 	$(SLOW_TESTS)
 
+# In one process, which leaves a processor to the rehearsal beside it.
 chosen-slow-test: setup-test
-	$(SLOW_TESTS) $(CHOSEN_SLOW)
+	$(SLOW_TESTS) -n 0 $(CHOSEN_SLOW)
+
+.PHONY: ansible-lint one-scenario-test
+ansible-lint: setup-test
+	$(PYTEST) tests/contract/test_ansible_lint.py
+
+one-scenario-test: setup-test
+	ANSIBLE_STRATEGY=linear $(MOLECULE) $(GATE_SCENARIO)
 
 one-boot-test: setup-test
 	$(PYTEST) $(QUICK_BOOT)
@@ -169,17 +178,17 @@ lab-own-test: setup-test ## Test the lab
 	$(LAB_TEST) tests/lab/test_lab.py -k 'not fences and not reboot'
 
 side-by-side-test: setup-test
-	$(MAKE) $(SIDE_BY_SIDE) rehearsal-test check role-test boot-test chosen-slow-test
+	$(MAKE) $(SIDE_BY_SIDE) rehearsal-test check role-test boot-test ansible-lint chosen-slow-test
 
 lab-quick-test: setup-test ## Test the failover pair on virtual machines
 	$(LAB_TEST) $(QUICK_LAB)
 
 test: setup-test ## Run the quick gate: lint, types, unit tests, one boot of a USB key, one molecule scenario
-	$(MAKE) $(SIDE_BY_SIDE) check role-test one-boot-test chosen-slow-test
+	$(MAKE) $(SIDE_BY_SIDE) check one-scenario-test ansible-lint one-boot-test
 
-# The rehearsal takes twice as long as the failover, and mostly needs one processor.
-integration-test: setup-test ## Run the second half of CI: the rehearsal and the failover, in QEMU
-	$(MAKE) $(SIDE_BY_SIDE) rehearsal-test lab-quick-test
+# The rehearsal takes twice as long as the failover, and mostly needs one processor. Slow tests fill the other.
+integration-test: setup-test ## Run the second half of CI: the rehearsal and the failover in QEMU, and some slow tests
+	$(MAKE) $(SIDE_BY_SIDE) rehearsal-test lab-quick-test chosen-slow-test
 
 coverage: setup-test ## List the CPU time of each slow test file, and the lines that only it covers
 	$(QUICK_PYTHON) $(BIN)/python -m tests.coverage_report $(FILES)

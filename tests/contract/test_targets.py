@@ -73,12 +73,13 @@ def test_the_quick_gate_has_the_linters_one_boot_and_one_scenario():
         assert linter in script
     assert marker_expressions(script) == [coverage_report.QUICK]
     assert len(re.findall(r"tests/(?:boot|lab)/", script)) == 1
-    assert re.findall(r"tools/molecule test (.*)", script) == ["base"]
+    assert re.findall(r"tools/molecule test (.*)", script) == ["mariadb"]
 
 
 def test_the_second_target_has_the_rehearsal_and_the_failover():
     files = named_files(commands("integration-test"))
-    assert files == {"tests/boot/test_rehearse.py", "tests/lab/test_ha.py"}
+    in_qemu = {file for file in files if file.startswith(("tests/boot/", "tests/lab/"))}
+    assert in_qemu == {"tests/boot/test_rehearse.py", "tests/lab/test_ha.py"}
 
 
 def test_the_tests_that_ci_names_exist():

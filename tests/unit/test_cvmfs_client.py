@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from b2ct.inventory import inventory
 from b2ct.load import load_site
 from tests.unit.site_texts import BASE, altered
@@ -57,6 +59,7 @@ def read(folder: Path, template: str, variables: dict[str, object], *names: str)
     return done.stdout.splitlines()
 
 
+@pytest.mark.slow
 def test_what_the_client_reads(tmp_path: Path) -> None:
     text, _ = altered("hardware:\n  box:", f"{SECTION}hardware:\n  box:")
     (tmp_path / "site.yml").write_text(text + CACHES)

@@ -78,6 +78,7 @@ TOO_LARGE: dict[str, tuple[Callable[[], bytes], str]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", TOO_LARGE)
 def test_a_workbook_that_is_too_large(tmp_path: Path, case: str) -> None:
     make, cause = TOO_LARGE[case]

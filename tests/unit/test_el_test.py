@@ -98,6 +98,7 @@ def test_machines_have_the_disks_that_the_site_s_rules_look_for(tmp_path: Path) 
     assert node.idle_cables == ()
 
 
+@pytest.mark.slow
 def test_a_server_that_is_not_there_fails_the_deployment(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:

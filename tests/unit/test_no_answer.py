@@ -107,6 +107,7 @@ def test_the_table_has_each_command_that_logs_in() -> None:
     assert listed == dry - {"startup", "install"}
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("repository")
 @pytest.mark.parametrize(("line", "code", "short"), TABLE, ids=[one[0] for one in TABLE])
 def test_programs_get_the_code_and_a_report(line: str, code: int, short: bool) -> None:

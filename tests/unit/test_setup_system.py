@@ -14,6 +14,7 @@ from tests.waiting import until
 TOOL = Path(__file__).parents[2] / "tools" / "setup-system"
 
 
+@pytest.mark.slow
 def test_it_waits_for_another_program_that_installs_packages(tmp_path: Path) -> None:
     lists = tmp_path / "lists"
     (lists / "partial").mkdir(parents=True)

@@ -36,6 +36,7 @@ def sites(tmp_path):
         yield spaces
 
 
+@pytest.mark.slow
 def test_only_what_is_listed_crosses_between_sites(sites):
     assert sites.ask("vm-padova", "10.213.0.20", 2049) == "10.214.0.20"
     assert sites.ask("vm-padova", "10.213.0.20", 22) == ""
@@ -63,6 +64,7 @@ def test_only_what_is_listed_crosses_between_sites(sites):
     assert sites.ask("node2", "10.214.0.20", 2049, SHORT) == ""
 
 
+@pytest.mark.slow
 def test_verify_finds_an_open_port_and_a_wrong_mtu(sites):
     assert sites.trial("torino", "10.214.0.1") == sites.trial("padova", "10.213.0.1") == ""
     narrow = "add table ip t; add chain ip t c { type filter hook forward priority 0; };"
@@ -77,6 +79,7 @@ def test_verify_finds_an_open_port_and_a_wrong_mtu(sites):
     assert "a large transfer does not; lower vpn.mtu" in sites.trial("torino", "10.214.0.1", 4)
 
 
+@pytest.mark.slow
 def test_the_tunnel_moves_with_the_gateway(sites, tmp_path):
     values = variables(tmp_path)
     unit = rendered("vpn", "etc/systemd/system/b2ct-tunnel-sites.service", values)
@@ -117,6 +120,7 @@ def workers(tmp_path):
         yield spaces
 
 
+@pytest.mark.slow
 def test_a_worker_reaches_the_queue_the_homes_and_the_caches_and_nothing_else(workers):
     workers.serve("control1", 22, 2049, 2633, 6817, 60001)
     workers.sh("control1", "echo 1 >/proc/sys/net/ipv4/ip_forward")
@@ -168,6 +172,7 @@ def test_a_key_ends_with_its_machine(workers):
     assert workers.ask("worker2", "10.99.0.1", 2049, SHORT) == ""
 
 
+@pytest.mark.slow
 def test_only_root_reads_the_metadata_service(workers):
     workers.sh("router", "ip address add 169.254.169.254 dev lo")
     workers.serve("router", 80)
@@ -176,6 +181,7 @@ def test_only_root_reads_the_metadata_service(workers):
     assert "Connection refused" in workers.sh("worker2", job)
 
 
+@pytest.mark.slow
 def test_a_worker_that_has_lost_the_site_switches_itself_off(workers):
     def hours_of_life():
         clock = "sleep() { ((SECONDS += 600)); }; poweroff() { echo $((SECONDS / 3600)); }\n"

@@ -293,6 +293,7 @@ def test_virtual_machines_reach_each_other_and_the_internet(site: Namespaces) ->
         assert ask(site, "moved", "198.51.100.1") == "10.20.0.11:5000"
 
 
+@pytest.mark.slow
 def test_virtual_machines_do_not_reach_the_nodes(site: Namespaces) -> None:
     assert ping(site, "node1", "10.20.0.22")
     assert not ping(site, "vm1", "10.20.0.22")
@@ -339,6 +340,7 @@ def test_machines_follow_the_gateway_to_a_new_device(site: Namespaces, tmp_path:
     assert ping(site, "vm1", "198.51.100.1")
 
 
+@pytest.mark.slow
 def test_a_second_run_keeps_the_machines_connected(site: Namespaces, tmp_path: Path) -> None:
     hosts = variables(tmp_path)
     site.run("node1", rendered("usr/libexec/b2ct/vm-network", hosts["node1"]))

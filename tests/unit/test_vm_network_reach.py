@@ -173,6 +173,7 @@ def datagram(site: Namespaces, source: str, sender: str, address: str) -> None:
     site.run(source, f"{sys.executable} -c '{script}'")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bridge", ["br-vms", "onebr.30"])
 def test_a_node_takes_nothing_from_a_bridge_without_its_address(
     bridge: str, site: Namespaces, hosts: dict[str, dict[str, Any]], tmp_path: Path

@@ -69,12 +69,14 @@ def edit_answers(room: Room, part: str, **values: object) -> None:
 # Refusals
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", ["qemu-system-x86", "qemu-kvm", "qemu-kvm-one"])
 def test_one_node_with_a_machine_stops_all_whatever_the_consent(room: Room, program: str) -> None:
     room.running("node2", program)
     assert "node2: it runs 1 virtual machine" in room.refusal("node1", "node2", *ALL_CONSENTS)
 
 
+@pytest.mark.slow
 def test_a_machine_that_starts_while_the_iso_is_inserted_is_not_killed(room: Room) -> None:
     room.running("node1")
 
@@ -89,6 +91,7 @@ def test_a_machine_that_starts_while_the_iso_is_inserted_is_not_killed(room: Roo
     assert_clean(room, addresses)
 
 
+@pytest.mark.slow
 def test_a_node_that_is_on_and_silent_needs_a_consent_of_its_own(room: Room) -> None:
     room.boards.set_power("node1", "On")
     told = room.refusal("node1", "--consent")
@@ -97,6 +100,7 @@ def test_a_node_that_is_on_and_silent_needs_a_consent_of_its_own(room: Room) -> 
     assert resets(room) == ["ForceOff", "On"]
 
 
+@pytest.mark.slow
 def test_an_unknown_host_key_proves_no_idle_node_but_a_busy_one(room: Room) -> None:
     (room.running("node1") / "new-key").touch()
     assert "Host key verification failed" in room.refusal("node1", "--consent")
@@ -173,6 +177,7 @@ def test_passwords(room: Room) -> None:
     room.install("node1", "--dry-run")
 
 
+@pytest.mark.slow
 def test_boards_that_cannot_do_it(room: Room) -> None:
     edit_answers(room, "Systems", Manufacturer="Dell Inc.")
     assert "an iDRAC with firmware 1.00" in room.refusal("node1")
@@ -186,6 +191,7 @@ def test_boards_that_cannot_do_it(room: Room) -> None:
         assert "does not answer: Connection refused" in room.refusal("node1")
 
 
+@pytest.mark.slow
 def test_the_cd_of_somebody_else_stays_but_not_that_of_a_killed_run(room: Room) -> None:
     room.boards.put_cd("node1", "http://ada:secret@127.0.0.1/firmware.iso")
     told = room.refusal("node1")
@@ -209,6 +215,7 @@ def test_a_dry_run_changes_nothing(room: Room) -> None:
 # Failures
 
 
+@pytest.mark.slow
 def test_a_board_that_cannot_load_the_iso_leaves_the_node_running(room: Room) -> None:
     room.running("node1")
     addresses = watch_insertions(
@@ -220,6 +227,7 @@ def test_a_board_that_cannot_load_the_iso_leaves_the_node_running(room: Room) ->
     assert_clean(room, addresses)
 
 
+@pytest.mark.slow
 def test_the_old_system_is_not_taken_for_the_new_one(room: Room) -> None:
     """Not even one that the same command has installed from the same site.yml."""
     room.edit("erase: blank", "erase: b2ct")
@@ -232,6 +240,7 @@ def test_the_old_system_is_not_taken_for_the_new_one(room: Room) -> None:
     assert_clean(room, addresses)
 
 
+@pytest.mark.slow
 def test_an_installer_that_has_stopped_is_given_up(room: Room) -> None:
     room.boards.on_power = lambda *_: None
     addresses = watch_insertions(room)
@@ -240,6 +249,7 @@ def test_an_installer_that_has_stopped_is_given_up(room: Room) -> None:
     assert_clean(room, addresses)
 
 
+@pytest.mark.slow
 def test_one_failure_does_not_stop_the_others(room: Room) -> None:
     broken = f"{room.boards.system('node1')['uuid']}/Actions/ComputerSystem.Reset"
     addresses = watch_insertions(
@@ -252,6 +262,7 @@ def test_one_failure_does_not_stop_the_others(room: Room) -> None:
     assert_clean(room, addresses)
 
 
+@pytest.mark.slow
 def test_an_iso_that_stays_in_the_drive_is_reported(room: Room) -> None:
     watch_insertions(
         room, lambda request, answer: Response(status=500) if "Eject" in request.path else answer()
@@ -261,6 +272,7 @@ def test_an_iso_that_stays_in_the_drive_is_reported(room: Room) -> None:
     assert room.boards.system("node1")["boot_device"] != "Cd"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "at"),
     [(signal.SIGINT, "InsertMedia"), (signal.SIGINT, ".Reset"), (signal.SIGTERM, ".Reset")],
@@ -290,6 +302,7 @@ def test_it_cleans_up_after_a_signal_and_a_second_one(
 # Installations
 
 
+@pytest.mark.slow
 def test_all_nodes_are_installed_at_the_same_time(room: Room) -> None:
     room.running("node1")
     together = threading.Barrier(2, timeout=FAR_S)
@@ -315,6 +328,7 @@ def test_all_nodes_are_installed_at_the_same_time(room: Room) -> None:
     assert_clean(room, addresses)
 
 
+@pytest.mark.slow
 def test_an_older_board_that_knows_only_the_serial_number(room: Room) -> None:
     """It has its drives at the manager."""
     room.edit("  node1:\n", "  node1:\n    serial: cz2001\n")
@@ -333,6 +347,7 @@ def test_an_older_board_that_knows_only_the_serial_number(room: Room) -> None:
     assert_clean(room, addresses)
 
 
+@pytest.mark.slow
 def test_each_release_gets_its_iso(room: Room) -> None:
     room.edit("  node2:\n", "  node2:\n    release: almalinux-9\n")
     assert "b2ct base fetch almalinux-9" in room.refusal("node1", "node2", "--dry-run")
@@ -343,6 +358,7 @@ def test_each_release_gets_its_iso(room: Room) -> None:
     assert "%pre" in room.started["node2"] and "d-i " in room.started["node1"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["Insert", ".Reset"])
 def test_a_boards_text_cannot_control_the_terminal(room: Room, action: str) -> None:
     error = {"error": {"code": "a", "message": "no\x1b]0;title\x07\x9b2J\nnode9: installed"}}

@@ -49,6 +49,7 @@ def add_drive(room: Room, name: str, status: int, *, first: bool = True) -> None
     previous, room.boards.change = room.boards.change, change
 
 
+@pytest.mark.slow
 def test_drives_that_take_no_address_are_passed_over(room: Room) -> None:
     """redfish/boot.py of Ironic, _insert_vmedia_in_resource."""
     addresses = watch_insertions(room)
@@ -59,6 +60,7 @@ def test_drives_that_take_no_address_are_passed_over(room: Room) -> None:
     assert_clean(room, addresses)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("status", "firewall"), [(405, False), (400, True)])
 def test_the_firewall_is_suspected_only_if_a_drive_may_have_tried(room, status, firewall) -> None:
     refusal = Response(status=status)
@@ -69,6 +71,7 @@ def test_the_firewall_is_suspected_only_if_a_drive_may_have_tried(room, status, 
     assert not resets(room)
 
 
+@pytest.mark.slow
 def test_a_board_that_wants_the_mode_gets_its_own(room: Room) -> None:
     """redfish/management.py of Ironic, VENDORS_REQUIRING_FULL_BOOT_REQUEST."""
     main.app.systems.set_boot_mode(room.boards.system("node1")["uuid"], "Legacy")
@@ -139,6 +142,7 @@ class Idrac:
         return reply(**self.result)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", [{"busy": 2, "unsettled": 2}, {"switches_on": True}])
 def test_an_idrac_10_gets_the_call_that_sushy_makes(room: Room, how: dict) -> None:
     board = Idrac(room, **how)
@@ -150,6 +154,7 @@ def test_an_idrac_10_gets_the_call_that_sushy_makes(room: Room, how: dict) -> No
     assert "node1" in room.started and room.boards.cd("node1") == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("result", "said"),
     [
@@ -167,6 +172,7 @@ def test_after_a_failed_job_the_old_system_is_not_started(room, monkeypatch, res
     assert not resets(room) and room.boards.cd("node1") == ""
 
 
+@pytest.mark.slow
 def test_an_idrac_10_that_does_not_switch_on_forgets_the_cd(room: Room, monkeypatch) -> None:
     monkeypatch.setattr(run, "BOARD_S", 0.0)
     board = Idrac(room, unsettled=1000)

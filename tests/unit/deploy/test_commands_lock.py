@@ -86,6 +86,7 @@ def test_each_command_says_whether_it_locks() -> None:
     assert sorted(commands(main)) == sorted([*LOCKING, *others]), "see b2ct.deploy.session.locked"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LOCKING)
 def test_it_is_refused_while_a_run_from_another_folder_holds_the_lock(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -116,6 +116,7 @@ def test_it_takes_the_lock(b2ct: Run, node: Node, site: Path, tmp_path: Path) ->
     assert node.has("active/squid.service")
 
 
+@pytest.mark.slow
 def test_a_queue_that_has_left_lets_nobody_in(b2ct: Run, node: Node) -> None:
     node.batch_user("phys")
     node.write("/usr/local/sbin/b2ct-batch")
@@ -167,6 +168,7 @@ def test_links_lead_no_removal_to_other_files(b2ct: Run, node: Node) -> None:
     assert node.has("/home/ada/.ssh/authorized_keys")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("engine", "file", "text"),
     [
@@ -200,6 +202,7 @@ def test_a_node_that_does_not_answer_is_no_success(b2ct: Run, node: Node) -> Non
     ]
 
 
+@pytest.mark.slow
 def test_verify_fails_for_access_only(b2ct: Run, node: Node) -> None:
     node.admin("bob")
     done = b2ct("verify", "node1", "--only", "leftovers")

@@ -425,6 +425,7 @@ WITH_FILES = (
 )
 
 
+@pytest.mark.slow
 def test_the_cache_of_a_workstation_does_not_count(
     machines: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -110,6 +110,7 @@ def test_a_certificate_works_until_it_is_revoked(front, ada):
     assert (front.run("fetch"), front.printed) == ("", "")
 
 
+@pytest.mark.slow
 def test_a_bad_download_does_not_replace_the_list(front, ada, monkeypatch):
     lab, foreign = authority(), authority("foreign")
     (front.folder / "system.pem").write_text(foreign.pem)
@@ -130,6 +131,7 @@ def test_a_bad_download_does_not_replace_the_list(front, ada, monkeypatch):
     assert "certificate revoked" in front.login(ada.login("ada"))
 
 
+@pytest.mark.slow
 def test_an_old_list_ends_the_logins_after_a_warning(front, ada):
     front.fetch(authority().revocations(made=-9))
     assert (front.run("check"), front.printed) == ("", "")
@@ -147,6 +149,7 @@ def test_an_old_list_ends_the_logins_after_a_warning(front, ada):
     assert not front.fetch(authority().revocations())
 
 
+@pytest.mark.slow
 def test_wrong_logins_are_refused(front, ada):
     front.fetch(authority().revocations())
     for_servers = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.SERVER_AUTH])
@@ -214,6 +217,7 @@ def test_only_a_whole_list_counts(tmp_path, ada, kind):
         Revocations(partial, tmp_path / "lab.pem", 0)
 
 
+@pytest.mark.slow
 def test_a_delta_list_is_neither_stored_nor_used(front, ada):
     zoe, lab = Holder("Zoë", authority()), authority()
     whole = lab.revocations(ada)
@@ -228,6 +232,7 @@ def test_a_delta_list_is_neither_stored_nor_used(front, ada):
     assert not front.login(zoe.login("zoe"), "zoe")
 
 
+@pytest.mark.slow
 def test_a_list_may_name_its_address_but_not_narrow_the_stored_one(front):
     lab, points = authority(), [x509.DistributionPoint(POINT, None, None, None)]
     ada = Holder("Ada King", lab, x509.CRLDistributionPoints(points))
@@ -241,6 +246,7 @@ def test_a_list_may_name_its_address_but_not_narrow_the_stored_one(front):
     assert "certificate revoked" in front.login(ada.login("ada"))
 
 
+@pytest.mark.slow
 def test_neither_number_nor_date_goes_back(front, ada):
     lab = authority()
     front.fetch(lab.revocations(number=50))

@@ -117,6 +117,7 @@ def ask(tmp_path, servers):
     return ask
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("membership", "group", "other"),
     [
@@ -131,6 +132,7 @@ def test_members_are_found(ask, membership, group, other):
     assert "shows no member of" in ask(other, membership=membership)[1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("membership", ["member", "memberOf"])
 def test_a_copy_that_hides_a_member_is_found(ask, membership):
     problems, _ = ask("ipa,cn=accounts", membership=membership)

@@ -178,6 +178,7 @@ def test_a_note_that_oned_refuses_repeats_no_mail(site):
 FIELDS = ("NAME", "EMAIL", "SIZE", "CPU", "MEMORY", "B2CT_IDLE", "B2CT_EXEMPT", "SERVICE_ID")
 
 
+@pytest.mark.slow
 @settings(ON_ONE_SITE, max_examples=15)
 @given(values=st.fixed_dictionaries(dict.fromkeys(FIELDS, ODD)), exempt=st.booleans())
 @example(values=dict.fromkeys(FIELDS, "10G"), exempt=False)

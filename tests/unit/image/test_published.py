@@ -322,6 +322,7 @@ def test_a_list_is_newer_than_the_last_one_even_if_the_clock_is_not(publisher: P
     assert moments[0] <= datetime.now(UTC)
 
 
+@pytest.mark.slow
 def test_the_password_comes_from_the_terminal_or_the_environment(
     publisher: Publisher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -402,6 +403,7 @@ def test_a_killed_publication_changes_nothing_for_readers(
     assert step == len(image.manifest.files) + 4  # manifest, list, signature
 
 
+@pytest.mark.slow
 def test_a_killed_import_leaves_nothing_that_could_be_used(
     publisher: Publisher, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -165,6 +165,7 @@ def test_the_disk_has_a_boot_loader_and_the_system(tmp_path: Path, monkeypatch) 
     assert "https://mirror.example.org/apt trixie-prod main" in sources
 
 
+@pytest.mark.slow
 def test_without_the_vendor_there_is_an_image_all_the_same(monkeypatch) -> None:
     monkeypatch.setattr(cvmfs, "read_vendor", no_vendor)
     done = build(EXAMPLE, "--json")

@@ -142,6 +142,7 @@ def with_monitors(folder: Path, heard: Path, **more: int) -> Iterator[Lab]:
         lab.down()
 
 
+@pytest.mark.slow
 def test_a_machine_starts_when_its_firmware_has_done_its_self_test(tmp_path: Path) -> None:
     heard = tmp_path / "heard"
     with with_monitors(tmp_path / "lab", heard, self_test_s=1) as lab:

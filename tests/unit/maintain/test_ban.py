@@ -83,6 +83,7 @@ def test_a_user_who_is_back_in_the_site_stays_banned(site, running):
     assert not site.can_log_in("ada")
 
 
+@pytest.mark.slow
 def test_a_kill_after_each_change_loses_neither_the_ban_nor_the_key(site, running):
     key = gate_key(site)
 
@@ -112,6 +113,7 @@ def test_a_ban_that_was_undone_is_reported_and_renewed(site, running):
     assert not site.can_log_in("ada")
 
 
+@pytest.mark.slow
 def test_only_their_machines_stop_and_none_starts_again(bench, running):
     machine(bench, "bob")
     machine(bench)["lock"] = 1

@@ -40,6 +40,7 @@ def moves(work):
     return {one["machine"]: (one["to"], one["how"]) for one in found}
 
 
+@pytest.mark.slow
 def test_a_kill_after_each_change_loses_no_machine(bench, planned):
     stage = bench.stage
     for state in ("running", "off", "suspended"):
@@ -60,6 +61,7 @@ def test_a_kill_after_each_change_loses_no_machine(bench, planned):
         assert at.get(stage.host("node1")["template"], "B2CT_DRAINED") == ""
 
 
+@pytest.mark.slow
 def test_the_command_from_its_plan_to_the_real_checks(bench):
     number = bench.stage.machine("node1")
     shown = bench.b2ct("node drain", "node1", "--dry-run").stdout
@@ -78,6 +80,7 @@ def test_the_command_from_its_plan_to_the_real_checks(bench):
     assert bench.stage.places() == {number: ("node2", "RUNNING")} and not bench.stage.statuses()
 
 
+@pytest.mark.slow
 def test_bad_input_and_obstacles_change_nothing(bench):
     assert "did you mean 'node1'" in bench.b2ct("node drain", "nod1", code=2).stderr
     assert "not a hypervisor" in bench.b2ct("node drain", "control1", code=2).stderr
@@ -233,6 +236,7 @@ def test_a_deployment_does_not_enable_a_drained_host(bench, planned, tmp_path):
     assert not bench.stage.statuses()
 
 
+@pytest.mark.slow
 def test_a_host_that_was_offline_for_its_repair_gets_its_machines_back(bench, failing_checks):
     machine = bench.stage.machine("node1")
     with bench.running() as running:

@@ -44,6 +44,7 @@ def test_important_machines_leave_first_and_come_back(halls):
     assert stage.places()[important] == ("node2", "RUNNING") and not stage.statuses()
 
 
+@pytest.mark.slow
 def test_a_kill_after_each_change(halls):
     stage = halls.stage
     for host in ("node1", "node2"):
@@ -60,6 +61,7 @@ def test_a_kill_after_each_change(halls):
             assert stage.places() == dict.fromkeys((0, 1), ("node3", "RUNNING"))
 
 
+@pytest.mark.slow
 def test_bad_input_and_what_cannot_be_moved(halls):
     assert "did you mean 'hall-a'" in halls.b2ct("evacuate", "hal-a", code=2).stderr
     assert "do not fit" in halls.b2ct("evacuate", "hall-a", "--is-off", code=2).stderr

@@ -6,6 +6,8 @@ import re
 import shutil
 from pathlib import Path
 
+import pytest
+
 from b2ct.deploy.run import Outcome, Runner
 from b2ct.deploy.session import Session
 from b2ct.maintain.site import RunningSite
@@ -14,6 +16,7 @@ from tests.unit.maintain.test_restore import STORES, Day, Shelf, restored
 PAGE = Path(__file__).parents[3] / "docs/how-to/move-the-front-end.md"
 
 
+@pytest.mark.slow
 def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_checks, monkeypatch):
     assert re.findall(r"(?m)^ +b2ct (.*)", PAGE.read_text()) == ["backup torino", "restore torino"]
     real_deploy = RunningSite.deploy

@@ -291,6 +291,7 @@ def with_a_kill_after_each_step(plan):
         assert not work.obstacles
 
 
+@pytest.mark.slow
 def test_a_whole_site_goes_down_and_up_with_a_kill_after_each_step(site):
     site.stage.machine("node1")
     before = running_units(site), site.stage.places()
@@ -412,6 +413,7 @@ def test_no_second_database_cluster_is_made(site):
             bootstrap.do()
 
 
+@pytest.mark.slow
 def test_a_member_leaves_its_cluster_before_its_packages_are_updated(site):
     site.put("node1", "pending", "corosync\n")
     with site.running() as running:
@@ -446,6 +448,7 @@ def test_the_arbitrator_stays_while_a_database_server_is_not_in_step(site):
     assert not site.log()
 
 
+@pytest.mark.slow
 def test_a_shutdown_that_stops_half_way_is_known_to_all(site):
     site.stage.machine("node1", shutdown=None)
     with site.running() as running:
@@ -478,6 +481,7 @@ def test_a_worker_that_the_plan_has_not_named_is_only_shut_down(bench, cloud):
     assert not closer.run(60) and states(bench) == {0: "POWEROFF"}
 
 
+@pytest.mark.slow
 def test_alerts_stop_first_and_start_last_and_nfs_is_mounted_first(site):
     site.data["monitoring"] = {"enabled": True, "webhook": "https://chat.example.org/hook"}
     site.data["nfs"] = {"datastores": {"source": "filer.example.org:/one"}}
@@ -494,6 +498,7 @@ def test_alerts_stop_first_and_start_last_and_nfs_is_mounted_first(site):
     assert (started[0], started[-1]) == ("var-lib-one-datastores.mount", "prometheus-alertmanager")
 
 
+@pytest.mark.slow
 def test_serveradmin_s_password_reaches_a_standby_that_was_down(site):
     """The active node has what a run leaves that is killed between two files."""
     texts = {"onegate_auth": "newer", "sunstone_auth": "old"}
@@ -526,6 +531,7 @@ def test_the_batch_queue_gets_its_jobs_back_once(site):
     ]
 
 
+@pytest.mark.slow
 def test_boards_switch_on_the_nodes_that_have_one(
     bench, failing_checks, tmp_path, capsys, monkeypatch
 ):

@@ -52,6 +52,7 @@ def refused(running, name, *, dead=False):
     return f"{work.as_text()}{work.remedy}"
 
 
+@pytest.mark.slow
 def test_a_kill_after_each_step_leaves_no_trace_in_the_end(site):
     key = new_key(site.nodes / "key")
     machine = site.stage.machine("node3")
@@ -137,6 +138,7 @@ def test_a_node_of_the_pair_stays(site):
         assert "in the failover pair" in remove(running, name, MOVING, dead=True).obstacles[0]
 
 
+@pytest.mark.slow
 def test_a_dead_node_needs_a_consent_and_must_be_dead(site):
     site.stage.share_disks()
     machine = site.stage.machine("node3", state="unknown")

@@ -267,6 +267,7 @@ def test_from_the_backup_to_a_cloud_that_goes_on(day, monkeypatch):
     assert any(f"VM {newer} is unknown" in note for note in done["notes"])
 
 
+@pytest.mark.slow
 def test_what_lives_or_cannot_be_asked_is_in_the_way(day):
     day.save()
     with day.bench.running() as running:

@@ -38,6 +38,7 @@ def running(bench, failing_checks):
         yield running
 
 
+@pytest.mark.slow
 def test_corosync_reloads_only_when_all_members_have_one_key(bench, running):
     said = []
     files = [bench.nodes / name / "etc/corosync/authkey" for name in HYPERVISORS]

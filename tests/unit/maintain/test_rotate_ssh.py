@@ -175,6 +175,7 @@ def site(bench, sshd, failing_checks):
         yield site
 
 
+@pytest.mark.slow
 def test_the_drivers_log_in_after_a_kill_in_each_step(site):
     said = []
     for _ in killed_again_and_again(lambda: rotate_ssh.oneadmin_key(site.running), said, 4, 2):
@@ -224,6 +225,7 @@ def test_nothing_is_begun_while_a_node_is_down(site):
     assert not list(site.at("control1", "").glob("**/*next*"))
 
 
+@pytest.mark.slow
 def test_everybody_knows_the_hosts_after_a_kill_in_each_step(site):
     """These logins also let ssh drop the keys that a host does not offer yet."""
     for work in killed_again_and_again(lambda: rotate_ssh.host_keys(site.running, NODES), [], 1, 2):

@@ -31,6 +31,7 @@ def reported(bench):
     return json.loads(bench.b2ct("status", "--json", code=1).stdout)["unfinished"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", ["node drain:node1 node2", "evacuate:a", "update:node1"])
 def test_status_and_verify_name_the_command_that_ends_it(bench, failing_checks, words):
     for name, node in bench.data["nodes"].items():
@@ -54,6 +55,7 @@ def test_status_and_verify_name_the_command_that_ends_it(bench, failing_checks, 
     bench.b2ct("verify", "--only", "unfinished")
 
 
+@pytest.mark.slow
 def test_later_work_on_a_host_takes_it_out_of_the_earlier(bench, failing_checks):
     stopped(bench, "node drain", "node1", "node2")
     bench.b2ct("node resume", "node2")
@@ -70,6 +72,7 @@ def test_also_if_the_earlier_was_killed_right_after_its_entry(bench, failing_che
     assert not bench.unfinished()
 
 
+@pytest.mark.slow
 def test_a_removal_is_given_up_while_the_site_has_the_node(bench, failing_checks):
     with_own_folders(bench)
     stopped(bench, "node remove", "node1")
@@ -90,6 +93,7 @@ def test_work_on_hosts_waits_for_a_restore_even_if_some_is_unfinished(bench, com
     assert "run: b2ct restore" in bench.b2ct(command, "node2", code=2).output
 
 
+@pytest.mark.slow
 def test_it_outlasts_a_node_and_one_that_was_down_brings_nothing_back(bench, failing_checks):
     stopped(bench, "node drain", "node1")
     (bench.nodes / f"control1{FILE}").unlink()
@@ -162,6 +166,7 @@ def test_a_node_that_was_down_does_not_refuse_its_own_deployment(bench, monkeypa
         bench.b2ct("deploy", "--limit", "node3", "--stage", "base")
 
 
+@pytest.mark.slow
 def test_an_update_of_the_last_release_is_finished(bench, failing_checks):
     bench.stage.machine("node1")
     bench.b2ct("node drain", "node1")
@@ -203,6 +208,7 @@ def test_a_backup_does_not_keep_an_emergency_out(bench, monkeypatch, other, code
         bench.b2ct("node resume", "node1", code=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backup_has_ended", [False, True])
 def test_an_emergency_beside_a_backup_keeps_other_work_out(bench, monkeypatch, backup_has_ended):
     with monkeypatch.context() as patch, contextlib.ExitStack() as backup:
@@ -235,6 +241,7 @@ def test_a_lost_building_and_a_power_cut_are_emergencies(bench, monkeypatch, wor
         bench.b2ct(command, *rest)
 
 
+@pytest.mark.slow
 def test_a_damaged_copy_stops_nothing_while_another_is_sound(bench):
     stopped(bench, "node drain", "node1")
     bench.put("control1", FILE[1:], '{"format": 1, "ser')

@@ -42,6 +42,7 @@ def test_a_node_that_refuses_the_connection_is_not_off(halls, words):
     assert "--is-off" not in halls.b2ct("node remove", "node1", code=2).output
 
 
+@pytest.mark.slow
 def test_no_word_counts_against_a_fence_device_that_sees_power(halls, monkeypatch):
     halls.data["nodes"]["node1"]["fence"] = [{"agent": "fence_ipmilan", "options": {"ip": "b"}}]
     halls.save()
@@ -62,6 +63,7 @@ def test_a_host_whose_libvirt_cannot_be_asked_is_not_empty(halls, words):
     assert "node1 cannot be asked" in report["problems"][0]
 
 
+@pytest.mark.slow
 def test_a_host_that_oned_cannot_reach_is_not_resumed(halls, monkeypatch):
     monkeypatch.setattr("b2ct.maintain.evacuation.drain.MEASURED_S", 0.1)
     halls.b2ct("node drain", "node1")
@@ -70,6 +72,7 @@ def test_a_host_that_oned_cannot_reach_is_not_resumed(halls, monkeypatch):
     assert halls.stage.statuses() == {"node1": 1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["off", "suspended", "running"])
 def test_a_machine_that_another_host_runs_is_not_moved(halls, state):
     halls.stage.machine("node1", state=state)
@@ -124,6 +127,7 @@ def test_a_host_that_cannot_be_asked_holds_back_only_what_it_may_run(halls):
     assert held() == {former}
 
 
+@pytest.mark.slow
 def test_no_worker_is_removed_that_the_plan_has_not_named(halls):
     worker = halls.stage.machine("node1", 1, "B2CT_EPHEMERAL=YES")
     fate = halls.oned.world.get("vm", worker)["fate"]
@@ -136,6 +140,7 @@ def test_no_worker_is_removed_that_the_plan_has_not_named(halls):
     assert halls.stage.places() == {worker: (host, state)}
 
 
+@pytest.mark.slow
 def test_no_worker_is_removed_on_the_way_back(halls):
     halls.stage.machine("node1", 8, "B2CT_EPHEMERAL=YES")
     halls.b2ct("evacuate", "a")
@@ -144,6 +149,7 @@ def test_no_worker_is_removed_on_the_way_back(halls):
     assert len(halls.stage.places()) == 2
 
 
+@pytest.mark.slow
 def test_status_and_verify_name_the_guests_that_opennebula_does_not_manage(bench):
     bench.stage.machine("node1")
     bench.put("node1", "guests", "one-0\nby-hand\n")
@@ -164,6 +170,7 @@ def test_status_does_not_take_a_question_that_fails_for_good_news(bench):
     assert "node1: its failed units are unknown" in bench.b2ct("status", code=1).stdout
 
 
+@pytest.mark.slow
 def test_an_update_names_the_workers_that_it_removes(bench, failing_checks):
     bench.stage.machine("node1", 12, "B2CT_EPHEMERAL=YES")
     for host in ("node2", "node3"):

@@ -65,6 +65,7 @@ def test_one_node_after_the_other_and_no_machine_stops(bench, failing_checks, mo
     assert "There is nothing to do." in bench.b2ct("update").stdout
 
 
+@pytest.mark.slow
 def test_a_kill_after_each_change(bench, planned, monkeypatch):
     bench.stage.machine("node1", moved=0.02)
     watch(bench, monkeypatch)
@@ -79,6 +80,7 @@ def test_a_kill_after_each_change(bench, planned, monkeypatch):
         assert not bench.unfinished()
 
 
+@pytest.mark.slow
 def test_it_stops_at_a_node_that_stays_broken_and_goes_on_there(bench, planned, failing_checks):
     bench.stage.machine("node2")
     outdate(bench, "node2", "node3")
@@ -120,6 +122,7 @@ def test_a_machine_that_opennebula_does_not_know_is_not_killed(bench, planned):
     assert "node1 still runs by-hand" in work.problems[0] and "node1 restarts" not in bench.log()
 
 
+@pytest.mark.slow
 def test_a_host_that_an_admin_has_drained_stays_drained(bench, planned):
     finish(drain.drain(planned.running, ["node1"], MOVING, partly=False))
     outdate(bench, "node1")
@@ -134,6 +137,7 @@ def stopped_after_its_drain(bench):
     by_hand.write_text("")
 
 
+@pytest.mark.slow
 def test_an_old_update_does_not_spare_the_site_its_check(bench, failing_checks):
     stopped_after_its_drain(bench)
     bench.b2ct("node resume", "node1")
@@ -141,6 +145,7 @@ def test_an_old_update_does_not_spare_the_site_its_check(bench, failing_checks):
     assert "node3: a check fails" in bench.b2ct("update", code=1).stdout and not bench.log()
 
 
+@pytest.mark.slow
 def test_it_goes_on_if_its_packages_have_stopped_a_service(bench, failing_checks):
     """The other servers of Galera miss this one until its package is configured."""
     outdate(bench, "control1")
@@ -154,6 +159,7 @@ def test_it_goes_on_if_its_packages_have_stopped_a_service(bench, failing_checks
     assert bench.log() == ["control1 updates", "control1 restarts"]
 
 
+@pytest.mark.slow
 def test_an_old_update_does_not_put_back_a_host_that_was_drained_since(bench, failing_checks):
     bench.stage.machine("node1")
     stopped_after_its_drain(bench)
@@ -162,6 +168,7 @@ def test_an_old_update_does_not_put_back_a_host_that_was_drained_since(bench, fa
     assert bench.stage.statuses() == {"node1": 1} and bench.stage.places()[0][0] != "node1"
 
 
+@pytest.mark.slow
 def test_an_update_is_given_up_until_its_first_package(bench, failing_checks):
     bench.stage.machine("node1")
     stopped_after_its_drain(bench)
@@ -185,11 +192,13 @@ def alone(bench, failing_checks, monkeypatch):
     return bench
 
 
+@pytest.mark.slow
 def test_a_machine_that_is_off_may_stay(alone):
     assert "has no other host, and stays off" in alone.b2ct("update", "node1").stderr
     assert alone.stage.places() == {0: ("node1", "POWEROFF")} and len(alone.log()) == 2
 
 
+@pytest.mark.slow
 def test_with_a_consent_the_others_are_shut_down_and_started_again(alone, planned, monkeypatch):
     alone.stage.machine("node1")
     assert "add --interrupt" in alone.b2ct("update", "node1", code=2).stderr
@@ -207,6 +216,7 @@ def test_with_a_consent_the_others_are_shut_down_and_started_again(alone, planne
         assert (alone.stage.places(), alone.stage.statuses()) == before
 
 
+@pytest.mark.slow
 def test_a_machine_that_does_not_start_does_not_keep_an_update_unfinished(alone):
     number = alone.stage.machine("node1", fails="boot")
     alone.b2ct("update", "node1", "--interrupt", code=1)

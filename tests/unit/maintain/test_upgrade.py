@@ -166,6 +166,7 @@ def test_from_7_0_with_the_command_and_then_a_patch_release(site):
     assert "7.4.1 on control1" in said and 'no downgrade; set opennebula.version to "7.4"' in said
 
 
+@pytest.mark.slow
 def test_a_kill_after_each_change(site, monkeypatch):
     install(site, "7.0.2", sqlite=True)
     with site.running() as running:
@@ -199,6 +200,7 @@ def killed_before(site, monkeypatch, step):
         upgrade(running, 1).perform()
 
 
+@pytest.mark.slow
 def test_a_killed_upgrade_keeps_the_backup_out_and_can_be_given_up(site, monkeypatch, tmp_path):
     install(site, "7.0.2", sqlite=True)
     site.data["backup"] = {"repository": str(site.nodes / "backups"), "images": False}
@@ -219,6 +221,7 @@ def test_a_killed_upgrade_keeps_the_backup_out_and_can_be_given_up(site, monkeyp
         assert database.execute("SELECT * FROM versions").fetchall() == [("7.4", "7.4")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["upgrade", "give-up"])
 def test_an_upgrade_that_the_last_release_began_is_ended(site, monkeypatch, command):
     install(site, "7.0.2", sqlite=True)
@@ -245,6 +248,7 @@ def refuses_a_bare_playbook(site):
         return running.hosts.run("control1", question("", "alone")).code == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("step", "refused"), [("fetch", True), ("deploy", False)])
 def test_a_bare_playbook_waits_until_the_hosts_are_enabled_again(site, monkeypatch, step, refused):
     install(site, "7.0.2", sqlite=True)
@@ -252,6 +256,7 @@ def test_a_bare_playbook_waits_until_the_hosts_are_enabled_again(site, monkeypat
     assert refuses_a_bare_playbook(site) == refused
 
 
+@pytest.mark.slow
 def test_an_upgrade_whose_control_node_is_lost_keeps_no_restore_out(site, monkeypatch):
     install(site, "7.0.2", sqlite=True)
     killed_before(site, monkeypatch, "copy_drivers")
@@ -260,6 +265,7 @@ def test_an_upgrade_whose_control_node_is_lost_keeps_no_restore_out(site, monkey
     assert not site.unfinished()
 
 
+@pytest.mark.slow
 def test_an_upgrade_stops_if_its_control_node_cannot_keep_the_record(site, monkeypatch):
     """Later its old copy could be the only one, and let a finished upgrade be undone."""
     install(site, "7.0.2", sqlite=True)
@@ -270,6 +276,7 @@ def test_an_upgrade_stops_if_its_control_node_cannot_keep_the_record(site, monke
     assert "cannot write the record" in work.problems[0] and site.oned.world.data["closed"]
 
 
+@pytest.mark.slow
 def test_the_next_upgrade_is_not_harmless_because_the_last_one_was(site, monkeypatch):
     install(site, "7.0.2", sqlite=True)
     set_version(site, "7.2")
@@ -280,6 +287,7 @@ def test_the_next_upgrade_is_not_harmless_because_the_last_one_was(site, monkeyp
     assert "upgrade is not finished" in site.b2ct("update", code=2).output
 
 
+@pytest.mark.slow
 def test_there_is_no_way_back_once_somebody_has_enabled_the_zone(site, monkeypatch):
     install(site, "7.0.2", sqlite=True)
     killed_before(site, monkeypatch, "open")
@@ -335,6 +343,7 @@ def test_what_fails_is_rolled_back(site, failing):
     assert {file.stat().st_mode & 0o777 for file in logs} == {0o600}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("killed", [True, pytest.param(False, marks=LONG)])
 def test_a_migration_outlives_the_connection_and_a_killed_one_begins_again(
     site, monkeypatch, killed
@@ -368,6 +377,7 @@ def test_a_migration_outlives_the_connection_and_a_killed_one_begins_again(
     assert_upgraded(site, migrations=1 + killed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["pacemaker", pytest.param("heartbeat", marks=LONG)])
 def test_a_pair_from_6_10_migrates_once_also_after_a_failover(site, monkeypatch, engine):
     make_pair(site, engine, "6.10")

@@ -103,6 +103,7 @@ def test_a_machine_that_no_host_can_take_costs_no_worker_and_holds_none_back(sit
     assert waiting in site.having(PENDING)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sizes", "needed", "gone"),
     [
@@ -152,6 +153,7 @@ def test_a_worker_that_fails_after_it_was_asked_is_asked_again(site) -> None:
     assert site.removed == [young]
 
 
+@pytest.mark.slow
 def test_no_more_go_and_none_starts_while_they_end(site) -> None:
     site.hosts(2)
     site.oned.fate = lambda _: Fate(shutdown=None)
@@ -224,6 +226,7 @@ def test_workers_fill_the_free_room_and_the_rest_waits_on_hold(site) -> None:
     assert (site.having(PENDING), site.removed) == ([pending[0], machine], [])
 
 
+@pytest.mark.slow
 def test_a_machine_that_the_scheduler_refuses_costs_a_few_workers_at_most(site) -> None:
     site.hosts(MOST_HOSTS + 2)
     site.fill("fill", *[8] * (MOST_HOSTS + 2))
@@ -301,6 +304,7 @@ def start_together(site, monkeypatch, count: int, cpu: int) -> None:
     monkeypatch.setattr(backfill, "Affinities", lambda _: rules)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 2])
 def test_machines_whose_room_is_always_taken_cost_a_few_hosts(site, monkeypatch, count) -> None:
     site.hosts(5)

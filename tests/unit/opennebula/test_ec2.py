@@ -296,6 +296,7 @@ _VALUES = st.text(max_size=8) | st.sampled_from(
 )  # fmt: skip
 
 
+@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
 @given(
     action=st.sampled_from(sorted(gateway.ACTIONS)),

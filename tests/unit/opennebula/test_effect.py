@@ -32,6 +32,7 @@ def by_hand(site: Site, entry: str) -> None:
     site.client.call("one.group.quota", site.number("group", "belle"), f"VM=[{entry}]")
 
 
+@pytest.mark.slow
 def test_a_limit_for_a_cluster_that_somebody_else_has_set_stays(site: Site) -> None:
     site.write("clusters: {gpu: {}}", BELLE).deploy()
     by_hand(site, "CLUSTER_IDS=100, VMS=2, MEMORY=4096")
@@ -48,6 +49,7 @@ def test_a_limit_for_a_cluster_that_somebody_else_has_set_stays(site: Site) -> N
     assert limits(site)["100"] == "2"
 
 
+@pytest.mark.slow
 def test_a_limit_for_a_cluster_is_set_compared_and_pruned(site: Site) -> None:
     own = "groups: {belle: {quota: {clusters: {gpu: {VMS: 2, CPU: default}, default: {VMS: 0}}}}}"
     site.write("clusters: {gpu: {}}", BELLE, own).deploy()

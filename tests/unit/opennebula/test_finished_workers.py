@@ -67,6 +67,7 @@ def test_a_finished_worker_gives_its_room_back(cloud: Cloud) -> None:
     assert output == f"worker {worker} (VMDIRAC3_1) has finished and is removed\n"
 
 
+@pytest.mark.slow
 def test_many_at_the_same_time(cloud: Cloud) -> None:
     cloud.switch_on()
     numbers = [cloud("one.template.instantiate", 0, "") for _ in range(20)]
@@ -112,6 +113,7 @@ def test_a_machine_that_runs_again_is_left_alone(cloud: Cloud) -> None:
     assert cloud.state(number) == "3"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["502", "drop-before", "drop-after"])
 @pytest.mark.parametrize("method", ["one.vmpool.info", "one.vm.action"])
 def test_oned_is_busy(cloud: Cloud, kind: str, method: str) -> None:

@@ -155,6 +155,7 @@ def test_a_machine_and_its_key_last_as_long_as_slurm_needs_the_node(abroad):
     assert abroad.report["started"] == {"2027-01": 3}
 
 
+@pytest.mark.slow
 def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monkeypatch):
     left = [0]
     abroad.round()
@@ -361,6 +362,7 @@ def test_a_sent_image_stays_while_the_site_names_it(abroad, send):
     assert second.removed == [] and len(abroad.working(1)) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
 def test_a_sent_image_serves_new_workers_and_replaces_unused_ones(abroad, send):
     abroad.cloud["image"] = ""

@@ -125,6 +125,7 @@ def site(cloud: Cloud, tmp_path: Path) -> Site:
 # -- access
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by_earlier_release", [False, True])
 def test_a_removed_user_loses_all_access_and_can_come_back(
     site: Site, by_earlier_release: bool
@@ -194,6 +195,7 @@ def test_a_users_document_is_not_the_record(site: Site) -> None:
     assert "by a newer b2ct: it has format 2" in site.refusal()
 
 
+@pytest.mark.slow
 def test_a_run_may_end_after_any_call(site: Site) -> None:
     """What the broken run made is withdrawn, although no later site.yml names it."""
     oned = site.cloud.oned
@@ -380,6 +382,7 @@ EVERYTHING = (
 )
 
 
+@pytest.mark.slow
 def test_leftovers_of_every_kind_are_removed_in_their_order(site: Site) -> None:
     site.write(*EVERYTHING).deploy()
     del site.write().variables["opennebula_objects_hosts"][1]

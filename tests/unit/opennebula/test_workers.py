@@ -287,6 +287,7 @@ def command(
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:AnsibleCollectionFinder has already been configured")
 def test_probe_finds_hypervisors_that_are_too_small(
     command: Callable[..., Result], cloud: tuple[Oned, Access], site: Path, tmp_path: Path

@@ -26,6 +26,7 @@ def every(start, end):
     return range(start, end + 1, 120)
 
 
+@pytest.mark.slow
 def test_a_year_equals_the_truth(store):
     past, death = Past(year(60, 6), interval=1800), MONTHS[6] - HOUR
     hit = [
