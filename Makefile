@@ -35,6 +35,9 @@ QUICK_BOOT := tests/boot/test_site_boot.py::test_key_of_the_example_site
 CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/test_galera_guard.py \
 	$(patsubst %,tests/unit/test_%.py,secrets variable_files load_vault vault_command vm_network_reach network_judges) \
 	tests/unit/lab/test_ipv6.py tests/unit/maintain/test_backup_thin.py tests/unit/verify/test_vms_at_risk.py \
+	tests/unit/board/test_makes.py tests/unit/maintain/test_move_front_end.py \
+	tests/unit/maintain/test_remove.py tests/unit/maintain/test_upgrade.py \
+	tests/unit/maintain/test_unfinished.py::test_an_update_of_the_last_release_is_finished \
 	tests/unit/operate/test_desktop_machines.py::test_there_and_back_and_there_again \
 	tests/unit/verify/test_virtual_networks.py::test_from_a_network_that_does_not_filter_to_one_that_does \
 	tests/unit/test_selinux.py::test_the_policy_allows_what_the_roles_set_up \

@@ -302,7 +302,6 @@ def test_it_cleans_up_after_a_signal_and_a_second_one(
 # Installations
 
 
-@pytest.mark.slow
 def test_all_nodes_are_installed_at_the_same_time(room: Room) -> None:
     room.running("node1")
     together = threading.Barrier(2, timeout=FAR_S)

@@ -481,7 +481,6 @@ def test_a_worker_that_the_plan_has_not_named_is_only_shut_down(bench, cloud):
     assert not closer.run(60) and states(bench) == {0: "POWEROFF"}
 
 
-@pytest.mark.slow
 def test_alerts_stop_first_and_start_last_and_nfs_is_mounted_first(site):
     site.data["monitoring"] = {"enabled": True, "webhook": "https://chat.example.org/hook"}
     site.data["nfs"] = {"datastores": {"source": "filer.example.org:/one"}}
