@@ -6,6 +6,7 @@
     msgwait: "{{ cluster_sbd_msgwait }}"
     erase: "{{ cluster_sbd_erase }}"
   register: __cluster_sbd_seen
+  any_errors_fatal: true  # no other member may initialize a disk that one has refused
 
 - name: Refuse to erase a disk that another member may be using
   ansible.builtin.assert:
