@@ -30,14 +30,20 @@ MOLECULE := $(QUICK_PYTHON) WORKERS=$(WORKERS) tools/molecule test
 GATE_SCENARIO := mariadb
 QUICK_SCENARIOS := base
 QUICK_BOOT := tests/boot/test_site_boot.py::test_key_of_the_example_site
+CHOSEN_REFUSALS := test_an_edit_is_refused_while_the_cluster_runs test_plan_shows_line_values_users_procedure_and_risk \
+	test_an_empty_cloud_is_refused_while_a_node_outside_the_run_has_vms test_the_module_registers_no_server_twice
 # The slow tests of CI. Choose them with `make coverage`: those that cover the most lines of their own per CPU second.
-# The contract, the Galera guard and the tests of secrets stay regardless: coverage does not see what they check.
+# The contract, the guards against data loss and the tests of secrets stay regardless of it.
 CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/test_galera_guard.py \
 	$(patsubst %,tests/unit/test_%.py,secrets variable_files load_vault vault_command vm_network_reach network_judges) \
 	tests/unit/lab/test_ipv6.py tests/unit/maintain/test_backup_thin.py tests/unit/verify/test_vms_at_risk.py \
 	tests/unit/board/test_makes.py tests/unit/maintain/test_move_front_end.py \
 	tests/unit/maintain/test_remove.py tests/unit/maintain/test_upgrade.py \
 	tests/unit/maintain/test_unfinished.py::test_an_update_of_the_last_release_is_finished \
+	tests/unit/deploy/test_commands_lock.py tests/unit/test_san_multipath.py \
+	$(addprefix tests/unit/deploy/test_changed_settings.py::,$(CHOSEN_REFUSALS)) \
+	tests/unit/deploy/test_role_guards.py::test_a_disk_that_one_member_refuses_stops_all_members \
+	tests/unit/maintain/test_backup_san.py::test_a_stored_vm_is_saved_with_its_backing_and_persistent_images \
 	tests/unit/operate/test_desktop_machines.py::test_there_and_back_and_there_again \
 	tests/unit/verify/test_virtual_networks.py::test_from_a_network_that_does_not_filter_to_one_that_does \
 	tests/unit/test_selinux.py::test_the_policy_allows_what_the_roles_set_up \

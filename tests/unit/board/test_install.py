@@ -69,14 +69,12 @@ def edit_answers(room: Room, part: str, **values: object) -> None:
 # Refusals
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("program", ["qemu-system-x86", "qemu-kvm", "qemu-kvm-one"])
 def test_one_node_with_a_machine_stops_all_whatever_the_consent(room: Room, program: str) -> None:
     room.running("node2", program)
     assert "node2: it runs 1 virtual machine" in room.refusal("node1", "node2", *ALL_CONSENTS)
 
 
-@pytest.mark.slow
 def test_a_machine_that_starts_while_the_iso_is_inserted_is_not_killed(room: Room) -> None:
     room.running("node1")
 
@@ -91,7 +89,6 @@ def test_a_machine_that_starts_while_the_iso_is_inserted_is_not_killed(room: Roo
     assert_clean(room, addresses)
 
 
-@pytest.mark.slow
 def test_a_node_that_is_on_and_silent_needs_a_consent_of_its_own(room: Room) -> None:
     room.boards.set_power("node1", "On")
     told = room.refusal("node1", "--consent")
@@ -100,7 +97,6 @@ def test_a_node_that_is_on_and_silent_needs_a_consent_of_its_own(room: Room) -> 
     assert resets(room) == ["ForceOff", "On"]
 
 
-@pytest.mark.slow
 def test_an_unknown_host_key_proves_no_idle_node_but_a_busy_one(room: Room) -> None:
     (room.running("node1") / "new-key").touch()
     assert "Host key verification failed" in room.refusal("node1", "--consent")

@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 
 from b2ct.deploy.description import describe
 from b2ct.deploy.events import Diff, Item, Task
@@ -103,6 +104,9 @@ def test_a_control_node_that_does_not_answer_ends_a_plan_without_precheck(
         (Task("t", module="template"), Risk.NONE),
         (Task("t", module="template", tags=("x", "risk_restart")), Risk.RESTART),
         (Task("t", module="filesystem"), Risk.DATA),
+        (Task("t", module="san_volume"), Risk.DATA),
+        (Task("t", module="sbd_disks"), Risk.DATA),
+        (Task("t", module="pacemaker_configuration"), Risk.RESTART),
         (Task("t", module="filesystem", tags=("risk_none",)), Risk.NONE),
         (Task("t", module="template", role="network"), Risk.NETWORK),
         (Task("t", module="service", arguments={"state": "restarted"}), Risk.RESTART),
@@ -113,6 +117,20 @@ def test_a_control_node_that_does_not_answer_ends_a_plan_without_precheck(
 )
 def test_risk_of_a_task(task: Task, risk: Risk) -> None:
     assert risk_of(task) is risk
+
+
+@pytest.mark.parametrize(
+    ("file", "name"),
+    [
+        ("format.yml", "Create the file system"),
+        ("metadata.yml", "Wipe volumes that may be erased"),
+        ("metadata.yml", "Write DRBD's metadata"),
+    ],
+)
+def test_commands_that_write_a_drbd_volume_risk_data(file: str, name: str) -> None:
+    tasks = yaml.safe_load((ROOT / "roles/drbd/tasks" / file).read_text())
+    (tags,) = [tuple(task.get("tags", ())) for task in tasks if task["name"] == name]
+    assert risk_of(Task(name, module="command", tags=tags)) is Risk.DATA
 
 
 @pytest.mark.parametrize(

@@ -149,7 +149,6 @@ def test_an_old_list_ends_the_logins_after_a_warning(front, ada):
     assert not front.fetch(authority().revocations())
 
 
-@pytest.mark.slow
 def test_wrong_logins_are_refused(front, ada):
     front.fetch(authority().revocations())
     for_servers = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.SERVER_AUTH])

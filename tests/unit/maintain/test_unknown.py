@@ -42,7 +42,6 @@ def test_a_node_that_refuses_the_connection_is_not_off(halls, words):
     assert "--is-off" not in halls.b2ct("node remove", "node1", code=2).output
 
 
-@pytest.mark.slow
 def test_no_word_counts_against_a_fence_device_that_sees_power(halls, monkeypatch):
     halls.data["nodes"]["node1"]["fence"] = [{"agent": "fence_ipmilan", "options": {"ip": "b"}}]
     halls.save()

@@ -125,7 +125,6 @@ def site(cloud: Cloud, tmp_path: Path) -> Site:
 # -- access
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("by_earlier_release", [False, True])
 def test_a_removed_user_loses_all_access_and_can_come_back(
     site: Site, by_earlier_release: bool
