@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from ipaddress import IPv4Network
 from typing import Final
 
 from b2ct.derived.batch_resolved import batch_node
@@ -36,6 +37,17 @@ def sites_nodes(site: Site) -> tuple[str, ...]:
 def workers_node(site: Site) -> str | None:
     """Return the node on which the tunnel of workers ends; None if none are started abroad."""
     return batch_node(site) if site.vpn and site.clouds else None
+
+
+def tunnel_subnets(site: Site, node: str) -> list[IPv4Network]:
+    """Return the subnets that a node routes into a VPN."""
+    if site.vpn is None:
+        return []
+    peers = site.vpn.sites.values() if node in sites_nodes(site) else ()
+    subnets = [subnet for peer in peers for subnet in peer.subnets]
+    if node == workers_node(site):
+        subnets.append(site.vpn.workers.subnet)
+    return subnets
 
 
 def mark(site: Site, cloud: str) -> str:

@@ -7,11 +7,13 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, get_origin
 
 from pydantic import BaseModel
+from pydantic.fields import FieldInfo
 
 from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.errors import Problem
 from b2ct.load import shape
 from b2ct.load.document import Document
+from b2ct.load.usual_words import own_word
 from b2ct.model import Site
 from b2ct.model.machines.releases import ReleaseId, release_hint
 from b2ct.model.marks import DURATIONS, Unit
@@ -27,6 +29,7 @@ _NOT_NUMBERS = frozenset(
 )
 _TRUTH_TYPES = frozenset({"bool_type", "bool_parsing"})
 _MOST_KEYS = 30
+_GENERAL_SECTIONS = ("site", "install", "opennebula", "node_defaults")
 _OF_MACHINE = "hardware.<name>.{0} or nodes.<name>.{0}".format
 #: What people try who know kickstarts, other tools or the kernel, and the key for it.
 _INSTEAD = {
@@ -117,7 +120,23 @@ def _bad_value(
         return "this is not a format of this file", "write 'format: 1', or remove the line"
     if kind in _NOT_NUMBERS:
         return _not_a_number(kind, value, path, document, root)
+    if kind in _MAP_TYPES and (hint := _as_section(value, shape.fields(path, root))):
+        return _wrong_value(kind, value, {}, document.raw(path))[0], hint
     return _wrong_value(kind, value, error.get("ctx", {}), document.raw(path))
+
+
+def _as_section(value: object, fields: Mapping[str, FieldInfo]) -> str:
+    """Return how to write a single value as the section that is expected; empty if unknown."""
+    required = [name for name, field in fields.items() if field.is_required()]
+    if isinstance(value, dict | list) or not fields:
+        return ""
+    if str(value).lower() in ("true", "yes", "on", "false", "no", "off"):
+        if "enabled" in fields:
+            return f"write {{enabled: {str(value).lower()}}}"
+        if required:
+            return f"to enable it, write {', '.join(required)} below it; otherwise remove it"
+    fitting = [name for name in required if shape.takes(fields[name].rebuild_annotation(), value)]
+    return f"write {{{fitting[0]}: {value}}}" if len(fitting) == 1 else ""
 
 
 def _not_a_number(
@@ -159,7 +178,7 @@ def _missing(path: YamlPath, name: str, root: type[BaseModel]) -> tuple[str, str
 def _meant_key(path: YamlPath, document: Document, root: type[BaseModel]) -> str | None:
     """Return the key that an unknown one is a slip of, or the only missing one for its value."""
     fields, section = shape.fields(path[:-1], root), document.data
-    if near := misspelt(str(path[-1]), fields):
+    if near := own_word(str(path[-1]), fields) or misspelt(str(path[-1]), fields):
         return near
     for step in path[:-1]:
         section = section[step]
@@ -183,7 +202,7 @@ def _unknown(
     if instead := _INSTEAD.get(name) if root is Site else None:
         return f"unknown setting {name!r}", f"write it as {instead}"
     if meant := _meant_key(path, document, root):
-        is_slip = misspelt(name, known)
+        is_slip = misspelt(name, known) == meant
         hint = f"did you mean {meant!r}?" if is_slip else f"write {meant} in its place"
         return f"unknown setting {name!r}", hint
     places = [place for place in _places(path, root) if _may_hold(place, value, root)]
@@ -197,17 +216,22 @@ def _unknown(
 def _places(path: YamlPath, root: type[BaseModel]) -> list[str]:
     """Return where a key belongs, if that is near: wrong indentation, or a forgotten section.
 
-    Far away, a key of the same name is about something else, unless there is no other.
+    Far away, a key of the same name is about something else, unless it is the only one and
+    concerns the whole site.
     """
     here = [step for step in path[:-1] if isinstance(step, str)]
-    everywhere = shape.paths_by_key(root).get(str(path[-1]), ())
+    paths = shape.paths_by_key(root)
+    everywhere = paths.get(str(path[-1]), ())
+    if not here and not everywhere:
+        return list(paths.get(own_word(str(path[-1]), paths) or "", ()))
     near = []
     for place in everywhere:
         there = place.split(".")[:-1]
         in_line = all(step in (own, "<name>") for step, own in zip(there, here, strict=False))
         if in_line and len(there) <= len(here) + 1:
             near.append(place)
-    return near or [one for one in everywhere if len(everywhere) == 1 and one.count(".") == 1]
+    general = [place for place in everywhere if place.rpartition(".")[0] in _GENERAL_SECTIONS]
+    return near or (general if len(everywhere) == 1 else [])
 
 
 def _may_hold(place: str, value: object, root: type[BaseModel]) -> bool:
@@ -249,6 +273,8 @@ def _meant(word: str, known: list[str]) -> str:
         return "a volume is on the node's own disk: list NFS mounts in the section nfs"
     if "condor" in word.lower() and "slurm" in known:
         return "HTCondor starts workers through EC2: write ec2 (see docs/how-to/offer-ec2.md)"
+    if usual := own_word(word, known):
+        return f"write {usual}"
     near = misspelt(word, known)
     # sdd is as near to ssd as to hdd.
     if near and not misspelt(word, set(known) - {near}):
@@ -303,6 +329,7 @@ def _out_of_bounds(kind: str, shown: str, context: Mapping[str, Any]) -> tuple[s
             f"{shown} is not valid",
             f"write {PATTERNS[context['pattern']]}",
         ),
+        "ip_v4_address": lambda: (f"{shown} is not an IPv4 address", "write it like 10.20.0.11"),
         "too_short": lambda: (
             f"has {context['actual_length'] or 'no'} entries",
             f"give at least {context['min_length']}",

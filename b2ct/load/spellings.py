@@ -19,6 +19,7 @@ from b2ct.load import shape
 from b2ct.load.document import Document
 from b2ct.load.explain import data_path
 from b2ct.model.marks import CaseMatters, Unit
+from b2ct.model.vault_values import vault_variable
 
 #: A longer value is a key or a certificate, which nobody types.
 _LONGEST: Final = 255
@@ -31,6 +32,7 @@ _REWRITES: Final = (
     (r"([\d.]+ ?[KMGT]i)", r"\1B"),
     (r"(?i)(mon|tue|wed|thu|fri|sat|sun)(?:s|nes|rs|ur)?day", r"\1"),
 )
+_HOST_AND_PORT: Final = re.compile(r"(?P<host>[^:\s]+|\[[0-9A-Fa-f:.]+\]):(?P<port>[0-9]{1,5})")
 #: In place of a list, these words may be meant as an answer, and not as its only entry.
 _NO_ENTRY: Final = frozenset({"none", "no", "false", "off"})
 _EACH_ENTRY: Final = frozenset({"all", "any", "*", "yes", "true", "on"})
@@ -64,6 +66,7 @@ class _Speller:
         if path not in self.ways or kind is None:
             return value
         if isinstance(value, dict):
+            value = self._with_port(value, kind, path)
             return {
                 key: self.walk(part, shape.marked(kind, key), (*path, key))
                 for key, part in value.items()
@@ -78,6 +81,17 @@ class _Speller:
             ]
         is_text = isinstance(value, str) and value.strip()
         return self._as_list(value, kind, path) if is_text else value
+
+    def _with_port(self, section: dict[str, Any], kind: Any, path: YamlPath) -> dict[str, Any]:  # noqa: ANN401 - a type
+        """Split an ``endpoint: HOST:PORT``, as WireGuard writes it, in a section with a port."""
+        found = _HOST_AND_PORT.fullmatch(str(section.get("endpoint")).strip())
+        if found is None or shape.step(kind, "port")[1] is None:
+            return section
+        port = int(found["port"])
+        if section.get("port", port) != port:
+            choices = f"port: {port}", f"endpoint: {found['host']}"
+            self._refuse((*path, "endpoint"), "its port differs from the setting port", *choices)
+        return section | {"endpoint": found["host"].strip("[]"), "port": port}
 
     def _as_list(self, value: str, kind: Any, path: YamlPath) -> Any:  # noqa: ANN401 - raw YAML
         entry, word = shape.entry(kind), value.strip()
@@ -151,6 +165,9 @@ def _forms(text: str, kind: Any, key: str) -> Iterator[str]:  # noqa: ANN401 - a
     for pattern, usual in _REWRITES:
         if found := re.fullmatch(pattern, text):
             yield found.expand(usual)
+    # Only where nothing but the name of a vault variable fits: elsewhere it would become the value.
+    if (variable := vault_variable(text)) and not shape.takes(kind, f"other_{variable}"):
+        yield variable
     for unit in shape.marks(kind, Unit):
         yield unit.without(text) or text
     # RAID1 and VLAN 30

@@ -61,8 +61,13 @@ def typed(document: Document, model: type[BaseModel]) -> Document:
 
 
 @functools.cache
-def _doubts(field: FieldInfo) -> list[Doubt]:
-    return shape.marks(field.rebuild_annotation(), Doubt)
+def _marked(field: FieldInfo) -> Any:  # noqa: ANN401 - a type
+    return field.rebuild_annotation()
+
+
+@functools.cache
+def _doubts(kind: Any) -> list[Doubt]:  # noqa: ANN401 - a type
+    return shape.marks(kind, Doubt)
 
 
 class _Reader:
@@ -81,8 +86,8 @@ class _Reader:
         for key, part in value.items() if isinstance(value, dict) else enumerate(value):
             below, field = shape.step(kind, key)
             parts[key] = self.read(part, below, (*path, key), texts.get(key))
-            if field is not None and isinstance(part, str):
-                self._doubt(part, field, (*path, key))
+            if isinstance(part, str):
+                self._doubt(part, _marked(field) if field else below, (*path, key))
         if isinstance(value, list):
             return list(parts.values())
         for key, pieces in self.document.after_commas(value).items():
@@ -93,11 +98,11 @@ class _Reader:
                 self._comma((*path, key), [first, *pieces], shape.step(kind, key)[0])
         return parts
 
-    def _doubt(self, text: str, field: FieldInfo, path: YamlPath) -> None:
-        for doubt in _doubts(field):
-            if (found := doubt.about(text)) and shape.takes(field.rebuild_annotation(), text):
-                kind = Fault if doubt.is_fault else Note
-                self.notes.append(kind(*self._at(path, found[0]), found[1]))
+    def _doubt(self, text: str, kind: Any, path: YamlPath) -> None:  # noqa: ANN401 - a type
+        for doubt in _doubts(kind):
+            if (found := doubt.about(text)) and shape.takes(kind, text):
+                severity = Fault if doubt.is_fault else Note
+                self.notes.append(severity(*self._at(path, found[0]), found[1]))
 
     def _comma(self, path: YamlPath, pieces: list[str], kind: Any) -> None:  # noqa: ANN401 - a type
         whole, takes_text = ",".join(pieces), str in shape.alternatives(kind)

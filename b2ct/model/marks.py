@@ -66,6 +66,11 @@ BITS: Final = Doubt(
     r"\1\2b is read as bytes, not as bits",
     r"write \1\2B, or an eighth of it if you mean bits",
 )
+NO_PREFIX_LENGTH: Final = Doubt(
+    r"([\d.]+\.0|[0-9A-Fa-f:]+::)",
+    r"\1 has no prefix length, so it is read as a single address",
+    "add the length of the subnet after a /",
+)
 
 
 @dataclass(frozen=True)

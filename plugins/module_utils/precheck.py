@@ -81,6 +81,11 @@ def _network(seen: Mapping[str, Any]) -> Iterator[dict[str, str]]:
             f"the name {name} does not resolve: {why}",
             "correct the name, or dns.servers in site.yml, or the DNS",
         )
+    for client, subnet in sorted(seen.get("cut_off", {}).items()):
+        yield problem(
+            f"routing {subnet} into the VPN would cut off the SSH client {client}",
+            "give the VPN another subnet (vpn.workers.subnet, or the peer's subnets)",
+        )
     for url, why in sorted(seen["silent"].items()):
         yield problem(
             f"the repository {url} cannot be reached: {why}",

@@ -82,6 +82,12 @@ options:
         type: list
         elements: str
         default: []
+  vpn_subnets:
+    description:
+      - IPv4 subnets that the node will route into a VPN. No SSH client may be connected from them.
+    type: list
+    elements: str
+    default: []
   optional:
     description: Whether the other nodes can be deployed without this one, if it does not answer.
     type: bool
@@ -167,9 +173,11 @@ import os
 import re
 import socket
 import stat
+import sys
 import urllib.error
 from collections.abc import Callable, Iterable, Iterator
 from http.client import HTTPException
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
@@ -178,6 +186,8 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.repository_login import
 
 #: State of a listening socket in /proc/net; for UDP it is that of an unconnected one.
 _LISTENS = {"tcp": "0A", "udp": "07"}
+_ESTABLISHED = "01"
+_SSH_PORT = 22
 
 
 def release() -> dict[str, str]:
@@ -258,6 +268,11 @@ def taken(ports: Iterable[str], root: Path = Path("/proc")) -> dict[str, list[st
 
 
 def _listening(table: Path, state: str) -> Iterator[tuple[int, str]]:
+    return ((port, fields[9]) for port, fields in _sockets(table, state))
+
+
+def _sockets(table: Path, state: str) -> Iterator[tuple[int, list[str]]]:
+    """Iterate over the local port and the columns of the sockets in a state."""
     try:
         rows = table.read_text(encoding="ascii", errors="replace").splitlines()[1:]
     except OSError:
@@ -265,7 +280,23 @@ def _listening(table: Path, state: str) -> Iterator[tuple[int, str]]:
     for row in rows:
         fields = row.split()
         if len(fields) > 9 and fields[3] == state:
-            yield int(fields[1].rpartition(":")[2], 16), fields[9]
+            yield int(fields[1].rpartition(":")[2], 16), fields
+
+
+def ssh_clients_in(subnets: Iterable[str], root: Path = Path("/proc")) -> dict[str, str]:
+    """Return the connected SSH clients that are in one of the subnets, each with its subnet."""
+    clients = [
+        # The kernel prints the address as a number in host byte order.
+        ip_address(int(fields[2].partition(":")[0], 16).to_bytes(4, sys.byteorder))
+        for port, fields in _sockets(root / "net" / "tcp", _ESTABLISHED)
+        if port == _SSH_PORT
+    ]
+    return {
+        str(client): subnet
+        for subnet in subnets
+        for client in clients
+        if client in ip_network(subnet)
+    }
 
 
 def _owners(root: Path, inodes: set[str]) -> Iterator[tuple[str, str]]:
@@ -346,6 +377,7 @@ ARGUMENTS = {
     "access": {"type": "dict", "default": {}},
     "mounts": {"type": "list", "elements": "str", "default": []},
     "devices": {"type": "list", "elements": "str", "default": []},
+    "vpn_subnets": {"type": "list", "elements": "str", "default": []},
     "ports": {
         "type": "list",
         "elements": "dict",
@@ -393,6 +425,7 @@ def main() -> None:
             "no_device": [path for path in params["devices"] if not is_block_device(path)],
             "taken": taken({f"{row['protocol']}/{row['port']}" for row in params["ports"]}),
             "hidden": hidden(),
+            "cut_off": ssh_clients_in(params["vpn_subnets"]),
             "virtualization": virtualization(),
             "memory_mb": memory_mb(),
             "free_mb": {path: free_mb(path) for path in params["free_mb"]},

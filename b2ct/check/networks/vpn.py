@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from ipaddress import IPv4Network, ip_network
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Final
 from urllib.parse import urlsplit
 
 from b2ct.check import el
 from b2ct.check.report import Report
-from b2ct.derived.abroad import gateways, joined_network, sites_nodes, workers_node
+from b2ct.derived.abroad import gateways, joined_network, sites_nodes, tunnel_subnets, workers_node
 from b2ct.derived.equipment import equipment, ipv4
 from b2ct.derived.reach import leased_subnets
 from b2ct.documents.yaml_path import YamlPath
@@ -69,6 +69,61 @@ def subnets(report: Report) -> None:
                 report.problem(path, message, hint, depends_on=_NETWORKS)
                 break
         taken.append((subnet, whose))
+
+
+def _clients(site: Site) -> Iterator[tuple[YamlPath, IPv4Network | IPv6Network]]:
+    """Iterate over the subnets that the site's services answer, with their paths."""
+    lists: dict[YamlPath, Sequence[IPv4Network | IPv6Network]] = {
+        ("monitoring", "readers"): site.monitoring.readers,
+        ("squid", "clients"): site.squid.clients,
+        ("rocci", "clients"): site.rocci.clients if site.rocci else (),
+    }
+    for name, service in site.lvs.services.items() if site.lvs else ():
+        lists["lvs", "services", name, "clients"] = service.clients
+    for path, listed in lists.items():
+        yield from (((*path, position), subnet) for position, subnet in enumerate(listed))
+
+
+def clients(report: Report) -> None:
+    """No answer to a client of the site's services is routed into a VPN."""
+    site = report.site
+    routed = {subnet for node in site.nodes for subnet in tunnel_subnets(site, node)}
+    for path, client in _clients(site):
+        for subnet in sorted(routed):
+            # As for routes, a whole /8 only says "private addresses".
+            if client.version != 4 or client.prefixlen <= 8 or not client.overlaps(subnet):
+                continue
+            say = report.fault if client.prefixlen >= subnet.prefixlen else report.note
+            say(
+                path,
+                f"{subnet} is routed into a VPN, so these clients cannot reach the VPN's node",
+                "correct it, or change vpn.workers.subnet or the peer's subnets",
+                depends_on=[(_VPN,)],
+            )
+
+
+def endpoints(report: Report) -> None:
+    """Each endpoint is one that another host can connect to."""
+    vpn = report.site.vpn
+    if vpn is None:
+        return
+    hosts: dict[YamlPath, str | None] = {(): vpn.endpoint, ("workers",): vpn.workers.endpoint}
+    hosts |= {("sites", name): peer.endpoint for name, peer in vpn.sites.items()}
+    for path, host in hosts.items():
+        if host is not None and _is_local(host):
+            report.fault(
+                (_VPN, *path, "endpoint"),
+                f"the other end of the VPN cannot connect to {host}",
+                "write the public name or address, not one to listen on",
+            )
+
+
+def _is_local(host: str) -> bool:
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return host.partition(".")[0] == "localhost"
+    return address.is_unspecified or address.is_loopback or address.is_multicast
 
 
 def sites(report: Report) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 from typing import Final
 
 from b2ct.check.report import Report
@@ -186,4 +187,22 @@ def storage(report: Report) -> None:
                 f"b2ct creates this datastore, but does not set up {_BY_HAND[driver]}",
                 hint,
                 depends_on=[("ceph",)],
+            )
+
+
+def data_pools(report: Report) -> None:
+    """VM disks get the erasure-coded pool of their images. Ceph's clone reads it at the target."""
+    stores = [entry for entry in listed(report.site) if entry[2].tm_mad == "ceph"]
+    for (_, image_name, image_store), (path, _, system_store) in product(stores, stores):
+        pool = image_store.section.attributes.get("EC_POOL_NAME")
+        if (
+            (image_store.type, system_store.type) == (DatastoreType.IMAGE, DatastoreType.SYSTEM)
+            and set(image_store.clusters) & set(system_store.clusters)
+            and pool != system_store.section.attributes.get("EC_POOL_NAME")
+        ):
+            report.note(
+                path,
+                f"its EC_POOL_NAME differs from that of {image_name!r}, so VM disks are stored in"
+                " another pool than their images",
+                "write the same EC_POOL_NAME in both, unless you intend that",
             )

@@ -25,6 +25,7 @@ from b2ct.derived.datastores import (
     required_system_drivers,
     system_drivers,
 )
+from b2ct.derived.starts import cache_percent, cached_datastores
 from b2ct.derived.wiring import hypervisors_of
 from b2ct.derived.workers_resolved import with_workers
 from b2ct.documents.yaml_path import YamlPath
@@ -54,12 +55,18 @@ def templates(report: Report) -> None:
         except _UnplacedError as error:
             report.fault(path, f"no hypervisor can run it: {error.args[0]}", error.args[1])
             continue
+        if machine.has_cached_images() and "TM_MAD_SYSTEM" in template.attributes:
+            report.note(
+                (*path, "attributes", "TM_MAD_SYSTEM"),
+                "with it, VMs bypass the image cache",
+                f"write {machine.datastore_choice()} instead",
+            )
         if unfit:
             report.note(
                 path,
                 f"the scheduler may choose the system datastore {_names(unfit)}, which cannot take"
                 " its images; the VM then does not start",
-                f"name a fitting driver in attributes: {{TM_MAD_SYSTEM: {machine.drivers()[0]}}},"
+                f"name a fitting driver in attributes: {{{machine.datastore_choice()}}},"
                 " or take that datastore out of the cluster",
             )
 
@@ -177,6 +184,19 @@ class _Machine:
                 for store in self._disks.values()
             )
         ]
+
+    def has_cached_images(self) -> bool:
+        """Return whether b2ct's image cache serves one of its disks."""
+        cached = cached_datastores(self._site) if cache_percent(self._site) else ()
+        return not self._disks.keys().isdisjoint(cached)
+
+    def datastore_choice(self) -> str:
+        """Return an attribute that keeps it on system datastores with a fitting driver."""
+        driver = self.drivers()[0]
+        # The cache is selected by the disks' own TM_MAD_SYSTEM, which a template's overrides.
+        if self.has_cached_images():
+            return f"SCHED_DS_REQUIREMENTS: 'TM_MAD = \"{driver}\"'"
+        return f"TM_MAD_SYSTEM: {driver}"
 
     def unfit_datastores(self, hosts: list[str]) -> set[str]:
         """Return the system datastores that the scheduler may choose although oned refuses them."""

@@ -13,6 +13,7 @@ from b2ct.derived.vlans import sriov_vlan
 from b2ct.derived.wiring import wiring
 from b2ct.documents.yaml_path import YamlPath, dotted
 from b2ct.model import Site
+from b2ct.model.opennebula.cloud import DatastoreType
 from b2ct.model.opennebula.lines import is_newer_than_table
 from b2ct.model.vault_values import vault_variable
 from b2ct.text.suggest import distance, nearest
@@ -26,6 +27,11 @@ _SECTIONS: Final = {
         *("template", "host", "cluster", "datastore", "network", "image", "security_group"),
         *("user", "group", "hook", "backup_job"),
     )
+}
+_DATASTORE_TYPES: Final = {
+    "image": "in an image datastore",
+    "system": "in a system datastore",
+    "backup": "in a backup datastore",
 }
 #: Places where attributes of the admin's own are usual, for the scheduler or for guests.
 _OPEN: Final = ("template", "template/CONTEXT", "host", "cluster", "user")
@@ -72,9 +78,9 @@ def attributes(report: Report) -> None:
     objects = list(_objects(site))
     rules = _Rules(report, [given for _, _, _, given in objects])
     for path, kind, drivers, given in objects:
-        own = [f"{kind}:{driver}" for driver in drivers or ()]
-        if drivers is None:
-            own = [place for place in places() if place.startswith(f"{kind}:")]
+        own = [place for place in places() if place.startswith(f"{kind}:")]
+        if drivers is not None:
+            own = [place for place in own if set(_conditions(place)) <= set(drivers)]
         known = {key: one for at in (kind, *own) for key, one in places().get(at, {}).items()}
         for name, value in given.items():
             vector = places().get(f"{kind}/{name}")
@@ -91,7 +97,10 @@ def attributes(report: Report) -> None:
 
 
 def _objects(site: Site) -> Iterator[tuple[YamlPath, str, list[str] | None, Mapping[str, Any]]]:
-    """Yield path, kind, drivers and attributes; the drivers are None if they may read anything."""
+    """Yield path, kind, drivers and attributes; the drivers are None if they may read anything.
+
+    The type of a datastore is listed with its drivers.
+    """
     cloud = site.opennebula
     templates = [one.attributes for one in cloud.templates.values()]
     templates += [one.attributes for one in site.workers.values()]
@@ -109,6 +118,8 @@ def _objects(site: Site) -> Iterator[tuple[YamlPath, str, list[str] | None, Mapp
             if kind == "datastore":
                 store = datastores(site)[name]
                 drivers = [it for it in (store.ds_mad, store.tm_mad) if it and it != NO_DRIVER]
+                drivers.append("image" if store.type is DatastoreType.FILE else store.type.value)
+                packaged |= _DATASTORE_TYPES.keys()
             elif kind == "network":
                 has_pci_nics = name in passed or sriov_vlan(site, wiring(site, name, one))
                 drivers = [one.vn_mad, *(["802.1Q"] if has_pci_nics else [])]
@@ -256,11 +267,16 @@ def _readers(name: str, kind: str) -> list[str]:
     return list(dict.fromkeys(map(_described, near or found)))
 
 
+def _conditions(place: str) -> list[str]:
+    """Return the type and the driver that a place such as ``datastore:system+ssh`` asks for."""
+    return re.split("[:+]", place)[1:]
+
+
 def _described(place: str) -> str:
     kind, _, vector = place.partition("/")
-    kind, _, driver = kind.partition(":")
-    if driver:
-        return f"with the driver {driver}"
+    if conditions := _conditions(kind):
+        phrases = (_DATASTORE_TYPES.get(word, f"with the driver {word}") for word in conditions)
+        return " ".join(phrases)
     if kind == "quota":
         return f"in quota.{vector}"
     section = _SECTIONS.get(kind, "settings")

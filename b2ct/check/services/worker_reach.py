@@ -84,7 +84,10 @@ def _in_all(ways: Sequence[_Obstacle | None]) -> _Obstacle | None:
 def _to_cache(
     site: Site, one: Wiring, own: list[IPv4Network | IPv6Network], cache: str
 ) -> _Obstacle | None:
-    address = ip_address(cache)
+    try:
+        address = ip_address(cache)
+    except ValueError:  # a name: the node has no fixed address
+        return None
     senders = [part for part in own if part.version == address.version]
     if not senders:
         return f"they have no IPv{address.version} address, as {cache} has", "give them one"

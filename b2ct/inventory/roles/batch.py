@@ -91,8 +91,9 @@ def cloud_settings(site: Site, name: str) -> dict[str, Any]:
     one = site.clouds[name]
     # The rules that refuse other names may not have run yet.
     home = site.workers.get(one.overflow_of) or next(iter(batch_workers(site).values()))
-    same = {"kind", "region", "user", "type", "parameters", "overflow_of", "hours_per_month"}
+    same = {"kind", "user", "type", "parameters", "overflow_of", "hours_per_month"}
     return one.model_dump(mode="json", include=same) | {
+        "region": one.signing_region,
         "name": name,
         "nodes": name.replace("_", "-"),
         "number": one.number,

@@ -7,6 +7,7 @@ from ipaddress import ip_address
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from b2ct.derived.abroad import tunnel_subnets
 from b2ct.derived.sources import indexes, package_access, proxy_for
 from b2ct.model import ResolvedNode, Role, Site, VolumePurpose
 from b2ct.model import ports as numbers
@@ -41,7 +42,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     hosts = [urlsplit(proxy_for(site, url) or url).hostname or "" for url in repositories]
     access = package_access(site, node.release)
     names = [name for name in (*site.site.time_servers, *hosts) if name and not _is_address(name)]
-    return {
+    variables: dict[str, Any] = {
         "precheck_family": node.release.family.value,
         "precheck_major": node.release.major,
         "precheck_ansible_before": node.release.ansible_before,
@@ -73,6 +74,9 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "precheck_virtualization": Role.HYPERVISOR in node.roles,
         "precheck_memory_mb": max(_MEMORY_MB[role] for role in node.roles),
     }
+    if subnets := tunnel_subnets(site, node.name):
+        variables["precheck_vpn_subnets"] = [str(subnet) for subnet in subnets]
+    return variables
 
 
 def _is_address(name: str) -> bool:

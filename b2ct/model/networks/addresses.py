@@ -14,6 +14,7 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import BeforeValidator
 
+from b2ct.model.marks import NO_PREFIX_LENGTH
 from b2ct.model.types import matching
 
 _EXAMPLES: Final = {4: "10.20.0.11", 6: "2001:db8::11"}
@@ -153,4 +154,5 @@ AnySubnet = Annotated[
             ),
         ],
     ),
+    NO_PREFIX_LENGTH,
 ]

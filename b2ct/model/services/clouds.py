@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from enum import StrEnum
 from typing import Annotated
 
@@ -14,6 +15,10 @@ from b2ct.model.types import NOT_A_BOOLEAN, Model, SectionName, Size, Url, match
 _Count = Annotated[int, Field(ge=1), NOT_A_BOOLEAN]
 _Value = str | int | bool
 _Structure = dict[str, _Value | list[_Value] | dict[str, _Value]]
+#: The host names of EC2 in botocore's endpoint rules.
+_AMAZON = re.compile(
+    r"https://ec2(?:-fips)?\.(?:(?P<region>[a-z0-9-]+)\.)?(?:amazonaws\.com(?:\.cn)?|api\.aws)(?:[:/]|$)"
+)
 
 
 class CloudKind(StrEnum):
@@ -39,8 +44,8 @@ class OtherCloud(Model):
         | None
     ) = Field(None, description="Certificate of its private CA; default: the public CAs")
     region: Annotated[
-        str, matching(r"^[a-z0-9]+(?:-[a-z0-9]+)*$", "a region such as eu-west-1")
-    ] = Field("one", description="For EC2: its region")
+        str, matching(r"^[A-Za-z0-9]+(?:-[A-Za-z0-9]+)*$", "a region such as eu-west-1")
+    ] = Field("one", description="For EC2: its region; for Amazon, that of the endpoint")
     user: CloudName = Field(description="User in that cloud; for EC2, the access key ID")
     type: CloudName = Field(description="Worker template in that cloud; for EC2, the instance type")
     image: CloudName | None = Field(
@@ -65,3 +70,14 @@ class OtherCloud(Model):
         description="Your consent: its operator can read the munge key, and so act as any queue"
         " user, and as Slurm on the controller",
     )
+
+    @property
+    def amazon_region(self) -> str | None:
+        """The region of an endpoint at Amazon; None for other endpoints."""
+        found = _AMAZON.match(self.endpoint.lower())
+        return (found["region"] or "us-east-1") if found else None
+
+    @property
+    def signing_region(self) -> str:
+        """The region for which requests are signed. Amazon accepts only the endpoint's."""
+        return self.amazon_region or self.region

@@ -50,6 +50,10 @@ argument_specs:
         type: list
         elements: str
         description: Block devices that must exist.
+      precheck_vpn_subnets:
+        type: list
+        elements: str
+        description: IPv4 subnets that the node will route into a VPN. No SSH client may be connected from them.
       precheck_ports:
         type: list
         elements: dict

@@ -10,6 +10,7 @@
     access: "{{ precheck_access }}"
     mounts: "{{ precheck_mounts }}"
     devices: "{{ precheck_devices }}"
+    vpn_subnets: "{{ precheck_vpn_subnets }}"
     ports: "{{ precheck_ports }}"
     virtualization: "{{ precheck_virtualization }}"
     memory_mb: "{{ precheck_memory_mb }}"

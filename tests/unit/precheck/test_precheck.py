@@ -389,3 +389,14 @@ def test_the_example_site_says_what_its_nodes_need() -> None:
     assert cache["precheck_ports"][0] == {"port": 3128, "protocol": "tcp", "programs": ["squid"]}
     assert hosts["node1"]["precheck_virtualization"] is True
     assert cache["precheck_virtualization"] is False
+
+
+def test_a_vpn_over_a_connected_ssh_client_is_refused(monkeypatch):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        monkeypatch.setattr(module, "_SSH_PORT", server.getsockname()[1])
+        assert module.ssh_clients_in(["127.0.9.0/24"]) == {}
+        with socket.create_connection(server.getsockname(), source_address=("127.0.9.5", 0)):
+            cut_off = module.ssh_clients_in(["10.99.0.0/22", "127.0.9.0/24"])
+    assert words({"cut_off": cut_off}) == [
+        "routing 127.0.9.0/24 into the VPN would cut off the SSH client 127.0.9.5"
+    ]

@@ -90,6 +90,11 @@ NOTES = {
     given("virtual_networks", "DNS: [192.0.2.1, 192.0.2.2]", "private"):
         "reads only the first of these",
     given("datastores", "CEPH_HOST: a", "default"): "it counts with the driver ceph",
+    given("datastores", "NFS_AUTO_HOST: filer", "system"): "or with the driver qcow2, or",
+    given("datastores", "SAFE_DIRS: /srv", "system"): "it counts in an image datastore",
+    given("datastores", "CACHE_PATH: /srv", "system"): "image datastore with the driver local",
+    given("datastores", "CONTEXT_DISK_TYPE: BLOCK", "default"): "it counts in a system datastore",
+    given("datastores", "REPLICA_HOST: a", "default"): "in a system datastore with the driver ssh",
     given("datastores", "DS_LIVE_MIGRATE: false", "system"): "oned takes it from TM_MAD_CONF",
     "images: {a: {path: /var/tmp/a, format: raw}}": "oned takes the format of the file",
     "images: {a: {path: /var/tmp/a, attributes: {FS: ext4}}}": "counts only for an empty image",
@@ -171,3 +176,14 @@ def test_workers_need_the_network_in_their_context(context: str, tmp_path: Path)
 
 def test_each_attribute_of_the_table_has_a_release_line() -> None:
     assert all(one.lines for known in places().values() for one in known.values())
+
+
+@pytest.mark.parametrize(("pool", "notes"), [("", 1), ("EC_POOL_NAME: data", 0)])
+def test_vm_disks_need_the_erasure_coded_pool_of_their_images(pool, notes, tmp_path):
+    stores = (
+        "datastores: {images: {ds_mad: ceph, attributes: {EC_POOL_NAME: data}},"
+        f" disks: {{type: system, tm_mad: ceph, attributes: {{{pool}}}}}}}"
+    )
+    ceph = "{monitors: [mon1.example.org], fsid: 3f0c6f0e-7b0a-4c55-9d3e-0b2c70000001}"
+    _, found = checked(write_site(tmp_path, stores, ceph=ceph))
+    assert str(found).count("datastores.disks: its EC_POOL_NAME differs") == notes

@@ -140,3 +140,18 @@ def test_system_datastore_that_may_be_chosen_in_vain_gets_a_note(tmp_path: Path)
 
 def test_the_example_can_run_its_workers() -> None:
     assert checked(EXAMPLE / "site.yml")[0] == []
+
+
+def test_the_advice_on_system_datastores_keeps_the_image_cache(tmp_path):
+    cloud = (
+        IMAGE,
+        SMALL,
+        "image_cache_percent: 10",
+        "datastores: {san: {type: system, tm_mad: qcow2}}",
+    )
+    advice = """{SCHED_DS_REQUIREMENTS: 'TM_MAD = "local"'}"""
+    assert advice in "".join(checked(write_site(tmp_path, *cloud))[1])
+    _, notes = checked(write_site(tmp_path, *cloud, more(advice)))
+    assert not [note for note in notes if "templates" in note]
+    _, notes = checked(write_site(tmp_path, *cloud, more("{TM_MAD_SYSTEM: local}")))
+    assert "TM_MAD_SYSTEM: with it, VMs bypass the image cache" in str(notes)
