@@ -161,6 +161,8 @@ def test_a_member_is_deleted_from_the_site_once_it_has_left_the_cluster(site, re
     deployed.edit("nodes.node3.addresses.service", "10.20.0.23")
     add_program(deployed.node("node1"), "crm_node", "echo node1 node2")
     assert "cluster.nodes changes from a list with node2 to one without it" in refusal(deployed)
+    add_program(deployed.node("node1"), "crm_node", "exit 102")
+    assert "cluster.nodes changes from a list with node2 to one without it" in refusal(deployed)
     add_program(deployed.node("node1"), "crm_node", "echo node1")
     assert not refusal(deployed)
 

@@ -172,8 +172,10 @@ def _dropped_members(members: "dict[str, Any]") -> "Iterator[Edit]":
     dropped = state.corosync_members().keys() - members.keys()
     if not dropped or not state.corosync_conf() or state.pair_engine() == "pacemaker":
         return
-    _, joined = state.output("crm_node", "--partition")
-    for name in sorted(dropped.intersection(joined.split())):
+    code, joined = state.output("crm_node", "--partition")
+    if code == 0:  # without an answer, each of them may still run
+        dropped &= set(joined.split())
+    for name in sorted(dropped):
         yield Edit(("cluster", "nodes"), f"a list with {name}", "one without it", _CLUSTER)
 
 
