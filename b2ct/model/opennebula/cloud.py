@@ -18,6 +18,7 @@ from b2ct.model.types import (
     Url,
     matching,
 )
+from b2ct.node.subjects import read_subject
 
 #: The ``cloud_image`` that `b2ct image build SITE --worker` makes.
 WORKER_IMAGE: Final = "worker"
@@ -274,6 +275,16 @@ class CloudGroup(_Object):
     quota: Quota | None = Field(None, description="Combined limits for all its users")
 
 
+def _subject(text: str) -> str:
+    try:
+        read_subject(text)
+    except ValueError:
+        raise ValueError(
+            f"{text!r} is not a subject DN; write one such as /O=Lab/CN=Ada King"
+        ) from None
+    return text
+
+
 class CloudAccount(_Object):
     """An OpenNebula user. The password is in vault_opennebula_user_passwords."""
 
@@ -281,12 +292,10 @@ class CloudAccount(_Object):
         ("users",), min_length=1, description="All groups, the primary one first"
     )
     auth_driver: str = Field("core", description="Authentication driver")
-    subject: (
-        Annotated[str, matching(r"^/[\w.]+=[^\x00-\x1f]+$", "a subject such as /O=Lab/CN=Ada King")]
-        | None
-    ) = Field(
+    subject: Annotated[str, AfterValidator(_subject)] | None = Field(
         None,
-        description="Subject DN of the certificate that replaces the password; see identity.x509",
+        description="Subject DN of the certificate that replaces the password, as OpenSSL prints"
+        " it; see identity.x509",
     )
     enabled: bool | None = Field(None, description="Whether the user may log in, unless banned")
     quota: Quota | None = Field(None, description="Limits for this user")

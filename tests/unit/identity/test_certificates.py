@@ -170,6 +170,28 @@ def test_wrong_logins_are_refused(front, ada):
     assert "is not the subject" in front.login(ada.login("bob"), "bob")
 
 
+@pytest.mark.parametrize(
+    ("subject", "is_hers"),
+    [
+        ("subject=O = Lab, CN = Zo\\C3\\AB", True),
+        ("CN=Zoë,O=Lab", True),
+        ("/CN=Zoë/O=Lab", False),
+        ("/O=Lab/CN=zoë", False),
+    ],
+)
+def test_the_subject_may_have_any_form_of_openssl(front, subject, is_hers):
+    front.fetch(authority().revocations())
+    front.settings["subjects"]["zoe"] = subject
+    refusal = front.login(Holder("Zoë", authority()).login("zoe"), "zoe")
+    assert refusal == ("" if is_hers else "/O=Lab/CN=Zoë is not the subject of this user\n")
+
+
+def test_one_value_does_not_pass_for_two_attributes(front):
+    front.fetch(authority().revocations())
+    front.settings["subjects"]["ada"] = "/O=Lab/CN=Ada/UID=7"
+    assert "is not the subject" in front.login(Holder("Ada/UID=7", authority()).login("ada"))
+
+
 def test_an_intermediate_authority_works_beside_a_broken_one(front, ada):
     second = Holder("Second", authority(), key="foreign", ca=True)
     front.settings["authorities"]["second"] = front.lab | {"certificate": second.pem}

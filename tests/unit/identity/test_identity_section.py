@@ -83,7 +83,7 @@ def test_wrong_certificates_are_refused(tmp_path):
         ("settings: {DEFAULT_AUTH: saml}", "identity.ldap sets it"),
         ("users: {oneadmin: {subject: /CN=Ada}}", "programs log in as oneadmin"),
         ("users: {ada: {subject: /CN=Ada, auth_driver: x509}}", "remove auth_driver"),
-        ("users: {ada: {subject: 'CN=Ada,O=Lab'}}", "a subject such as /O="),
+        ("users: {ada: {subject: Ada King}}", "write one such as /O="),
     ],
 )
 def test_contradictions_are_refused(tmp_path, cloud, expected):

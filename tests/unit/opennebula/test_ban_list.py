@@ -167,3 +167,29 @@ def test_a_list_does_not_end_a_ban_by_hand_that_has_only_its_mark(site):
     site.take("ada\n", NOW - 9)
     site.take(OTHERS)
     assert site.disabled == ["ada"]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "subject=/DC=org/O=Lab/CN=Niccol\\xC3\\xB2 King",
+        "subject=CN=Niccol\\C3\\B2 King,O=Lab,DC=org",
+        "        Subject: DC = org, O = Lab, CN = Niccol\\C3\\B2 King",
+        "subject=\n    domainComponent = org\n    O = Lab\n    commonName = Niccol\\F2 King",
+        "DC = org, O = Lab, CN = #1E18" + "Niccolò King".encode("utf-16-be").hex(),
+        "/CN=Niccolò King/O=Lab/DC=org",
+        "/DC=org/O=Lab/CN=Niccolo\u0300\u00a0King\u200b",
+    ],
+)
+def test_a_subject_bans_in_each_form(site, line):
+    site.settings["subjects"]["carl"] = "DC = org, O = Lab, CN = Niccolò King"
+    site("one.user.chauth", site.users["bob"], "x509", "/DC=org/O=Lab/CN=Niccol\\xC3\\xB2\\20King")
+    assert site.take(f"{line}\nada\n") == []
+    assert site.disabled == ["ada", "bob", "carl"]
+
+
+@pytest.mark.parametrize(
+    "line", ["issuer=O = Lab, CN = CA", "subject=", "countryName = IT", "/Ada"]
+)
+def test_a_line_that_is_no_subject_is_reported(line):
+    assert parse(f"ada\n{line}\n".encode(), 1).fault.endswith("in line 2")

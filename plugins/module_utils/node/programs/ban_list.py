@@ -4,6 +4,7 @@ Each line of the list is a login or the subject of a certificate. Only a whole l
 date lifts a ban, and only one that a list has made.
 """
 
+import contextlib
 import email.utils
 import http.client
 import re
@@ -18,6 +19,7 @@ from ..bans import LISTED, Bans, Keeper, is_admin, is_enabled
 from ..client import Client, OneError
 from ..deadline import begin
 from ..pools import GATE_PREFIX
+from ..subjects import read_subject
 from ..user_text import number_of, text_of
 
 NAME = "ban-list"
@@ -28,8 +30,8 @@ _READINGS = 5
 #: A date further ahead of this clock is wrong, and must not keep a ban for ever.
 _SKEW_S = 3600
 _LOGIN = re.compile(r"[\w.@+-]{1,128}")
-_SUBJECT = re.compile(r"(/[\w.]+=[^\x00-\x1f\ufffd]+)")
-_COMMA = re.compile(r"(?<!\\),\s*(?=[\w.]+\s*=)")
+#: OpenSSL can print a subject with one indented line for each attribute.
+_HEADING, _INDENTED = re.compile(r"(?i)\s*subject\s*[=:]\s*"), re.compile(r"\s+[\w.]+\s*=")
 #: Of a ban: whether the account was enabled before, and whether site.yml had it.
 _WAS_ENABLED, _WAS_NAMED = "WAS_ENABLED", "WAS_NAMED"
 
@@ -80,25 +82,58 @@ def parse(data: bytes, date: int) -> BanList:
         return BanList(frozenset(), date, "is a web page or other markup")
     entries: set[str] = set()  # novermin
     fault = ""
-    for number, line in enumerate(text.splitlines(), 1):
+    for number, line in _lines(text):
         # Each # may begin a comment, or be part of a subject.
-        ends = [found.start() for found in re.finditer(r"(^|\s)#|$", line)][:_READINGS]
-        readings = [_entry(line[:end]) for end in ends]
-        if readings[0]:
-            good = [one for one in readings if _LOGIN.fullmatch(one) or _SUBJECT.fullmatch(one)]
-            entries.update(one.casefold() for one in good)
+        ends = [found.start() for found in re.finditer(r"(^|(?<!=)\s)#|$", line)][:_READINGS]
+        if line[: ends[0]].strip():
+            good = {_entry(line[:end]) for end in ends} - {""}
+            entries.update(good)
             if not good:
                 fault = fault or f"has neither a user name nor a subject DN in line {number}"
     is_cut = not text.rstrip(" \t").endswith(("\n", "\r"))
     return BanList(frozenset(entries), date, fault, "does not end with a line break" * is_cut)
 
 
+def _lines(text: str) -> "list[tuple[int, str]]":
+    """Return the lines with their numbers; the lines of one subject are joined."""
+    lines: list[tuple[int, str]] = []  # novermin
+    is_within = False
+    for number, line in enumerate(text.splitlines(), 1):
+        if is_within and _INDENTED.match(line) and not line.lstrip().startswith("subject"):
+            first, before = lines.pop()
+            lines.append((first, f"{before}\n{line}"))
+        else:
+            is_within = bool(_HEADING.fullmatch(line))
+            lines.append((number, line))
+    return lines
+
+
 def _entry(text: str) -> str:
+    """Return a login or a subject as it is compared; nothing for any other text."""
     entry = re.sub(r'^"(.*)"$', r"\1", text.strip())
-    if "=" in entry and not entry.startswith("/"):  # RFC 4514 has the reverse order
-        parts = (re.sub(r"\s*=\s*", "=", one, count=1) for one in _COMMA.split(entry))
-        entry = "/" + "/".join(reversed(list(parts))).replace("\\,", ",")
-    return entry
+    if _LOGIN.fullmatch(entry):
+        return entry.casefold()
+    try:
+        subject = read_subject(entry)
+    except ValueError:
+        return ""
+    # Such as `error=1`, or one line of a subject that has several.
+    names = [name for name, _ in subject.parts]
+    is_fragment = len(names) == 1 and not subject.is_ordered and names != ["CN"]
+    return "" if is_fragment or re.search("[\0\ufffd]", entry) else subject.folded()
+
+
+def _names_of(user: Element, subjects: "dict[str, str]") -> "Iterator[str]":
+    """Yield each entry that bans a user."""
+    name = text_of(user, "NAME")
+    yield name.casefold()
+    # OpenNebula's own driver x509 keeps subjects as the password.
+    stored = text_of(user, "PASSWORD") if text_of(user, "AUTH_DRIVER") == "x509" else ""
+    for text in (subjects.get(name, ""), *stored.split("|")):
+        with contextlib.suppress(ValueError):
+            subject = read_subject(text)
+            yield subject.folded()
+            yield subject.reversed().folded()
 
 
 def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float) -> "Iterator[str]":
@@ -106,17 +141,16 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
     keeper, bans, url = Keeper(oned, OneError, print), Bans.read(oned.info), settings["url"]
     if listed.fault:
         yield f"the list {url} {listed.fault}; no ban is lifted"
+    for name, subject in settings["subjects"].items():
+        if not _entry(subject):
+            yield f"the subject DN of {name} cannot be read, so no list can ban it"
     users = list(serveradmin.accounts(oned))
     unknown = listed.entries - {text_of(one, "NAME").casefold() for one in users}
     if len(listed.entries) == 1 and any(map(_LOGIN.fullmatch, unknown)):
         listed = listed._replace(doubt="has one word, which may be a message of its server")
     for user in users:
         name = text_of(user, "NAME")
-        # OpenNebula's own driver x509 keeps subjects as the password, with \20 for a blank.
-        subjects = text_of(user, "PASSWORD").replace("\\20", " ").split("|")
-        names = [name, settings["subjects"].get(name, "")]
-        names += subjects if text_of(user, "AUTH_DRIVER") == "x509" else []
-        is_listed = any(one.casefold() in listed.entries for one in names)
+        is_listed = not listed.entries.isdisjoint(_names_of(user, settings["subjects"]))
         try:
             if is_listed and (is_admin(user) or name == serveradmin.NAME):
                 yield f"the list {url} names the admin {name}, whom no list can ban"

@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 from xml.etree import ElementTree
 
+from ...subjects import read_rfc4514, read_subject
 from .authority import Authority
 from .tool import RefusedError, openssl
 
@@ -26,11 +27,11 @@ def login(subjects: "dict[str, str]", authorities: "list[Authority]", scratch: P
     # Written anew, so that all steps see the same single certificate.
     der = openssl(damaged, "x509", "-outform", "DER", given=pem)
     certificate.write_text(ssl.DER_cert_to_PEM_cert(der))
-    line = openssl(damaged, "x509", "-in", certificate, "-noout", "-subject", "-nameopt", "compat")
-    subject = line.decode().partition("=")[2].rstrip("\n")
-    # OpenSSL prints the bytes beyond ASCII as \xC3.
-    expected = "".join(chr(b) if b < 127 else f"\\x{b:X}" for b in subjects.get(user, "").encode())
-    if not expected or subject != expected:
+    # With each value in hexadecimal, none can pass for several attributes.
+    options = ("-noout", "-subject", "-nameopt", "RFC2253,dump_all")
+    line = openssl(damaged, "x509", "-in", certificate, *options)
+    subject = read_rfc4514(line.decode().partition("=")[2].strip())
+    if not (subjects.get(user) and read_subject(subjects[user]).describes(subject)):
         raise RefusedError(f"{subject} is not the subject of this user")
     words = ("pkeyutl", "-verifyrecover", "-certin", "-inkey", certificate)
     text = openssl(
