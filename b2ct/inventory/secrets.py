@@ -175,19 +175,25 @@ def check_needed(
     if lines and isinstance(value, str) and value.strip():
         value = re.sub(r"[\t\n]", " ", value)
     if not keys:
-        yield from _check_needed((name,), value, file)
+        yield from _check_needed((name,), value, file, is_password=not lines)
         return
     given = value if isinstance(value, Mapping) else {}
     for key in keys:
         yield from _check_needed((name, key), given.get(key), file)
 
 
-def _check_needed(path: tuple[str, ...], value: Any, file: str) -> Iterator[SecretProblem]:  # noqa: ANN401
-    rule = rule_for(path[0])
+def _check_needed(
+    path: tuple[str, ...],
+    value: Any,  # noqa: ANN401 - whatever the vault has
+    file: str,
+    *,
+    is_password: bool = True,
+) -> Iterator[SecretProblem]:
+    what = f"the password of {rule_for(path[0]).purpose}" if is_password else "site.yml names it"
     if value is None or value in ("", {}):
         yield SecretProblem(
             path,
-            f"{'.'.join(path)} is missing: the password of {rule.purpose}",
+            f"{'.'.join(path)} is missing: {what}",
             f"add it with: b2ct vault edit {file}",
         )
     else:

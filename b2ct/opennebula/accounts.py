@@ -7,7 +7,9 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 from xml.etree.ElementTree import Element
 
+from b2ct.errors import B2ctError
 from b2ct.node.bans import Bans, is_admin, is_enabled
+from b2ct.node.pools import NewerFormatError
 from b2ct.node.user_text import number_of, printable, text_of
 from b2ct.opennebula.oned import Oned
 from b2ct.text.console import table
@@ -72,7 +74,11 @@ def read_account(oned: Oned, number: int) -> Account:
 
 
 def _accounts(oned: Oned, users: list[Element]) -> list[Account]:
-    bans, accounts = Bans.read(oned.info), []
+    try:
+        bans = Bans.read(oned.info)
+    except NewerFormatError as error:
+        raise B2ctError(error.message, error.hint) from None
+    accounts = []
     for user in users:
         note = bans.note(user)
         state = "enabled" if is_enabled(user) else "banned" if note else "disabled"

@@ -93,6 +93,12 @@ def ban(
         for user in known
         if user.is_admin
     ]
+    work.notes += [
+        f"{grant.owner}'s VM {name} gets no new secrets, but keeps those that it has; revoke"
+        f" {', '.join([*grant.files, *grant.base64_files])}, and remove machine_secrets.{name}"
+        for name, grant in running.site.machine_secrets.items()
+        if grant.owner in names
+    ]
     return work
 
 

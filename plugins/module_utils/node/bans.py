@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from .pools import BAN_TYPE, GATE_PREFIX, read_documents
+from .pools import BAN_TYPE, FORMAT, GATE_PREFIX, read_documents, refuse_newer
 from .user_text import number_of, printable, text_of, write_template
 
 #: The attribute of the user that says when and why. Earlier releases have nothing else.
@@ -38,10 +38,16 @@ def is_admin(user: Element) -> bool:
 
 
 class Bans:
-    """The documents of bans."""
+    """The documents of bans.
+
+    :raises NewerFormatError: a newer b2ct has written one.
+    """
 
     def __init__(self, documents: "Iterable[Element]") -> None:
         self.all = sorted(documents, key=lambda one: number_of(one, "ID"))
+        for document in self.all:
+            origin = f"the ban in document {number_of(document, 'ID')}"
+            refuse_newer(document.findtext("TEMPLATE/FORMAT", str(FORMAT)), origin)
 
     @classmethod
     def read(cls, ask: "Callable[..., Element]") -> "Bans":
@@ -147,6 +153,7 @@ class Keeper:
         """Record a ban where only oneadmin can write, in place of earlier ones; no note ends it."""
         if note:
             values = {"NAME": "b2ct-ban", "USER": text_of(user, "NAME"), "NOTE": note, **more}
+            values["FORMAT"] = str(FORMAT)
             number = self._oned.call("one.document.allocate", write_template(values), BAN_TYPE)
             self._oned.call("one.document.chmod", number, 1, 1, *[0] * 7)  # whatever the umask is
         for one in earlier:

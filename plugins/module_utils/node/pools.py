@@ -6,12 +6,15 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from xml.etree.ElementTree import Element, SubElement
 
-from .client import NO_EXISTS, BadAnswerError, RefusedError, TooLargeError
+from .client import NO_EXISTS, BadAnswerError, OneError, RefusedError, TooLargeError
 from .machines import ALL, MINE, NOT_DONE, in_parts, left_out
 from .user_text import number_of, printable, text_of
 
 #: The types of b2ct's documents. oned takes any number; OneFlow and its like begin with 100.
 RECORD_TYPE, BAN_TYPE, KEY_PAIR_TYPE, JAIL_TYPE = 2228, 2229, 2230, 2231
+IMAGE_OWNERS_TYPE = 2232
+#: The version of bans, the quarantine record and EC2's data; also of what names no version.
+FORMAT = 1
 #: The pools that take an owner and a range of IDs, by their word in a method, and b2ct's words.
 _RANGED = {
     "vn": "network", "image": "image", "template": "template", "secgroup": "security group",
@@ -23,6 +26,20 @@ _KEPT = re.compile(
 )
 #: What a ban puts before OneGate's key, which is the first 32 letters of ``TOKEN_PASSWORD``.
 GATE_PREFIX = re.compile(r"\A[0-9a-f]{32}-banned-")
+
+
+class NewerFormatError(OneError):
+    """A newer b2ct has stored something, which this one must neither read nor overwrite."""
+
+
+def refuse_newer(found: object, origin: str) -> None:
+    """Raise :class:`NewerFormatError` unless a stored version is the known one."""
+    if str(found) != str(FORMAT):
+        raise NewerFormatError(
+            f"{origin} was written by a newer b2ct: it has format {printable(found, 20)},"
+            f" and this b2ct reads up to format {FORMAT}",
+            "update b2ct",
+        )
 
 
 def read_pool(

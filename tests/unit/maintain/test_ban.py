@@ -10,6 +10,8 @@ import pytest
 from b2ct.deploy import lock, state
 from b2ct.errors import B2ctError
 from b2ct.maintain.access import ban
+from b2ct.node.pools import BAN_TYPE
+from b2ct.opennebula.accounts import read_accounts
 from b2ct.opennebula.oned import Oned as Relay
 from b2ct.verify.checks import test_opennebula_objects as checks
 from tests.odd_values import garble
@@ -74,6 +76,27 @@ def test_a_ban_works_on_a_locked_site_and_outlasts_deployments(bench, site):
     bench.b2ct("user unban", "ada")
     assert site.can_log_in("ada")
     assert "banned" not in bench.b2ct("user list").stdout
+
+
+def test_a_ban_names_the_secrets_to_revoke(bench, site):
+    grants = {
+        name: {"owner": name, "files": {"key.pem": "vault_oneadmin_password"}} for name in USERS
+    }
+    bench.data["machine_secrets"] = grants
+    bench.save()
+    output = " ".join(bench.b2ct("user ban", "ada", "--dry-run").output.split())
+    assert "revoke key.pem, and remove machine_secrets.ada" in output and "bob" not in output
+
+
+def test_a_ban_without_a_format_holds_and_a_newer_one_is_refused(bench, running):
+    with running.oned() as oned:
+        number = oned.call("one.document.allocate", "NAME=b2ct-ban\nUSER=ada\nNOTE=old", BAN_TYPE)
+        assert read_accounts(oned)["ada"].ban == "old"
+        oned.call("one.document.update", number, "FORMAT=2", 1)
+    changes = bench.oned.changes()
+    with pytest.raises(B2ctError, match="written by a newer b2ct: it has format 2"):
+        ban.unban(running, ["ada"])
+    assert bench.oned.changes() == changes
 
 
 def test_a_user_who_is_back_in_the_site_stays_banned(site, running):

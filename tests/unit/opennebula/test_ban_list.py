@@ -58,7 +58,8 @@ def test_a_list_bans_and_a_newer_one_lifts(site):
     site.take(f"ada\n{SUBJECT}\n", NOW - 9)
     assert len(site.oned.changes()) == changes
     assert site.take("ada\n") == []
-    assert site.disabled == ["ada"] and len(Bans.read(site.own.info).all) == 1
+    (ban,) = Bans.read(site.own.info).all
+    assert site.disabled == ["ada"] and ban.findtext("TEMPLATE/FORMAT") == "1"
 
 
 @pytest.mark.parametrize(

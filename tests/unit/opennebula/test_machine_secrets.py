@@ -8,11 +8,15 @@ import json
 import socket
 import subprocess
 import tarfile
+import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from b2ct.inventory.secrets import check_needed
 from b2ct.node import client
+from b2ct.node.bans import Keeper
 from b2ct.node.hypervisors import HostError
 from b2ct.node.machines import ACTIVE
 from b2ct.node.ours import NOTES_KEY
@@ -95,12 +99,62 @@ def test_an_unfit_machine_gets_nothing(site, why):
     assert why in problem.replace("2 VMs", "two") and "sesame" not in problem and not site.sent
 
 
-def test_a_silent_agent_is_a_problem_after_a_while(site, monkeypatch):
+@pytest.mark.parametrize("how", ["disabled", "banned", "banned, and enabled again"])
+def test_a_banned_owner_gets_nothing(site, how):
     site.start("storage")
-    site.error = HostError("node1: no agent")
-    assert site.round() == []
-    monkeypatch.setattr(machine_secrets, "PATIENCE_S", 0)
-    assert site.round() == ["se01 lacks its secrets: node1: no agent"]
+    owner = site.oned.world.named("user", "storage")["id"]
+    if how != "disabled":
+        Keeper(site.own, client.OneError, print).close(site.own.info("one.user.info", owner), "x")
+    site("one.user.enable", owner, "enabled" in how)
+    (problem,) = site.round()
+    assert "storage, who is banned or disabled" in problem and not site.sent
+
+
+@pytest.mark.parametrize("position", [3, 6], ids=["640", "604"])
+def test_a_vm_whose_console_others_may_open_gets_nothing(site, position):
+    site("one.vm.chmod", site.start("storage"), *[1 if at == position else -1 for at in range(9)])
+    (problem,) = site.round()
+    assert problem.endswith("onevm chmod 0 600") and not site.sent
+
+
+def test_only_an_acl_rule_that_lets_others_in_withholds_it(site):
+    site.start("storage")
+    user, group, everything, vm, use, create = 1 << 32, 1 << 33, 1 << 34, 1 << 36, 1, 8
+    storage, mallory = (site.oned.world.named("user", it)["id"] for it in ("storage", "mallory"))
+
+    def is_withheld(*rule) -> bool:
+        number = site("one.acl.addrule", *(f"{part:x}" for part in rule))
+        site.sent.clear()
+        problems = site.round()
+        site("one.acl.delrule", number)
+        assert ["ACL rule" in problem for problem in problems] == [True] * (not site.sent)
+        return not site.sent
+
+    assert is_withheld(everything, vm | everything, use)
+    assert is_withheld(group | 1, vm | group | 1, use)
+    assert is_withheld(user | mallory, vm | user | 0, use)
+    assert not is_withheld(user | mallory, vm | user | 1, use)
+    assert not is_withheld(user | mallory, vm | everything, create)
+    assert not is_withheld(user | storage, vm | everything, use)
+    site("one.group.addadmin", 1, mallory)
+    assert not is_withheld(user | mallory, vm | everything, use)
+
+
+def test_a_silent_agent_is_a_problem_unless_the_guest_may_be_booting(site, monkeypatch):
+    def problems_after(minutes: int) -> list[str]:
+        clock = SimpleNamespace(time=lambda: time.time() + minutes * 60)
+        monkeypatch.setattr(machine_secrets, "time", clock)
+        return site.round()
+
+    site.start("storage")
+    site.error = silence = HostError("node1: no agent")
+    assert problems_after(0) == []
+    site.courier = Courier({"se01": GRANT})  # as after a deployment
+    assert problems_after(11) == ["se01 lacks its secrets: node1: no agent"]
+    site.error = None
+    problems_after(20)
+    site.error = silence
+    assert (len(problems_after(21)), len(problems_after(31))) == (0, 1)
 
 
 @pytest.mark.slow
@@ -136,6 +190,8 @@ def test_the_real_agent_takes_the_files_into_a_ramfs(tmp_path):
             assert [deliver("1", GRANT), deliver("1", GRANT)] == [True, False]
             assert (folder / "keytab").read_bytes() == BINARY
             assert {one.stat().st_mode & 0o77 for one in (folder, *folder.iterdir())} == {0}
+            (folder / "keytab").unlink()
+            assert deliver("1", GRANT) and (folder / "keytab").exists()
             assert deliver("2", GRANT | {"base64_files": {}})
             assert sorted(one.name for one in folder.iterdir()) == [".ready", "key.pem"]
             assert Path(f"/proc/{guest.pid}/mounts").read_text().count(" /run/secrets ramfs ") == 1
@@ -148,3 +204,8 @@ def test_a_file_that_ansible_has_parsed_is_reported(site):
     courier = Courier({"se01": GRANT | {"files": {"key.json": {"key": "sesame"}}}})
     (problem,) = courier.round(site.own)
     assert problem.endswith("key.json is not a text; add the filter string to its variable")
+
+
+def test_a_missing_file_is_not_called_a_password():
+    (problem,) = check_needed("vault_se01_keytab", None, "vault.yml", lines=True)
+    assert problem.message == "vault_se01_keytab is missing: site.yml names it"

@@ -23,14 +23,12 @@ from ...machines import RUNNING, Machine, read_machine, read_machines
 from ...ours import Notes
 from ...user_text import number_of, text_of
 from . import on_host
+from .access import objection
 
 NAME = "machine-secrets"
 PAUSE_S = 15
-#: For so long, a guest may boot or move without being a problem.
+#: For so long after it started, moved or last had its secrets, a guest may lack them.
 PATIENCE_S = 600
-#: Each of these rights lets others into the machine, or lets its owner save its memory.
-_TOO_MUCH = ("OWNER_A", "GROUP_M", "GROUP_A", "OTHER_M", "OTHER_A")
-_SAVING = ("suspend", "stop", "snapshot-create")
 
 
 def archive(grant: "dict[str, Any]") -> bytes:
@@ -57,16 +55,6 @@ def archive(grant: "dict[str, Any]") -> bytes:
     return stream.getvalue()
 
 
-def _objection(machine: Machine) -> str:
-    """Return why a machine must not have secrets."""
-    if any(number_of(machine.element, f"PERMISSIONS/{right}") for right in _TOO_MUCH):
-        return f"has too many rights; run: onevm chmod {machine.number} 600"
-    for action in machine.element.findall("TEMPLATE/SCHED_ACTION"):
-        if text_of(action, "ACTION").lower() in _SAVING:
-            return "has a scheduled action that would write its memory to a disk; remove that"
-    return ""
-
-
 def _is_named(machine: Machine, name: str, owner: str) -> bool:
     return (text_of(machine.element, "NAME"), text_of(machine.element, "UNAME")) == (name, owner)
 
@@ -76,7 +64,8 @@ class Courier:
 
     def __init__(self, grants: "dict[str, Any]") -> None:
         self._grants = grants
-        self._failing_since: dict[str, float] = {}  # novermin
+        #: By grant: when its VM last had the files.
+        self._confirmed: dict[str, float] = {}  # novermin
 
     def round(self, oned: Client) -> "Iterator[str]":
         """Bring what is missing, and yield the problems."""
@@ -94,7 +83,7 @@ class Courier:
                     yield f"{name} lacks its secrets: {problem}"
 
     def _serve(self, oned: Client, name: str, machines: "list[Machine]") -> str:
-        grant, since = self._grants[name], self._failing_since.pop(name, time.monotonic())
+        grant = self._grants[name]
         try:
             files = archive(grant)
         except ValueError as error:
@@ -105,8 +94,9 @@ class Courier:
         machine = read_machine(oned, named[0].number) if named else None
         if not (machine and machine.lcm == RUNNING and _is_named(machine, name, grant["owner"])):
             return ""
-        if _objection(machine):
-            return f"{machine} {_objection(machine)}"
+        why_not = objection(oned, machine)
+        if why_not:
+            return f"{machine} {why_not}"
         # The guest logs it, so it must not help to guess the files.
         version = Notes(oned.auth_file).signed(NAME, hashlib.sha256(files).hexdigest()).split()[-1]
         request = {
@@ -119,8 +109,9 @@ class Courier:
             if run_on(text_of(machine.last, "HOSTNAME"), command, json.dumps(request)).strip():
                 print(f"{machine} has got its secrets")
         except HostError as error:
-            self._failing_since[name] = since
-            return str(error) if time.monotonic() - since >= PATIENCE_S else ""
+            since = max(number_of(machine.last, "RSTIME"), self._confirmed.get(name, 0))
+            return str(error) if time.time() - since >= PATIENCE_S else ""
+        self._confirmed[name] = time.time()
         return ""
 
 

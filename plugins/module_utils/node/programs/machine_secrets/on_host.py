@@ -5,14 +5,18 @@ history, with ``one.vm.exec`` in the database, and ``guest-file-write`` would le
 guest read them. Nothing that the guest prints is passed on, because it may quote them.
 """
 
+import base64
 import importlib
+import io
 import json
 import sys
+import tarfile
 import time
 from collections.abc import Callable
 from typing import Any
 
-_HAS = 'test "$(cat /run/secrets/.ready)" = "$0"'
+_HAS = """set -e; cd /run/secrets; test "$(cat .ready)" = "$0"
+for name; do test -f "./$name"; done"""
 #: Unlike a tmpfs, a ramfs is never swapped out.
 _TAKE = """set -e; umask 077; mkdir -p /run/secrets
 grep -q ' /run/secrets ramfs ' /proc/mounts || mount -t ramfs -o mode=0700 secrets /run/secrets
@@ -25,9 +29,11 @@ def deliver(agent: "Callable[[str, dict[str, Any]], Any]", version: str, files: 
 
     :param agent: runs a command of the guest agent, and returns its result.
     """
+    with tarfile.open(fileobj=io.BytesIO(base64.b64decode(files))) as archive:
+        arguments = [version, *archive.getnames()]
 
     def succeeds(script: str, feed: "dict[str, str]") -> bool:
-        begun = agent("guest-exec", {"path": "/bin/sh", "arg": ["-c", script, version], **feed})
+        begun = agent("guest-exec", {"path": "/bin/sh", "arg": ["-c", script, *arguments], **feed})
         end = time.monotonic() + _LIMIT_S
         while time.monotonic() < end:
             status = agent("guest-exec-status", {"pid": begun["pid"]})
