@@ -262,6 +262,18 @@ def login_drivers(report: Report) -> None:
             )
 
 
+def saml(report: Report) -> None:
+    """OpenNebula's SAML driver is unsafe (src/authm_mad/remotes/saml/authenticate, 7.4.0)."""
+    for path, driver in _chosen_drivers(report.site):
+        if driver == "saml":
+            report.note(
+                path,
+                "OpenNebula's SAML driver looks unsafe: it does not check that an assertion"
+                " belongs to the user who logs in",
+                "use identity.ldap or identity.x509; see docs/reference/not-supported.md",
+            )
+
+
 def logins(report: Report) -> None:
     """Users of a directory need a server."""
     chosen = _chosen_drivers(report.site)

@@ -19,8 +19,8 @@ class Jail(Model):
 
     networks: tuple[CloudName, ...] = Field(min_length=1, description="Virtual networks")
     check: Annotated[str, matching(r"^\s*[^\s\x00][^\x00]*$", "a shell script")] = Field(
-        description="Shell script that the front-end runs for each $ADDRESS of a quarantined VM;"
-        " exit code 0 releases the VM"
+        description="Script that the front-end runs for each $ADDRESS of a quarantined VM, with sh"
+        " or its #! line; exit code 0 releases the VM"
     )
     packages: tuple[_Package, ...] = Field(
         (), description="Packages that the check needs on the front-end, such as nmap"

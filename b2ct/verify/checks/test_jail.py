@@ -23,7 +23,7 @@ def test_program_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:
 
 
 def test_last_round_has_no_problems(host: Host, variables: Mapping[str, Any]) -> None:
-    """All hypervisors know which VMs have left quarantine, and the check can run"""
+    """All hypervisors know which VMs have left quarantine, and VMs can pass the check"""
     companions.has_no_problems(host, variables, "jail")
 
 

@@ -32,7 +32,7 @@ argument_specs:
         description: Whether this host is a hypervisor.
       jail_check:
         type: str
-        description: Shell script that checks C($ADDRESS). Front-ends only.
+        description: Script that checks C($ADDRESS), run with sh or its own interpreter. Front-ends only.
       jail_packages:
         type: list
         elements: str

@@ -6,15 +6,17 @@ import base64
 import json
 import subprocess
 import sys
+import time
 from concurrent.futures import wait
 
 import pytest
+import yaml
 
 from b2ct.node import client
 from b2ct.node.hypervisors import HostError
 from b2ct.node.machines import ACTIVE, POWEROFF, read_machines
 from b2ct.node.pools import JAIL_TYPE
-from b2ct.node.programs.jail import checks, gate, warden
+from b2ct.node.programs.jail import checks, gate, script, warden
 from b2ct.node.programs.jail.warden import NOTE, Warden
 from b2ct.node.user_text import read_xml
 from tests import role_settings
@@ -46,10 +48,10 @@ class Site(Client):
             jail_mirrors=[["192.0.2.8", 80]],
             jail_scanners=["10.0.0.1"],
         )
-        self.told, self.silent, self.now = {}, set(), 100 * DAY
+        self.told, self.silent, self.now = {}, set(), int(time.time())
         monkeypatch.setattr(warden, "run_on", self.run_on)
         monkeypatch.setattr(checks, "PAUSES_S", (0,))
-        monkeypatch.setattr(checks, "_AS_NOBODY", ())
+        monkeypatch.setattr(script, "_AS_NOBODY", ())
         self.restart()
 
     def restart(self) -> None:
@@ -162,32 +164,114 @@ def test_a_check_does_not_count_if_the_machine_was_off_meanwhile(site):
 
 
 @pytest.mark.parametrize(("days", "free"), [(29, ["one-0-0"]), (31, [])])
-@pytest.mark.parametrize("watched", [True, False])
-def test_a_machine_that_was_off_for_long_returns(site, days, free, watched):
+@pytest.mark.parametrize("is_back", [True, False])
+def test_a_machine_that_was_off_for_long_returns(site, days, free, is_back):
     number = site.start()
-    for _ in range(3):  # a running one never does
-        site.rounds(1)
-        site.now += 20 * DAY
     site.rounds(1)
-    assert site.free == ["one-0-0"]
+    site.ada("one.vm.action", "poweroff", number)
+    site.until(number, POWEROFF)
     site.now += days * DAY
-    if watched:
-        site.ada("one.vm.action", "poweroff", number)
-        site.until(number, POWEROFF)
+    if is_back:  # before any round has seen it off
+        site.ada("one.vm.action", "resume", number)
+        site.until(number, ACTIVE, 3)
+        site.oned.world.get("vm", number)["history"][-1]["RSTIME"] = site.now
     site.rounds(1)
     assert site.free == free
 
 
+def test_an_old_record_sends_no_running_machine_back(site):
+    """As after the restore of an old backup."""
+    site.start()
+    site.rounds(1)
+    site.now += 90 * DAY
+    site.restart()
+    site.rounds(1)
+    assert site.free == ["one-0-0"]
+
+
+def test_a_record_without_a_format_is_read_and_a_newer_one_is_left_alone(site):
+    def store(record: dict) -> None:
+        site(
+            "one.document.update",
+            0,
+            f'RECORD="{base64.b64encode(json.dumps(record).encode()).decode()}"',
+            1,
+        )
+
+    site.start()
+    site.rounds(1)
+    (document,) = site.own.info("one.documentpool.info", -2, -1, -1, JAIL_TYPE)
+    record = json.loads(base64.b64decode(document.findtext("TEMPLATE/RECORD")))
+    assert record.pop("format") == 1
+    store(record)
+    assert site.rounds(1) == [] and site.free == ["one-0-0"]
+    store({"format": 2})
+    changes = site.oned.changes()
+    with pytest.raises(client.OneError, match="newer b2ct: it has format 2"):
+        site.rounds(1)
+    assert site.oned.changes() == changes
+
+
+def test_it_is_a_problem_if_no_machine_passes(site):
+    site.rounds(1)
+    site.start()
+    assert site.rounds() == []
+    site.now += 3600
+    (problem,) = site.rounds(1)
+    assert problem.startswith("no VM on jailed has passed the check for an hour")
+    site.settings["check"] = 'test "$MACHINE_ID" = 1'
+    site.start()
+    site.rounds(3)
+    site.now += 3600
+    assert site.rounds(1) == [] and site.free == ["one-1-0"]
+
+
+@pytest.mark.parametrize(
+    ("check", "verdict"),
+    [
+        ("#!/bin/bash\nif [[ 23 != 22 ]]; then echo open; exit 1; fi", "has failed: open"),
+        ("\n#!/usr/bin/env bash\n[[ $ADDRESS == 192.* ]]", ""),
+        (f"#!{sys.executable}\nimport sys; sys.exit('open')", "has failed: open"),
+        ("#!/bin/sh -\nfalse\ntrue", "has failed: exit code 1"),
+        ("#!/no/such/shell\ntrue", "cannot run"),
+        ("#!/bin/sh no-such-scanner $ADDRESS", "cannot run: it has only comments"),
+        ('test -z "$(no-such-scanner | grep open)"; seq 9999', "cannot run: check: "),
+        ("#!/bin/bash\nif no-such-scanner; then exit 1; fi", "cannot run: check: line 2"),
+        ("if [ x -gt 1 ]; then exit 1; fi", "cannot run"),
+        ("echo 'sh: 1: a guest: not found'", ""),
+    ],
+)
+def test_a_script_has_its_interpreter_and_a_broken_one_never_passes(monkeypatch, check, verdict):
+    monkeypatch.setattr(script, "_AS_NOBODY", ())
+    failure = script.run_script(check, {"ADDRESS": "192.0.2.8"}, 60)
+    assert failure.startswith(f"the check {verdict}") if verdict else failure == ""
+
+
+def test_the_pages_check_scans_all_ports_and_notices_a_broken_scanner(tmp_path, monkeypatch):
+    def verdict(nmap: str) -> str:
+        (tmp_path / "nmap").write_text(f"#!/bin/sh\n{nmap}\n")
+        (tmp_path / "nmap").chmod(0o755)
+        return script.run_script(check, {"PATH": f"{tmp_path}:/usr/bin:/bin"}, 60)
+
+    monkeypatch.setattr(script, "_AS_NOBODY", ())
+    page = (role_settings.ROLES.parent / "docs/how-to/jail-new-machines.md").read_text()
+    check = yaml.safe_load(page.split("```")[1].removeprefix("yaml"))["jail"]["check"]
+    assert verdict("echo 22/open") == ""
+    assert "22 6379" in verdict('echo 22/open; case "$*" in *-p-*) echo 6379/open; esac')
+    assert verdict("echo 22/open; exit 127").startswith(script.CANNOT_RUN)
+
+
 def test_a_network_that_leaves_the_jail_keeps_its_machines_connected(site):
+    site.start()
     site.rounds(1)
     site.start()
     site.settings |= {"bridges": ["open"], "networks": ["open"]}
     site.rounds()
-    assert site.free == ["one-0-0"]
+    assert site.free == ["one-0-0", "one-1-0"]
     # That may have been a standby with older settings.
     site.settings |= {"bridges": ["jailed"], "networks": ["jailed"]}
     site.rounds()
-    assert site.free == []
+    assert site.free == ["one-0-0"]
 
 
 @pytest.mark.parametrize("order", [1, -1])
@@ -236,6 +320,7 @@ def test_a_card_without_an_address_is_free_only_before_and_after_the_jail(site):
     new = site.start(plain)
     assert site.rounds(3) == []
     assert (site.free, site.told["node0"]["held"]) == (["one-0-0"], [])
+    assert site.told["node0"]["unfit"] == ["one-1-0"]
     assert site.note(new) == "shut: a card without an IPv4 address cannot be checked"
     site.settings |= {"bridges": ["open"], "networks": ["open"]}
     site.rounds()
@@ -330,3 +415,21 @@ def test_a_card_that_no_hook_has_seen_is_shut_too(tmp_path):
     assert problem.startswith("NIC 'one-5-0' of one-2 ")
     assert 'elements = { "one-1-0" }' in said
     assert "one-5-0" not in said and "one-3-0" in said and "vnet0" in said
+
+
+def test_a_free_card_that_oned_has_forgotten_stays_free_while_its_guest_runs(tmp_path):
+    """After a restore, 1 is unknown, 2 has ended, 3 and 4 are unchecked, and 5 was never free."""
+    for number in (1, 3, 4, 5):
+        card = f"<interface><source bridge='br'/><target dev='one-{number}-0'/></interface>"
+        text = f"<domstatus><domain><devices>{card}</devices></domain></domstatus>"
+        (tmp_path / f"one-{number}.xml").write_text(text)
+    empty = {key: [] for key in ("free", "held", "near", "scanners", "mirrors")}
+    before = empty | {"free": [f"one-{number}-0" for number in (1, 2, 3, 4)]}
+    after = empty | {"bridges": ["br"], "held": [["one-3-0", "10.0.0.3"]], "unfit": ["one-4-0"]}
+    updates = (
+        f"from b2ct.node.programs.jail import gate\ngate.RUNNING = {str(tmp_path)!r}\n"
+        f"for wish in {[before, after, after]}: gate.update(wish, [])"
+    )
+    commands = '"$0" -c "$1"; nft list set bridge b2ct_jail free'
+    argv = ["unshare", "--net", "sh", "-ec", commands, sys.executable, updates]
+    assert 'elements = { "one-1-0" }' in subprocess.check_output(argv, text=True)

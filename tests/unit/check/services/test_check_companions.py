@@ -13,7 +13,8 @@ from b2ct.load import load_site
 from b2ct.model.service import Secret
 from b2ct.node import rounds
 from b2ct.node.programs.metrics import system
-from tests.unit.site_texts import BASE, told
+from tests.abroad import SITE
+from tests.unit.site_texts import BASE, notes, told
 
 CLOUD = """\
 opennebula:
@@ -52,6 +53,36 @@ TWIN += "    twin: {network: private, ranges: [{type: ETHER, size: 9}]}\n"
 def test_a_problem_is_told(tmp_path, section, words):
     (problem,) = told(tmp_path, f"{BASE}{CLOUD}{section}\n")
     assert words in problem
+
+
+LAN = "  virtual_networks:\n    lan: {bridge: br-lan, ranges: [{type: IP4, ip: 10.9.0.2, size: 9}]"
+
+
+@pytest.mark.parametrize(
+    ("section", "words", "count"),
+    [
+        (LAN + "}\njail: {networks: [lan], check: x}", "no front-end reaches", 1),
+        (LAN + "}\njail: {networks: [lan], check: x, scanners: [10.9.0.1]}", "no front-end", 0),
+        (
+            LAN + ", attributes: {GATEWAY: 10.9.0.1}}\njail: {networks: [lan], check: x}",
+            "no front-end",
+            0,
+        ),
+        ("jail: {networks: [private], check: '#!/bin/sh nmap'}", "has only comments", 1),
+        ("  settings: {DEFAULT_AUTH: saml}", "SAML driver looks unsafe", 1),
+        ("    sam: {auth_driver: saml}", "SAML driver looks unsafe", 1),
+        ("", "SAML", 0),
+    ],
+)
+def test_a_note_is_told(tmp_path, section, words, count):
+    assert sum(words in note for note in notes(tmp_path, f"{BASE}{CLOUD}{section}\n")) == count
+
+
+@pytest.mark.parametrize(("network", "count"), [("service", 1), ("machines", 0)])
+def test_workers_on_a_quarantined_network_get_a_warning(tmp_path, network, count):
+    found = notes(tmp_path, f"{SITE}jail: {{networks: [{network}], check: x}}\n")
+    assert sum("workers.jobs.network: it is quarantined" in note for note in found) == count
+    assert not any("no front-end reaches" in note for note in found)
 
 
 def test_only_control_nodes_get_secrets_and_a_lab_fetches_no_list(tmp_path):

@@ -1,50 +1,25 @@
 """The site's own check of machines in the jail."""
 
-import os
-import subprocess
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 from ...machines import Machine
-from ...user_text import printable
+from .script import run_script
 
-#: It reads what a guest answers, so it gets no rights.
-_AS_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs")
-#: Only the end of the output is kept; the code is that of the check.
-_SHELL = 'set -o pipefail; timeout --kill-after=5 "$0" sh -ec "$1" 2>&1 | tail -c 400'
 #: Checks at a time: of all machines, and of those of one owner.
 AT_ONCE, OF_ONE_OWNER = 8, 4
 #: Seconds before the next attempt; a new guest is often still booting.
 PAUSES_S = (20, 40, 60, 120, 300, 900)
-_TIMED_OUT = (124, 137)
 
 
 def run_check(settings: "dict[str, Any]", machine: Machine, addresses: "list[str]") -> str:
     """Check each address of a machine, and return why it has failed; nothing if it has passed."""
-    limit_s = settings["check_minutes"] * 60
     for address in addresses:
         given = {"ADDRESS": address, "MACHINE_ID": str(machine.number), "OWNER": machine.owner_name}
-        try:
-            done = subprocess.run(
-                ["timeout", str(limit_s + 10), *_AS_NOBODY, "bash", "-c", _SHELL, str(limit_s),
-                 settings["check"]],
-                env={"PATH": os.environ["PATH"], **given},
-                cwd="/",
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                check=False,
-            )  # fmt: skip
-        except (OSError, ValueError) as error:
-            return f"the check cannot run: {error}"
-        said = printable(done.stdout.decode("utf-8", "replace").strip().rpartition("\n")[2])
-        if done.returncode in _TIMED_OUT:
-            return "the check has not ended in time"
-        if done.returncode in (126, 127):
-            return f"the check cannot run: {said}"
-        if done.returncode:
-            return f"the check has failed: {said or f'exit code {done.returncode}'}"
+        failure = run_script(settings["check"], given, settings["check_minutes"] * 60)
+        if failure:
+            return failure
     return ""
 
 

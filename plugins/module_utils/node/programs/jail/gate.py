@@ -2,7 +2,8 @@
 
 OpenNebula applies security groups only after a guest has started. So its hook ``pre`` puts each
 card of a jailed bridge into the set ``shut`` before the card exists. The front-end says which of
-these are ``free``, and which address the others have. A card that it has not named has no network.
+these are ``free``, and which address the others have. A card that it has not named has no network,
+unless it was free and its guest still runs: a restored database does not know the newest guests.
 """
 
 import base64
@@ -11,6 +12,7 @@ import re
 import subprocess
 from collections.abc import Iterator
 from ipaddress import IPv4Address
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -104,20 +106,30 @@ def shut(description: bytes, bridges: "list[str]") -> None:
     _load(changes + _elements("add", "free", attached) + _elements("delete", "free", attached))
 
 
-def _devices(bridges: "list[str]") -> "Iterator[tuple[str, str]]":
-    """Yield OpenNebula's running machines with their devices on some bridges."""
+def _devices() -> "Iterator[tuple[str, str, str]]":
+    """Yield the devices of OpenNebula's running machines: machine, bridge and name."""
     for file in Path(RUNNING).glob("one-*.xml"):
         with contextlib.suppress(FileNotFoundError):
             text = file.read_text(encoding="utf-8", errors="replace")
             for card in read_xml(text).findall("domain/devices/interface"):
-                if any(one.get("bridge") in bridges for one in card.findall("source")):
-                    yield from ((file.stem, one.get("dev", "")) for one in card.findall("target"))
+                for source, target in product(card.findall("source"), card.findall("target")):
+                    yield file.stem, source.get("bridge", ""), target.get("dev", "")
+
+
+def _free_now() -> "set[str]":
+    _load("")
+    listing = subprocess.check_output(["nft", "list", "set", *_TABLE.split(), "free"])
+    return set(re.findall(r"one-[0-9]+-[0-9]+", listing.decode()))
 
 
 def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
     """Replace in one step what the front-end has said before, and print the problems."""
+    devices = list(_devices())
+    running = {name for machine, _, name in devices if name.startswith(f"{machine}-")}
+    unchecked = {name for name, _ in wish["held"]}.union(wish.get("unfit", ()))
+    free = ((running & _free_now()) - unchecked).union(wish["free"])
     sets = {
-        "free": [_card(name) for name in wish["free"]],
+        "free": [_card(name) for name in sorted(free)],
         "held": [f"{_card(name)} . {IPv4Address(address)}" for name, address in wish["held"]],
         "near": [str(IPv4Address(one)) for one in wish["near"]],
         "scanners": [str(IPv4Address(one)) for one in wish["scanners"]],
@@ -129,7 +141,9 @@ def update(wish: "dict[str, Any]", drivers: "list[str]") -> None:
     # The hook may have added a card since the front-end has looked, so none is ever taken out.
     closed = {_card(name) for name, _ in wish["held"]}
     # With a forged driver, no hook has seen a card; with a forged name, it may pass for a free one.
-    for machine, name in _devices(wish.get("bridges", [])):
+    for machine, bridge, name in devices:
+        if bridge not in wish.get("bridges", []):
+            continue
         if re.fullmatch(r"one-[0-9]+-[0-9]+", name) and name.startswith(f"{machine}-"):
             closed.add(_card(name))
         else:

@@ -4,7 +4,7 @@ import base64
 import json
 
 from ...client import Client, OneError
-from ...pools import JAIL_TYPE, read_documents
+from ...pools import FORMAT, JAIL_TYPE, read_documents, refuse_newer
 from ...user_text import number_of, text_of, write_template
 
 
@@ -27,6 +27,7 @@ class Record:
         if documents:
             try:
                 stored = json.loads(base64.b64decode(text_of(documents[0], "TEMPLATE/RECORD")))
+                refuse_newer(stored.get("format", FORMAT), "the quarantine record")
                 self.bridges, self.former = list(stored["bridges"]), list(stored["former"])
                 self.networks = list(stored.get("networks", ()))
                 self.passed = {key: int(seen) for key, seen in stored["passed"].items()}
@@ -38,6 +39,7 @@ class Record:
 
     def _text(self) -> str:
         record = {key: getattr(self, key) for key in ("bridges", "former", "networks", "passed")}
+        record["format"] = FORMAT
         encoded = base64.b64encode(json.dumps(record, sort_keys=True).encode()).decode()
         return write_template({"NAME": "b2ct-jail", "RECORD": encoded})
 

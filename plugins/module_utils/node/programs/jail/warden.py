@@ -19,6 +19,7 @@ from ...user_text import number_of, text_of, write_template
 from .checks import Checks
 from .gate import LONGEST_NAME, card_name
 from .record import Record
+from .script import CANNOT_RUN
 
 #: The attribute that tells the owner. Nothing depends on what it says.
 NOTE = "B2CT_JAIL"
@@ -27,6 +28,8 @@ _GATE = "sudo -n /usr/local/sbin/b2ct-jail update"
 REFRESH_S, _LOOKUP_S, _SEEN_S = 120, 60, 3600
 #: The owner gets a mail when the check has failed so often.
 _MAIL_AT = 4
+#: It is a problem if no machine on a bridge has passed for so long, although some have tried.
+_STUCK_S = 3600
 _OFFLINE, _MERGE = 8, 1
 _FREE = "free: it has passed the check"
 _UNFIT = "shut: a card without an IPv4 address cannot be checked"
@@ -64,6 +67,8 @@ class Warden:
         self._told: dict[str, tuple[object, float, str]] = {}  # novermin
         self._notes: dict[int, str] = {}  # novermin
         self._mailed: set[int] = set()  # novermin
+        #: By bridge: since when machines have failed there, and none has passed.
+        self._failing_since: dict[str, int] = {}  # novermin
         self._addresses: dict[str, tuple[list[str], float]] = {}  # novermin
 
     def round(self, oned: Client, now: int) -> "Iterator[str]":
@@ -73,7 +78,7 @@ class Warden:
         machines = list(read_machines(oned, lambda *_: None, extended=False))
         cards = [card for one in machines for card in _cards(one, bridges)]
         record, jailed = Record(oned), self._jailed(networks)
-        self._bring_up_to_date(record, jailed, cards, now)
+        self._bring_up_to_date(oned, record, jailed, cards, now)
         record.networks = sorted({*record.networks, *(n for n in bridges if bridges[n] in jailed)})
         runs: dict[int, Run] = {}  # novermin
         unfit = set()
@@ -90,12 +95,15 @@ class Warden:
             record.passed.update(dict.fromkeys(runs[number].shut, now))
             runs[number] = runs[number]._replace(shut=[])
             print(f"VM {number} has passed the check")
+            for card in (card for card in cards if card.machine.number == number):
+                self._failing_since.pop(card.bridge, None)
         record.save()
         yield from self._look_up()
         yield from self._tell_hosts(oned, self._wish(cards, record), runs)
         running = [one for one in machines if one.number in runs]
         self._begin_checks(oned, running, runs, [it for it in bridges if bridges[it] in jailed])
         yield from self._tell_owners(oned, running, runs, unfit)
+        yield from self._stuck_bridges(cards, record, now)
 
     def _jailed(self, networks: "list[Element]") -> "list[str]":
         """Return the jail's bridges. A network may not have the one of the settings yet."""
@@ -108,17 +116,42 @@ class Warden:
         return sorted({*self._settings["bridges"], *(text_of(one, "BRIDGE") for one in own)} - {""})
 
     def _bring_up_to_date(
-        self, record: Record, jailed: "list[str]", cards: "list[Card]", now: int
+        self, oned: Client, record: Record, jailed: "list[str]", cards: "list[Card]", now: int
     ) -> None:
-        """Take in the machines from before the jail, and drop those that were off for long."""
-        passed = {}
+        """Take in the machines from before the jail, and drop those that were off for long.
+
+        A network that has left the jail keeps its passes: a standby may only lack the setting.
+        """
+        passed, longest_off_s = {}, self._settings["off_days"] * 86400 + _SEEN_S
         for card in cards:
             is_known = card.bridge in record.bridges or card.network in record.networks
-            seen = record.passed.get(card.key, 0) if is_known else now
-            if card.bridge in jailed and now - seen < self._settings["off_days"] * 86400 + _SEEN_S:
+            seen = now if card.bridge in jailed and not is_known else record.passed.get(card.key)
+            if seen is None:
+                continue
+            if now - seen >= longest_off_s:  # or the record is old, as after a restore
+                seen = _last_running(oned, card.machine.number, seen, now, longest_off_s)
+            if now - seen < longest_off_s:
                 passed[card.key] = now - now % _SEEN_S if card.machine.lcm == RUNNING else seen
         record.former = sorted({*record.former, *record.bridges} - {*jailed})
         record.bridges, record.passed = jailed, passed
+
+    def _stuck_bridges(self, cards: "list[Card]", record: Record, now: int) -> "Iterator[str]":
+        """Yield the bridges on which the check seems to fail whatever a guest does."""
+        before, self._failing_since = self._failing_since, {}
+        for bridge in record.bridges:
+            there = [card for card in cards if card.bridge == bridge]
+            shut = [card.machine for card in there if card.key not in record.passed]
+            failing = [machine for machine in shut if machine.number in self._checks.failed]
+            if not failing:
+                continue
+            self._failing_since[bridge] = before.get(bridge, now)
+            # Where others have passed, one owner's failures are no fault of the site.
+            is_general = len(shut) == len(there) or len({vm.owner for vm in failing}) > 1
+            if is_general and now - self._failing_since[bridge] >= _STUCK_S:
+                yield (
+                    f"no VM on {bridge} has passed the check for an hour; see {NOTE} of"
+                    f" VM {failing[0].number}, and whether the scanner reaches that network"
+                )
 
     def _begin_checks(
         self, oned: Client, running: "list[Machine]", runs: "dict[int, Run]", networks: "list[int]"
@@ -157,10 +190,11 @@ class Warden:
         free = {
             one.name for one in cards if one.key in record.passed or one.bridge in record.former
         }
-        jailed = (one for one in cards if one.bridge in record.bridges and one.address)
-        held = {(one.name, one.address) for one in jailed if one.name not in free}
+        shut = [one for one in cards if one.bridge in record.bridges and one.name not in free]
+        held = {(one.name, one.address) for one in shut if one.address}
+        unfit = {one.name for one in shut if not one.address}
         near = {*settings["routers"], *settings["scanners"], *(one[0] for one in mirrors)}
-        wish = {"free": free, "held": held, "near": near, "mirrors": mirrors}
+        wish = {"free": free, "held": held, "unfit": unfit, "near": near, "mirrors": mirrors}
         lists = {"scanners": settings["scanners"], "bridges": record.bridges}
         return json.dumps({**lists, **wish}, default=sorted)
 
@@ -200,7 +234,7 @@ class Warden:
             count, _, why = self._checks.failed.get(number, (0, 0, "it waits for the check"))
             note = _UNFIT if number in unfit else _FREE
             note = f"shut: {why}".replace("]]>", "]] >") if runs[number].shut else note
-            if why.startswith("the check cannot run"):
+            if why.startswith(CANNOT_RUN):
                 yield why
             try:
                 # An owner's lock holds back oneadmin, too.
@@ -240,6 +274,22 @@ def _cards(machine: Machine, bridges: "dict[int, str]") -> "Iterator[Card]":
         if number >= 0 and len(name) <= LONGEST_NAME:
             network = number_of(nic, "NETWORK_ID")
             yield Card(machine, name, address, network, bridges.get(network, ""))
+
+
+def _last_running(oned: Client, number: int, seen: int, now: int, longest_off_s: int) -> int:
+    """Return until when a machine has run since it was seen, without too long a pause."""
+    try:
+        machine = read_machine(oned, number)
+    except (BadAnswerError, RefusedError):  # its owner's doing
+        return seen
+    for period in sorted(machine.records, key=lambda record: number_of(record, "SEQ")):
+        start = number_of(period, "RSTIME")
+        if start - seen >= longest_off_s:
+            return seen
+        if start > 0:
+            end = number_of(period, "RETIME", 0) or number_of(period, "ETIME", 0) or now
+            seen = max(seen, end)
+    return now if machine.lcm == RUNNING else seen
 
 
 def _leases(oned: Client, networks: "list[int]") -> "set[tuple[int, str]]":
