@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import subprocess
 
 import pytest
 import yaml
@@ -95,6 +96,22 @@ def test_the_tunnel_moves_with_the_gateway(sites, tmp_path):
     sites.serve("moved", 2049)
     until("the new gateway has called", lambda: not sites.watch("standby"))
     assert sites.ask("vm-padova", "10.213.0.20", 2049) == "10.214.0.20"
+
+
+@pytest.mark.parametrize(
+    ("more", "match"),
+    [
+        (", protocol: udp", "meta l4proto udp "),
+        (", protocol: tcp", "meta l4proto tcp "),
+        (", protocol: udp, ports: [53]", "udp dport { 53 } "),
+        ("", ""),
+    ],
+)
+def test_a_rule_opens_only_its_protocol(tmp_path, more, match):
+    values = variables(tmp_path, SITE.replace(", ports: [2049]", more))
+    rules = rendered("vpn", "etc/b2ct/tunnel-sites.nft", values)
+    assert f'ip daddr 10.213.0.20/32 {match}accept comment "padova"' in rules
+    subprocess.run(["unshare", "--net", "nft", "-f", "-"], input=rules, text=True, check=True)
 
 
 def test_a_silent_site_is_named(tmp_path):

@@ -7,6 +7,7 @@ from typing import Any
 from b2ct.derived.abroad import host_and_port, joined_network, sites_nodes
 from b2ct.inventory.secrets import VPN
 from b2ct.model import ResolvedNode, Site
+from b2ct.model.networks.network import Allowed
 from b2ct.model.networks.vpn import OtherSite
 from b2ct.model.ports import TUNNEL_ECHO_PORT
 from b2ct.model.service import Ports, Secret
@@ -43,8 +44,11 @@ def _site(name: str, one: OtherSite) -> dict[str, Any]:
         "public_key": one.public_key,
         "subnets": list(map(str, one.subnets)),
         "gateway": str(one.gateway or ""),
-        "allow": [
-            {"to": str(it.to), "protocol": it.protocol, "ports": list(it.ports or ())}
-            for it in one.allow
-        ],
+        "allow": list(map(_rule, one.allow)),
     }
+
+
+def _rule(allowed: Allowed) -> dict[str, Any]:
+    is_limited = allowed.ports or "protocol" in allowed.model_fields_set
+    protocol = allowed.protocol if is_limited else "all"
+    return {"to": str(allowed.to), "protocol": protocol, "ports": list(allowed.ports or ())}

@@ -107,9 +107,12 @@ class Allowed(Model):
 
     to: AnySubnet = Field(description="IPv4 address or subnet")
     ports: Annotated[tuple[_Ports, ...], Field(min_length=1)] | None = Field(
-        None, description="Such as [443, 8000-8080]; default: all ports and protocols"
+        None,
+        description="Such as [443, 8000-8080]; default: all ports",
     )
-    protocol: Literal["tcp", "udp"] = Field("tcp", description="Protocol of the ports")
+    protocol: Literal["tcp", "udp"] = Field(
+        "tcp", description="Protocol of the ports; with neither setting, all protocols are open"
+    )
 
 
 class InfinibandMode(StrEnum):

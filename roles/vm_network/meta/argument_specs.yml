@@ -77,7 +77,7 @@ argument_specs:
             type: list
             elements: str
             required: true
-            description: Ports and ranges such as V(49152-49215).
+            description: Ports and ranges such as V(49152-49215); empty for all ports of the protocol.
       vm_network_tunnel:
         type: str
         description: Interface of the site-to-site VPN, whose traffic is filtered by its own rules; empty for none.

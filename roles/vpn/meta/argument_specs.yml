@@ -57,7 +57,7 @@ argument_specs:
             required: true
             description: >-
               What the remote site may reach, each entry with C(to), C(protocol) and C(ports). Without ports, all ports
-              and protocols are allowed.
+              of that protocol are allowed; the protocol can then be V(all).
       vpn_key:
         type: str
         description: This site's WireGuard private key.
