@@ -10,7 +10,7 @@ import re
 from typing import Any
 
 from . import attributes as at
-from .core import ALLOCATE, AUTHORIZATION, RefusalError, World, check_name, now
+from .core import ACTION, ALLOCATE, AUTHORIZATION, RefusalError, World, check_name, now
 from .images import image_state
 from .lifecycle import begin, schedule
 from .migration import is_pinned
@@ -302,6 +302,30 @@ def vm_rename(oned: Any, user: Any, oid: int, name: str) -> int:
     oned.world.may(user, "MANAGE", "vm", oid)
     check_name(name)
     oned.world.get("vm", oid)["name"] = name
+    return oid
+
+
+def _powered_off(oned: Any, user: Any, oid: int) -> Any:
+    oned.world.may(user, "MANAGE", "vm", oid)
+    vm = oned.world.get("vm", oid)
+    if vm["state"] not in (8, 9):
+        raise RefusalError(ACTION, "the simulation changes only a VM that is off")
+    return vm
+
+
+def vm_resize(oned: Any, user: Any, oid: int, text: str, _enforce: bool) -> int:
+    """Resize a machine, without a look at quotas or the host."""
+    vm, size = _powered_off(oned, user, oid), oned.world.read_template(text)
+    at.merge(vm["machine"], [pair for pair in size if pair[0] in ("CPU", "VCPU", "MEMORY")])
+    vm.update(cpu=float(at.get(vm["machine"], "CPU")), memory=int(at.get(vm["machine"], "MEMORY")))
+    return oid
+
+
+def vm_updateconf(oned: Any, user: Any, oid: int, text: str, how: int) -> int:
+    """Change the context, which is all that is known here."""
+    machine = _powered_off(oned, user, oid)["machine"]
+    kept = at.get(machine, "CONTEXT", {}) if how == 1 else {}
+    at.put(machine, "CONTEXT", kept | at.get(oned.world.read_template(text), "CONTEXT", {}))
     return oid
 
 

@@ -352,6 +352,8 @@ METHODS: dict[str, Method] = {
     "one.vm.detachsg": ("iii", security_groups.vm_detachsg),
     "one.vm.scheddelete": ("ii", schedules.vm_scheddelete),
     "one.vm.lock": ("ii?b", machines.vm_lock),
+    "one.vm.resize": ("isb", machines.vm_resize),
+    "one.vm.updateconf": ("isi", machines.vm_updateconf),
     "one.vm.rename": ("is", machines.vm_rename),
     "one.vm.unlock": ("i", machines.vm_unlock),
     "one.zonepool.info": ("", _zone_pool),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Final
 
 from b2ct.derived.workers_resolved import ec2_users
@@ -22,13 +23,18 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     """Return the users with their secrets, and whose images and templates are the site's."""
     if Role.CONTROL not in node.roles or not (users := ec2_users(site)):
         return {}
-    objects = (*site.opennebula.images.values(), *site.opennebula.templates.values())
+    kinds: dict[str, Mapping[str, Any]] = {
+        "image": site.opennebula.images,
+        "template": site.opennebula.templates,
+    }
     return {
         "opennebula_frontend_ec2": True,
         "ec2_users": list(users),
         "ec2_secrets": Secret(SECRETS, keys=users),
         "ec2_passwords": Secret(PASSWORDS, keys=users),
-        "ec2_owners": list(
-            dict.fromkeys([OWN_USERS[0], *(it.owner for it in objects if it.owner)])
-        ),
+        "ec2_owners": [OWN_USERS[0]],
+        "ec2_objects": {
+            kind: {name: entry.owner for name, entry in objects.items() if entry.owner}
+            for kind, objects in kinds.items()
+        },
     }

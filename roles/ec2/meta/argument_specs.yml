@@ -34,7 +34,10 @@ argument_specs:
       ec2_owners:
         type: list
         elements: str
-        description: Users whose images and templates are offered, besides a user's own.
+        description: Users all of whose images and templates are offered, besides a user's own. List only admins.
+      ec2_objects:
+        type: dict
+        description: Further offered objects. The keys C(image) and C(template) each map a name to its owner.
       ec2_endpoint:
         type: str
         description: URL of the OpenNebula XML-RPC API.

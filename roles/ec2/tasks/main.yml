@@ -17,5 +17,6 @@
     companion_settings:
       endpoint: "{{ ec2_endpoint }}"
       owners: "{{ ec2_owners }}"
+      objects: "{{ ec2_objects }}"
       secrets: "{{ dict(ec2_users | zip(ec2_users | map('extract', ec2_secrets) | map('string'))) }}"
       passwords: "{{ dict(ec2_users | zip(ec2_users | map('extract', ec2_passwords) | map('string'))) }}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 from email.message import Message
@@ -20,14 +21,19 @@ from hypothesis import strategies as st
 from libcloud.compute.base import NodeSize
 from libcloud.compute.drivers.ec2 import EucNodeDriver
 
+from b2ct.inventory import inventory
+from b2ct.load import load_site
 from b2ct.node.client import LostError
 from b2ct.node.machines import ACTIVE, DONE, MOST_PENDING, POWEROFF
 from b2ct.node.programs.ec2 import account, gateway, launch, signature
+from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.ec2.client import signed_query
+from tests import role_settings
 from tests.oned import Fate, Fault
+from tests.oned import attributes as at
 from tests.unit.opennebula.client import Client
 from tests.unit.opennebula.ec2 import ONE, PASSWORD, SECRETS, Site
-from tests.unit.site_texts import SSH_KEY
+from tests.unit.site_texts import BASE, SSH_KEY
 
 
 @pytest.fixture
@@ -99,6 +105,8 @@ def test_one_that_ends_when_it_is_off_cannot_be_stopped(site):
         site.boto().stop_instances(InstanceIds=[name])
     site("one.vm.action", "poweroff", 0)
     site.until(0, POWEROFF)
+    with refused("IncorrectInstanceState"):
+        site.boto().start_instances(InstanceIds=[name])
     site.boto().terminate_instances(InstanceIds=[name])
     site.until(0, DONE)
 
@@ -146,6 +154,111 @@ def test_another_users_template_of_the_same_name_is_not_taken(site):
         site.share("template", bob("one.template.allocate", f"NAME={name}\nCPU=1\nMEMORY=1"))
     (one,) = site.boto().describe_instance_types()["InstanceTypes"]
     assert (one["InstanceType"], one["MemoryInfo"]["SizeInMiB"]) == ("small", 64)
+
+
+def make_image(site, owner, name: str) -> int:
+    number = owner("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=100", 1)
+    site("one.image.chtype", number, "OS")
+    site.share("image", number)
+    return number
+
+
+def image_owners(site, name: str) -> dict[str, str]:
+    found = site.boto().describe_images(Filters=[{"Name": "name", "Values": [name]}])["Images"]
+    return {image["ImageId"]: image["OwnerId"] for image in found}
+
+
+def test_an_owner_in_site_yml_is_trusted_only_for_that_name(site, tmp_path):
+    cloud = "opennebula: {users: {ada: {}, bob: {}}, images: {lab: {existing: true, owner: bob}}}"
+    (tmp_path / "site.yml").write_text(f"{BASE}{cloud}\nec2: {{users: [ada]}}\n")
+    variables = inventory(load_site(tmp_path)).host_variables["control1"]
+    trust = {name: variables[name] for name in ("ec2_owners", "ec2_objects")}
+    rendered = role_settings.settings("ec2", **trust)
+    site.server.gateway = gateway.Gateway(
+        site.settings | {key: rendered[key] for key in ("owners", "objects")}
+    )
+    ada, bob = (Client(site.oned, f"{name}:{PASSWORD}") for name in ("ada", "bob"))
+    for owner, name in ((bob, "lab"), (bob, "mine"), (ada, "mine")):
+        make_image(site, owner, name)
+    site.share("template", bob("one.template.allocate", "NAME=lab\nCPU=1\nMEMORY=1"))
+    assert image_owners(site, "lab") == {image_id("lab"): "bob"}
+    assert image_owners(site, "mine") == {image_id("mine"): "ada"}
+    assert len(site.boto().describe_instance_types()["InstanceTypes"]) == 1
+
+
+def test_an_image_id_outlives_a_rebuild_and_never_moves_to_another_owner(site):
+    ada, first = Client(site.oned, f"ada:{PASSWORD}"), image_id("mine")
+    own = make_image(site, ada, "mine")
+    assert image_owners(site, "mine") == {first: "ada"}
+    sites = make_image(site, site, "mine")
+    site.oned.world.pool("image").pop(str(own))
+    site.server.gateway = gateway.Gateway(site.settings)
+    with refused("InvalidAMIID.NotFound"):
+        run(site.boto(), ImageId=first)
+    (second,) = image_owners(site, "mine")
+    make_image(site, ada, "mine")
+    assert image_owners(site, "mine") == {first: "ada", second: "oneadmin"}
+    assert (
+        site.boto().run_instances(**ONE | {"ImageId": second})["Instances"][0]["ImageId"] == second
+    )
+    assert site.vm(0).findtext("TEMPLATE/DISK/IMAGE_ID") == str(sites)
+
+
+def test_type_and_user_data_change_while_it_is_stopped(site):
+    site.share("template", site("one.template.allocate", "NAME=large\nCPU=1\nVCPU=2\nMEMORY=128"))
+    ec2, data = site.boto(), b'#!/bin/sh\necho "$USER" ]]>'
+    name = run(ec2)
+    site.until(0, ACTIVE, 3)
+    with refused("IncorrectInstanceState"):
+        ec2.modify_instance_attribute(InstanceId=name, UserData={"Value": data})
+    ec2.stop_instances(InstanceIds=[name])
+    site.until(0, POWEROFF)
+    ec2.modify_instance_attribute(InstanceId=name, UserData={"Value": data})
+    ec2.modify_instance_attribute(InstanceId=name, Attribute="instanceType", Value="large")
+    ec2.modify_instance_attribute(InstanceId=name, DisableApiStop={"Value": False})
+    with refused("UnsupportedOperation"):
+        ec2.modify_instance_attribute(InstanceId=name, DisableApiStop={"Value": True})
+    with refused("InvalidParameterValue"):
+        ec2.modify_instance_attribute(InstanceId=name, InstanceType={"Value": "huge"})
+    assert ec2.describe_instance_status()["InstanceStatuses"] == []
+    ec2.start_instances(InstanceIds=[name])
+    template = site.until(0, ACTIVE, 3).find("TEMPLATE")
+    ec2.get_waiter("instance_status_ok").wait(InstanceIds=[name], WaiterConfig={"MaxAttempts": 1})
+    assert [template.findtext(key) for key in ("CPU", "VCPU", "MEMORY")] == ["1", "2", "128"]
+    context = [template.findtext(f"CONTEXT/{key}") for key in ("USERDATA", "USER_DATA", "OWN")]
+    assert context == [*[base64.b64encode(data).decode()] * 2, "kept"]
+    answer = ec2.describe_instance_attribute(InstanceId=name, Attribute="instanceType")
+    assert answer["InstanceType"]["Value"] == "large"
+
+
+@pytest.mark.parametrize(("state", "lcm"), [(ACTIVE, 42), (ACTIVE, 36), (1, 0)])
+def test_terminating_never_discards_a_persistent_disk(site, state, lcm):
+    names = [run(site.boto()), run(site.boto())]
+    for number in range(2):
+        site.until(number, ACTIVE, 3)
+    at.get(site.machines[1]["machine"], "DISK")["SAVE"] = "YES"
+    site.machines[1].update(state=state, lcm=lcm)
+    changes = site.oned.changes()
+    with refused("OperationNotPermitted"):
+        site.boto().terminate_instances(InstanceIds=names)
+    assert site.oned.changes() == changes
+
+
+def test_data_without_a_format_is_read_and_a_newer_one_is_not_overwritten(site):
+    def store(facts: dict) -> None:
+        encoded = base64.b64encode(json.dumps(facts).encode()).decode()
+        site("one.vm.update", 0, f'B2CT_EC2="{encoded}"', 1)
+
+    ec2 = site.boto()
+    name = run(ec2)
+    facts = json.loads(base64.b64decode(site.vm(0).findtext("USER_TEMPLATE/B2CT_EC2")))
+    assert facts["format"] == 1
+    store({"tags": {"k": "v"}})
+    assert list(listed(ec2, Filters=[{"Name": "tag:k", "Values": ["v"]}])) == [name]
+    store({"format": 2, "tags": {"k": "v"}})
+    assert list(listed(ec2)) == [name] and ec2.describe_tags()["Tags"] == []
+    with refused("UnsupportedOperation"):
+        ec2.create_tags(Resources=[name], Tags=[{"Key": "a", "Value": "b"}])
 
 
 def test_wrong_and_old_signatures(site, monkeypatch):
@@ -289,6 +402,7 @@ _NAMES = """ImageId InstanceType MinCount MaxCount KeyName UserData ClientToken 
 InstanceId.1 InstanceId.x Filter.1.Name Filter.1.Value.1 Filter.1 Tag.0.Key Tag.0.Value Tag.1
 ResourceId.1 Attribute
 PublicKeyMaterial TagSpecification.1.Tag.1.Key TagSpecification.1.ResourceType DryRun Owner.1 Force
+UserData.Value InstanceType.Value Value
 Placement.AvailabilityZone KeyName.1 KeyPairId Timestamp . .. Filter.1.Name.."""
 _VALUES = st.text(max_size=8) | st.sampled_from(
     [*map(str, ONE.values()), "i-00000000", "i-fffffffffffffffff", "-1", "true", "tag:", "instance",

@@ -340,6 +340,9 @@ def test_the_second_plan_of_opentofu_is_empty(monkeypatch) -> None:
     run(tofu, "init", f"-plugin-dir={prefix}/plugins")
     run(tofu, "apply", "-auto-approve", "-no-color")
     run(tofu, "plan", "-detailed-exitcode", "-no-color")
+    (FOLDER / "main.tf").write_text((FOLDER / "main.tf").read_text().replace('"true"', '"date"'))
+    assert "0 added, 1 changed" in run(tofu, "apply", "-auto-approve", "-no-color")
+    run(tofu, "plan", "-detailed-exitcode", "-no-color")
     run(tofu, "destroy", "-auto-approve", "-no-color")
     assert ec2().describe_key_pairs()["KeyPairs"] == []
 

@@ -11,6 +11,7 @@ from xml.etree.ElementTree import Element
 
 from ...bans import is_admin
 from ...client import Client
+from ...pools import FORMAT, refuse_newer
 from ...user_text import number_of, text_of
 from .errors import Ec2Error, denied
 
@@ -24,16 +25,21 @@ SETTLE_S, OVERDUE_S = 5, 600
 
 def packed(facts: "dict[str, Any]") -> str:
     """Return the value of the attribute."""
-    return base64.b64encode(json.dumps(facts).encode()).decode()
+    return base64.b64encode(json.dumps({**facts, "format": FORMAT}).encode()).decode()
 
 
 def unpacked(element: Element, template: str) -> "dict[str, Any]":
-    """Return the texts and ``tags`` in the attribute. Its owner can write anything into it."""
+    """Return the texts and ``tags`` in the attribute. Its owner can write anything into it.
+
+    :raises NewerFormatError: a newer b2ct has written it.
+    """
     facts = None
     with contextlib.suppress(ValueError, RecursionError):
         facts = json.loads(base64.b64decode(text_of(element, f"{template}/{ATTRIBUTE}")))
-    tags = facts.get("tags") if isinstance(facts, dict) else None
-    return {**_texts(facts), "tags": _texts(tags)}
+    facts = facts if isinstance(facts, dict) else {}
+    origin = f"{ATTRIBUTE} of {element.tag} {number_of(element, 'ID')}"
+    refuse_newer(facts.get("format", FORMAT), origin)
+    return {**_texts(facts), "tags": _texts(facts.get("tags"))}
 
 
 def _texts(value: object) -> "dict[str, str]":
@@ -44,15 +50,18 @@ def _texts(value: object) -> "dict[str, str]":
 class Account:
     """A user.
 
-    :param owners: those whose images and templates are the site's.
-    :param asked: a folder that outlasts the gateway, with a file for each unanswered start.
+    :param settings: ``owners`` are the users all of whose images and templates are the site's, and
+        ``objects`` has the owners of further ones by kind and name. ``asked`` is a folder that
+        outlasts the gateway, with a file for each unanswered start.
     """
 
-    def __init__(self, oned: Client, owners: "list[str]", asked: str) -> None:
-        self.asked = Path(asked)
-        self.oned, self.owners, self.number = oned, [*owners, oned.user], -1
+    def __init__(self, oned: Client, settings: "dict[str, Any]") -> None:
+        self.oned, self.number, self.asked = oned, -1, Path(settings["asked"])
+        self._owners, self._objects = settings["owners"], settings.get("objects", {})
         #: Held while something is looked up, and then made or changed.
         self.lock = threading.Lock()
+        #: Held while image IDs are bound to owners, which a long start must not hold up.
+        self.binding = threading.Lock()
         #: Until then, a machine may still appear that an earlier request has asked for.
         self.unsettled = time.monotonic() + SETTLE_S
         #: Machines that a client may know of, and when they were last there.
@@ -70,6 +79,11 @@ class Account:
 
     def __exit__(self, *_: object) -> None:
         self._turns.release()
+
+    def trusts(self, kind: str, element: Element) -> bool:
+        """Return whether an image or template is the user's own, or the site's."""
+        named = self._objects.get(kind, {}).get(text_of(element, "NAME"))
+        return text_of(element, "UNAME") in (self.oned.user, named, *self._owners)
 
     def log_in(self) -> None:
         """Ask oned who the user is today."""

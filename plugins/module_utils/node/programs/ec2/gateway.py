@@ -8,7 +8,8 @@ from email.message import Message
 from typing import Any
 
 from ...client import AUTHENTICATION, AUTHORIZATION, Client, OneError, RefusedError
-from . import catalogue, instances, key_pairs, launch, wire
+from ...pools import NewerFormatError
+from . import attributes, catalogue, instances, key_pairs, launch, wire
 from .account import Account
 from .errors import Ec2Error, denied
 from .signature import Request, signer
@@ -16,7 +17,9 @@ from .signature import Request, signer
 _FUNCTIONS: "tuple[Callable[[Account, Any], Any], ...]" = (
     launch.run_instances,
     instances.describe_instances,
-    instances.describe_instance_attribute,
+    instances.describe_instance_status,
+    attributes.describe_instance_attribute,
+    attributes.modify_instance_attribute,
     instances.start_instances,
     instances.stop_instances,
     instances.reboot_instances,
@@ -36,7 +39,7 @@ ACTIONS = {one.__name__.title().replace("_", ""): one for one in _FUNCTIONS}
 
 
 class Gateway:
-    """The settings have ``secrets`` and ``passwords`` by user, ``owners`` and ``endpoint``."""
+    """The settings have ``secrets`` and ``passwords`` by user, ``endpoint``, and an account's."""
 
     def __init__(self, settings: "dict[str, Any]") -> None:
         self._secrets = settings["secrets"]
@@ -45,8 +48,7 @@ class Gateway:
         self._accounts = {
             name: Account(
                 Client(settings["endpoint"], login=f"{name}:{settings['passwords'][name]}"),
-                settings["owners"],
-                settings["asked"],
+                settings,
             )
             for name in self._secrets
         }
@@ -89,15 +91,21 @@ class Gateway:
                 continue  # such as a banned one
 
 
+def _refusal(error: RefusedError) -> Ec2Error:
+    if error.code == AUTHENTICATION:
+        return denied("OpenNebula refuses this user")
+    if error.code == AUTHORIZATION:
+        return Ec2Error("UnauthorizedOperation", error.reason, 403)
+    return Ec2Error("InvalidParameterCombination", error.reason)
+
+
 def _as_ec2(error: Exception) -> Ec2Error:
     if isinstance(error, Ec2Error):
         return error
     if isinstance(error, RefusedError):
-        if error.code == AUTHENTICATION:
-            return denied("OpenNebula refuses this user")
-        if error.code == AUTHORIZATION:
-            return Ec2Error("UnauthorizedOperation", error.reason, 403)
-        return Ec2Error("InvalidParameterCombination", error.reason)
+        return _refusal(error)
+    if isinstance(error, NewerFormatError):
+        return Ec2Error("UnsupportedOperation", error.message)
     if isinstance(error, OneError):
         return Ec2Error("Unavailable", "OpenNebula has not answered; try again", 503)
     # Without its text, which may quote the request.

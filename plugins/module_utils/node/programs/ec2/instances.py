@@ -7,22 +7,16 @@ from collections.abc import Callable, Iterator
 from ... import machines as vm
 from ...client import AUTHORIZATION, NO_EXISTS, BadAnswerError, RefusedError
 from ...machines import Machine
+from ...pools import NewerFormatError
 from ...user_text import number_of, text_of, write_template
 from .account import ATTRIBUTE, Account, packed, unpacked
 from .catalogue import PLATFORM, ZONE, image_id
 from .errors import Ec2Error, invalid
 from .filters import TAGS, filtered, tag_list, with_tags
 from .signature import timestamp
+from .states import CODES, SHUTDOWN_POWEROFF, has_failed, is_busy, state_of
 from .wire import Values
 
-_CODES = {
-    "pending": 0, "running": 16, "shutting-down": 32, "terminated": 48, "stopping": 64,
-    "stopped": 80,
-}  # fmt: skip
-_STOPPED = (vm.STOPPED, vm.SUSPENDED, vm.POWEROFF, vm.UNDEPLOYED)
-#: Values of ``LCM_STATE`` (include/VirtualMachine.h); in any other, the guest runs.
-_STARTING = frozenset((0, 1, 2, 9, 20, 21, 22, 31, 32))
-_STOPPING = frozenset((5, 6, 10, 18, 29, 30))
 #: For so long, the list of all instances has one that was terminated.
 _LISTED_S = 3600
 _MOST_IDS, _MERGE = 1000, 1
@@ -30,6 +24,11 @@ _FILTERS = {
     "instance-id": "InstanceId", "instance-state-name": "State.Name", "image-id": "ImageId",
     "instance-state-code": "State.Code", "instance-type": "InstanceType", "key-name": "KeyName",
     "client-token": "ClientToken", "private-ip-address": "PrivateIpAddress", **TAGS,
+}  # fmt: skip
+_STATUS_FILTERS = {
+    "instance-state-name": "InstanceState.Name", "instance-state-code": "InstanceState.Code",
+    "instance-status.status": "InstanceStatus.Status", "availability-zone": "AvailabilityZone",
+    "system-status.status": "SystemStatus.Status",
 }  # fmt: skip
 _TAG_FILTERS = {
     "resource-id": "ResourceId", "resource-type": "ResourceType", "key": "Key", "value": "Value",
@@ -41,36 +40,26 @@ def instance_id(machine: Machine) -> str:
     return f"i-{machine.number:017x}"
 
 
-def state_of(machine: Machine) -> str:
-    """Return the state in EC2, which has none for a failure: the client should remove that one."""
-    if machine.state == vm.DONE:
-        return "terminated"
-    if machine.lcm in vm.ENDING or (machine.state == vm.POWEROFF and machine.flag(vm.EPHEMERAL)):
-        return "shutting-down"
-    if machine.state in _STOPPED or machine.lcm in vm.FAILURES:
-        return "stopped"
-    if machine.lcm in _STARTING:
-        return "pending"
-    return "stopping" if machine.lcm in _STOPPING else "running"
-
-
 def _state(name: str) -> Values:
-    return {"Code": _CODES[name], "Name": name}
+    return {"Code": CODES[name], "Name": name}
 
 
 def description(machine: Machine) -> Values:
     """Return what EC2 says of an instance."""
     element, state = machine.element, state_of(machine)
-    facts, address = unpacked(element, "USER_TEMPLATE"), element.findtext("TEMPLATE/NIC/IP")
-    reason = None
-    if _CODES[state] > _CODES["running"]:
+    address, reason = element.findtext("TEMPLATE/NIC/IP"), None
+    try:
+        facts = unpacked(element, "USER_TEMPLATE")
+    except NewerFormatError:  # it must not hide this instance, or the others
+        facts = {"tags": {}}
+    if CODES[state] > CODES["running"]:
         # HTCondor holds a job for any reason that it does not know.
-        has_failed = machine.lcm in vm.FAILURES
-        code = "Server.InternalError" if has_failed else "Client.UserInitiatedShutdown"
-        reason = {"Code": code, "Message": machine.attribute("ERROR") if has_failed else code}
+        is_failure = has_failed(machine)
+        code = "Server.InternalError" if is_failure else "Client.UserInitiatedShutdown"
+        reason = {"Code": code, "Message": machine.attribute("ERROR") if is_failure else code}
     return {
         "InstanceId": instance_id(machine),
-        "ImageId": image_id(text_of(element, "TEMPLATE/DISK/IMAGE")),
+        "ImageId": facts.get("image") or image_id(text_of(element, "TEMPLATE/DISK/IMAGE")),
         "State": _state(state),
         "StateReason": reason,
         "InstanceType": facts.get("type", ""),
@@ -144,39 +133,42 @@ def describe_instances(account: Account, request: Values) -> Values:
     return {"Reservations": [reservation(account, [one]) for one in found]}
 
 
-def describe_instance_attribute(account: Account, request: Values) -> Values:
-    """Do DescribeInstanceAttribute."""
-    (machine,), name = find(account, [request["InstanceId"]]), request["Attribute"]
-    values = {
-        "userData": machine.element.findtext("TEMPLATE/CONTEXT/USERDATA"),
-        "instanceType": description(machine)["InstanceType"],
-        "instanceInitiatedShutdownBehavior": "terminate" if machine.flag(vm.EPHEMERAL) else "stop",
-        "disableApiTermination": False,
-        "disableApiStop": False,
+def describe_instance_status(account: Account, request: Values) -> Values:
+    """Do DescribeInstanceStatus. Oned knows only whether the hypervisor reports a guest."""
+    ids, found = request.get("InstanceIds"), []
+    for machine in find(account, ids) if ids else _every(account):
+        state, status = state_of(machine), {"Status": "not-applicable"}
+        if state == "running":
+            word, result = ("impaired", "failed") if machine.lcm == vm.UNKNOWN else ("ok", "passed")
+            status = {"Status": word, "Details": [{"Name": "reachability", "Status": result}]}
+        if state == "running" or request.get("IncludeAllInstances"):
+            found.append({
+                "InstanceId": instance_id(machine), "AvailabilityZone": ZONE,
+                "InstanceState": _state(state), "InstanceStatus": status, "SystemStatus": status,
+            })  # fmt: skip
+    found.sort(key=lambda row: row["InstanceId"])
+    return {"InstanceStatuses": filtered(found, request, _STATUS_FILTERS)}
+
+
+def _transition(machine: Machine, goal: "tuple[str, str]") -> Values:
+    """Return what EC2 says of an instance that is now at a goal, or on its way there."""
+    before = state_of(machine)
+    return {
+        "InstanceId": instance_id(machine),
+        # libcloud takes the first state that it finds.
+        "CurrentState": _state(before if before in goal else goal[0]),
+        "PreviousState": _state(before),
     }
-    if name not in values:
-        raise invalid("Attribute", f"must be one of {', '.join(values)}")
-    key = name[0].upper() + name[1:]
-    return {"InstanceId": instance_id(machine), key: {"Value": values[name]}}
 
 
-def _change(
-    account: Account, request: Values, goal: "tuple[str, str]", do: "Callable[[Machine], object]"
-) -> "list[Values]":
-    """Do something to each instance that is neither at a goal nor on its way there."""
-    changes = []
-    for machine in find(account, request["InstanceIds"]):
-        before = state_of(machine)
-        # Only a hook of a site with workers removes one that has switched itself off.
-        if before not in goal or (before == "shutting-down" and machine.state == vm.POWEROFF):
-            do(machine)
-        changes.append({
-            "InstanceId": instance_id(machine),
-            # libcloud takes the first state that it finds.
-            "CurrentState": _state(before if before in goal else goal[0]),
-            "PreviousState": _state(before),
-        })  # fmt: skip
-    return changes
+def _find_in(account: Account, request: Values, *states: str) -> "list[Machine]":
+    """Return the instances of a request. As in EC2, one in another state refuses all of it."""
+    machines = find(account, request["InstanceIds"])
+    for machine in machines:
+        if state_of(machine) not in states:
+            words = f"{instance_id(machine)} is {state_of(machine)}"
+            raise Ec2Error("IncorrectInstanceState", words)
+    return machines
 
 
 def _act(account: Account, action: str, machine: Machine) -> None:
@@ -185,50 +177,75 @@ def _act(account: Account, action: str, machine: Machine) -> None:
     except RefusedError as error:
         if "state" not in error.reason:
             raise
-        # Oned cannot end a machine while it copies or boots it. Clients repeat after a 503.
-        if action.startswith("terminate"):
+        # EC2 allows the action while oned copies, boots or backs up. Clients repeat after a 503.
+        if action.startswith("terminate") or is_busy(machine):
             raise Ec2Error("RequestLimitExceeded", f"Try again: {error.reason}", 503) from None
         raise Ec2Error("IncorrectInstanceState", error.reason) from None
 
 
+def _has_persistent_disk(machine: Machine) -> bool:
+    return machine.element.find("TEMPLATE/DISK[SAVE='YES']") is not None
+
+
+def _refuse_data_loss(machine: Machine) -> None:
+    """Refuse where oned would end a machine without saving it (DispatchManager::terminate)."""
+    if not _has_persistent_disk(machine):
+        return
+    loss = f"Terminating {instance_id(machine)} now would lose the changes to its persistent disk"
+    if machine.lcm in vm.FAILURES:
+        raise Ec2Error(
+            "OperationNotPermitted", f"{loss}: an admin must recover VM {machine.number}"
+        )
+    if machine.state in (vm.PENDING, vm.HOLD) and number_of(machine.last, "SEQ") >= 0:
+        raise Ec2Error("OperationNotPermitted", f"{loss}: wait until it runs again")
+
+
 def terminate(account: Account, machine: Machine) -> None:
     """End a machine. Its disks go, unless one is persistent: only then its guest is awaited."""
-    is_kept = machine.element.find("TEMPLATE/DISK[SAVE='YES']") is not None
-    _act(account, "terminate" if is_kept else "terminate-hard", machine)
+    _act(account, "terminate" if _has_persistent_disk(machine) else "terminate-hard", machine)
 
 
 def terminate_instances(account: Account, request: Values) -> Values:
     """Do TerminateInstances."""
-    goal = ("shutting-down", "terminated")
-    return {
-        "TerminatingInstances": _change(account, request, goal, lambda it: terminate(account, it))
-    }
+    machines, goal = find(account, request["InstanceIds"]), ("shutting-down", "terminated")
+    for machine in machines:
+        _refuse_data_loss(machine)
+    for machine in machines:
+        # Only a hook of a site with workers removes one that has switched itself off.
+        if state_of(machine) not in goal or machine.state == vm.POWEROFF:
+            terminate(account, machine)
+    return {"TerminatingInstances": [_transition(machine, goal) for machine in machines]}
 
 
 def start_instances(account: Account, request: Values) -> Values:
     """Do StartInstances."""
     goal = ("pending", "running")
-    return {
-        "StartingInstances": _change(account, request, goal, lambda it: _act(account, "resume", it))
-    }
+    machines = _find_in(account, request, "stopped", *goal)
+    for machine in machines:
+        if state_of(machine) == "stopped":
+            _act(account, "resume", machine)
+    return {"StartingInstances": [_transition(machine, goal) for machine in machines]}
 
 
 def stop_instances(account: Account, request: Values) -> Values:
-    """Do StopInstances."""
-
-    def stop(machine: Machine) -> None:
-        if machine.flag(vm.EPHEMERAL):
+    """Do StopInstances. With Force, it also ends a shutdown that the guest ignores."""
+    goal, is_forced = ("stopping", "stopped"), request.get("Force")
+    machines = _find_in(account, request, "running", *goal)
+    for machine in machines:
+        if state_of(machine) == "running" and machine.flag(vm.EPHEMERAL):
             words = f"{instance_id(machine)} would be terminated when it is off"
             raise Ec2Error("UnsupportedOperation", words)
-        _act(account, "poweroff-hard" if request.get("Force") else "poweroff", machine)
-
-    return {"StoppingInstances": _change(account, request, ("stopping", "stopped"), stop)}
+    for machine in machines:
+        if state_of(machine) == "running" or (is_forced and machine.lcm == SHUTDOWN_POWEROFF):
+            _act(account, "poweroff-hard" if is_forced else "poweroff", machine)
+    return {"StoppingInstances": [_transition(machine, goal) for machine in machines]}
 
 
 def reboot_instances(account: Account, request: Values) -> None:
-    """Do RebootInstances."""
-    for machine in find(account, request["InstanceIds"]):
-        _act(account, "reboot", machine)
+    """Do RebootInstances. As in EC2, a terminated one is ignored."""
+    for machine in _find_in(account, request, "running", "terminated"):
+        if machine.state != vm.DONE:
+            _act(account, "reboot", machine)
 
 
 def _retag(account: Account, request: Values, change: "Callable[[Values], Values]") -> None:

@@ -14,7 +14,7 @@ from ...client import LostError, RefusedError
 from ...machines import Machine
 from ...user_text import merged_vector, number_of, text_of, write_template
 from .account import ATTRIBUTE, OVERDUE_S, SETTLE_S, Account, packed, unpacked
-from .catalogue import images, templates
+from .catalogue import images, instance_type
 from .errors import Ec2Error, invalid
 from .filters import first_tags, named
 from .instances import description, reservation, terminate
@@ -49,9 +49,10 @@ def _validate(request: Values) -> None:
         raise invalid(_SHUTDOWN, "must be stop or terminate")
 
 
-def _user_data(request: Values) -> str:
+def checked_user_data(encoded: str) -> str:
+    """Return user data as base64 on one line."""
     try:
-        data = base64.b64decode("".join(request.get("UserData", "").split()), validate=True)
+        data = base64.b64decode("".join(encoded.split()), validate=True)
     except ValueError:
         raise invalid("UserData", "is not base64") from None
     if len(data) > LARGEST_USER_DATA:
@@ -61,15 +62,14 @@ def _user_data(request: Values) -> str:
 
 def _additions(account: Account, request: Values, facts: Values) -> "tuple[int, str]":
     """Return a template's ID, and the attributes that replace its own."""
-    template = templates(account).get(request.get("InstanceType", ""))
+    template = instance_type(account, request.get("InstanceType", ""))
     image = images(account).get(request.get("ImageId", ""))
-    if template is None:
-        raise invalid("InstanceType", "must be the name of a template: see DescribeInstanceTypes")
     if image is None:
         raise Ec2Error("InvalidAMIID.NotFound", f"'{request.get('ImageId', '')}' does not exist")
     context = {"NETWORK": text_of(template, "TEMPLATE/CONTEXT/NETWORK", "YES")}
-    if _user_data(request):
-        context.update(USERDATA=_user_data(request), USERDATA_ENCODING="base64")
+    user_data = checked_user_data(request.get("UserData", ""))
+    if user_data:
+        context.update(USERDATA=user_data, USERDATA_ENCODING="base64")
     if request.get("KeyName"):
         pairs = read_key_pairs(account)
         pair = named(pairs, "KeyName", [request["KeyName"]], "InvalidKeyPair.NotFound")[0]
@@ -142,6 +142,7 @@ def run_instances(account: Account, request: Values) -> Values:
         "token": token,
         "request": hashlib.sha256(json.dumps(request, sort_keys=True).encode()).hexdigest(),
         "type": request.get("InstanceType"),
+        "image": request.get("ImageId"),
         "key": request.get("KeyName"),
         "tags": first_tags(request, "instance"),
     }
