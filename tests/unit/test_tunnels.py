@@ -114,6 +114,12 @@ def test_a_rule_opens_only_its_protocol(tmp_path, more, match):
     subprocess.run(["unshare", "--net", "nft", "-f", "-"], input=rules, text=True, check=True)
 
 
+def test_a_gateway_rule_without_ports_opens_only_its_protocol(tmp_path):
+    opened = {"vm_network_open_ports": [{"address": "10.5.0.1", "protocol": "udp", "ports": []}]}
+    rules = rendered("vm_network", "etc/b2ct/vm-gateway.nft", variables(tmp_path) | opened)
+    assert "ip daddr 10.5.0.1 udp dport { 1-65535 } accept" in rules
+
+
 def test_a_silent_site_is_named(tmp_path):
     with Machines() as spaces:
         spaces.join("torino", "10.20.0.11")

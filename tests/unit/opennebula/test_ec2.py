@@ -259,6 +259,11 @@ def test_data_without_a_format_is_read_and_a_newer_one_is_not_overwritten(site):
     assert list(listed(ec2)) == [name] and ec2.describe_tags()["Tags"] == []
     with refused("UnsupportedOperation"):
         ec2.create_tags(Resources=[name], Tags=[{"Key": "a", "Value": "b"}])
+    pair = ec2.import_key_pair(KeyName="k", PublicKeyMaterial=SSH_KEY.encode())["KeyPairId"]
+    newer = base64.b64encode(b'{"format": 2}').decode()
+    site("one.document.update", int(pair[4:], 16), f'B2CT_EC2="{newer}"', 1)
+    with refused("UnsupportedOperation"):
+        ec2.describe_key_pairs()
 
 
 def test_wrong_and_old_signatures(site, monkeypatch):

@@ -51,7 +51,7 @@ class Site(Client):
         self.told, self.silent, self.now = {}, set(), int(time.time())
         monkeypatch.setattr(warden, "run_on", self.run_on)
         monkeypatch.setattr(checks, "PAUSES_S", (0,))
-        monkeypatch.setattr(script, "_AS_NOBODY", ())
+        monkeypatch.setattr(checks, "_AS_NOBODY", ())
         self.restart()
 
     def restart(self) -> None:
@@ -241,19 +241,17 @@ def test_it_is_a_problem_if_no_machine_passes(site):
         ("echo 'sh: 1: a guest: not found'", ""),
     ],
 )
-def test_a_script_has_its_interpreter_and_a_broken_one_never_passes(monkeypatch, check, verdict):
-    monkeypatch.setattr(script, "_AS_NOBODY", ())
+def test_a_script_has_its_interpreter_and_a_broken_one_never_passes(check, verdict):
     failure = script.run_script(check, {"ADDRESS": "192.0.2.8"}, 60)
     assert failure.startswith(f"the check {verdict}") if verdict else failure == ""
 
 
-def test_the_pages_check_scans_all_ports_and_notices_a_broken_scanner(tmp_path, monkeypatch):
+def test_the_pages_check_scans_all_ports_and_notices_a_broken_scanner(tmp_path):
     def verdict(nmap: str) -> str:
         (tmp_path / "nmap").write_text(f"#!/bin/sh\n{nmap}\n")
         (tmp_path / "nmap").chmod(0o755)
         return script.run_script(check, {"PATH": f"{tmp_path}:/usr/bin:/bin"}, 60)
 
-    monkeypatch.setattr(script, "_AS_NOBODY", ())
     page = (role_settings.ROLES.parent / "docs/how-to/jail-new-machines.md").read_text()
     check = yaml.safe_load(page.split("```")[1].removeprefix("yaml"))["jail"]["check"]
     assert verdict("echo 22/open") == ""

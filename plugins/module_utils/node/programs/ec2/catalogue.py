@@ -111,7 +111,7 @@ def describe_images(account: Account, request: Values) -> Values:
         }
         for name, one in images(account).items()
     ]
-    found.sort(key=lambda image: image["Name"])
+    found.sort(key=lambda image: str(image["Name"]))
     found = named(found, "ImageId", request.get("ImageIds", []), "InvalidAMIID.NotFound")
     owners = [account.oned.user if one == "self" else one for one in request.get("Owners", [])]
     found = [one for one in found if not owners or one["OwnerId"] in owners]

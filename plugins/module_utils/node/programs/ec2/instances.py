@@ -137,7 +137,8 @@ def describe_instance_status(account: Account, request: Values) -> Values:
     """Do DescribeInstanceStatus. Oned knows only whether the hypervisor reports a guest."""
     ids, found = request.get("InstanceIds"), []
     for machine in find(account, ids) if ids else _every(account):
-        state, status = state_of(machine), {"Status": "not-applicable"}
+        state = state_of(machine)
+        status: Values = {"Status": "not-applicable"}
         if state == "running":
             word, result = ("impaired", "failed") if machine.lcm == vm.UNKNOWN else ("ok", "passed")
             status = {"Status": word, "Details": [{"Name": "reachability", "Status": result}]}

@@ -7,6 +7,8 @@ from typing import Any
 from ...machines import Machine
 from .script import run_script
 
+#: It reads what a guest answers, so it gets no rights.
+_AS_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs")
 #: Checks at a time: of all machines, and of those of one owner.
 AT_ONCE, OF_ONE_OWNER = 8, 4
 #: Seconds before the next attempt; a new guest is often still booting.
@@ -17,7 +19,7 @@ def run_check(settings: "dict[str, Any]", machine: Machine, addresses: "list[str
     """Check each address of a machine, and return why it has failed; nothing if it has passed."""
     for address in addresses:
         given = {"ADDRESS": address, "MACHINE_ID": str(machine.number), "OWNER": machine.owner_name}
-        failure = run_script(settings["check"], given, settings["check_minutes"] * 60)
+        failure = run_script(settings["check"], given, settings["check_minutes"] * 60, *_AS_NOBODY)
         if failure:
             return failure
     return ""

@@ -10,8 +10,6 @@ from ...user_text import printable
 
 #: How a verdict begins for which the site is to blame, and not the VM's owner.
 CANNOT_RUN = "the check cannot run"
-#: It reads what a guest answers, so it gets no rights.
-_AS_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs")
 #: The outer timeout ends cat, so that no leftover process keeps the output open.
 _LIMITED = 'set -o pipefail; timeout --kill-after=5 "$0" "$@" 2>&1 | cat'
 _SHELLS = ("sh", "bash", "dash", "ksh", "zsh")
@@ -36,12 +34,15 @@ def _interpreter(script: str) -> "list[str]":
     return [*words, "-e"] if any(Path(word).name in _SHELLS for word in words) else words
 
 
-def run_script(script: str, variables: "dict[str, str]", limit_s: float) -> str:
-    """Return why a script has failed; nothing if it has passed."""
+def run_script(script: str, variables: "dict[str, str]", limit_s: float, *wrapper: str) -> str:
+    """Return why a script has failed; nothing if it has passed.
+
+    :param wrapper: a command that runs it, such as setpriv.
+    """
     if not has_commands(script):
         return f"{CANNOT_RUN}: it has only comments"
     try:
-        code, last_line, complaint = _run(script.lstrip(), variables, limit_s)
+        code, last_line, complaint = _run(script.lstrip(), variables, limit_s, *wrapper)
     except (OSError, ValueError) as error:
         return f"{CANNOT_RUN}: {error}"
     if complaint or code in _NOT_STARTED:
@@ -51,7 +52,9 @@ def run_script(script: str, variables: "dict[str, str]", limit_s: float) -> str:
     return f"the check has failed: {last_line or f'exit code {code}'}" if code else ""
 
 
-def _run(script: str, variables: "dict[str, str]", limit_s: float) -> "tuple[int, str, str]":
+def _run(
+    script: str, variables: "dict[str, str]", limit_s: float, *wrapper: str
+) -> "tuple[int, str, str]":
     """Return the exit code, the last line of the output, and the shell's first complaint."""
     last_line = complaint = ""
     with tempfile.NamedTemporaryFile(buffering=0) as file:
@@ -59,7 +62,7 @@ def _run(script: str, variables: "dict[str, str]", limit_s: float) -> "tuple[int
         os.fchmod(file.fileno(), 0o444)
         limited = ["bash", "-c", _LIMITED, str(limit_s), *_interpreter(script), file.name]
         with subprocess.Popen(
-            ["timeout", str(limit_s + 10), *_AS_NOBODY, *limited],
+            ["timeout", str(limit_s + 10), *wrapper, *limited],
             env={"PATH": os.environ["PATH"], **variables},
             cwd="/",
             stdin=subprocess.DEVNULL,
