@@ -142,12 +142,21 @@ def read_configs(image: Image, volume: Volume, fat: FatVolume | None) -> tuple[C
 
 def read_release(image: Image, volume: Volume) -> str:
     """Return the version in the second line of .discinfo, or an empty text."""
+    return _discinfo_line(image, volume, 1)
+
+
+def read_architecture(image: Image, volume: Volume) -> str:
+    """Return the architecture in the third line of .discinfo, or an empty text."""
+    return _discinfo_line(image, volume, 2)
+
+
+def _discinfo_line(image: Image, volume: Volume, index: int) -> str:
     file = volume.files.get("/.discinfo")
     if file is None or file.size > BLOCK:
         return ""
     lines = decode(read_file(image, file, BLOCK)).splitlines()
-    version = lines[1].strip() if len(lines) > 1 else ""
-    return version if version.isascii() and version.isprintable() else ""
+    line = lines[index].strip() if len(lines) > index else ""
+    return line if line.isascii() and line.isprintable() else ""
 
 
 def check_is_iso(image: Image) -> None:

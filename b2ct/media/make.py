@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -40,7 +41,7 @@ from b2ct.vendor.checksums import sha256_of
 from b2ct.vendor.resolve import VerifiedBase
 from iso_builder.build import build_iso
 from iso_builder.image import Image
-from iso_builder.layouts import read_medium
+from iso_builder.layouts import read_architecture, read_medium
 from iso_builder.oemdrv import LABEL as OEMDRV_LABEL
 from iso_builder.oemdrv import OemdrvKind, build_oemdrv
 from iso_builder.plan import MediaPlan
@@ -48,6 +49,8 @@ from iso_builder.progress import Progress, silent
 from iso_builder.sources import Source, whole_file
 from iso_builder.usb import build_usb_image
 
+#: AlmaLinux 10 also has a build for older processors, x86_64_v2, with repositories of its own.
+_CPU_LEVEL = re.compile(r"x86[_-]64[_-]v\d", re.IGNORECASE)
 #: The programs that build each kind of medium.
 _PROGRAMS = {
     "usb": ("mtools", "syslinux"),
@@ -106,6 +109,7 @@ def prepare(
             f"use --base {selection.release.id}",
         )
     require_release(selection, base.id, None if base.id else _major(base.path))
+    _refuse_other_cpu_level(base, selection.release)
     refuse_kept_volumes(selection, request)
     if image is None:
         rendered = render_selection(selection, hashes)
@@ -366,6 +370,20 @@ def _base_facts(base: VerifiedBase) -> dict[str, str | int | None]:
         "size": base.size,
         "verified_by": base.verified_by,
     }
+
+
+def _refuse_other_cpu_level(base: VerifiedBase, release: Release) -> None:
+    """Refuse an ISO for other processors than those of the repositories that b2ct uses."""
+    with Image(base.path) as image:
+        volume = read_medium(image).volume
+        architecture = read_architecture(image, volume)
+    if level := _CPU_LEVEL.search(f"{architecture} {volume.label} {base.name}"):
+        raise B2ctError(
+            f"{base.name} is built for {level[0]}, but b2ct installs the x86_64 packages of"
+            f" {release.title}, which may not run on such processors",
+            f"use --base {release.id}; Enterprise Linux 10 needs x86-64-v3 (AVX2), so choose"
+            " almalinux-9 or Debian in site.yml for older servers",
+        )
 
 
 def _major(base: Path) -> int | None:

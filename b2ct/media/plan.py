@@ -235,7 +235,7 @@ def menu(
     if not selection.whole_site:
         node = selection.nodes[0]
         return (entry(node.name, f"Install {node.name} ({node.kind}, {title})"),)
-    entries = [entry("b2ct-auto", f"Install this server, recognised by MAC or serial ({title})")]
+    entries = [entry("b2ct-auto", f"Install this server ({title})")]
     entries += [
         entry(f"b2ct-{node.name}", f"Install {node.name} ({node.kind})", choosing(node))
         for node in selection.nodes

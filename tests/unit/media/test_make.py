@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 import sys
 from pathlib import Path
 from types import ModuleType
@@ -102,6 +103,23 @@ def test_inspection_of_a_key_finds_all_in_order(base, tmp_path):
     assert result.stdout.count("Install control1") == 1
     assert "problem" not in result.stdout
     assert json.loads(run("usb", "inspect", out, "--json").stdout)["label"] == "B2CT-EXAMPL"
+
+
+@pytest.mark.parametrize("command", [("usb", "image"), ("iso", "build")])
+@pytest.mark.parametrize("place", ["label", "name", "discinfo"])
+def test_a_base_for_another_cpu_level_is_refused(tmp_path, monkeypatch, command, place):
+    monkeypatch.setenv("B2CT_BASE_DIR", str(tmp_path / "store"))
+    label = "AlmaLinux-9-x86_64_v2-dvd" if place == "label" else None
+    content = cached_base("el9", label=label).read_bytes()
+    if place == "discinfo":
+        content, count = re.subn(rb"000(\n9\.\d\n)x86_64\n", rb"\1x86_64_v2\n", content)
+        assert count == 1
+    iso = tmp_path / ("alma-x86_64_v2-boot.iso" if place == "name" else "boot.iso")
+    iso.write_bytes(content)
+    run("base", "add", iso, "--sha256", sha256(iso))
+    refused = run(*command, SITE, "control1", "--base", iso, "-o", tmp_path / "out", code=2)
+    assert "is built for x86_64_v2, but b2ct installs the x86_64 packages" in refused.stderr
+    assert not (tmp_path / "out").exists()
 
 
 def test_inspection_of_something_else_says_so(tmp_path):
