@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 import struct
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,6 +25,10 @@ _MENU_NAMES = (".cfg", ".conf")
 #: Menus have a few kilobytes, the kickstart of a whole site some hundreds.
 _LARGEST_TEXT = 4 << 20
 _MANIFEST = "/b2ct/manifest.json"
+#: An installer writes NODE.txt here: the state, the time, then the lines of a message.
+_RESULTS = "/b2ct/results/"
+_STATES = ("started", "installed", "failed")
+_LOGS = "/b2ct/logs/"
 #: The environment in which mtools takes an image as it is (its geometry check is for floppies).
 _MTOOLS = {"MTOOLS_SKIP_CHECK": "1", "MTOOLSRC": "/dev/null"}
 
@@ -48,6 +53,21 @@ class KeyFile:
 
 
 @dataclass(frozen=True)
+class KeyResult:
+    """How the last installation of a node from this key has ended.
+
+    ``state`` is ``started``, ``installed`` or ``failed``, or ``unreadable`` for a damaged file.
+    ``time`` is that of the server's clock. ``logs`` are paths on the key.
+    """
+
+    node: str
+    state: str
+    time: str = ""
+    message: tuple[str, ...] = ()
+    logs: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
 class KeyReport:
     """The properties of a key. Offsets and sizes are in bytes."""
 
@@ -63,6 +83,7 @@ class KeyReport:
     menus: tuple[KeyMenu, ...]
     texts: tuple[KeyFile, ...]
     problems: tuple[str, ...]
+    results: tuple[KeyResult, ...] = ()
 
     @property
     def oemdrv(self) -> bool:
@@ -123,6 +144,7 @@ def inspect_key(image: Path) -> KeyReport:
         menus=tuple(menus),
         texts=texts,
         problems=tuple(problems),
+        results=_results(volume, files),
     )
 
 
@@ -222,6 +244,23 @@ def _manifest(volume: _Volume, lower: dict[str, str]) -> tuple[dict[str, str], t
     except (ValueError, KeyError, TypeError, AttributeError):
         raise MediaError(f"the manifest {_MANIFEST} on the USB key cannot be read") from None
     return {str(path): str(sha256) for path, sha256 in kickstarts.items()}, images
+
+
+def _results(volume: _Volume, files: list[str]) -> tuple[KeyResult, ...]:
+    """Return what installers have recorded on the key, sorted by node."""
+    results = []
+    for path in sorted(files):
+        if not (path.startswith(_RESULTS) and path.endswith(".txt")):
+            continue
+        node = path.removeprefix(_RESULTS).removesuffix(".txt")
+        text = volume.read(path).decode("ascii", "replace")
+        lines = [re.sub(r"[^ -~]", "?", line) for line in text.splitlines()]
+        if len(lines) < 2 or lines[0] not in _STATES:
+            results.append(KeyResult(node, "unreadable"))
+            continue
+        logs = tuple(log for log in files if log.startswith(f"{_LOGS}{node}/"))
+        results.append(KeyResult(node, lines[0], lines[1], tuple(lines[2:]), logs))
+    return tuple(results)
 
 
 def _is_text(path: str, manifest: dict[str, str]) -> bool:

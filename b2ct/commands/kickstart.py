@@ -12,7 +12,7 @@ import click
 from b2ct.commands._options import json_option, nodes_argument, site_argument, vault_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, load_secrets, load_site
-from b2ct.model import Site
+from b2ct.model import ResolvedNode, Site
 from b2ct.render import Rendered, choose_nodes, render_all, render_site
 from b2ct.render.debian.storage import beyond_preseed
 from b2ct.text.console import ProgressPrinter, human_count
@@ -40,6 +40,17 @@ _SUFFIXES = (".ks", ".preseed")
     help="Render one file for all nodes of a release, as b2ct usb image --all does.",
 )
 @click.option(
+    "--static",
+    is_flag=True,
+    help="Render conventional kickstarts for PXE, Foreman or Cobbler, which do not examine the"
+    " server. Each disk needs by_id and erase: anything in site.yml.",
+)
+@click.option(
+    "--firmware",
+    type=click.Choice(["uefi", "bios"], case_sensitive=False),
+    help="With --static: how nodes with several disks boot.",
+)
+@click.option(
     "--diff",
     "old",
     type=click.Path(path_type=Path, exists=True),
@@ -60,6 +71,8 @@ def command(
     nodes: tuple[str, ...],
     output: Path | None,
     whole_site: bool,
+    static: bool,
+    firmware: str | None,
     old: Path | None,
     jobs: int | None,
     as_json: bool,
@@ -81,23 +94,26 @@ def command(
       b2ct kickstart torino -o kickstarts/
       b2ct kickstart torino control1 | less
       b2ct kickstart torino --diff kickstarts/
+      b2ct kickstart torino node1 --static -o pxe/
     """
+    if static and whole_site:
+        raise B2ctError("a static kickstart installs only one node", "leave out --whole-site")
+    if firmware and not static:
+        raise B2ctError(
+            "--firmware is only for static kickstarts; the others detect it",
+            "add --static, or leave out --firmware",
+        )
     loaded = load_site(site)
     secrets = load_secrets(site, loaded, vault)
     chosen = choose_nodes(loaded, nodes or None)
-    if kept := [node.name for node in chosen if node.kept_by_image]:
-        click.echo(
-            f"note: {', '.join(kept)}: these files also erase the volumes with keep: true;"
-            " a USB key from b2ct usb image --from image keeps them",
-            err=True,
-        )
-    if beyond := beyond_preseed(chosen):
-        click.echo(
-            f"note: with these preseeds Debian's installer stops, because of {beyond};"
-            " a USB key from b2ct usb image --from image installs these nodes",
-            err=True,
-        )
-    if whole_site:
+    if not static:
+        _note_limits(chosen)
+    if static:
+        # Texts for Debian need no pykickstart.
+        from b2ct.render.el.static import render_static
+
+        texts = render_static(loaded, secrets, chosen, firmware)
+    elif whole_site:
         narrowed = loaded.narrowed({node.name for node in chosen})
         texts = [render_site(narrowed, release, secrets) for release in narrowed.releases]
     else:
@@ -115,6 +131,22 @@ def command(
         _report(texts, loaded, output)
     if output is not None and not nodes:
         _note_leftovers(texts, output)
+
+
+def _note_limits(chosen: Sequence[ResolvedNode]) -> None:
+    """Print notes about nodes that need a system image."""
+    if kept := [node.name for node in chosen if node.kept_by_image]:
+        click.echo(
+            f"note: {', '.join(kept)}: these files also erase the volumes with keep: true;"
+            " a USB key from b2ct usb image --from image keeps them",
+            err=True,
+        )
+    if beyond := beyond_preseed(chosen):
+        click.echo(
+            f"note: with these preseeds Debian's installer stops, because of {beyond};"
+            " a USB key from b2ct usb image --from image installs these nodes",
+            err=True,
+        )
 
 
 def _write(texts: Sequence[Rendered], folder: Path) -> None:

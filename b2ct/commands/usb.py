@@ -30,6 +30,12 @@ from iso_builder.keyinspect import KeyReport, inspect_key
 from iso_builder.writer import SIZE_LIMIT, WriteResult, describe, refusals, write_image
 
 _FILE = click.Path(path_type=Path)
+_STATES = {
+    "installed": "installed at {time}",
+    "failed": "the installation failed at {time}",
+    "started": "the installation began at {time} and did not end; boot this USB key again",
+    "unreadable": "the record of its installation is damaged",
+}
 
 
 @click.group()
@@ -143,9 +149,13 @@ def image_command(
 def inspect_command(image: Path, *, as_json: bool) -> None:
     """Show how a USB key or its image boots, and check its boot menu.
 
+    For a USB key that has installed Enterprise Linux, also show the result for each node, and the
+    cause of each failure.
+
     \b
     Example:
       b2ct usb inspect torino.img
+      sudo b2ct usb inspect /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0
     """
     report = inspect_key(image)
     if as_json:
@@ -266,6 +276,11 @@ def _key_lines(report: KeyReport) -> Iterator[str]:
         for title, line in lines:
             yield f"    {title}"
             yield f"      {line}"
+    for result in report.results:
+        yield f"  {result.node}: {_STATES[result.state].format(time=result.time)}"
+        yield from (f"    {line}" for line in result.message)
+        if result.logs:
+            yield f"    logs on the USB key: {Path(result.logs[0]).parent}"
     for problem in report.problems:
         yield f"  problem: {problem}"
 

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
 from b2ct.derived.sources import Source, media_sources, proxy_for
 from b2ct.model import Release, ResolvedNode, Site
+from b2ct.model.machines.kernel import console_arguments
 from b2ct.render.el.facts import FACTS, Facts, TimeStyle
 from b2ct.render.el.installation import installation, later_packages, package_lines
 from b2ct.render.el.network_files import UNUSED_CARDS_DOWN
+from b2ct.render.el.summary import node_summary, site_summary
 from b2ct.render.package_access import access_lines
 from b2ct.render.parts import TargetFile
 from b2ct.render.quoting import kickstart_quote as q
@@ -35,6 +37,8 @@ class KickstartView(InstallView):
     """The values of a kickstart. ``commands`` are its own lines.
 
     ``image`` is the system image to install; None: packages are installed from a mirror.
+    ``trees`` are the addresses of that mirror's repositories, and ``proxy`` the one for them, if
+    any. ``consoles`` are the kernel arguments for the site's console.
     """
 
     facts: Facts
@@ -42,6 +46,10 @@ class KickstartView(InstallView):
     commands: Mapping[str, tuple[str, ...]]
     repositories: tuple[Source, ...]
     time_servers: tuple[str, ...]
+    summary: tuple[str, ...]
+    trees: tuple[str, ...]
+    proxy: str
+    consoles: tuple[str, ...]
     unused_cards_down: TargetFile = UNUSED_CARDS_DOWN
 
 
@@ -62,6 +70,9 @@ def kickstart(
         partial(installation, facts, site, hashes),
         vlans=facts.vlan_at_install,
     )
+    if node:
+        common = replace(common, profiles=())
+    mirror = None if image else site.install.address(release)
     return KickstartView(
         **vars(common),
         facts=facts,
@@ -79,6 +90,10 @@ def kickstart(
         },
         repositories=media_sources(site, release),
         time_servers=site.site.time_servers,
+        summary=node_summary(site, node) if node else site_summary(site, release),
+        trees=tuple(f"{mirror}/{path}" for _, path in facts.trees) if mirror else (),
+        proxy=(proxy_for(site, mirror) or "") if mirror else "",
+        consoles=console_arguments(site.install.serial_console),
     )
 
 

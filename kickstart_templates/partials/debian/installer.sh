@@ -9,8 +9,8 @@ flush_input() {
     stty "$saved_terminal" <&3
 }
 
-# The volume group of an LVM physical volume, in $lvm_group and $lvm_tags, and on how many disks it lies, in
-# $lvm_disks.
+# The volume group of an LVM physical volume, in $lvm_group, $lvm_id and $lvm_tags, and on how many disks it
+# lies, in $lvm_disks.
 read_lvm() {
     ! read_array "$1" || return 0
     lvm_group=''
@@ -22,6 +22,7 @@ read_lvm() {
     lvm_group=${lvm_group:-unreadable}
     # pvs, not vgs: vgs leaves out groups whose name exists twice.
     lvm_tags=$(pvs --noheadings -o vg_tags "$1" 2>/dev/null | tr -d ' ' | tr ',' ' ')
+    lvm_id=$(pvs --noheadings -o vg_uuid "$1" 2>/dev/null | tr -d ' ')
     lvm_disks=$(pvs --noheadings -o pv_count "$1" 2>/dev/null | tr -d ' ')
 }
 

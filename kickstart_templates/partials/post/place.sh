@@ -5,7 +5,8 @@ R=${B2CT_ROOT-}
 W=$R/tmp/b2ct
 
 fail() {
-    echo "b2ct: $*" >&2
+    failure=$*
+    echo "b2ct: $failure" >&2
     exit 1
 }
 

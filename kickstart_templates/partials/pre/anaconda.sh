@@ -13,7 +13,7 @@ flush_input() {
     "$python" -ES -c 'import termios; termios.tcflush(3, termios.TCIFLUSH)'
 }
 
-# The volume group of an LVM physical volume, in $lvm_group and $lvm_tags, from its metadata:
+# The volume group of an LVM physical volume, in $lvm_group, $lvm_id and $lvm_tags, from its metadata:
 # label in sector 1, metadata area at 4096, whose first location says where the current text
 # is (on-disk format of LVM2). No program of LVM is needed, and no other disk is touched.
 read_lvm() {
@@ -28,6 +28,7 @@ device.seek(4096 + struct.unpack("<Q", device.read(8))[0])
 os.write(1, device.read(8192))' "$1" 2>/dev/null | sed '/physical_volumes/,$d' >"$W/lvm"
     lvm_group=$(sed -n '1s/^\([A-Za-z0-9_.+-]*\) {.*/\1/p' "$W/lvm")
     lvm_group=${lvm_group:-unreadable}
+    lvm_id=$(sed -n '/^id *=/{s/[^"]*"\([^"]*\)".*/\1/p;q;}' "$W/lvm")
     lvm_tags=$(sed -n 's/^tags *= *\[\(.*\)\]/\1/p' "$W/lvm" | sed 's/[",]//g')
 }
 

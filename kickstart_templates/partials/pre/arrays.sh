@@ -98,6 +98,7 @@ array_sector() {
 # $array_level and $array_disks (how many it should have). Status 1: DEVICE is no member.
 read_array() {
     lvm_disks=''
+    lvm_id=''
     array_uuid=$(array_of "$1") || return 1
     number_in "$1" 4168
     array_level=$value
@@ -132,6 +133,7 @@ read_array_lvm() {
     sed '/^logical_volumes/,$d; /^contents/,$d' "$W/sector" >"$W/lvm"
     lvm_group=$(sed -n '1s/^\([A-Za-z0-9_.+-]*\) {.*/\1/p' "$W/lvm")
     lvm_group=${lvm_group:-unreadable}
+    lvm_id=$(sed -n '/^id *=/{s/[^"]*"\([^"]*\)".*/\1/p;q;}' "$W/lvm")
     lvm_tags=$(sed -n '/^physical_volumes/q; s/^tags *= *\[\(.*\)\]/\1/p' "$W/lvm" | sed 's/[",]//g')
     lvm_disks=$(grep -c '^pv[0-9]* {' "$W/lvm") || :
 }

@@ -18,6 +18,7 @@ file_system_text() {
 
 # examine_disk NAME: $content is blank, own (an installation of this site) or other;
 # $content_text describes it; $same_medium is yes if this same kickstart or preseed installed it.
+# $own_unfinished is yes if that installation was interrupted.
 examine_disk() {
     content=blank
     content_text=''
@@ -26,6 +27,7 @@ examine_disk() {
     other_keeps=''
     own_array=''
     own_groups=0
+    own_unfinished=no
     foreign=0
     find_partitions "$1"
     for part_path in $partitions; do
@@ -73,7 +75,12 @@ examine_volume() {
             # shellcheck disable=SC2034 # for groups.sh, which the kickstart of workers lacks
             own_array=${array_uuid:+$array_level,$array_disks,$array_uuid}
             own_groups=$((own_groups + 1))
-            has_word "$lvm_tags" "b2ct-kickstart-$kickstart_short" && same_medium=yes
+            if has_word "$lvm_tags" b2ct-unfinished; then
+                own_unfinished=yes
+                part_text="$part_text, unfinished"
+            elif has_word "$lvm_tags" "b2ct-kickstart-$kickstart_short"; then
+                same_medium=yes
+            fi
         fi
     fi
     :
@@ -141,6 +148,37 @@ refuse_second_group() {
     done
 }
 
+# Stop if a volume group on the chosen disk also lies on a disk that is not chosen: the consent is for one disk, and
+# the volumes of both would be lost. Members of the same array hold one physical volume: see warn_of_old_mirror.
+refuse_spanning_group() {
+    erased_groups=''
+    erased_members=''
+    find_partitions "$chosen_disk"
+    for part_path in "$chosen_disk" $partitions; do
+        read_lvm "$R/dev/${part_path##*/}"
+        [ -n "$lvm_id" ] || continue
+        erased_groups="$erased_groups $lvm_group/$lvm_id"
+        erased_members="$erased_members $array_uuid"
+    done
+    [ -n "$erased_groups" ] || return 0
+    find_same_disk "$chosen_disk"
+    for other_disk in $disks; do
+        has_word "$same_disk ${chosen_paths-}" "$other_disk" && continue
+        find_partitions "$other_disk"
+        for part_path in "$other_disk" $partitions; do
+            read_lvm "$R/dev/${part_path##*/}"
+            has_word "$erased_groups" "$lvm_group/$lvm_id" || continue
+            has_word "$erased_members" "${array_uuid:-none}" && continue
+            read_disk "$other_disk"
+            stop "The volume group $lvm_group on disk $chosen_disk also lies on $other_disk, which may not be erased." \
+                "$other_disk is $d_model, serial $d_serial, $d_size." \
+                "Erasing $chosen_disk would damage the volumes of $lvm_group on both disks." \
+                "If their data are needed, save them, or move them off $chosen_disk (pvmove, vgreduce)." \
+                "If not, run this in a rescue system, and install again: vgremove $lvm_group"
+        done
+    done
+}
+
 # The UUIDs of the software RAIDs of which the disk NAME has a part, in $arrays.
 find_arrays() {
     arrays=''
@@ -187,9 +225,16 @@ guard_disk() {
     log "disk $chosen_disk ($d_model, serial $d_serial, $d_size): $content_text"
     refuse_misplaced
     refuse_kept
+    [ "$content" != blank ] || return 0
+    # The consent of an interrupted installation still holds: the disk has nothing but what that one wrote.
+    if [ "$content/$own_unfinished" = own/yes ]; then
+        refuse_spanning_group
+        announce "the installation on $chosen_disk was interrupted, and begins again"
+        return 0
+    fi
     case $DISK_ERASE/$content in
-    */blank) return 0 ;;
     b2ct/own | anything/*)
+        refuse_spanning_group
         guard_against_repetition
         warn_of_old_mirror announce "$chosen_disk"
         return 0

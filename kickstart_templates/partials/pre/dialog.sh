@@ -29,13 +29,6 @@ introduce_machine() {
     tell "Press Enter to take the answer in brackets. It is also taken after $ASK_TIMEOUT seconds without an answer."
 }
 
-describe_lines() {
-    machine_lines="It is: $machine_model, serial number ${machine_serial:-unknown};"
-    while read -r card_name card_mac; do
-        machine_lines="$machine_lines $card_name has MAC $card_mac;"
-    done <"$W/cards"
-}
-
 choose_role() {
     kind=${PROFILES##* }
     has_word "$ASK" role && [ "$kind" != "$PROFILES" ] || return 0
@@ -134,6 +127,7 @@ choose_disk() {
         chosen_disk=$suggested_disk
     fi
     refuse_second_group
+    refuse_spanning_group
     read_disk "$chosen_disk"
     examine_disk "$chosen_disk"
     refuse_misplaced

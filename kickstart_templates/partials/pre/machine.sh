@@ -17,6 +17,13 @@ read_machine() {
     done
 }
 
+describe_lines() {
+    machine_lines="It is: $machine_model, serial number ${machine_serial:-unknown};"
+    while read -r card_name card_mac; do
+        machine_lines="$machine_lines $card_name has MAC $card_mac;"
+    done <"$W/cards"
+}
+
 # Which nodes of the site this machine is, by MAC address and by serial number: $matched.
 match_machine() {
     matched=''

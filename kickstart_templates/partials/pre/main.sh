@@ -16,28 +16,6 @@ prepare_known() {
     announce "installing on $disk_name ($d_model, serial $d_serial, $d_size)"
 }
 
-prepare_unknown() {
-    NODE=''
-    record_machine
-    run_dialog
-    chosen_disks=$chosen_disk stop_arrays
-    NODE=$host_name
-    fill_in_machine
-    fill_in hostname "$host_name"
-    fill_in card "$install_card"
-    fill_in mac "$install_mac"
-    fill_in address "$address"
-    fill_in gateway "$gateway"
-    fill_in dns "$dns"
-    fill_in dns1 "${dns%%,*}"
-    fill_in dns_list "$(printf '%s\n' "$dns" | sed 's/,/;/g');"
-    keep "$method"
-    if [ -n "$gateway" ]; then keep gateway; else keep nogateway; fi
-    profile_files "$kind"
-    check_fragments
-    tell "Installing $host_name on $chosen_disk."
-}
-
 # Stop an installation that would begin without a network or without a disk.
 check_fragments() {
     grep -e --activate "$W/network.ks" >/dev/null || stop 'The kickstart has no network configuration: please report this.'
@@ -68,6 +46,8 @@ main() {
     if [ -n "$NODE" ]; then prepare_known; else prepare_unknown; fi
     hand_over_routes
     case $kickstart_sha256 in unknown) ;; *) printf '%s\n' "$kickstart_short" >"$W/kickstart" ;; esac
+    printf '%s\n' "$NODE" >"$W/node"
+    cp "$0" "$W/script" || stop "$W/script could not be written: memory is full."
     finished=yes
     close_consoles
 }

@@ -79,23 +79,6 @@ probe_address() {
     log "probe of $1 on $2: $probe"
 }
 
-# Whether the card NAME can be the default. The USB card of a management board always has a link, but only to the board.
-is_usual_card() {
-    [ ! -s "$W/fixed" ] || grep "^$1 " "$W/fixed" >/dev/null
-}
-
-raise_cards() {
-    while read -r card_name _; do
-        ip link set dev "$card_name" up >/dev/null 2>&1
-    done <"$W/cards"
-    for _ in 1 2 3 4 5; do
-        while read -r card_name _; do
-            is_usual_card "$card_name" && grep -qs 1 "$R/sys/class/net/$card_name/carrier" && return 0
-        done <"$W/cards"
-        sleep 1
-    done
-}
-
 choose_card() {
     raise_cards
     card_default=''

@@ -18,6 +18,23 @@ find_fixed_cards() {
     done <"$W/cards" >"$W/fixed"
 }
 
+# Whether the card NAME can be the default. The USB card of a management board always has a link, but only to the board.
+is_usual_card() {
+    [ ! -s "$W/fixed" ] || grep "^$1 " "$W/fixed" >/dev/null
+}
+
+raise_cards() {
+    while read -r card_name _; do
+        ip link set dev "$card_name" up >/dev/null 2>&1
+    done <"$W/cards"
+    for _ in 1 2 3 4 5; do
+        while read -r card_name _; do
+            is_usual_card "$card_name" && grep -qs 1 "$R/sys/class/net/$card_name/carrier" && return 0
+        done <"$W/cards"
+        sleep 1
+    done
+}
+
 # The address of the management board, in $board; empty where the installer has no ipmitool.
 find_board() {
     board=''
@@ -75,9 +92,10 @@ print_record() {
     printf '  "cards": [%s\n  ],\n  "disks": [%s\n  ]\n}\n' "$(record_cards)" "$(record_disks)"
 }
 
-# Write the record below the folder $1, and set $number. A machine that has a record there, which is found
+# Write the record to the key that is mounted on $1, and set $number. A machine that has a record there, which is found
 # by its MAC addresses, keeps the number.
 save_record() {
+    set -- "$1/b2ct/servers"
     mkdir -p "$1" || return 1
     name=$(sed -n '1{s/.* //;s/://gp;}' "$W/fixed")
     record=$1/${name:-serial-$(printf '%s' "$machine_serial" | sed 's/[^A-Za-z0-9]//g')}.json
@@ -100,14 +118,14 @@ save_record() {
         mv -f "$record.new" "$record" && sync
 }
 
-# Write the record to the FAT volume with the label $1, which the installer may have mounted. Status 1: there
-# is none, or it cannot be written to. It is read-only afterwards, as Debian's installer needs it.
-record_on() {
+# write_on LABEL COMMAND: run COMMAND with the folder of that FAT volume, which the installer may have mounted.
+# Status 1: there is none, or it cannot be written to. It is read-only afterwards, as Debian's installer needs it.
+write_on() {
     key_device=$(readlink -f "$R/dev/disk/by-label/$1") && [ -e "$key_device" ] || return 1
     blockdev --setrw "$key_device" 2>/dev/null
     mounted_at=$(sed -n "s|^${key_device#"$R"} \([^ ]*\) vfat .*|\1|p" "$R/proc/mounts" | sed -n 1p)
     if [ -n "$mounted_at" ]; then
-        mount -o remount,rw "$R$mounted_at" && save_record "$R$mounted_at/b2ct/servers"
+        mount -o remount,rw "$R$mounted_at" && "$2" "$R$mounted_at"
         record_status=$?
         mount -o remount,ro "$R$mounted_at"
         return "$record_status"
@@ -115,7 +133,7 @@ record_on() {
     mkdir -p "$W/medium"
     record_status=1
     if mount -t vfat "$key_device" "$W/medium"; then
-        save_record "$W/medium/b2ct/servers"
+        "$2" "$W/medium"
         record_status=$?
         umount "$W/medium"
     fi
@@ -141,7 +159,7 @@ record_machine() {
     raise_cards
     hear_switches
     find_board
-    if record_on "$LABEL" || record_on OEMDRV; then
+    if write_on "$LABEL" save_record || write_on OEMDRV save_record; then
         announce "recorded as $number on the USB key: switch it off and run 'b2ct discover', or go on here"
         return 0
     fi 2>>"$W/log"

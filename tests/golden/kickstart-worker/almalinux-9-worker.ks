@@ -56,6 +56,10 @@ tar
 [worker.sh]
 %end
 
+%onerror
+[wait-on-error.sh]
+%end
+
 %post --erroronfail
 # shellcheck disable=SC2016 # CVMFS expands its settings
 write() {
@@ -68,7 +72,8 @@ write() {
 }
 
 fail() {
-    echo "b2ct: $*" >&2
+    failure=$*
+    echo "b2ct: $failure" >&2
     exit 1
 }
 

@@ -1,5 +1,9 @@
 # b2ct kickstart: site example, every node and unknown machines, AlmaLinux 9
 # Written by b2ct <version> from site.yml. Change that file, not this one.
+#
+# Erases:   nothing but an interrupted installation of this site (erase: blank) on control1, control2, node1, node2
+# Others:   servers not in site.yml get questions; data are erased only after a typed yes
+# Details:  b2ct kickstart SITE NODE begins with a node's disks and networks
 
 text --non-interactive
 url --url=https://repo.almalinux.org/almalinux/9/BaseOS/x86_64/os/
@@ -20,7 +24,7 @@ rootpw --iscrypted "$6$saltsalt$rootxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx
 user --name=ada --groups=wheel --gecos="Ada Example" --iscrypted --password="$6$saltsalt$adaxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
 sshkey --username=ada "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1mnM5oQ7XkqYbYlZTz9Hk7Vj0x2bq1mY0mWJ3l5m8a ada@example.org"
 
-# Written by %pre, which knows this machine's cards and disk.
+# %pre writes these files from the lines at its beginning, once it has found and checked the NICs and disks.
 %include /tmp/b2ct/network.ks
 %include /tmp/b2ct/storage.ks
 
@@ -29,32 +33,6 @@ sshkey --username=ada "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1mnM5oQ7XkqYbYlZTz9
 %end
 
 %pre --erroronfail
-[base.sh]
-
-[consoles.sh]
-
-[anaconda.sh]
-
-[machine.sh]
-
-[choose.sh]
-
-[disks.sh]
-
-[content.sh]
-
-[arrays.sh]
-
-[groups.sh]
-
-[network.sh]
-
-[dialog.sh]
-
-[record.sh]
-
-[write.sh]
-
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
 RELEASE='AlmaLinux 9' GROUP=b2ct SYSTEM_GROUP=b2ct
@@ -929,16 +907,59 @@ profile_files() {
         ;;
     esac
 }
+REPOSITORIES='https://repo.almalinux.org/almalinux/9/BaseOS/x86_64/os/ https://repo.almalinux.org/almalinux/9/AppStream/x86_64/os/' PROXY=''
+
+[base.sh]
+
+[consoles.sh]
+
+[anaconda.sh]
+
+[machine.sh]
+
+[choose.sh]
+
+[disks.sh]
+
+[content.sh]
+
+[arrays.sh]
+
+[one-disk.sh]
+
+[network.sh]
+
+[dialog.sh]
+
+[unknown.sh]
+
+[record.sh]
+
+[write.sh]
+
+[outcome.sh]
 
 [main.sh]
 %end
 
+%pre-install --erroronfail
+sh "${B2CT_ROOT-}/tmp/b2ct/script" begin
+%end
+
+%onerror
+sh "${B2CT_ROOT-}/tmp/b2ct/script" fail
+%end
+
 %post --nochroot --erroronfail
+failure='the files of this node could not be written'
+trap '[ $? -eq 0 ] || sh "${B2CT_ROOT-}/tmp/b2ct/script" fail "%post: $failure"' EXIT
 SITE=example GROUP=b2ct
 [place.sh]
 %end
 
 %post --erroronfail
+failure='the new system could not be set up'
+trap '[ $? -eq 0 ] || [ ! -f /proc/1/root/tmp/b2ct/script ] || chroot /proc/1/root sh /tmp/b2ct/script fail "%post: $failure"' EXIT
 write() {
     write_mode=$1
     write_path=$2
@@ -949,7 +970,8 @@ write() {
 }
 
 fail() {
-    echo "b2ct: $*" >&2
+    failure=$*
+    echo "b2ct: $failure" >&2
     exit 1
 }
 
@@ -962,6 +984,9 @@ write 0644 /etc/yum.repos.d/epel.repo \
 write 0440 /etc/sudoers.d/b2ct-ada 'ada ALL=(ALL) NOPASSWD: ALL'
 write 0600 /etc/ssh/sshd_config.d/01-b2ct.conf 'PasswordAuthentication no' 'KbdInteractiveAuthentication no' 'PermitRootLogin prohibit-password'
 write 0644 /etc/NetworkManager/conf.d/10-b2ct.conf '[main]' '# Cards that site.yml does not use stay down.' 'no-auto-default=*'
+
+CONSOLES='console=tty0 console=ttyS0,115200n8'
+[kernel-arguments.sh]
 
 mkdir -p /usr/libexec/b2ct || fail '/usr/libexec/b2ct could not be created'
 cat >/usr/libexec/b2ct/check-scrub <<'B2CT_END'
@@ -987,5 +1012,11 @@ echo 'b2ct: the system is set up'
 %end
 
 %post --nochroot --erroronfail
+failure='the kickstart could not be removed from the installer'
+trap '[ $? -eq 0 ] || sh "${B2CT_ROOT-}/tmp/b2ct/script" fail "%post: $failure"' EXIT
 [scrub-installer.sh]
+%end
+
+%post --nochroot --erroronfail
+sh "${B2CT_ROOT-}/tmp/b2ct/script" finish
 %end

@@ -1,5 +1,9 @@
 # b2ct kickstart: site example, every node and unknown machines, CentOS 6.7
 # Written by b2ct <version> from site.yml. Change that file, not this one.
+#
+# Erases:   nothing but an interrupted installation of this site (erase: blank) on control1, control2, node1, node2
+# Others:   servers not in site.yml get questions; data are erased only after a typed yes
+# Details:  b2ct kickstart SITE NODE begins with a node's disks and networks
 
 cmdline
 url --url=http://mirror.example.org/6.7/os/x86_64/
@@ -16,7 +20,7 @@ reboot --eject
 rootpw --iscrypted "$6$saltsalt$rootxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
 user --name=ada --groups=wheel --gecos="Ada Example" --iscrypted --password="$6$saltsalt$adaxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
 
-# Written by %pre, which knows this machine's cards and disk.
+# %pre writes these files from the lines at its beginning, once it has found and checked the NICs and disks.
 %include /tmp/b2ct/network.ks
 %include /tmp/b2ct/storage.ks
 
@@ -25,32 +29,6 @@ user --name=ada --groups=wheel --gecos="Ada Example" --iscrypted --password="$6$
 %end
 
 %pre --erroronfail
-[base.sh]
-
-[consoles.sh]
-
-[anaconda.sh]
-
-[machine.sh]
-
-[choose.sh]
-
-[disks.sh]
-
-[content.sh]
-
-[arrays.sh]
-
-[groups.sh]
-
-[network.sh]
-
-[dialog.sh]
-
-[record.sh]
-
-[write.sh]
-
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
 RELEASE='CentOS 6.7' GROUP=b2ct SYSTEM_GROUP=b2ct
@@ -789,6 +767,34 @@ profile_files() {
     esac
 }
 
+[base.sh]
+
+[consoles.sh]
+
+[anaconda.sh]
+
+[machine.sh]
+
+[choose.sh]
+
+[disks.sh]
+
+[content.sh]
+
+[arrays.sh]
+
+[one-disk.sh]
+
+[network.sh]
+
+[dialog.sh]
+
+[unknown.sh]
+
+[record.sh]
+
+[write.sh]
+
 [main.sh]
 %end
 
@@ -808,7 +814,8 @@ write() {
 }
 
 fail() {
-    echo "b2ct: $*" >&2
+    failure=$*
+    echo "b2ct: $failure" >&2
     exit 1
 }
 

@@ -1,5 +1,14 @@
 # b2ct kickstart: site example, node node1, CentOS 7.9
 # Written by b2ct <version> from site.yml. Change that file, not this one.
+#
+# Node:     node1.cloud.example.org: hypervisor
+# Disk:     type nvme, at least 900 GB
+#   Erases: nothing but an interrupted installation of this site (erase: blank)
+#   LVM:    b2ct: root (/, 40 GiB), swap (swap, 8 GiB), images (/var/lib/one, the rest)
+# Network:  service: 10.20.0.21/24 on eno1
+# Network:  private: no address on bond0 (802.3ad: ens1f0, ens1f1), VLAN 30, bridge br-private
+# Network:  public: no address on bond0 (802.3ad: ens1f0, ens1f1), VLAN 40, bridge br-public
+# Kernel:   console=tty0 console=ttyS0,115200n8
 
 cmdline
 url --url=https://vault.centos.org/7.9.2009/os/x86_64/
@@ -17,7 +26,7 @@ reboot --eject
 rootpw --iscrypted "$6$saltsalt$rootxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
 user --name=ada --groups=wheel --gecos="Ada Example" --iscrypted --password="$6$saltsalt$adaxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
 
-# Written by %pre, which knows this machine's cards and disk.
+# %pre writes these files from the lines at its beginning, once it has found and checked the NICs and disks.
 %include /tmp/b2ct/network.ks
 %include /tmp/b2ct/storage.ks
 
@@ -44,39 +53,13 @@ xfsprogs
 %end
 
 %pre --erroronfail
-[base.sh]
-
-[consoles.sh]
-
-[anaconda.sh]
-
-[machine.sh]
-
-[choose.sh]
-
-[disks.sh]
-
-[content.sh]
-
-[arrays.sh]
-
-[groups.sh]
-
-[network.sh]
-
-[dialog.sh]
-
-[record.sh]
-
-[write.sh]
-
 # --- The values of site.yml -------------------------------------------------------------------
 VERSION=<version> SITE=example DOMAIN=cloud.example.org LABEL=B2CT-EXAMPL
 RELEASE='CentOS 7.9' GROUP=b2ct SYSTEM_GROUP=b2ct
 ASK='role hostname network disk' ASK_TIMEOUT=120
 NODES=node1
 ONLY_NODE=node1
-PROFILES=hypervisor
+PROFILES=''
 
 # The node of site.yml with this MAC address: $matching_node.
 node_by_mac() {
@@ -246,68 +229,29 @@ node_files() {
     esac
 }
 
-profile_facts() {
-    case $1 in
-    hypervisor)
-        DISK_KIND=rule DISK_VALUE='' DISK_TYPE=nvme
-        DISK_MIN=900000000000 DISK_MAX=0 DISK_ERASE=blank DISK_NEED_MIB=51864
-        NET_NAME=service NET_SUBNET=10.20.0.0/24 NET_VLAN=0
-        NET_FIRST=169082880 NET_LAST=169083135 NET_GATEWAY=10.20.0.1
-        NET_DNS=192.0.2.53 NET_DEFAULT=dhcp
-        NET_TAKEN='169082881-169082881 169082885-169082885 169082891-169082892 169082901-169082903 169082911-169082911'
-        ;;
-    esac
-}
+[base.sh]
 
-profile_files() {
-    case $1 in
-    hypervisor)
-        put network.ks \
-        'network --hostname=@{hostname}.cloud.example.org' \
-        '@static @gateway network --device=@{card} --bootproto=static --ip=@{address} --netmask=255.255.255.0 --nameserver=@{dns} --noipv6 --mtu=9000 --onboot=yes --activate --gateway=@{gateway}' \
-        '@static @nogateway network --device=@{card} --bootproto=static --ip=@{address} --netmask=255.255.255.0 --nameserver=@{dns} --noipv6 --mtu=9000 --onboot=yes --activate' \
-        '@dhcp network --device=@{card} --bootproto=dhcp --noipv6 --nameserver=192.0.2.53 --mtu=9000 --onboot=yes --activate'
-        put storage.ks \
-        'ignoredisk --only-use=@{disk}' \
-        zerombr \
-        'clearpart --all --initlabel --drives=@{disk}' \
-        reqpart \
-        'part /boot --fstype=xfs --size=1024 --ondisk=@{disk}' \
-        'part pv.01 --size=1024 --grow --ondisk=@{disk}' \
-        'volgroup b2ct pv.01' \
-        'logvol / --vgname=b2ct --name=root --size=40960 --fstype=xfs' \
-        'logvol swap --vgname=b2ct --name=swap --size=8192 --fstype=swap' \
-        'logvol /var/lib/one --vgname=b2ct --name=images --size=1024 --grow --fstype=xfs' \
-        'bootloader --location=mbr --boot-drive=@{disk} --timeout=5 --append="console=tty0 console=ttyS0,115200n8" --iscrypted --password=grub.pbkdf2.sha512.10000.5A17.F00D'
-        put_file 0644 '/etc/sysconfig/network-scripts/ifcfg-@{card}' \
-        'DEVICE=@{card}' \
-        'TYPE=Ethernet' \
-        'HWADDR=@{mac}' \
-        'ONBOOT=yes' \
-        'MTU=9000' \
-        '@dhcp BOOTPROTO=dhcp' \
-        '@static BOOTPROTO=none' \
-        '@static IPADDR=@{address}' \
-        '@static NETMASK=255.255.255.0' \
-        '@static @gateway GATEWAY=@{gateway}' \
-        '@static DNS1=@{dns1}' \
-        '@static DOMAIN="cloud.example.org"' \
-        'IPV6INIT=no'
-        put_file 0644 /etc/b2ct/installed.json \
-        '{' \
-        '  "site": "example",' \
-        '  "node": "@{hostname}",' \
-        '  "kind": "hypervisor",' \
-        '  "roles": ["hypervisor"],' \
-        '  "release": "centos-7",' \
-        '  "b2ct_version": "<version>",' \
-        '  "kickstart_sha256": "@{kickstart_sha256}",' \
-        '  "installed_at": null,' \
-        '  "scrubbed": false' \
-        '}'
-        ;;
-    esac
-}
+[consoles.sh]
+
+[anaconda.sh]
+
+[machine.sh]
+
+[choose.sh]
+
+[disks.sh]
+
+[content.sh]
+
+[arrays.sh]
+
+[one-disk.sh]
+
+[one-node.sh]
+
+[record.sh]
+
+[write.sh]
 
 [main.sh]
 %end
@@ -328,7 +272,8 @@ write() {
 }
 
 fail() {
-    echo "b2ct: $*" >&2
+    failure=$*
+    echo "b2ct: $failure" >&2
     exit 1
 }
 

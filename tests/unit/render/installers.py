@@ -33,6 +33,7 @@ def make_programs(root: Path, installer: str, without: Collection[str] = ()) -> 
     assert {*facts["lacks"]} <= {*_LISTED["programs"]}, "lacks a program that is not listed"
     for name in {*_LISTED["programs"]} - {*facts["lacks"], *without}:
         (folder / name).symlink_to(_program(name))
+    (folder / "sh").symlink_to(_program("bash"))
     if facts["python"]:
         python = (
             root / facts["python"].lstrip("/")

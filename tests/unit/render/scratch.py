@@ -17,8 +17,8 @@ from pathlib import Path
 
 from tests.waiting import FAR_S
 
-PROGRAMS = ("bash", "cat", "chmod", "chown", "cp", "cut", "find", "getent", "grep", "ln", "mkdir",
-            "mv", "rm", "sed", "sort")  # fmt: skip
+PROGRAMS = ("bash", "cat", "chmod", "chown", "cp", "cut", "date", "find", "getent", "grep", "ln",
+            "mkdir", "mv", "rm", "sed", "sort")  # fmt: skip
 IS_ROOT = os.geteuid() == 0
 #: The admin's uid. An unprivileged user namespace maps a single account: without root,
 #: the admin is that account.
@@ -59,7 +59,7 @@ class Scratch:
                                  f"ada:x:{ADA}:{ADA}::/home/ada:/bin/bash\n")  # fmt: skip
         self.write("etc/group", f"root:x:0:\nada:x:{ADA}:\n")
         self.write("etc/nsswitch.conf", "passwd: files\ngroup: files\n")
-        for name in ("restorecon", "chkconfig"):
+        for name in ("restorecon", "chkconfig", "grubby"):
             self.write(f"usr/bin/{name}", f'#!/bin/sh\necho "{name} $*" >>/calls\n', 0o755)
 
     def path(self, name: str) -> Path:

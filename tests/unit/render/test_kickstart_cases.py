@@ -12,6 +12,7 @@ from pykickstart.parser import KickstartParser
 from pykickstart.version import makeVersion
 
 from b2ct import __version__
+from b2ct.check.el import facts, repository
 from b2ct.data import data_folder
 from b2ct.errors import ProblemsError
 from b2ct.model import Kind, Site
@@ -114,6 +115,28 @@ def test_what_pre_writes_is_what_was_judged(release, whole_site, machine):
     assert [network.ip for network in handler.network.network if network.ip]
     assert "qemu-kvm" in handler.packages.packageList or not whole_site
     assert "tcpdump" in handler.packages.packageList
+
+
+@pytest.mark.parametrize("major", [8, 9, 10])
+@pytest.mark.parametrize("kind", Kind)
+def test_without_appstream_anaconda_stops_before_it_erases(major, kind):
+    """It goes on without a further repository that does not answer, but not without a package."""
+    text = rendered(f"almalinux-{major}", kind).text
+    packages = script(rendered(f"almalinux-{major}", kind), "%packages").split()
+    assert "--ignoremissing" not in text
+    known = set(packages) & set(facts("package"))
+    assert "AppStream" in {repository(name, major) for name in known}
+
+
+def test_a_nodes_kickstart_begins_with_a_summary_and_has_only_its_own_parts():
+    text = rendered("almalinux-9", Kind.HYPERVISOR).text
+    summary = text.partition("\n\n")[0]
+    for fact in ("type nvme, at least 900 GB", "(erase: blank)", "images (/var/lib/one, the rest)",
+                 "service: 10.20.0.21/24 on eno1", "bridge br-private"):  # fmt: skip
+        assert fact in summary
+    assert text.index("'logvol / ") < text.index("# --- Paths, messages")
+    for function in ("run_dialog", "choose_network", "profile_files", "select_by_rule"):
+        assert function not in text
 
 
 class TestSays:

@@ -41,8 +41,6 @@ BAD = [
     ("--only-use=@{disk}", "--only-use=sdb", "ignoredisk names another disk than the one"),
     ("--initlabel --drives=@{disk}", "--initlabel", "clearpart takes every disk"),
     ("    guard_disks\n", "", "%pre writes clearpart without asking whether"),
-    ("        last_screen && break\n", "", "%pre writes clearpart without asking whether"),
-    ("    run_dialog\n", "", "%pre writes clearpart without asking whether"),
     # includes
     ("%include /tmp/b2ct/network.ks", "%include /tmp/net.ks", "no %pre script writes this file"),
     ("        put storage.ks \\", "        put store.ks \\", "%include /tmp/b2ct/storage.ks: no"),
@@ -140,9 +138,28 @@ def test_the_line_is_the_files_own(old, new, line_of):
         assert line_of in lines[problem.line - 1], problem
 
 
+@pytest.mark.parametrize("call", ["        last_screen && break\n", "    run_dialog\n"])
+def test_an_unknown_machine_needs_its_consent(call):
+    whole = rendered("almalinux-9", None).text
+    assert call in whole
+    (found,) = text_problems("x.ks", whole.replace(call, ""), 9)
+    assert "%pre writes clearpart without asking whether" in found.message
+
+
+@pytest.mark.parametrize("name", ["*", "wwn-1,sda", "wwn-1|wwn-2", "../by-path/pci-1"])
+def test_only_exact_ids_may_be_erased_unchecked(name):
+    def erasing(disks):
+        commands = f"ignoredisk --only-use=/dev/disk/by-id/{disks}\nclearpart --all"
+        found = text_problems("their.ks", FOREIGN.replace("bootloader", commands), 9)
+        return [problem for problem in found if "erases a disk" in problem.message]
+
+    assert erasing(name)
+    assert not erasing("wwn-1")
+
+
 def test_all_problems_in_one_run():
     text = GOOD
-    for old, new, _ in (BAD[1], BAD[5], BAD[19], BAD[34], BAD[40]):
+    for old, new, _ in (BAD[1], BAD[5], BAD[17], BAD[32], BAD[38]):
         text = text.replace(old, new, 1)
     assert len(text_problems("x.ks", text, 9)) >= 4
 

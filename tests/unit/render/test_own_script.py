@@ -62,8 +62,9 @@ def new(tmp_path, programs):
 
 def last_post(folder: Path, new: scratch.Scratch):
     (kickstart,) = render_all(load_site(folder), NoHashes(), ["node1"])
-    assert kickstart.text.rpartition("\n%post")[2].startswith(" --erroronfail\n")
-    new.write("tmp/post", script(kickstart, "%post", -1))
+    # Only the removal of the mark of an unfinished installation comes later.
+    assert kickstart.text.split("\n%post")[-2].startswith(" --erroronfail\n")
+    new.write("tmp/post", script(kickstart, "%post", -2))
     return new.run("/bin/sh", "/tmp/post")
 
 

@@ -102,6 +102,8 @@ def begin(machine, programs):
         if pre:
             machine.start(script(kickstart, "%pre"))
             assert machine.finish() == 0, machine.log()
+            # The report of a failure would wait for Enter; test_outcome.py has it.
+            machine.write("tmp/b2ct/script", "")
         machine.program("lvm", "exit 0")
         new = Scratch(machine.root / ("mnt/sysroot" if modern else "mnt/sysimage"))
         new.fill(programs)

@@ -194,6 +194,28 @@ def test_a_kept_group_is_created_on_blank_disks(machine, begin):
     assert not (machine.root / "mnt/sysroot/etc/fstab").exists()
 
 
+def test_only_groups_without_kept_volumes_are_marked_as_unfinished(machine, begin):
+    add(machine, SYSTEM_DISKS + DATA_DISKS)
+    rendered = begin(keep=True)
+    assert machine.finish() == 0, machine.log()
+    machine.program("lvm", "")
+    for section in (script(rendered, "%pre-install"), script(rendered, "%post", -1)):
+        machine.start(section, "dash")
+        assert machine.finish() == 0, machine.log()
+    assert [call for call in machine.calls().splitlines() if call.startswith("lvm")] == [
+        "lvm vgchange --addtag b2ct-site-example --addtag b2ct-unfinished b2ct",
+        "lvm vgchange --addtag b2ct-site-example --addtag b2ct-keep-images b2ct_data",
+        "lvm vgchange --deltag b2ct-unfinished b2ct",
+    ]
+
+
+def test_interrupted_arrays_are_installed_again(machine, begin):
+    add(machine, SYSTEM_DISKS, members("pv_b2ct", 1, volume("b2ct", "b2ct-unfinished")))
+    add(machine, DATA_DISKS, members("b2ct_data", 5, volume("b2ct_data", "b2ct-unfinished")))
+    begin()
+    assert erased(machine) == "sda,sdb,sdc,sdd,sde,sdf"
+
+
 def post(machine, rendered):
     """Run the first %post; return the programs that it has called."""
     (machine.root / "mnt/sysroot/etc").mkdir(parents=True)

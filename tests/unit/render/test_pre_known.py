@@ -405,6 +405,12 @@ class TestWhichNode:
         console.expect.send("no\n")
         stopped(machine, console, "This server is not control1.")
 
+    def test_a_nodes_own_medium_has_no_questions(self, machine, console, node_ks):
+        control1(machine)
+        machine.cmdline("console=ttyS0 b2ct.ask=1")
+        machine.start(script(node_ks, "%pre"))
+        stopped(machine, console, "This installer is only for control1", "with --all")
+
     def test_two_nodes_at_once(self, machine, console, site_ks):
         machine.dmi("HPE", "DL380", "CZ3001AAAA")
         machine.card("eno1", "52:54:00:20:00:21")

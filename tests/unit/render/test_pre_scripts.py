@@ -6,7 +6,8 @@ import subprocess
 
 import pytest
 
-from b2ct.model import Kind
+from b2ct.model import Kind, Site
+from b2ct.render import NoHashes, render_site
 from b2ct.render.el.parse import parse
 
 from .cases import EL_RELEASES, rendered
@@ -19,7 +20,7 @@ def scripts_of(ks, folder):
             path = folder / f"{index}.sh"
             path.write_text("\n".join(section.body) + "\n")
             found.append(path)
-    assert len(found) == 4
+    assert len(found) >= 4
     return found
 
 
@@ -33,8 +34,13 @@ def shellcheck(*paths):
     assert checked.returncode == 0, checked.stdout
 
 
-def test_whole_scripts_are_clean(tmp_path):
-    shellcheck(*scripts_of(rendered("almalinux-9", None), tmp_path))
+def test_whole_scripts_are_clean(tmp_path, raw):
+    """With the parts for unknown machines and for several disks."""
+    raw["hardware"]["control"]["disk"] = {"raid": 1, "rule": {"type": "ssd"}, "count": 2}
+    site = Site.model_validate(raw)
+    whole = render_site(site, site.resolved["control1"].release, NoHashes())
+    assert "\ngroup_stays() {" in whole.text
+    shellcheck(*scripts_of(whole, tmp_path))
 
 
 @pytest.mark.parametrize("release", EL_RELEASES)
@@ -46,7 +52,7 @@ def test_what_differs_is_clean(release, kind, tmp_path):
     data = tmp_path / "data.sh"
     data.write_text(
         "# shellcheck disable=SC2034\n"
-        + text[text.index("VERSION=") : text.index("# --- The steps of %pre")]
+        + text[text.index("VERSION=") : text.index("# --- Paths, messages")]
     )
     shellcheck(data, *others)
     for shell in (["bash"], ["dash"], ["busybox", "sh"]):

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 
 import pytest
 
 from b2ct.data import data_folder
 
+from .arrays import members, volume
 from .machine import real_pv, script
 from .test_pre_dialog import Talk
 from .test_pre_known import stopped
@@ -54,6 +56,52 @@ def test_other_groups_may_stay(machine, console, begin, release):
     machine.disk("sdb", 200, content=real_pv().replace(b"b2ct {", b"data {"))
     begin(release)
     assert begin.chosen(release) == "sda"
+
+
+RHEL = real_pv().replace(b"b2ct {", b"rhel {")
+
+
+def old_system(machine, second):
+    """A disk with the group rhel that site.yml allows erasing, and one that it does not name."""
+    machine.disk("sda", 447, serial="DISK0001")
+    machine.partition("sda", 1, 1024)
+    machine.partition("sda", 2, 400000, content=RHEL)
+    machine.disk("sdb", 200, serial="DISK0002")
+    machine.partition("sdb", 1, 200000, content=second)
+
+
+@EVERY_FAMILY
+def test_a_group_that_spans_another_disk_is_not_erased(machine, console, begin, release):
+    old_system(machine, RHEL)
+    begin(release)
+    stopped(machine, console, "No disk has been changed.",
+            "The volume group rhel on disk sda also lies on sdb, which may not be erased.",
+            "serial DISK0002", "vgremove rhel")  # fmt: skip
+    assert not (machine.root / "given").exists()
+
+
+def test_a_group_on_an_array_that_spans_another_disk(machine, console, begin):
+    machine.disk("sda", 447, content=members("old", 1, volume("rhel"))[0])
+    machine.disk("sdb", 200, content=RHEL)
+    begin(EL)
+    stopped(machine, console, "The volume group rhel on disk sda also lies on sdb")
+
+
+def test_another_group_of_the_same_name_is_not_affected(machine, console, begin):
+    old_system(machine, RHEL.replace(b"xDbebr-", b"other0-"))
+    begin(EL)
+    assert begin.chosen(EL) == "sda"
+
+
+def test_an_unknown_machine_with_a_spanning_group(machine, site_ks):
+    machine.card("eno1", "52:54:00:aa:bb:cc")
+    machine.key()
+    machine.cmdline("console=ttyS0")
+    talk = Talk(machine.console("ttyS0"))
+    old_system(machine, RHEL)
+    machine.start(script(site_ks, "%pre").replace("ASK='role hostname network disk'", "ASK=disk"))
+    talk.disk("1")
+    talk.hears("The volume group rhel on disk sda also lies on sdb")
 
 
 def test_a_second_path_is_no_second_disk(machine, console, begin):
@@ -123,9 +171,10 @@ def test_groups_of_one_name_are_told_apart(two_groups, tmp_path, release):
     partials = data_folder("kickstart_templates") / "partials"
     text = f"W={tmp_path}; python=python3; . {partials / READERS[release]}\n" + (
         f". {partials}/pre/arrays.sh\n"
-        'for device; do read_lvm "$device"; echo "$lvm_group $lvm_tags"; done\n'
+        'for device; do read_lvm "$device"; echo "$lvm_group $lvm_tags"; echo $lvm_id >&2; done\n'
     )
     done = subprocess.run(
         ["dash", "-c", text, "sh", *two_groups], check=True, capture_output=True, text=True
     )
     assert done.stdout.splitlines() == ["b2ct b2ct-site-one", "b2ct b2ct-site-two"]
+    assert len(set(re.findall(r"(?m)^[\w-]{38}$", done.stderr))) == 2, "each has its own UUID"

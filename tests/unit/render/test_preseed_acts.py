@@ -27,6 +27,7 @@ STUBS = (
 _PVS = """\
 for device; do :; done
 case "$*" in
+*vg_uuid*) pattern='[A-Za-z0-9]\\{6\\}-[A-Za-z0-9-]\\{31\\}' ;;
 *vg_tags*) pattern='b2ct-[a-z]*-[a-z]*' ;;
 *) pattern='[a-z0-9]* {' ;;
 esac

@@ -1,4 +1,4 @@
-"""Disks: only a disk that %pre has checked is erased, and never the install key."""
+"""Disks: only one that %pre has checked or that its ID names is erased, never the install key."""
 
 from __future__ import annotations
 
@@ -7,6 +7,9 @@ import re
 from b2ct.render.el.parse import Command, ParsedKickstart
 from b2ct.render.fragments import Findings
 
+#: The folder of the names by which a kickstart without %pre may erase disks.
+BY_ID = "/dev/disk/by-id/"
+_ONE_BY_ID = re.compile(rf"{BY_ID}[\w.:+@=-]+")
 _ERASING = frozenset({"clearpart", "zerombr", "autopart"})
 _PLACING = frozenset({"part", "partition", "raid", "clearpart", "ignoredisk", "bootloader"})
 _OPTIONS = ("--drives", "--ondisk", "--ondrive", "--only-use", "--boot-drive", "--driveorder")
@@ -43,12 +46,13 @@ def problems(parsed: ParsedKickstart) -> Findings:
 
 def _erasing(command: Command, limited: list[Command]) -> Findings:
     name = command.words[0]
-    if name not in _ERASING or "--none" in command.words:
+    if name not in _ERASING or "--none" in command.words or _is_limited_by_id(limited):
         return
     yield (
         command.number,
         f"{name} erases a disk that no script has checked",
-        "write it into an %include file in %pre, after the disk and its content were checked",
+        "write it into an %include file in %pre, after the disk and its content were checked,"
+        f" or limit it: ignoredisk --only-use={BY_ID}NAME",
     )
     if not limited and not command.option("--drives"):
         yield (
@@ -56,6 +60,14 @@ def _erasing(command: Command, limited: list[Command]) -> Findings:
             f"{name} takes every disk, the USB key included",
             "limit it: ignoredisk --only-use=DISK",
         )
+
+
+def _is_limited_by_id(limited: list[Command]) -> bool:
+    """Return whether the installer sees only disks that have these names on no other server."""
+    disks = [
+        disk for command in limited for disk in (command.option("--only-use") or "").split(",")
+    ]
+    return bool(disks) and all(_ONE_BY_ID.fullmatch(disk) for disk in disks)
 
 
 def _placing(command: Command) -> Findings:
@@ -123,9 +135,9 @@ def _guarded(parsed: ParsedKickstart) -> bool:
                 return False
     outer, inner = _WITHIN
     called = {call for calls in functions.values() for call in calls}
-    return "worker_files" in called or (
-        "node_files" in called and inner in functions.get(outer, ())
-    )
+    if "profile_files" in called and inner not in functions.get(outer, ()):
+        return False
+    return "worker_files" in called or "node_files" in called
 
 
 def _calls(parsed: ParsedKickstart) -> dict[str, list[str]]:

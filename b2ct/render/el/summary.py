@@ -1,0 +1,105 @@
+"""The comment at the top of a kickstart: what it installs where, and what it may erase."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from b2ct.model import Disk, Drive, Erase, Link, Release, ResolvedNode, Site, Volume
+from b2ct.render import kernel
+from b2ct.render.parts import size_mib
+
+_ERASED: Final = {
+    Erase.BLANK: "nothing but an interrupted installation of this site",
+    Erase.OWN: "an earlier installation of this site",
+    Erase.ANYTHING: "WHATEVER IS ON THE DISK",
+}
+_WIDTH: Final = 116
+_INDENT: Final = 10
+
+
+def node_summary(site: Site, node: ResolvedNode) -> tuple[str, ...]:
+    """Return the lines that describe the installation of one node."""
+    rows = [("Node", f"{node.fqdn}: {', '.join(role.value for role in node.roles)}")]
+    for group in node.groups:
+        assert group.disk is not None
+        erase = group.disk.erase
+        volumes = (_volume(name, volume) for name, volume in group.volumes.items())
+        rows += [
+            ("Disk", _disk(group.disk)),
+            ("  Erases", f"{_ERASED[erase]} (erase: {erase.value})"),
+            ("  LVM", f"{group.name}: {', '.join(volumes)}"),
+        ]
+    rows += [("Network", _link(node, link)) for link in node.links]
+    if arguments := kernel.command_line(site, node):
+        rows.append(("Kernel", " ".join(arguments)))
+    return tuple(_table(rows))
+
+
+def site_summary(site: Site, release: Release) -> tuple[str, ...]:
+    """Return the lines that say what the kickstart of all nodes of ``release`` may erase."""
+    nodes = [node for node in site.resolved.values() if node.release == release]
+    rows = []
+    for erase, erased in _ERASED.items():
+        names = [
+            f"{node.name}/{group.key}" if group.key else node.name
+            for node in nodes
+            for group in node.groups
+            if group.disk and group.disk.erase is erase
+        ]
+        if names:
+            rows.append(("Erases", f"{erased} (erase: {erase.value}) on {', '.join(names)}"))
+    unknown = "get questions; data are erased only after a typed yes"
+    rows.append(("Others", f"servers not in site.yml {unknown if site.install.ask else 'stop'}"))
+    rows.append(("Details", "b2ct kickstart SITE NODE begins with a node's disks and networks"))
+    return tuple(_table(rows))
+
+
+def _table(rows: Iterable[tuple[str, str]]) -> Iterator[str]:
+    for title, text in rows:
+        yield from textwrap.wrap(
+            text,
+            _WIDTH,
+            initial_indent=f"{title}:".ljust(_INDENT),
+            subsequent_indent=" " * _INDENT,
+            break_long_words=False,
+            break_on_hyphens=False,
+        )
+
+
+def _disk(disk: Disk) -> str:
+    if disk.raid is None:
+        return _drive(disk)
+    if disk.members:
+        return f"RAID {disk.raid} of {' and '.join(map(_drive, disk.members))}"
+    return f"RAID {disk.raid} of {disk.count} disks of {_drive(disk)}"
+
+
+def _drive(drive: Drive) -> str:
+    if rule := drive.rule:
+        limits = (("at least", rule.min_size), ("at most", rule.max_size))
+        sizes = (f"{word} {size / 10**9:g} GB" for word, size in limits if size)
+        return ", ".join((f"type {rule.type.value}", *sizes))
+    if drive.serial:
+        return f"serial number {drive.serial}"
+    if drive.by_id:
+        return f"/dev/disk/by-id/{drive.by_id}"
+    return f"/dev/disk/by-path/{drive.by_path}" if drive.by_path else f"/dev/{drive.device}"
+
+
+def _volume(name: str, volume: Volume) -> str:
+    mib = size_mib(volume)
+    size = f"{mib / 1024:g} GiB" if mib else "the rest"
+    use = volume.mount or volume.purpose.value
+    return f"{name} ({use}, {size}{', kept' if volume.keep else ''})"
+
+
+def _link(node: ResolvedNode, link: Link) -> str:
+    addresses = " and ".join(str(address) for address in (link.ipv4, link.ipv6) if address)
+    text = f"{link.network_name}: {addresses or 'no address'} on {link.device}"
+    if bond := node.bonds.get(link.device):
+        text += f" ({bond.mode.value}: {', '.join(bond.members)})"
+    if link.vlan:
+        text += f", VLAN {link.vlan}"
+    return f"{text}, bridge {link.bridge}" if link.bridge else text

@@ -1,0 +1,156 @@
+# --- After %pre: the mark of an unfinished installation, its result, and its failure ---------------
+# %pre leaves a copy of itself, $W/script, which the later sections run with the name of a step.
+UNFINISHED=b2ct-unfinished
+# The new system's root; Anaconda mounts it here before %pre-install.
+T=$R/mnt/sysimage
+FINISH_UNIT=$T/etc/systemd/system/b2ct-finish.service
+FINISH_LINK=$T/etc/systemd/system/sysinit.target.wants/b2ct-finish.service
+# LVM would complain about the open consoles, among its real errors.
+export LVM_SUPPRESS_FD_WARNINGS=1
+
+# Tag the new volume groups, so that the next start of this installer may erase them (see guard_disk). A group
+# with keep: true gets its final tags instead: no installer erases it, and the next one uses it as it is.
+begin_installation() {
+    [ -f "$W/created" ] || echo "$GROUP" >"$W/created"
+    : >"$W/unfinished"
+    while read -r group keeps; do
+        [ -n "$keeps" ] || echo "$group" >>"$W/unfinished"
+    done <"$W/created"
+    unmark_at_first_start || fail_installation 'The new system cannot be written to.'
+    while read -r group keeps; do
+        set -- --addtag "b2ct-site-$SITE"
+        for volume in $keeps; do set -- "$@" --addtag "b2ct-keep-$volume"; done
+        [ -n "$keeps" ] || set -- "$@" --addtag "$UNFINISHED"
+        lvm vgchange "$@" "$group" </dev/null || fail_installation "The volume group $group could not be tagged."
+    done <"$W/created"
+    : >"$W/begun"
+    record_result started
+}
+
+# The server may start from its disk although the last step did not run. From then on it can have data, and no
+# installer may take it for unfinished.
+unmark_at_first_start() (
+    umask 022
+    mkdir -p "${FINISH_LINK%/*}" || exit 1
+    {
+        printf '%s\n' '[Unit]' 'Description=End the mark of an unfinished installation' 'DefaultDependencies=no' \
+            'After=local-fs.target' 'Before=sysinit.target' '[Service]' 'Type=oneshot' \
+            "ExecStart=/usr/sbin/lvm vgchange --deltag $UNFINISHED $GROUP"
+        # A further disk may be missing.
+        sed "1d; s|^|ExecStart=-/usr/sbin/lvm vgchange --deltag $UNFINISHED |" "$W/unfinished"
+        echo "ExecStartPost=/usr/bin/rm ${FINISH_LINK#"$T"}"
+    } >"$FINISH_UNIT" && ln -sf ../b2ct-finish.service "$FINISH_LINK" && sync
+)
+
+finish_installation() {
+    sync
+    # shellcheck disable=SC2046 # one word a group
+    lvm vgchange --deltag "$UNFINISHED" $(cat "$W/unfinished") </dev/null ||
+        fail_installation 'The mark of an unfinished installation could not be removed.'
+    rm -f "$FINISH_LINK" "$FINISH_UNIT"
+    record_result installed
+}
+
+# Copy the input without password hashes, passwords, and the credentials of addresses.
+without_secrets() {
+    # shellcheck disable=SC2016 # the dollar signs of a hash
+    sed -e 's|\$[0-9a-z]\{1,2\}\$[A-Za-z0-9./$=]*|[removed]|g' -e 's|grub\.pbkdf2\.[A-Za-z0-9.]*|[removed]|g' \
+        -e 's|://[^/ ]*@|://[removed]@|g' -e 's/\([Pp]ass\(word\|phrase\)["'\'']* *[=:] *\).*/\1[removed]/'
+}
+
+# record_result STATE: write it to the key for `b2ct usb inspect`, with the lines of $W/cause. $on_key says
+# whether that has worked.
+record_result() {
+    state=$1
+    on_key=yes
+    { write_on "$LABEL" save_result || write_on OEMDRV save_result; } 2>>"$W/log" || on_key=no
+}
+
+save_result() {
+    result=$1/b2ct/results/$NODE
+    logs=$1/b2ct/logs/$NODE
+    rm -rf "$logs"
+    mkdir -p "${result%/*}" || return 1
+    { echo "$state" && date -u +%Y-%m-%dT%H:%M:%SZ && cat "$W/cause"; } >"$result.new" || return 1
+    sync && mv -f "$result.new" "$result.txt" && sync || return 1
+    [ "$state" != failed ] || save_logs || { rm -rf "$logs" && sync && return 1; }
+}
+
+# The logs are cut, because a key has 16 MiB of free space for all servers. Anaconda's own report, anaconda-tb-*,
+# is left out: it holds the kickstart.
+save_logs() {
+    mkdir -p "$logs" || return 1
+    without_secrets <"$W/log" >"$logs/b2ct.log" || return 1
+    for log_name in anaconda.log packaging.log dnf.librepo.log storage.log program.log dbus.log syslog; do
+        [ -f "$R/tmp/$log_name" ] || continue
+        without_secrets <"$R/tmp/$log_name" | tail -c 131072 >"$logs/$log_name" || return 1
+    done
+    sync
+}
+
+# Print the message of Anaconda's last exception: the lines of its log entry that are not indented. Without an
+# exception, print its last errors.
+anaconda_error() {
+    entry='^[0-9:]\{8\},[0-9]* '
+    sed -n "/${entry}CRT /,/${entry}[^C]/p" "$R/tmp/anaconda.log" |
+        sed "/$entry/d; /^ /d; /^\$/d; /^Traceback /d; s/^[a-z][a-z_.]*\.\([A-Z]\)/\1/" | tail -n 8 | grep . ||
+        sed -n "s/${entry}ERR //p" "$R/tmp/anaconda.log" | tail -n 3
+}
+
+# Print why a repository does not answer. Anaconda says only that "mandatory spokes are not completed", or that
+# packages are missing.
+check_repositories() {
+    for repository in $REPOSITORIES; do
+        if ! reason=$(curl --silent --show-error --fail --location --max-time 20 ${PROXY:+--proxy "$PROXY"} \
+            --output "$W/repomd.xml" "${repository}repodata/repomd.xml" 2>&1); then
+            echo "The repository $repository does not answer:"
+            printf '%s\n' "$reason" | sed -n '1s/^curl: ([0-9]*) /- /p'
+        fi
+    done
+}
+
+# fail_installation [CAUSE]: show the cause on every console, save the logs, and wait. Anaconda restarts the server
+# when this script ends. Without CAUSE, the error is Anaconda's.
+fail_installation() {
+    if [ $# -gt 0 ]; then
+        printf '%s\n' "$1"
+    else
+        check_repositories
+        anaconda_error
+    fi | without_secrets | sed 's/[^ -~]/?/g' | cut -c1-400 >"$W/cause"
+    # Anaconda reads the repositories and resolves the packages before its first task; the disks come later.
+    if [ -f "$W/begun" ]; then
+        echo 'Remove the cause, and boot the same USB key or ISO: it installs again, and needs no new consent.'
+    elif grep 'Task started: ' "$R/tmp/anaconda.log" >/dev/null 2>&1 || [ ! -s "$R/tmp/anaconda.log" ]; then
+        echo 'The disk may be partitioned already. If the next attempt refuses it, erase it (wipefs --all).'
+    else
+        echo 'No disk has been changed. Remove the cause, and boot the same USB key or ISO.'
+    fi >>"$W/cause"
+    record_result failed
+    open_consoles
+    say ''
+    say "*** b2ct: the installation of $NODE has failed. ***"
+    while IFS= read -r cause_line; do
+        say "    $cause_line"
+    done <"$W/cause"
+    if [ "$on_key" = yes ]; then
+        say "    The logs are on the USB key, in b2ct/logs/$NODE; b2ct usb inspect shows this message."
+    else
+        say '    The logs could not be saved on the USB key or ISO. They are in /tmp until the server restarts.'
+    fi
+    say '    Press Enter to leave the installer and restart the server.'
+    wait_enter 0
+    close_consoles
+    exit 1
+}
+
+if [ $# -gt 0 ]; then
+    read -r NODE <"$W/node" || exit 1
+    : >"$W/cause"
+    case $1 in
+    begin) begin_installation ;;
+    finish) finish_installation ;;
+    fail) shift && fail_installation "$@" ;;
+    esac
+    exit
+fi

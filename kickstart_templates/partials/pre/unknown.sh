@@ -1,0 +1,23 @@
+# --- The steps of %pre on a machine that is not in site.yml --------------------------------------
+
+prepare_unknown() {
+    NODE=''
+    record_machine
+    run_dialog
+    chosen_disks=$chosen_disk stop_arrays
+    NODE=$host_name
+    fill_in_machine
+    fill_in hostname "$host_name"
+    fill_in card "$install_card"
+    fill_in mac "$install_mac"
+    fill_in address "$address"
+    fill_in gateway "$gateway"
+    fill_in dns "$dns"
+    fill_in dns1 "${dns%%,*}"
+    fill_in dns_list "$(printf '%s\n' "$dns" | sed 's/,/;/g');"
+    keep "$method"
+    if [ -n "$gateway" ]; then keep gateway; else keep nogateway; fi
+    profile_files "$kind"
+    check_fragments
+    tell "Installing $host_name on $chosen_disk."
+}
