@@ -134,7 +134,7 @@ def test_a_failed_installer_is_noticed(server: Server, monkeypatch: pytest.Monke
 
 
 def test_a_silent_installer_is_given_up(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(machines, "_SILENCE_S", 0)
+    monkeypatch.setattr(machines, "SILENCE_S", 0)
     monkeypatch.setattr(machines, "_LOOK_EVERY_S", 0.1)
     with (
         Machine(STOPPED, server.folder) as machine,

@@ -1,8 +1,7 @@
 """``make el-test ISO=FILE``: from a vendor's boot ISO to checked servers, in QEMU.
 
-It builds a key of the example site from the ISO, installs a control node and a hypervisor from
-it, deploys the stage ``base`` to them and runs ``b2ct verify --only base``. See
-docs/developers/el-test.md.
+It installs servers of the example site from the ISO in one of the ways of ``cases.py``, deploys the
+stage ``base`` to them and runs ``b2ct verify --only base``. See docs/developers/el-test.md.
 """
 
 from __future__ import annotations
@@ -12,8 +11,9 @@ import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 
@@ -24,8 +24,6 @@ from b2ct.errors import B2ctError
 from b2ct.lab.accel import accelerator
 from b2ct.lab.make import free_memory_mib, free_ports
 from b2ct.load import VaultOptions, load_secrets, load_site
-from b2ct.media.make import make_usb_image
-from b2ct.media.request import MediumRequest
 from b2ct.render.el.facts import FACTS
 from b2ct.system.process import contained
 from b2ct.text.console import ProgressPrinter, human_size
@@ -34,7 +32,8 @@ from iso_builder.errors import MediaError
 from tests.boot.qemu import Machine, MachineError
 from tests.boot.ssh import Ssh
 from tests.el import medium
-from tests.el.machines import Server, Status, follow_installer
+from tests.el.cases import CASES, Case, Run
+from tests.el.machines import Server, Status
 from tests.el.medium import Product
 from tests.el.site import MEMORY_MIB, NODES, password_file, write_site
 
@@ -47,34 +46,53 @@ _SSH_LIMIT_S = 1800
 _EXIT_FAILED = 1
 
 
+@dataclass(frozen=True)
+class Options:
+    """What a run does. ``authority`` is PEM text; unless it ``deploys``, it ends at the login."""
+
+    case: Case
+    deploys: bool
+    mirror: str
+    authority: str
+    time_server: str
+
+
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.option("--iso", envvar="ISO", default="", help="The vendor's boot ISO.")
 @click.option("--sha256", envvar="SHA256", default="", help="Its SHA256, if no signed list has it.")
 @click.option("--mirror", envvar="MIRROR", default="", help="Base address of the packages.")
+@click.option("--mirror-ca", envvar="MIRROR_CA", default="", help="PEM file of the mirror's CA.")
+@click.option("--case", envvar="CASE", type=click.Choice(list(CASES)), default="example")
+@click.option("--until", envvar="UNTIL", type=click.Choice(["ssh", "verify"]), default="verify")
 @click.option("--time-server", envvar="TIME_SERVER", default="pool.ntp.org", show_default=True)
-def command(iso: str, sha256: str, mirror: str, time_server: str) -> None:
-    """Install two servers of the example site from a vendor's ISO, and check them."""
+def command(
+    *, iso: str, sha256: str, mirror: str, mirror_ca: str, case: str, until: str, time_server: str
+) -> None:
+    """Install servers of the example site from a vendor's ISO, and check them."""
     try:
         if not iso:
             hint = "make el-test ISO=~/Downloads/AlmaLinux-9-latest-x86_64-boot.iso"
             raise B2ctError("no ISO is named", hint)
         file, mirror = Path(iso).expanduser(), mirror.rstrip("/")
+        authority = medium.read_authority(mirror_ca)
         product = medium.read_product(file)
         with ProgressPrinter() as progress:
             base = medium.verify_iso(file, product, sha256, progress)
-        medium.demand_packages(product, mirror)
-        demand_host(product, file)
+        medium.demand_packages(product, mirror, mirror_ca)
+        deploys = until == "verify" and CASES[case].deployable
+        options = Options(CASES[case], deploys, mirror, authority, time_server)
+        demand_host(product, file, deploys=deploys)
         with contained(), run_folder(product) as folder:
-            good = run(product, base, folder, mirror, time_server)
+            good = run(product, base, folder, options)
     except (B2ctError, MediaError, KeyboardInterrupt) as error:
         exit_with_error(error)
     sys.exit(0 if good else _EXIT_FAILED)
 
 
-def demand_host(product: Product, iso: Path) -> None:
+def demand_host(product: Product, iso: Path, *, deploys: bool = True) -> None:
     """Refuse to begin what this machine cannot end."""
     before = product.release.ansible_before
-    if before and _numbers(version("ansible-core")) >= _numbers(before):
+    if deploys and before and _numbers(version("ansible-core")) >= _numbers(before):
         major, minor = _numbers(before)
         raise B2ctError(
             f"ansible-core {version('ansible-core')} cannot manage the packages of {product.title}",
@@ -104,53 +122,48 @@ def run_folder(product: Product) -> Iterator[Path]:
     try:
         yield folder
     finally:
-        for large in (*folder.glob("*.disk"), *folder.glob("*.img"), *folder.glob("*.fd")):
-            large.unlink()
+        for file in folder.iterdir():
+            if file.suffix in {".disk", ".img", ".iso", ".fd"}:
+                file.unlink()
 
 
-def run(product: Product, base: VerifiedBase, folder: Path, mirror: str, time_server: str) -> bool:
+def run(product: Product, base: VerifiedBase, folder: Path, options: Options) -> bool:
     """Install the servers and check them; return whether all is well."""
-    click.echo(f"{product.title} on {' and '.join(NODES)}; logs: {folder}")
-    ports = dict(zip(NODES, free_ports(len(NODES)), strict=True))
+    case = options.case
+    click.echo(f"{product.title} on {' and '.join(case.firmware)}; logs: {folder}")
+    ports = dict(zip(case.firmware, free_ports(len(case.firmware)), strict=True))
     site_file = write_site(
-        folder / "site", product.release.id, ports, time_server=time_server, mirror=mirror
+        folder / "site",
+        product.release.id,
+        ports,
+        time_server=options.time_server,
+        mirror=options.mirror,
+        authority=options.authority,
+        disks=case.disks,
     )
     site = load_site(site_file)
-    key = folder / "key.img"
     vault = VaultOptions(password_files=(str(password_file(site_file.parent)),))
-    with ProgressPrinter() as progress:
-        secrets = load_secrets(site_file, site, vault)
-        make_usb_image(site, secrets, MediumRequest(nodes=NODES), base, key, progress=progress)
+    secrets = load_secrets(site_file, site, vault)
     kernel = medium.write_kernel(base.path, folder / "kernel.img")
     # Every Machine of tests/boot/qemu.py heeds it.
     os.environ["B2CT_TEST_ACCEL"] = accelerator(kernel, click.echo)
-    servers = [Server(site.resolved[name], folder, port) for name, port in ports.items()]
+    servers = [
+        Server(site.resolved[name], folder, port, case.firmware[name])
+        for name, port in ports.items()
+    ]
+    for server in servers:
+        server.make_disk()
     try:
-        for server in servers:
-            install(server, key)
-        return check(servers, site_file, mirror if product.is_rhel else "")
+        installed = case.install(Run(site, secrets, base, folder), servers)
+        rhel_mirror = options.mirror if product.is_rhel else ""
+        return check(installed, site_file, rhel_mirror, deploys=options.deploys)
     except MachineError as error:
         click.echo(f"error: {error}\n  consoles and Anaconda's logs: {folder}", err=True)
         return False
 
 
-def install(server: Server, key: Path) -> None:
-    """Install a server from the key, and tell how far it is."""
-    server.make_disk()
-    spec = server.spec(key)
-    click.echo(f"{server.node.name}: installing; its console: {server.folder / spec.name}")
-    status = Status()
-    with Machine(spec, server.folder) as machine:
-        try:
-            follow_installer(machine, server, status)
-        except MachineError:
-            status.end("failed")
-            raise
-    status.end("installed")
-
-
-def check(servers: list[Server], site_file: Path, rhel_mirror: str) -> bool:
-    """Start the installed servers, deploy their base and verify it; return whether all is well."""
+def check(servers: list[Server], site_file: Path, rhel_mirror: str, *, deploys: bool) -> bool:
+    """Start the installed servers, log in, then deploy and verify; return whether all is well."""
     with ExitStack() as stack:
         machines = [stack.enter_context(Machine(one.spec(), one.folder)) for one in servers]
         for server, machine in zip(servers, machines, strict=True):
@@ -158,19 +171,19 @@ def check(servers: list[Server], site_file: Path, rhel_mirror: str) -> bool:
                 machine.qmp("set_link", name=cable, up=False)
         for server, machine in zip(servers, machines, strict=True):
             status = Status()
-            ssh = Ssh(site_file.parent / "id", server.port)
+            ssh = Ssh(site_file.parent / "id", server.port, server.user)
             ssh.wait(machine, _SSH_LIMIT_S)
-            status.end(f"{server.node.name} lets its admin in over ssh")
+            status.end(f"{server.node.name} lets {server.user} in over ssh")
             if rhel_mirror:
                 add_repositories(ssh, server.node.release.major, rhel_mirror)
-        return deploy_and_verify(site_file)
+        return not deploys or deploy_and_verify(site_file, [server.node.name for server in servers])
 
 
-def deploy_and_verify(site_file: Path) -> bool:
+def deploy_and_verify(site_file: Path, nodes: Sequence[str] = NODES) -> bool:
     """Deploy the base of the running servers, then verify it; return whether all is well."""
     stages = ("--stage", "precheck", "--stage", "base")
-    deployed = b2ct(site_file, "deploy", *stages, "--limit", ",".join(NODES))
-    return deployed and b2ct(site_file, "verify", *NODES, "--only", "base")
+    deployed = b2ct(site_file, "deploy", *stages, "--limit", ",".join(nodes))
+    return deployed and b2ct(site_file, "verify", *nodes, "--only", "base")
 
 
 def add_repositories(ssh: Ssh, major: int, mirror: str) -> None:

@@ -17,14 +17,14 @@ from tests.el.site import MEMORY_MIB, NAME_SERVER
 
 #: What Anaconda needs when it installs over the network.
 INSTALLER_MIB = 4096
-_FIRMWARE: dict[str, Firmware] = {"control1": "bios", "node1": "uefi"}
+FIRMWARE: dict[str, Firmware] = {"control1": "bios", "node1": "uefi"}
 #: EL 9 and 10 want processors of x86-64-v2 and v3. Firmware does not bear five-level page tables.
 _CPU = "max,la57=off"
 #: Anaconda sends all of its logs to a port of this name, where there is one.
 _LOG_PORT = "org.fedoraproject.anaconda.log.0"
 #: Without a word on console or log, and without a write to the disk: an emulated machine may
 #: compute for long.
-_SILENCE_S = 3600
+SILENCE_S = 3600
 #: After a failure the last words are still on their way.
 _LAST_WORDS_S = 10
 _LOOK_EVERY_S = 2
@@ -34,6 +34,7 @@ _RECENT = 100_000
 _FAILURES = re.compile(
     r"b2ct has stopped the installation|installation was stopped due to|exact error message is"
     r"|error running the kickstart|unknown error has occur|Entering emergency mode|Kernel panic"
+    r"|b2ct: the installation (?:of \S+ )?has failed"
 )
 #: What moves a terminal's cursor begins another line of the screen.
 _MOVE = re.compile(r"\x1b\[[\d;]*[ABEFHdf]|[\r\n]")
@@ -42,11 +43,19 @@ _CONTROL = re.compile(r"\x1b\[[?>=\d;]*[ -/]*[@-~]|\x1b[ -/]*[0-~]|[\x00-\x1f\x7
 
 @dataclass(frozen=True)
 class Server:
-    """A node as a virtual machine. ``port`` of the loopback leads to its ssh."""
+    """A node as a virtual machine. ``port`` of the loopback leads to its ssh.
+
+    ``firmware`` and ``address`` are for a server that differs from the example's. ``cds`` stay in
+    it after the installation. ``user`` logs in.
+    """
 
     node: ResolvedNode
     folder: Path
     port: int
+    firmware: Firmware | None = None
+    address: str = ""
+    cds: tuple[Path, ...] = ()
+    user: str = "ada"
 
     @property
     def disk(self) -> Path:
@@ -65,20 +74,23 @@ class Server:
             disk.truncate(self.node.disk.size)
 
     def spec(self, key: Path | None = None) -> MachineSpec:
-        """Return the machine that starts from a key, or without one from its disk."""
+        """Return the machine that starts from a key or ISO, or without one from its disk."""
         node, name = self.node, self.node.name
-        assert node.disk and node.disk.rule
-        (bus,) = (bus for bus in get_args(Bus) if bus == node.disk.rule.type)
+        assert node.disk
+        disk_type = node.disk.rule.type if node.disk.rule else "nvme"
+        (bus,) = (bus for bus in get_args(Bus) if bus == disk_type)
         drives = [Drive(self.disk, bus, boot=key is None, serial=f"B2CT-{name}", keep_writes=True)]
+        drives += [Drive(cd, "ahci-cd") for cd in self.cds]
         extra = ["-smbios", f"type=1,serial={node.serial}"] if node.serial else []
         if key:
-            drives.insert(0, Drive(key, "usb", boot=True))
+            key_bus: Bus = "usb" if key.suffix == ".img" else "ahci-cd"
+            drives.insert(0, Drive(key, key_bus, boot=True, keep_writes=key_bus == "usb"))
             extra += ["-device", "virtio-serial-pci"]
             extra += ["-chardev", f"file,id=anaconda,path={self.installer_log}"]
             extra += ["-device", f"virtserialport,chardev=anaconda,name={_LOG_PORT}"]
         return MachineSpec(
             f"{name}-installer" if key else name,
-            firmware=_FIRMWARE[name],
+            firmware=self.firmware or FIRMWARE[name],
             drives=tuple(drives),
             networks=self._networks(),
             memory_mib=INSTALLER_MIB if key else MEMORY_MIB,
@@ -112,7 +124,7 @@ class Server:
                 restrict=False,
                 mac=self.node.macs[card],
                 forwards=((self.port, 22),) if card == self._entrances[0] else (),
-                address=str(service.ipv4.ip),
+                address=self.address or str(service.ipv4.ip),
                 options=f"net={around.subnet},host={around.gateway},dns={NAME_SERVER},ipv6=off",
             )
             for card in self.node.nics
@@ -161,7 +173,7 @@ def follow_installer(machine: Machine, server: Server, status: Status) -> None:
     :raises MachineError: it failed, fell silent, or left the disk as it was.
     """
     seen: tuple[int, ...] = ()
-    silence = machine.deadline(_SILENCE_S)
+    silence = machine.deadline(SILENCE_S)
     while True:
         ended = machine.ended()  # first: an ended machine is looked at a last time
         console = machine.console
@@ -176,9 +188,9 @@ def follow_installer(machine: Machine, server: Server, status: Status) -> None:
         log = server.installer_log
         now = (len(console), log.stat().st_size, server.disk.stat().st_blocks)
         if now != seen:
-            seen, silence = now, machine.deadline(_SILENCE_S)
+            seen, silence = now, machine.deadline(SILENCE_S)
         elif silence.over:
-            raise MachineError(f"the installer did nothing for {human_time(_SILENCE_S)}")
+            raise MachineError(f"the installer did nothing for {human_time(SILENCE_S)}")
         machine.rest(_LOOK_EVERY_S)
     machine.wait_exit(limit_s=60)
     with server.disk.open("rb") as disk:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import ssl
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -89,10 +90,26 @@ def verify_iso(iso: Path, product: Product, sha256: str, progress: Progress) -> 
     return resolve_base(str(iso), progress)
 
 
-def demand_packages(product: Product, mirror: str) -> None:
+def read_authority(file: str) -> str:
+    """Return the PEM text of the mirror's CA; empty if no file is named."""
+    if not file:
+        return ""
+    try:
+        text = Path(file).expanduser().read_text(encoding="ascii")
+        ssl.create_default_context(cadata=text or "empty")
+    except (OSError, UnicodeDecodeError) as error:
+        raise B2ctError(
+            f"MIRROR_CA={file} is not a readable certificate: {error}",
+            "name the PEM file of the CA that has signed the mirror's certificate",
+        ) from None
+    return text
+
+
+def demand_packages(product: Product, mirror: str, authority: str = "") -> None:
     """Refuse to begin where the packages do not answer, asked as the guests will ask.
 
     :param mirror: their base address; the vendor's own if empty.
+    :param authority: the file of the mirror's CA; the public ones if empty.
     """
     if product.is_rhel and not mirror:
         raise B2ctError(
@@ -111,20 +128,27 @@ def demand_packages(product: Product, mirror: str) -> None:
         # A guest knows neither this machine's proxy nor its own certificate authorities.
         session.trust_env = False
         try:
-            session.get(address, timeout=30, verify=certifi.where()).raise_for_status()
+            trusted = str(Path(authority).expanduser()) if authority else certifi.where()
+            session.get(address, timeout=30, verify=trusted).raise_for_status()
         except requests.RequestException as error:
             raise B2ctError(
                 f"the packages of {product.title} do not answer at {address}: "
                 f"{innermost_reason(error)}",
                 "name a mirror that this machine reaches without a proxy: MIRROR=https://…, with "
-                "BaseOS/x86_64/os below it",
+                "BaseOS/x86_64/os below it; for a private CA, add MIRROR_CA=FILE",
             ) from None
 
 
-def write_kernel(iso: Path, target: Path) -> Path:
-    """Copy the installer's kernel out of an ISO."""
+def read_label(iso: Path) -> str:
+    """Return the volume label of an ISO."""
     with Image(iso) as image:
-        file = read_medium(image).volume.files["/images/pxeboot/vmlinuz"]
+        return read_medium(image).volume.label
+
+
+def write_kernel(iso: Path, target: Path, name: str = "vmlinuz") -> Path:
+    """Copy the installer's kernel, or its initrd, out of an ISO."""
+    with Image(iso) as image:
+        file = read_medium(image).volume.files[f"/images/pxeboot/{name}"]
         with target.open("wb") as kernel:
             for extent in file.extents:
                 for chunk in image.chunks(extent):

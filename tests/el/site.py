@@ -57,11 +57,20 @@ def derive(
 
 
 def write_site(
-    folder: Path, release: ReleaseId, ports: Mapping[str, int], *, time_server: str, mirror: str
+    folder: Path,
+    release: ReleaseId,
+    ports: Mapping[str, int],
+    *,
+    time_server: str,
+    mirror: str,
+    authority: str = "",
+    disks: Mapping[str, Mapping[str, str]] | None = None,
 ) -> Path:
     """Write the site with keys and passwords of its own, and the way to its nodes; return its file.
 
     :param ports: on the loopback, each leading to the ssh of a node.
+    :param authority: the mirror's CA in PEM form, if it is not a public one.
+    :param disks: for nodes that get another ``disk`` than that of their hardware.
     """
     folder.mkdir(mode=0o700, parents=True)
     key = new_key("b2ct-el-test")
@@ -69,6 +78,10 @@ def write_site(
     example = yaml.safe_load(EXAMPLE.read_text())
     site_file = folder / SITE_FILE
     site = derive(example, release, key.public.strip(), time_server, mirror)
+    if authority:
+        site["site"]["trust"] = [authority]
+    for name, disk in (disks or {}).items():
+        site["nodes"][name]["disk"] = dict(disk)
     site_file.write_text(yaml.safe_dump(site, sort_keys=False))
     write_private(password_file(folder), f"{secrets.token_hex()}\n")
     vault_file = folder / VAULT_FILE

@@ -7,6 +7,7 @@ import json
 import os
 import pty
 import select
+import ssl
 import subprocess
 import termios
 from collections.abc import Iterator
@@ -14,19 +15,27 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import trustme
 import yaml
 from click.testing import CliRunner
 
 from b2ct.errors import B2ctError
+from b2ct.image.workers import cvmfs
 from b2ct.load import VaultOptions, check_vault, load_site
 from b2ct.model import RELEASES, Family, ReleaseId
+from b2ct.render import NoHashes
 from b2ct.verify import fleet
+from iso_builder.progress import silent
 from tests.el import __main__ as el_test
+from tests.el import cases
 from tests.el.__main__ import command, deploy_and_verify
 from tests.el.machines import Server, last_line
-from tests.el.medium import read_product
+from tests.el.medium import demand_packages, read_authority, read_product, verify_iso
 from tests.el.site import EXAMPLE, NODES, derive, password_file, write_site
+from tests.media import fattools
 from tests.media.bases import cached_base
+from tests.unit.render.test_worker_kickstart import KEY
+from tests.unit.vendor.server import serve
 from tests.waiting import FAR_S
 
 MODERN = [one.id for one in RELEASES.values() if one.family is Family.EL and not one.legacy]
@@ -89,7 +98,7 @@ def test_machines_have_the_disks_that_the_site_s_rules_look_for(tmp_path: Path) 
     control.make_disk()
     assert control.disk.stat().st_size == 480 * 10**9
     assert control.disk.stat().st_blocks == 0
-    assert [drive.bus for drive in control.spec(Path("key")).drives] == ["usb", "ssd"]
+    assert [drive.bus for drive in control.spec(Path("key.img")).drives] == ["usb", "ssd"]
     assert [drive.bus for drive in node.spec().drives] == ["nvme"]
     # ssh comes in over the first card of a bond, so no other card may be the active one.
     assert [bool(card.forwards) for card in control.spec().networks] == [True, False]
@@ -110,12 +119,48 @@ def test_a_server_that_is_not_there_fails_the_deployment(
     assert list((tmp_path / "b2ct").rglob("deploy-*.log"))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "labels"),
+    [
+        ("iso", ["B2CT-EXAMPL"]),
+        ("unknown", ["B2CT-EXAMPL"]),
+        ("static", ["vendor", "OEMDRV"]),
+        ("worker", ["vendor", "CONTEXT", "OEMDRV"]),
+    ],
+)
+def test_the_media_of_a_case(
+    name: str, labels: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    case, iso = cases.CASES[name], cached_base("el9", label="vendor")
+    ((node, firmware),) = case.firmware.items()
+    site_file = write_site(tmp_path / "site", ReleaseId.ALMALINUX_9, {node: 1},
+                           time_server="192.0.2.1", mirror="", disks=case.disks)  # fmt: skip
+    base = verify_iso(iso, read_product(iso), digest(iso), silent)
+    run = cases.Run(load_site(site_file), NoHashes(), base, tmp_path)
+    server = Server(run.site.resolved[node], tmp_path, 1, firmware)
+    specs = []
+    monkeypatch.setattr(cases, "install", lambda _, spec, *__: specs.append(spec))
+    monkeypatch.setattr(cases, "demand_result", lambda *_: None)
+    monkeypatch.setattr(cvmfs.Client, "get_small_file", lambda *_: KEY)
+    monkeypatch.setattr(cvmfs, "extract_key", lambda key, *_, **__: key)
+    (installed,) = case.install(run, [server])
+    (installer,) = specs
+    assert installer.firmware == installed.spec().firmware == firmware
+    media = [drive for drive in installer.drives if drive.path != server.disk]
+    offsets = {"usb": fattools.PARTITION_OFFSET, "ahci-cd": 0}
+    assert [fattools.probe(drive.path, offsets[drive.bus])["LABEL"] for drive in media] == labels
+    assert ("inst.stage2=hd:LABEL=vendor " in installer.append) == ("vendor" in labels)
+    known = {card.mac for card in installer.networks} & set(server.node.macs.values())
+    assert bool(known) == (name != "unknown")
+
+
 # --- what is refused -----------------------------------------------------------------------
 
 
 def refused(**given: str | Path) -> str:
     """Run the command, which must refuse; return its words."""
-    environment = {"ISO": None, "SHA256": None, "MIRROR": None} | {
+    environment = dict.fromkeys(("ISO", "SHA256", "MIRROR", "MIRROR_CA", "CASE", "UNTIL")) | {
         name: str(value) for name, value in given.items()
     }
     result = CliRunner().invoke(command, [], env=environment)
@@ -172,6 +217,24 @@ def test_packages_that_do_not_answer_are_told_before_anything_begins() -> None:
     assert "the packages of AlmaLinux 10 do not answer" in told
     assert "MIRROR=https://" in told
     assert "must be encrypted" in refused(ISO=iso, MIRROR="http://127.0.0.1:1")
+
+
+def test_a_mirror_with_a_private_ca(tmp_path: Path) -> None:
+    authority, file = trustme.CA(), tmp_path / "ca.pem"
+    authority.cert_pem.write_to_path(str(file))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("localhost").configure_cert(context)
+    product = read_product(cached_base("el9"))
+    with serve(context) as server:
+        server.put("/BaseOS/x86_64/os/.treeinfo", b"[general]\n")
+        with pytest.raises(B2ctError, match="do not answer"):
+            demand_packages(product, server.url)
+        demand_packages(product, server.url, str(file))
+    site_file = write_site(tmp_path / "site", product.release.id, PORTS, time_server="192.0.2.1",
+                           mirror="", authority=read_authority(str(file)))  # fmt: skip
+    assert load_site(site_file).site.trust == (file.read_text(),)
+    for wrong in (tmp_path / "none.pem", site_file):
+        assert "is not a readable certificate" in refused(ISO="x.iso", MIRROR_CA=wrong)
 
 
 def test_red_hat_s_own_needs_a_checksum_and_a_mirror() -> None:

@@ -6,6 +6,7 @@ import pytest
 
 from b2ct.model import Site
 from b2ct.render import NoHashes, render_site
+from tests.el.cases import ANSWERS, STRANGER
 
 from .cases import rendered
 from .machine import SHELLS, script
@@ -302,6 +303,23 @@ def test_no_card(machine, site_ks):
     machine.program("sleep", "exit 0")
     machine.start(brisk(site_ks))
     talk.hears("The installer found no NIC in this server.")
+
+
+def test_the_answers_of_make_el_test_fit_the_prompts(machine, site_ks):
+    machine.card("eno1", "52:54:00:99:00:00")
+    machine.key()
+    machine.disk("nvme0n1", 894)
+    machine.program("arping", "exit 0")
+    machine.cmdline("console=ttyS1 console=ttyS0")
+    machine.console("ttyS1")
+    console = machine.console("ttyS0").expect
+    machine.start(script(site_ks, "%pre"))
+    for prompt, answer in ANSWERS:
+        console.expect(prompt)
+        console.send(f"{answer}\n")
+    assert machine.finish() == 0, machine.log()
+    assert f"--ip={STRANGER} " in machine.written("network.ks")
+    assert machine.written("node") == "stranger\n"
 
 
 def asking(raw, *questions):
