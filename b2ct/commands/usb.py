@@ -155,7 +155,7 @@ def inspect_command(image: Path, *, as_json: bool) -> None:
     \b
     Example:
       b2ct usb inspect torino.img
-      sudo b2ct usb inspect /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0
+      b2ct usb inspect /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0
     """
     report = inspect_key(image)
     if as_json:

@@ -77,6 +77,9 @@ READINGS = {
     "how-to/install-further-packages.md": Reading(
         notes={"no node is of this family": "notes an entry for a family that no node has"}
     ),
+    "how-to/install-with-pxe-foreman-or-cobbler.md": Reading(
+        EL, notes={"erased without a question": "erases its disks at every boot, without a check"}
+    ),
     "how-to/join-two-sites.md": Reading(NAT),
     "how-to/overflow-into-other-clouds.md": Reading(
         NAT,

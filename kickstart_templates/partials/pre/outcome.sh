@@ -93,7 +93,8 @@ save_logs() {
 anaconda_error() {
     entry='^[0-9:]\{8\},[0-9]* '
     sed -n "/${entry}CRT /,/${entry}[^C]/p" "$R/tmp/anaconda.log" |
-        sed "/$entry/d; /^ /d; /^\$/d; /^Traceback /d; s/^[a-z][a-z_.]*\.\([A-Z]\)/\1/" | tail -n 8 | grep . ||
+        sed "/$entry/d; /^ /d; /^\$/d; /(most recent call last):/d; s/^[a-z][a-z_.]*\.\([A-Z]\)/\1/" |
+        tail -n 8 | grep . ||
         sed -n "s/${entry}ERR //p" "$R/tmp/anaconda.log" | tail -n 3
 }
 

@@ -87,6 +87,14 @@ def test_a_group_on_an_array_that_spans_another_disk(machine, console, begin):
     stopped(machine, console, "The volume group rhel on disk sda also lies on sdb")
 
 
+def test_the_other_half_of_a_mirror_is_no_further_part_of_its_group(machine, console, begin):
+    first, second = members("old", 1, volume("rhel"))
+    machine.disk("sda", 447, content=first)
+    machine.disk("sdb", 200, content=second)
+    begin(EL)
+    assert begin.chosen(EL) == "sda"
+
+
 def test_another_group_of_the_same_name_is_not_affected(machine, console, begin):
     old_system(machine, RHEL.replace(b"xDbebr-", b"other0-"))
     begin(EL)
