@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import shlex
+from types import SimpleNamespace
 
 import pytest
 
 from b2ct.node import slurm as commands
+from b2ct.node.programs.overflow import keeper, ledger
+from b2ct.node.programs.overflow.cloud import RUNS, Found
 from tests.abroad import rendered, variables
 from tests.templates import load
 from tests.unit.test_fair_share import PHYS, ROLE, slurm  # noqa: F401 - a fixture
@@ -79,6 +82,48 @@ def test_the_job_of_a_full_cloud_goes_to_the_next_one(queue):
     queue.wait("sinfo --noheader --partition jobs --format %T", "^drained~$")
     commands.offer(nodes("jobs"))
     assert node_of(queue, queue.submit(PHYS)).startswith("jobs-")
+
+
+def test_a_worker_with_too_few_processors_is_removed_and_its_job_goes_elsewhere(
+    queue, tmp_path, monkeypatch
+):
+    queue.run("/usr/bin/scontrol shutdown slurmctld; echo hosts: files >/etc/nsswitch.conf")
+    queue.wait("pgrep -x slurmctld -r R,S,D", "^$")
+    settings = {"ProctrackType": "proctrack/linuxproc", "TaskPlugin": "task/none"}
+    queue.values["batch_settings"] |= settings
+    padova = queue.values["batch_clouds"][0]
+    padova["cpus"] = 512
+    start(queue, queue.values)
+    running = set()
+    cloud = SimpleNamespace(
+        machines=lambda: [Found(token, token, RUNS) for token in running],
+        start=lambda token, _: running.add(token),
+        remove=running.remove,
+        check=lambda: None,
+    )
+    tunnel = SimpleNamespace(new_peer=lambda _: ("a", "b", "10.99.0.2"), public_key=lambda: "c")
+    (tmp_path / "padova.cloud-config").touch()
+    monkeypatch.setattr(keeper, "FOLDER", str(tmp_path))
+    monkeypatch.setattr(ledger, "FILE", str(tmp_path / "ledger.json"))
+    monkeypatch.setitem(keeper.KINDS, "opennebula", lambda _: cloud)
+    books = ledger.Ledger()
+    program = keeper.Keeper(
+        books.book(padova), books, tunnel, {"lost_minutes": 15}, is_former=False
+    )
+
+    problems = []
+
+    def adjust():
+        problems[:] = program.adjust(commands.slurm_nodes())
+        return problems
+
+    job = queue.submit(PHYS, "--partition=padova,rented")
+    node = node_of(queue, job)
+    until("its VM is started", lambda: not adjust() and running, pause_s=0.5)
+    queue.run(f"slurmd -b -N {node} -L /var/log/slurmd")
+    until("it is reported", adjust, pause_s=0.5)
+    assert problems[0].startswith("padova: Slurm refuses a worker: Low ") and not running
+    queue.wait(f"squeue --noheader --jobs {job} --format %N", "rented-1")
 
 
 def test_jobs_outlive_a_cloud_that_is_removed(queue):

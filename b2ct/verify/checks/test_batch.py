@@ -40,9 +40,17 @@ def test_partitions_take_jobs(host: Host, variables: Mapping[str, Any]) -> None:
         for name, available, state in rows
         if available == "up" and not state.startswith(("down", "drain", "fail", "inval"))
     }
-    # While a cloud is full, its nodes are drained, and the jobs go to the next one.
+    # While a cloud is paused, its nodes without a VM are drained, and the jobs go to the next one.
+    # sinfo marks a node that is off with ~, and one on its way there with % or !.
     clouds = variables.get("batch_clouds", ())
-    usable |= {one[key] for one in clouds for key in ("name", "overflow_of")}
+    may_pause = {cloud[key] for cloud in clouds for key in ("name", "overflow_of")}
+    usable |= {
+        name
+        for name, available, state in rows
+        if name in may_pause and available == "up" and state.endswith(("~", "%", "!"))
+    }
+    refused = sorted({name for name, _, state in rows if state.startswith("inval")})
+    assert not refused, f"Slurm refuses a worker in {', '.join(refused)}; see: sinfo --list-reasons"
     stuck = sorted({row[0] for row in rows} - usable)
     assert not stuck, f"no job can start in {', '.join(stuck)}; see: sinfo --list-reasons"
 

@@ -18,6 +18,10 @@ UNUSED = frozenset(("POWERING_DOWN", "POWERED_DOWN"))
 OFF = UNUSED | {"POWERING_UP"}
 #: In these states, a node takes no new jobs anyway.
 LEAVING = frozenset(("POWERING_UP", "POWER_DOWN", "DRAIN", "DOWN"))
+#: Slurm has refused the node's worker, for example because it has too few processors.
+INVALID = "INVALID_REG"
+#: In these states, Slurm gives a node no job until somebody acts.
+REFUSED = frozenset((INVALID, "DOWN", "DRAIN", "FAIL"))
 
 
 def log(message: str, priority: int = syslog.LOG_NOTICE) -> None:
@@ -30,16 +34,33 @@ def longest_wait_s(*, others_boot: bool) -> int:
     return WAIT_S * (2 if others_boot else 1)
 
 
-def slurm_nodes() -> Nodes:
-    """Return the states of Slurm's nodes, such as {"IDLE", "CLOUD", "POWERED_DOWN"}."""
-    shown = subprocess.run(
-        ["scontrol", "--oneliner", "show", "node"],
+def is_usable(state: "set[str]") -> bool:
+    """Return whether a node has a worker that runs jobs, or that Slurm can give jobs to."""
+    if state & OFF or state & {INVALID, "NOT_RESPONDING"}:
+        return False
+    return bool(state & {"MIXED", "ALLOCATED"}) or ("IDLE" in state and not state & REFUSED)
+
+
+def _show(*nodes: str) -> str:
+    return subprocess.run(
+        ["scontrol", "--oneliner", "show", "node", *nodes],
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         encoding="utf-8",
         errors="replace",
         check=False,
     ).stdout
+
+
+def reason_of(node: str) -> str:
+    """Return why Slurm does not use a node."""
+    found = re.search(r" Reason=(.*?) \[", _show(node))
+    return found[1][:200] if found else "it gives no reason"
+
+
+def slurm_nodes() -> Nodes:
+    """Return the states of Slurm's nodes, such as {"IDLE", "CLOUD", "POWERED_DOWN"}."""
+    shown = _show()
     found = {
         name: set(re.findall(r"[A-Z_]+", state))
         for name, state in re.findall(r"^NodeName=(\S+) .*? State=(\S+)", shown, re.M)

@@ -15,14 +15,18 @@ from types import SimpleNamespace
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
+from botocore.retries.standard import ExponentialBackoff
+from botocore.stub import ANY, Stubber
 
 from b2ct.node import slurm
 from b2ct.node.client import OneError
 from b2ct.node.machines import ACTIVE, HOLD, Machine
 from b2ct.node.programs import batch, overflow
 from b2ct.node.programs.ec2 import account
+from b2ct.node.programs.ec2.account import Ec2Error
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.overflow import keeper, ledger
+from b2ct.node.programs.overflow.cloud import RUNS, Found
 from b2ct.node.programs.overflow.opennebula import OpenNebula
 from b2ct.node.programs.overflow.tunnel import Tunnel
 from b2ct.node.user_text import read_xml
@@ -65,7 +69,8 @@ class Abroad:
             batch_cloud_passwords={"padova": self.cloud["password"]},
         )
         (self.cloud,) = settings["clouds"]
-        self.program = overflow.Overflow(settings | {"clouds": clouds or [self.cloud]})
+        self.settings = settings | {"clouds": clouds or [self.cloud]}
+        self.program = overflow.Overflow(self.settings)
 
     def slurm_nodes(self):
         if not self.nodes:
@@ -125,7 +130,10 @@ def abroad(request, make_oned, tmp_path, monkeypatch):
             (ledger, "time", clock),
             (ledger, "FILE", str(tmp_path / "ledger.json")),
             (overflow, "slurm_nodes", one.slurm_nodes),
+            (overflow, "RETRY", str(tmp_path / "retry")),
+            (ExponentialBackoff, "delay_amount", lambda *_: 0),
             (slurm, "update", one.update),
+            (slurm, "reason_of", lambda _: "Low CPUs"),
             (slurm.syslog, "syslog", lambda _, text: logged.append(text)),
             (Tunnel, "public_key", lambda _: "controller"),
             (Tunnel, "admit", lambda _, peers: setattr(one, "peers", peers)),
@@ -191,7 +199,7 @@ def test_after_a_kill_at_any_step_each_machine_is_known_or_removed(abroad, monke
         is_last, left[0] = left[0] > 0, 0
         abroad.round(keeper.SETTLE_S + 1)
         abroad.round(slurm.PAUSE_S + 1)
-        assert abroad.report["machines"] == 0 and abroad.is_offered
+        assert abroad.report["machines"] == 0 and abroad.nodes["padova-1"] == OFF
         if is_last:
             break
     assert steps > 10
@@ -222,12 +230,14 @@ def test_a_failed_listing_removes_nothing_and_the_cloud_is_left_alone(abroad, fa
     abroad.other.oned.faults += [
         Fault(f"one.vmpool.{it}", fault, times=99) for it in ("info", "infoextended")
     ]
-    (problem,) = abroad.round(3600, padova_2=WANTED)
+    abroad.round(900, padova_2=WANTED)
+    assert abroad.updates == [], "one failure may be transient"
+    (problem,) = abroad.round(900)
     assert problem.startswith("padova: its machines cannot be listed")
     assert abroad.settled() == before and len(abroad.peers) == 1
     assert abroad.nodes["padova-1"] == BUSY and "DRAIN" in abroad.nodes["padova-3"]
     assert abroad.updates[0][:2] == ("padova-2", "power_down_force")
-    assert abroad.report["hours"] == {"2027-01": 1.0}
+    assert abroad.report["hours"] == {"2027-01": 0.5}
     abroad.other.oned.faults.clear()
     assert abroad.round(60) == [] and not abroad.is_offered
     assert abroad.round(slurm.PAUSE_S) == [] and abroad.is_offered
@@ -456,12 +466,173 @@ def test_workers_that_do_not_join_are_a_problem_until_one_does(abroad):
     abroad.settled()
     (problem,) = abroad.round(600, padova_1="DOWN POWERED_DOWN")
     abroad.settled()
-    abroad.other.oned.faults.append(Fault("one.imagepool.info", "refuse"))
+    abroad.other.oned.faults.append(Fault("one.imagepool.info", "refuse", times=4))
     assert abroad.round(300) != [problem], "another one comes and goes"
-    assert abroad.round(301) == [problem] and abroad.is_offered
+    abroad.other.oned.faults.clear()
+    assert abroad.round(301) == [problem]
+    assert [name for name, state in abroad.nodes.items() if state == OFF] == ["padova-1"]
     assert abroad.round(600, padova_1=WANTED) == [problem]
     abroad.settled()
-    assert abroad.round(60, padova_1=BUSY) == []
+    assert abroad.round(60, padova_1=BUSY) == [] and abroad.is_offered
+
+
+@pytest.mark.parametrize("state", ["IDLE COMPLETING DRAIN INVALID_REG", "IDLE DRAIN", "DOWN"])
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_a_worker_that_slurm_refuses_has_not_joined(abroad, state):
+    abroad.round(padova_1=WANTED)
+    abroad.settled()
+    assert abroad.round(60, padova_1=state) == ["padova: Slurm refuses a worker: Low CPUs"]
+    assert abroad.settled() == [] and abroad.peers == {}
+    assert abroad.updates[0][:2] == ("padova-1", "power_down_force")
+    assert "Low CPUs" in abroad.report["paused"]
+
+
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_a_drained_worker_stays_but_an_invalid_one_goes_even_if_it_counted_as_joined(abroad):
+    drained, _ = abroad.working(1, 2)
+    abroad.round(60, padova_1="IDLE DRAIN", padova_2="IDLE DRAIN INVALID_REG")
+    assert abroad.settled() == [drained]
+
+
+class Meter:
+    """A cloud in memory that counts the seconds of its VMs, and a Slurm with endless jobs."""
+
+    def __init__(self, abroad, monkeypatch, number):
+        self.abroad, self.running, self.woken = abroad, set(), {}
+        abroad.nodes = {f"padova-{it}": OFF for it in range(1, number + 1)}
+        abroad.cloud |= {"number": number, "hours_per_month": 10**6}
+        monkeypatch.setitem(keeper.KINDS, "opennebula", lambda _: self)
+        monkeypatch.setattr(Tunnel, "new_peer", lambda *_: ("private", "public", "10.99.0.2"))
+        monkeypatch.setattr(ledger, "replace_file", lambda path, text, _: path.write_text(text))
+        self.remove, self.check = self.running.remove, lambda: None
+
+    def machines(self):
+        return [Found(token, token, RUNS) for token in self.running]
+
+    def start(self, token, _):
+        self.running.add(token)
+
+    def live(self, hours, timeout_s, step_s=300):
+        """Return the VM-hours. Each node that is offered is woken, and no worker joins."""
+        abroad, seconds = self.abroad, 0
+        for _ in range(hours * 3600 // step_s):
+            for name, state in abroad.nodes.items():
+                if state == OFF:
+                    abroad.nodes[name], self.woken[name] = WANTED, abroad.now
+                elif state == WANTED and abroad.now >= self.woken[name] + timeout_s:
+                    abroad.nodes[name] = "DOWN POWERED_DOWN"
+            abroad.round()
+            seconds += len(self.running) * step_s
+            abroad.now += step_s
+        return seconds / 3600
+
+
+@pytest.mark.parametrize(("number", "timeout_s"), [(4, 600), (50, 600), (4, 3600), (4, 86400)])
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_workers_that_never_join_cost_at_most_six_hours_a_day(
+    abroad, monkeypatch, number, timeout_s
+):
+    meter = Meter(abroad, monkeypatch, number)
+    hours = []
+    for _ in range(50):
+        abroad.program = overflow.Overflow(abroad.settings)  # a restart forgets nothing
+        hours.append(meter.live(1, timeout_s))
+    first_round = 1 if timeout_s <= 600 else min(timeout_s // 3600, 2)
+    assert sum(hours[:first_round]) >= number / 6
+    days = [sum(hours[first : first + 24]) for first in range(first_round, len(hours) - 23)]
+    assert min(days) > 0 and max(days) <= 6
+
+
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_an_admin_ends_the_pause_and_one_worker_opens_the_cloud(abroad, monkeypatch):
+    meter = Meter(abroad, monkeypatch, 4)
+    abroad.restart()
+    meter.live(1, 600)
+    assert not meter.running and "has not joined" in abroad.report["paused"]
+    monkeypatch.setattr("sys.argv", ["b2ct-overflow", "retry"])
+    assert overflow.main() == 0
+    abroad.round(padova_1=WANTED, padova_2=WANTED)
+    assert len(meter.running) == 1
+    assert abroad.round(60, padova_1=BUSY, padova_2=WANTED, padova_3=WANTED) == []
+    assert len(meter.running) == 3
+
+
+@pytest.mark.parametrize("is_listed", [False, True])
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_workers_are_not_charged_for_the_time_that_the_controller_was_off(abroad, is_listed):
+    (number,) = abroad.working(1)
+    abroad.other("one.vm.action", "poweroff-hard", number)
+    until("it is off", lambda: abroad.machines[0]["state"] == 8)
+    if not is_listed:
+        abroad.other.oned.faults.append(Fault("one.vmpool.info", "refuse", times=99))
+    abroad.restart()
+    abroad.round(60 * 3600)
+    abroad.round(15)
+    assert abroad.report["hours"]["2027-01"] == pytest.approx(20 / 60)
+
+
+@pytest.mark.parametrize("abroad", ["ec2"], indirect=True)
+def test_throttled_calls_are_repeated_and_pause_nothing(abroad, monkeypatch):
+    calls, enter = itertools.count(), account.Account.__enter__
+
+    def throttle(self):
+        if next(calls) % 2 == 0:
+            raise Ec2Error("RequestLimitExceeded", "Request limit exceeded.", 503)
+        enter(self)
+
+    monkeypatch.setattr(account.Account, "__enter__", throttle)
+    assert len(abroad.working(1)) == 1 and abroad.updates == []
+
+
+@pytest.mark.parametrize("abroad", ["opennebula"], indirect=True)
+def test_a_listing_may_lack_a_new_machine_for_some_minutes(abroad, monkeypatch):
+    abroad.working(1)
+    monkeypatch.setattr(OpenNebula, "machines", lambda _: [])
+    assert abroad.round(290) == [] and abroad.updates == [] and len(abroad.peers) == 1
+
+
+def test_no_volume_outlives_its_worker():
+    kept = {"DeleteOnTermination": False}
+    in_image = [{"DeviceName": name, "Ebs": kept} for name in ("/dev/xvda", "/dev/sdb", "/dev/sdc")]
+    given = [
+        {"DeviceName": "/dev/sdb", "NoDevice": ""},
+        {"DeviceName": "/dev/sdc", "Ebs": kept | {"VolumeSize": 80}},
+    ]
+    cloud = keeper.Ec2({
+        "mark": MARK, "endpoint": "http://127.0.0.1:1", "region": "one", "authority": "",
+        "user": "dummy", "password": "dummy", "image": "ami-1", "type": "small",
+        "parameters": {"BlockDeviceMappings": given},
+    })  # fmt: skip
+    cloud._ec2 = cloud._client()
+    deleted, tags = {"DeleteOnTermination": True}, [{"Key": "b2ct-mark", "Value": MARK}]
+    expected = {
+        "BlockDeviceMappings": [
+            given[0],
+            {"DeviceName": "/dev/sdc", "Ebs": deleted | {"VolumeSize": 80}},
+            {"DeviceName": "/dev/xvda", "Ebs": deleted},
+        ],
+        "TagSpecifications": [{"ResourceType": it, "Tags": tags} for it in ("instance", "volume")],
+    }
+    others = (
+        "ImageId InstanceType MinCount MaxCount ClientToken UserData"
+        " InstanceInitiatedShutdownBehavior"
+    )
+    with Stubber(cloud._ec2) as stub:
+        image = {"State": "available", "BlockDeviceMappings": in_image}
+        stub.add_response("describe_images", {"Images": [image]})
+        stub.add_response("run_instances", {}, dict.fromkeys(others.split(), ANY) | expected)
+        cloud.start("1" * 32, b"")
+        stub.assert_no_pending_responses()
+
+
+def test_a_newer_ledger_or_report_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr(ledger, "FILE", str(file := tmp_path / "ledger.json"))
+    file.write_text('{"seconds": {}, "books": {}}')
+    with pytest.raises(SystemExit, match="newer b2ct"):
+        ledger.Ledger().take_over({"format": 2})
+    file.write_text('{"format": 2}')
+    with pytest.raises(SystemExit, match="newer b2ct"):
+        ledger.Ledger()
 
 
 @pytest.mark.parametrize("abroad", ["ec2"], indirect=True)

@@ -216,6 +216,18 @@ def test_a_queue_whose_nodes_are_down(program: Program) -> None:
         test_batch.test_partitions_take_jobs(HOST, {})
 
 
+def test_only_a_paused_cloud_is_excused(program: Program) -> None:
+    variables = {"batch_clouds": [{"name": "b", "overflow_of": "a"}]}
+    program("sinfo", "echo a up drained~; echo b up drained~; echo b up drained%")
+    test_batch.test_partitions_take_jobs(HOST, variables)
+    program("sinfo", "echo a up drained; echo b down idle~")
+    with pytest.raises(AssertionError, match="no job can start in a, b;"):
+        test_batch.test_partitions_take_jobs(HOST, variables)
+    program("sinfo", "echo a up idle~; echo b up idle~; echo b up inval")
+    with pytest.raises(AssertionError, match="Slurm refuses a worker in b;"):
+        test_batch.test_partitions_take_jobs(HOST, variables)
+
+
 def test_a_database_that_refuses_oned(
     program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

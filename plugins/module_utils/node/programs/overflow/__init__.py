@@ -1,6 +1,7 @@
 """Give machines in other clouds to the nodes of Slurm that the site's own cloud has no room for.
 
 serve: compare Slurm's nodes with the machines in each cloud, again and again.
+retry: end the pauses after failed workers; each such cloud then tries one VM.
 report: print machines and hours as JSON.
 clear: remove the machines that it has started. For this and the next, the service must be stopped.
 load: take over the hours of a report on the standard input.
@@ -12,6 +13,7 @@ import sys
 import syslog
 import time
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from ... import rounds
@@ -22,6 +24,8 @@ from .ledger import Ledger
 from .tunnel import SignOfLife, Tunnel
 
 NAME = "overflow"
+#: Asks the service to end its pauses; only the service writes the ledger while it runs.
+RETRY = "/run/b2ct-overflow/retry"
 _ROUND_S = 15
 _CLEARING_S = (1, 4, 10, 0)
 
@@ -49,6 +53,10 @@ class Overflow:
 
     def round(self) -> "Iterator[str]":
         """Adjust all clouds, and yield the problems."""
+        if Path(RETRY).exists():
+            Path(RETRY).unlink()
+            for keeper in self.keepers:
+                keeper.book.backoff = keeper.book.backoff._replace(until=0)
         yield from self._admit()
         for keeper in self.keepers:
             nodes = None  # asked anew, because the cloud before may have taken minutes
@@ -83,13 +91,18 @@ def clear() -> int:
 def main() -> int:
     """Run the program, and return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
-    parser.add_argument(
-        "command", nargs="?", default="serve", choices=["serve", "report", "clear", "load"]
-    )
+    commands = ["serve", "retry", "report", "clear", "load"]
+    parser.add_argument("command", nargs="?", default="serve", choices=commands)
     command = parser.parse_args().command
     syslog.openlog("b2ct-overflow", syslog.LOG_PID, syslog.LOG_DAEMON)
     if command == "report":
         print(json.dumps(Ledger().report()))
+        return 0
+    if command == "retry":
+        try:
+            Path(RETRY).touch()
+        except OSError as error:
+            sys.exit(f"{error}; run this as root, while the service b2ct-overflow runs")
         return 0
     if command == "load":
         Ledger().take_over(json.load(sys.stdin))

@@ -7,6 +7,8 @@ from ...client import OneError
 from .cloud import ANSWER_S, IS_OFF, RUNS, Cloud, Found, FullError, NotStartedError
 
 _TAG = "b2ct-mark"
+#: Of each call. The client token makes a second RunInstances harmless.
+_ATTEMPTS = 4
 _STATES = {"pending": RUNS, "running": RUNS, "stopping": IS_OFF, "stopped": IS_OFF}
 #: Amazon EC2 API Reference, "Error codes".
 _FULL = (
@@ -19,6 +21,8 @@ class Ec2(Cloud):
     """An access key of EC2."""
 
     _ec2: Any = None
+    #: The device names of the image's EBS volumes, once the image was looked up.
+    _volumes: "list[str] | None" = None
 
     def _client(self) -> Any:  # noqa: ANN401 - boto3 is untyped
         import boto3
@@ -35,9 +39,10 @@ class Ec2(Cloud):
             aws_access_key_id=given["user"],
             aws_secret_access_key=given["password"],
             verify=self._authority.name if given["authority"] else None,
-            # The next round is the next attempt.
             config=Config(
-                connect_timeout=ANSWER_S, read_timeout=ANSWER_S, retries={"max_attempts": 0}
+                connect_timeout=ANSWER_S,
+                read_timeout=ANSWER_S,
+                retries={"mode": "standard", "total_max_attempts": _ATTEMPTS},
             ),
         )
 
@@ -78,9 +83,29 @@ class Ec2(Cloud):
         found = self._call("describe_images", ImageIds=[self.settings["image"]]).get("Images", ())
         if not any(one.get("State") == "available" for one in found):
             raise NotStartedError(f"the image {self.settings['image']} is not available")
+        disks = found[0].get("BlockDeviceMappings", ())
+        self._volumes = [disk["DeviceName"] for disk in disks if "Ebs" in disk]
+
+    def _disks(self) -> "list[dict[str, Any]]":
+        """Return the block devices. No volume may outlive its worker: it has the queue's key."""
+        if self._volumes is None:
+            self.check()
+        given = self.settings["parameters"].get("BlockDeviceMappings", [])
+        named = {disk.get("DeviceName") for disk in given}
+        of_image = [{"DeviceName": name} for name in self._volumes or () if name not in named]
+        disks = []
+        for disk in [*given, *of_image]:
+            is_replaced = "NoDevice" in disk or "VirtualName" in disk
+            volume = {**disk.get("Ebs", {}), "DeleteOnTermination": True}
+            disks.append(disk if is_replaced else {**disk, "Ebs": volume})
+        return disks
 
     def start(self, token: str, user_data: bytes) -> None:
         """Run an instance."""
+        disks = self._disks()
+        # EC2 refuses tags for a kind of resource that the request does not create.
+        kinds = ["instance", "volume"] if any("Ebs" in disk for disk in disks) else ["instance"]
+        tags = [{"Key": _TAG, "Value": self.mark}]
         own = {
             "ImageId": self.settings["image"],
             "InstanceType": self.settings["type"],
@@ -89,10 +114,10 @@ class Ec2(Cloud):
             "ClientToken": token,
             "UserData": user_data,
             "InstanceInitiatedShutdownBehavior": "terminate",
-            "TagSpecifications": [
-                {"ResourceType": "instance", "Tags": [{"Key": _TAG, "Value": self.mark}]}
-            ],
+            "TagSpecifications": [{"ResourceType": kind, "Tags": tags} for kind in kinds],
         }
+        if disks:
+            own["BlockDeviceMappings"] = disks
         self._call("run_instances", **{**self.settings["parameters"], **own})
 
     def remove(self, ident: str) -> None:

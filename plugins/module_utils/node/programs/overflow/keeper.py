@@ -14,6 +14,7 @@ from ... import slurm
 from ...client import OneError
 from ...machines import MOST_PENDING
 from ...slurm import Nodes, log
+from .backoff import JOINING_S, Backoff
 from .cloud import IS_OFF, RUNS, WAITS, Found, FullError, NotStartedError
 from .ec2 import Ec2
 from .ledger import Book, Ledger, Start
@@ -23,13 +24,14 @@ from .tunnel import TRUSTED_S, Tunnel
 FOLDER = "/etc/b2ct/batch"
 KINDS = {"opennebula": OpenNebula, "ec2": Ec2}
 #: For so long, a listing may lack a machine that was asked for.
-SETTLE_S = 120
+SETTLE_S = 300
 #: A cloud without machines is listed so often; a round removes, and starts, for so long.
 _IDLE_S, _WORKING_S = 300, 60
 #: OpenNebula cannot remove a machine while it copies or boots it.
 _REMOVING_S = 900
 #: Unless a worker joins, a problem outlasts its pause so long: the alert waits for ten minutes.
 _REPORTED_S = 1800
+_PROBING = "a worker has failed, so one VM is tried first"
 
 
 class Keeper:
@@ -67,7 +69,7 @@ class Keeper:
         listed = self._list(
             now, is_needed=any("POWERING_UP" in it for it in (nodes or {}).values())
         )
-        self._count(listed, now)
+        self._count(listed, nodes, now)
         running = (
             self.book.starts[token] for token, it in (listed or {}).items() if it.state == RUNS
         )
@@ -88,11 +90,30 @@ class Keeper:
         if nodes:
             self._supply(nodes, listed or {}, now)
             self.ledger.save()
-        until, reason, is_problem = self.book.pause
-        if self.unlisted or self.lack or (is_problem and now < until + _REPORTED_S):
-            yield f"{self.name}: {self.unlisted or self.lack or reason}"
+        problem = self._problem(now)
+        if problem:
+            yield f"{self.name}: {problem}"
         if self._hours_left(now) < 1:
             yield f"{self.name}: the hours of this month are used up"
+
+    def _problem(self, now: float) -> str:
+        until, reason, is_problem = self.book.pause
+        paused = reason if is_problem and now < until + _REPORTED_S else ""
+        backoff = self.book.backoff
+        is_recent = now < max(backoff.since, backoff.until) + _REPORTED_S or self._is_probing()
+        failed = backoff.reason if is_recent else ""
+        return self.unlisted or self.lack or failed or paused
+
+    def _is_probing(self) -> bool:
+        """Return whether a round has failed, and a VM exists that has not joined."""
+        unproven = (start for start in self.book.starts.values() if not start.has_joined)
+        return bool(self.book.backoff.rounds) and any(unproven)
+
+    def _fail(self, begun: float, reason: str) -> None:
+        now = time.time()
+        self.book.backoff = self.book.backoff.after_failure(begun, now, reason)
+        minutes = (self.book.backoff.until - now) / 60
+        log(f"{self.name} is paused for {minutes:.0f} minutes, and then tries one VM: {reason}")
 
     def _pause(self, reason: str, *, is_problem: bool) -> None:
         if reason != self.book.pause[1] or self.book.pause[0] < time.time():
@@ -110,8 +131,12 @@ class Keeper:
         try:
             machines = self.cloud.machines()
         except OneError as error:
+            is_lasting = bool(self.unlisted)
             self.unlisted = f"its machines cannot be listed: {error.reason}"
-            self._pause(self.unlisted, is_problem=False)
+            if is_lasting:
+                self._pause(self.unlisted, is_problem=False)
+            else:
+                self.next_listing = now
             return None
         self.unlisted, listed = "", {}
         for one in machines:
@@ -138,13 +163,23 @@ class Keeper:
         else:
             if self.lack == self.book.pause[1]:
                 self.book.pause = (0, "", False)
+            if self.lack and self.lack == self.book.backoff.reason:
+                self.book.backoff = self.book.backoff._replace(until=0, reason="")
             self.lack = ""
 
-    def _count(self, listed: "dict[str, Found] | None", now: float) -> None:
-        """Count the hours, and forget machines that are gone. What is unknown counts as running."""
+    def _was_kept(self, start: Start, nodes: "Nodes | None", now: float) -> bool:
+        """Return whether a worker was told to stay, without a gap in which it has switched off."""
+        is_awake = not (nodes or {}).get(start.node, slurm.UNUSED) & {"DOWN", *slurm.UNUSED}
+        return is_awake and now <= start.alive + self.grace_s
+
+    def _count(self, listed: "dict[str, Found] | None", nodes: "Nodes | None", now: float) -> None:
+        """Count the hours, and forget machines that are gone."""
         for token, start in list(self.book.starts.items()):
-            if token in (listed or {}) or (listed is None and start.key):
+            state = listed[token].state if listed and token in listed else ""
+            if state in (RUNS, WAITS) or (listed is None and self._was_kept(start, nodes, now)):
                 start.alive = now
+            if state == WAITS:  # it costs nothing yet
+                start.counted = now
             self.ledger.count(self.name, start, min(now, start.alive + self.grace_s))
             if listed is None:
                 is_gone = self.is_former and now > start.begun + self.lifetime_s + self.grace_s
@@ -153,7 +188,7 @@ class Keeper:
                 is_gone = token not in listed and not is_awaited
             if is_gone:
                 if start.key and not start.has_joined:
-                    self._pause("a machine has ended before it joined the queue", is_problem=True)
+                    self._fail(start.begun, "a machine has ended before it joined the queue")
                 del self.book.starts[token]
 
     def _end(
@@ -169,17 +204,32 @@ class Keeper:
         if state == IS_OFF or now > start.begun + self.lifetime_s:
             reason = "it is off, or its lifetime is over"
         elif nodes is not None:
-            node = nodes.get(start.node, slurm.UNUSED)
+            node = nodes.get(start.node, {*slurm.UNUSED})
+            if self._is_refused(start, node):
+                reason = f"Slurm refuses a worker: {slurm.reason_of(start.node)}"
+                self._fail(start.begun, reason)
+                return reason
             if node & slurm.UNUSED or (start.has_joined and "POWERING_UP" in node):
                 reason = "Slurm does not need it"
-            elif "POWERING_UP" not in node and not start.has_joined:
+            elif slurm.is_usable(node) and not start.has_joined:
                 start.has_joined = True
                 self.book.pause = (*self.book.pause[:2], False)
+                self.book.backoff = Backoff()
+        if not reason and not start.has_joined and now >= start.begun + JOINING_S:
+            reason = "it has not joined in time"
         if reason and not start.has_joined and start.node in (nodes or {}):
             why = "has it failed to boot, or" if state == IS_OFF else "is it slow, or"
             words = f"a worker has not joined the queue; {why} is the controller out of its reach?"
-            self._pause(words, is_problem=True)
+            self._fail(start.begun, words)
         return reason
+
+    @staticmethod
+    def _is_refused(start: Start, node: "set[str]") -> bool:
+        """Return whether Slurm will not use a worker. One that has joined may be drained."""
+        if node & slurm.UNUSED or slurm.is_usable(node):
+            return False
+        is_new = not start.has_joined and not node & {"POWERING_UP", "POWER_DOWN"}
+        return slurm.INVALID in node or (is_new and bool(node & slurm.REFUSED))
 
     def _remove(self, listed: "dict[str, Found]", now: float) -> "Iterator[str]":
         going = (one.ident for token, one in listed.items() if not self.book.starts[token].key)
@@ -203,7 +253,7 @@ class Keeper:
         is_stuck = any(now > since + slurm.WAIT_S for since in self.doomed.values())
         if is_stuck and len(self.book.starts) >= self.book.cloud["number"]:
             return "machines that must go take up its room"
-        return self.book.pause[1] if now < self.book.pause[0] else ""
+        return self.book.paused(now) or (_PROBING if self._is_probing() else "")
 
     def _supply(self, nodes: Nodes, listed: "dict[str, Found]", now: float) -> None:
         """Start the machines that nodes wait for, or send their jobs elsewhere."""
@@ -216,7 +266,8 @@ class Keeper:
                 if is_old and not state & slurm.LEAVING:
                     slurm.update(name, "power_down_asap", "half of its lifetime is over")
             elif "POWERING_UP" in state:
-                if not self._obstacle(now) and room > 0 and time.time() < now + _WORKING_S:
+                may_start = not self.unlisted and not self._obstacle(now)
+                if may_start and room > 0 and time.time() < now + _WORKING_S:
                     room -= 1
                     if self._start(name):
                         continue
@@ -224,7 +275,16 @@ class Keeper:
                     slurm.update(name, "power_down_force", self._obstacle(now))
             elif not state & slurm.OFF:
                 slurm.update(name, "power_down_force", "its machine is gone")
-        slurm.offer(nodes, unless=self._obstacle(now))
+        self._offer(nodes, self._obstacle(now))
+
+    def _offer(self, nodes: Nodes, obstacle: str) -> None:
+        """After a failure, offer one node, so that no further jobs come only to be sent away."""
+        if obstacle or not self.book.backoff.rounds:
+            slurm.offer(nodes, unless=obstacle)
+            return
+        off = [name for name, state in nodes.items() if "POWERED_DOWN" in state]
+        slurm.offer({name: nodes[name] for name in off[:1]})
+        slurm.offer({name: nodes[name] for name in off[1:]}, unless=_PROBING)
 
     def _start(self, node: str) -> bool:
         """Ask for a machine, and return whether there may be one. Only it gets its private key."""
@@ -239,8 +299,11 @@ class Keeper:
             self.ledger.save()
             self.cloud.start(token, text.encode())
         except OneError as error:
-            is_full = isinstance(error, FullError)
-            self._pause(f"no machine starts: {error.reason}", is_problem=not is_full)
+            reason, is_full = f"no machine starts: {error.reason}", isinstance(error, FullError)
+            if isinstance(error, NotStartedError) and not is_full:
+                self._fail(time.time(), reason)
+            else:
+                self._pause(reason, is_problem=not is_full)
             if isinstance(error, NotStartedError):
                 self.book.starts.pop(token, None)
         else:

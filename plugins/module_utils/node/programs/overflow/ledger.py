@@ -6,10 +6,16 @@ from pathlib import Path
 from typing import Any
 
 from ...atomic import replace_file
+from .backoff import Backoff
 
 FILE = "/var/lib/b2ct-overflow/ledger.json"
 #: With another value of one of these, the machines are in another place.
 _PLACE = ("mark", "kind", "endpoint", "region")
+
+
+def _refuse_newer(stored: "dict[str, Any]", origin: str) -> None:
+    if stored.get("format", 1) != 1:
+        raise SystemExit(f"a newer b2ct has written {origin}; deploy with that one")
 
 
 def month_of(moment: float) -> str:
@@ -39,6 +45,13 @@ class Book:
         self.starts = {token: Start(**one) for token, one in stored.get("starts", {}).items()}
         #: Until when no machine is started there, why, and whether an admin must act.
         self.pause: tuple[float, str, bool] = stored.get("pause", (0, "", False))  # novermin
+        self.backoff = Backoff(*stored.get("backoff", ()))
+
+    def paused(self, now: float) -> str:
+        """Return why no machine is started there now, if so."""
+        if now < self.backoff.until:
+            return self.backoff.reason
+        return self.pause[1] if now < self.pause[0] else ""
 
 
 class Ledger:
@@ -47,8 +60,7 @@ class Ledger:
     def __init__(self) -> None:
         self._text = Path(FILE).read_text(encoding="utf-8") if Path(FILE).exists() else ""
         stored = json.loads(self._text or '{"format": 1, "seconds": {}, "books": {}}')
-        if stored["format"] != 1:
-            raise SystemExit(f"a newer b2ct has written {FILE}; deploy with that one")
+        _refuse_newer(stored, FILE)
         self.seconds: dict[str, dict[str, float]] = stored["seconds"]  # novermin
         self.started: dict[str, dict[str, int]] = stored.get("started", {})  # novermin
         self.books = {place: Book(one) for place, one in stored["books"].items()}
@@ -60,6 +72,7 @@ class Ledger:
         book = self.books.setdefault(" ".join(place), Book({"cloud": {}}))
         if book.cloud != cloud:
             book.cloud, book.pause = cloud, (0, "", False)
+            book.backoff = book.backoff._replace(until=0)
         return book
 
     def forget(self, book: Book) -> None:
@@ -110,12 +123,13 @@ class Ledger:
                 "addresses": [one.address for one in starts if one.key and one.has_joined],
                 "hours": {month: s / 3600 for month, s in self.seconds.get(name, {}).items()},
                 "started": self.started.get(name, {}),
-                "paused": next((one.pause[1] for one in books if one.pause[0] > now), ""),
+                "paused": next(filter(None, (book.paused(now) for book in books)), ""),
             }
         return {"format": 1, "month": month_of(now), "clouds": clouds}
 
     def take_over(self, report: "dict[str, Any]") -> None:
         """Take the hours and starts of an earlier report where they are more."""
+        _refuse_newer(report, "the hours in this backup")
         for name, one in report["clouds"].items():
             months, started = self.seconds.setdefault(name, {}), self.started.setdefault(name, {})
             for month, hours in one["hours"].items():

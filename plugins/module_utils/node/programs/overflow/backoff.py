@@ -1,0 +1,31 @@
+"""How long a cloud is paused after its workers have failed."""
+
+from typing import NamedTuple
+
+from ...slurm import PAUSE_S
+
+LONGEST_PAUSE_S = 7200
+#: A worker that has not joined after this time is removed, however long Slurm would wait.
+JOINING_S = 7200
+#: A failed probe is followed by a pause of this many times its lifetime. So probes run for at
+#: most a sixth of the time; with JOINING_S, for less than six hours in any day.
+_PAUSE_PER_LIFETIME = 5
+
+
+class Backoff(NamedTuple):
+    """The failed rounds since a worker last joined. After one, only a single VM is tried."""
+
+    rounds: int = 0
+    #: When the last round failed, and when the next one may begin.
+    since: float = 0
+    until: float = 0
+    reason: str = ""
+
+    def after_failure(self, begun: float, now: float, reason: str) -> "Backoff":
+        """Return the state after a VM has failed. Those that ran together are one round."""
+        if self.rounds and begun < self.since:
+            return self._replace(until=max(self.until, now + PAUSE_S))
+        pause_s: float = min(PAUSE_S * 2**self.rounds, LONGEST_PAUSE_S)  # novermin
+        if self.rounds:
+            pause_s = max(pause_s, min(now - begun, JOINING_S) * _PAUSE_PER_LIFETIME)
+        return Backoff(self.rounds + 1, now, now + pause_s, reason)
