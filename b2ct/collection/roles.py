@@ -40,6 +40,7 @@ class Store(Model):
     user: str = "root"
     load: str = ""
     room: str = ""
+    follows: str = ""
 
 
 class Declaration(Model):

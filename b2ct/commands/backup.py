@@ -48,7 +48,7 @@ class _WithList(click.Group):
 )
 @planned
 @click.option("--init", is_flag=True, help="Create the repository before the first backup.")
-@consent_option("Back up even if the cloud differs from the one in the last backup.")
+@consent_option("Accept a cloud that differs from the last backup's, or a part that is now empty.")
 @click.option("--prune", is_flag=True, help="Remove old backups even if backup.prune is false.")
 def command(running: RunningSite, *, init: bool, consent: bool, prune: bool) -> Work:
     """Back up the database, keys and images to a restic repository.
@@ -56,8 +56,9 @@ def command(running: RunningSite, *, init: bool, consent: bool, prune: bool) -> 
     The backup contains the site's CA; OpenNebula's database, keys, configuration and images; and
     the batch queue's home directories. It does not contain the disks of running VMs.
 
-    Each part is read back after it is written. A part that cannot be saved is reported, and taken
-    from the previous backup. Old backups are then removed, according to backup.keep in site.yml.
+    Each part is read back, file by file. A part that cannot be saved is reported, and taken from
+    the previous backup. A part that has become empty is reported, too. Old backups are then
+    removed, according to backup.keep in site.yml.
 
     \b
     Example:

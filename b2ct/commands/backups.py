@@ -26,18 +26,20 @@ def command(site: Path, *, as_json: bool, vault: VaultOptions) -> None:
       b2ct backup list torino
     """
     from b2ct.maintain.backups.restic import open_restic
-    from b2ct.maintain.backups.saved import whole_backups
+    from b2ct.maintain.backups.saved import date_of, whole_backups
 
     loaded = read_site(site)
     backups = whole_backups(open_restic(loaded, vault), loaded.site.site.name)
     if as_json:
-        keys = ("name", "time", "snapshots", "about")
+        keys = ("name", "time", "snapshots", "about", "contents", "older", "emptied")
         listed = [{key: asdict(one)[key] for key in keys} for one in backups]
         click.echo(json.dumps({"backups": listed}, indent=2))
         return
     for one in backups:
         click.echo(one)
-        for line in filter(None, (str(one.about), *one.about.missing)):
+        sizes = "; ".join(f"{part}: {contents}" for part, contents in sorted(one.contents.items()))
+        ages = [f"{part}: last read on {date_of(time)}" for part, time in one.older.items() if time]
+        for line in filter(None, (str(one.about), sizes, *ages, *one.about.missing)):
             click.echo(f"    {line}")
     if not backups:
         click.echo("There is no whole backup.")

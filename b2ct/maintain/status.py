@@ -49,6 +49,7 @@ _QUESTIONS: Final = {
     "certificates": f"cd {TLS_FOLDER} && for file in ca.pem */cert.pem; do test -e $file &&"
     " echo ${file%/*} $(openssl x509 -noout -enddate -in $file); done",
     "backup": f"stat --format=%Y {BACKUP_NOTE}",
+    "backup note": f"cat {BACKUP_NOTE} 2>/dev/null",
     "held": HELD,
 }
 
@@ -177,7 +178,7 @@ def status(running: RunningSite) -> Status:
     report.problems += [line for part in parts for line in part.result()]
     if held := [name for name, one in answers.items() if sections(one.text).get("held")]:
         report.problems += _stopped(running, f"services are held on {short_list(held)}")
-    _add_dates(site, report)
+    _add_dates(site, report, answers)
     if silent := next((name for name, answer in answers.items() if answer.error), ""):
         report.notes.append(f"for {silent}, {no_answer(running.hosts, silent, '').hint}")
     if behind := [name for name, one in report.nodes.items() if one.updates or one.restart]:
@@ -235,16 +236,18 @@ def _judge(running: RunningSite, name: str, report: Status) -> Iterator[str]:
             yield f"{name}: the certificate {certificate} {when}"
 
 
-def _add_dates(site: Site, report: Status) -> None:
+def _add_dates(site: Site, report: Status, answers: dict[str, CommandResult]) -> None:
     nodes, now = report.nodes.values(), time.time()
     if ends := [end for node in nodes for end in node.certificates.values()]:
         report.certificate_days = max(int(min(ends) - now) // _DAY_S, 0)
     last = max((node.backup for node in nodes if node.backup), default=None)
     report.backup_hours = None if last is None else max(int(now - last) // 3600, 0)
+    newest = max(report.nodes, key=lambda name: report.nodes[name].backup or 0)
+    note = sections(answers[newest].text).get("backup note", "")
     control = [report.nodes[name] for name in site.with_role(Role.CONTROL)]
     if site.backup and last is None and any(node.error for node in control):
         report.unknown.append("last backup")
-    elif control and (why := overdue(site.backup, report.backup_hours)):
+    elif control and (why := overdue(site.backup, report.backup_hours, note)):
         (report.problems if site.backup else report.notes).append(why)
 
 

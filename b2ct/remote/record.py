@@ -158,9 +158,9 @@ def _parse(node: str, text: str) -> tuple[int, list[Entry]] | None:
     """Return serial and entries; None for a damaged copy, which the next writing replaces."""
     try:
         data: dict[str, Any] = json.loads(text)
-        if data["format"] == _FORMAT:
+        if data.get("format", 1) == _FORMAT:
             return int(data["serial"]), [Entry(**one) for one in data["work"]]
-    except (ValueError, KeyError, TypeError):
+    except (ValueError, KeyError, TypeError, AttributeError):
         return None
     raise B2ctError(f"{node}: a newer b2ct has written {FILE}", "use that release of b2ct")
 

@@ -215,8 +215,8 @@ class Shell:
     def has_database(self):
         return "yes" * (self.node is self.world.front and self.world.cloud.exists)
 
-    def note_backup(self, file):
-        self.files[file] = str(int(self.world.now))
+    def note_backup(self, age_s, file):
+        self.files[file] = str(int(self.world.now) - int(age_s))
 
 
 _SCRIPTS = {
@@ -239,7 +239,7 @@ _SCRIPTS = {
     r"^python3 -Ic unpack \S+ \S+ \S+ \S+(.*)": Shell.unpack,
     r"^sh -c 'test -s /var/lib/one/one.db'": Shell.has_database,
     r"^sh -c 'test -e (\S+)' \w+ >": lambda it, file: "yes" * (file in it.files),
-    r"date >(\S+)$": Shell.note_backup,
+    r"touch -d '(\d+) seconds ago' (\S+)\.part": Shell.note_backup,
     r"^stat --format=%Y (\S+)": lambda it, file: it.files.get(file),
     r"^\. /etc/os-release": lambda _: "debian 12",
     r"^if .* dpkg-query --show": lambda it: it.node.line and f"{it.node.line}.0-1",

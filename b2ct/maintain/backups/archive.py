@@ -11,20 +11,25 @@ import subprocess
 import tempfile
 import threading
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from itertools import chain
-from typing import IO, Final
+from typing import IO, Final, NamedTuple, NoReturn
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.restic import CHUNK
+from b2ct.node.user_text import printable
 from b2ct.remote.connection import NodeBackend
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.system.process import tied
 from b2ct.text import debug
+from b2ct.text.console import human_count, human_size
 
 _BLOCK: Final = 512
 END: Final = bytes(2 * _BLOCK)
 #: Writes the files whose names come on standard input. A file that changes meanwhile gives code 1.
-_TAR: Final = "LC_ALL=C tar --create --format=gnu --sparse --directory=/ --null --files-from=-"
+_TAR: Final = (
+    "LC_ALL=C tar --create --format=gnu --quoting-style=literal --directory=/ --null --files-from=-"
+)
 #: sudo leaves a password on standard input if it needs none; the names follow this line.
 _NAMES: Final = "b2ct: names"
 #: A dead file server lets tar wait for ever, and with it the parts that are saved already.
@@ -35,10 +40,45 @@ class TarError(B2ctError):
     """tar, or what ran before it, has failed with an exit code and some lines."""
 
     def __init__(self, node: str, what: str, code: int, said: str) -> None:
-        super().__init__(f"{node}: cannot read {what}: {' '.join(said[:2000].split())}")
-        self.code = code
+        super().__init__(f"{node}: cannot read {what}: {printable(' '.join(said[:2000].split()))}")
+        self.code, self.said = code, said
         #: The lines that are tar's own, without its name.
         self.lines: list[str] = re.findall(r"^\S*tar: (.*)", said, re.MULTILINE)
+
+
+class DamagedError(B2ctError):
+    """An archive has data that belong to no member, or it ends too early."""
+
+
+class Member(NamedTuple):
+    """A member of an archive. ``data`` begins with its headers; ``kind`` is tar's type flag."""
+
+    name: str
+    kind: bytes
+    data: Iterator[bytes]
+
+    @property
+    def is_directory(self) -> bool:
+        """Whether it is a directory."""
+        return self.kind == b"5"
+
+    @property
+    def is_sparse(self) -> bool:
+        """Whether it is a file that is stored without its holes."""
+        return self.kind == b"S"
+
+
+@dataclass(frozen=True)
+class Contents:
+    """The number of an archive's files and links, and its bytes without long runs of zeros."""
+
+    files: int
+    size: int
+
+    def __str__(self) -> str:
+        if not self.files:
+            return "empty"
+        return f"{human_count(self.files, 'file')}, {human_size(self.size)}"
 
 
 def from_node(
@@ -49,17 +89,20 @@ def from_node(
     names: Sequence[str] | None = None,
     *,
     user: str = "root",
+    sparse: bool = True,
 ) -> Iterator[bytes]:
     """Iterate over the bytes of an archive of the paths that a script prints, one on each line.
 
     :param names: the script gets these as arguments, in portions, and ends each path with a zero.
     :param user: who reads them; a file server may refuse root.
+    :param sparse: leave out the holes of files. If such a file shrinks while it is read, GNU tar
+        writes more blocks than its header announces (sparse_dump_region in src/sparse.c).
     """
     paths = f"files=$({script}) || exit 2; printf '%s\\n' \"$files\" | tr '\\n' '\\0'"
     if names is not None:
         paths = f"xargs --null --no-run-if-empty {script}"
     # A restore compares the names.
-    script = f"{paths} | tr -s / | sed -z s,^/,, | {_TAR}"
+    script = f"{paths} | tr -s / | sed -z s,^/,, | {_TAR}{' --sparse' * sparse}"
     if user != "root":
         script = f"cd / && runuser -u {user} -- sh -c {shlex.quote(script)}"
     return from_script(hosts, node, what, script, names)
@@ -102,13 +145,17 @@ def _feed(pipe: IO[bytes], data: bytes) -> None:
         pipe.write(data)
 
 
-def members(chunks: Iterable[bytes]) -> Iterator[tuple[str, Iterator[bytes]]]:
-    """Iterate over the name and the bytes, with headers, of each member of an archive.
+def members(chunks: Iterable[bytes]) -> Iterator[Member]:
+    """Iterate over the members of an archive.
 
     Python's tarfile would fill the holes of sparse files, which most images are.
+
+    :raises DamagedError: a header is wrong, or data follow the end mark.
     """
-    stream, before, name = _Stream(chunks), b"", b""
+    stream, before, name, path = _Stream(chunks), b"", b"", ""
     while any(header := stream.read(_BLOCK)):
+        if not _is_header(header):
+            stream.fail(path)
         field, kind = header[124:136], header[156:157]
         # From 8 GiB on, the size is binary.
         size = int.from_bytes(field[1:]) if field[0] & 128 else int(field.strip(b"\0 ") or b"0", 8)
@@ -124,12 +171,33 @@ def members(chunks: Iterable[bytes]) -> Iterator[tuple[str, Iterator[bytes]]]:
             more_holes = before[-_BLOCK + 504]
         data = stream.take(size)
         path = (name or header[:100]).partition(b"\0")[0].decode(errors="replace")
-        yield path.rstrip("/"), chain([before], data)
+        yield Member(path.rstrip("/"), kind, chain([before], data))
         for _ in data:
             pass
         before, name = b"", b""
-    for _ in stream.chunks:  # their source tells its errors at the end
-        pass
+    if not all(map(_is_zeros, stream.rest())):
+        stream.fail(path)
+
+
+def walk(chunks: Iterable[bytes]) -> tuple[Contents, list[str]]:
+    """Read each member of an archive; return its contents, and the names of its sparse files."""
+    files, size, sparse_files = 0, 0, []
+    for member in members(chunks):
+        files += not member.is_directory
+        size += sum(len(piece) for piece in member.data if not _is_zeros(piece))
+        if member.is_sparse:
+            sparse_files.append(member.name)
+    return Contents(files, size), sparse_files
+
+
+def _is_zeros(data: bytes) -> bool:
+    return data == bytes(len(data))
+
+
+def _is_header(block: bytes) -> bool:
+    """Whether its checksum is right; that field itself counts as blanks."""
+    checksum = sum(block[:148]) + 8 * ord(" ") + sum(block[156:])
+    return block[148:156].strip(b"\0 ").lstrip(b"0") == b"%o" % checksum
 
 
 class _Stream:
@@ -141,10 +209,18 @@ class _Stream:
             if not self._rest:
                 self._rest = memoryview(next(self.chunks, b""))
             if not self._rest:
-                raise B2ctError("the archive is cut off")
+                raise DamagedError("the archive is cut off")
             piece, self._rest = self._rest[:size], self._rest[size:]
             size -= len(piece)
             yield bytes(piece)
 
     def read(self, size: int) -> bytes:
         return b"".join(self.take(size))
+
+    def rest(self) -> Iterator[bytes]:
+        return chain([bytes(self._rest)], self.chunks)
+
+    def fail(self, last_member: str) -> NoReturn:
+        for _ in self.chunks:  # their source reports its errors at the end, and knows the cause
+            pass
+        raise DamagedError(f"the archive is damaged after /{printable(last_member)}")

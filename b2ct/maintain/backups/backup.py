@@ -11,17 +11,25 @@ import secrets
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from datetime import datetime
 from functools import partial
-from pathlib import Path
 from typing import Final
 
 from b2ct.deploy.unfinished import in_the_way
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import saved
-from b2ct.maintain.backups.archive import TarError, from_node, from_script
+from b2ct.maintain.backups.archive import (
+    Contents,
+    DamagedError,
+    TarError,
+    from_node,
+    from_script,
+    walk,
+)
 from b2ct.maintain.backups.backup_cloud import cloud_now, described, strangeness
 from b2ct.maintain.backups.backup_images import ChangedError, Images, held_key
 from b2ct.maintain.backups.backup_listing import listing
+from b2ct.maintain.backups.emptied import last_full
 from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.retention import tidy
 from b2ct.maintain.backups.saved import DATABASE, About, Saved, whole_backups
@@ -30,7 +38,7 @@ from b2ct.maintain.backups.volumes import volumes_command
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
-from b2ct.model.services.backup import BACKUP_NOTE
+from b2ct.model.services.backup import note_command
 from iso_builder.progress import Progress
 
 __all__ = ["About", "Part", "Saved", "Saving", "backup", "parts", "whole_backups"]
@@ -93,7 +101,8 @@ def backup(
     """Plan a backup.
 
     :param create: make the repository if there is none. A disk that is not mounted looks the same.
-    :param consent: save the cloud even if it is not that of the last backup.
+    :param consent: save the cloud even if it is not that of the last backup, and accept that parts
+        have become empty.
     :param prune: remove old backups even if site.yml says not to.
     """
     assert running.site.backup is not None
@@ -108,6 +117,8 @@ def backup(
     saving = Saving(running, restic, progress, work.notes, cloud_now(running))
     try:
         backups = whole_backups(restic, running.site.site.name)
+    except saved.NewerBackupError:
+        raise
     except B2ctError as error:
         backups = []
         if create:
@@ -123,7 +134,8 @@ def backup(
             " to save it nevertheless, add --consent"
         )
     elif backups:
-        saving.before = backups[-1]
+        saving.earlier = backups
+    saving.may_be_empty = consent
     for part in parts(running, saving.missing):
         title = f"Save {part.name} from {part.node or 'the active node'}, and read it back"
         work.steps.append(Step(title, partial(saving.save, part), [part.what]))
@@ -135,16 +147,34 @@ def backup(
 
 
 @dataclass
+class _Counted:
+    """Chunks whose bytes are counted, and shown as progress."""
+
+    chunks: Iterable[bytes]
+    progress: Progress
+    title: str
+    total: int = 0
+    size: int = 0
+
+    def __iter__(self) -> Iterator[bytes]:
+        for chunk in self.chunks:
+            self.size += len(chunk)
+            self.progress(self.title, self.size, self.total)
+            yield chunk
+
+
+@dataclass
 class Saving:
-    """The steps of one backup. ``before`` is the last backup, if it is of the same cloud."""
+    """The steps of one backup. ``earlier`` has the backups so far, unless the cloud is another."""
 
     running: RunningSite
     restic: Restic
     progress: Progress
     notes: list[str] = field(default_factory=list)
     about: About = field(default_factory=About)
-    before: Saved | None = None
+    earlier: Sequence[Saved] = ()
     anew: bool = False
+    may_be_empty: bool = False
     missing: list[str] = field(default_factory=list)
     _time: str = field(default_factory=lambda: time.strftime("%Y-%m-%d %H:%M:%S"))
     _name: str = field(default_factory=lambda: secrets.token_hex(4))
@@ -152,7 +182,18 @@ class Saving:
     #: Why some parts are not saved.
     _failed: dict[str, str] = field(default_factory=dict)
     _held: dict[str, dict[str, str]] = field(default_factory=dict)
+    _contents: dict[str, Contents] = field(default_factory=dict)
+    _emptied: dict[str, str] = field(default_factory=dict)
+    #: For each part that is not up to date, the time of its last good copy; empty without one.
+    _older: dict[str, str] = field(default_factory=dict)
+    #: tar's messages about the files that have changed while it read the last part.
+    _changed: str = ""
     _is_marked: bool = False
+
+    @property
+    def before(self) -> Saved | None:
+        """The last backup."""
+        return self.earlier[-1] if self.earlier else None
 
     def create(self) -> None:
         """Create the repository."""
@@ -170,14 +211,46 @@ class Saving:
                 if part.name in LISTED:
                     self._save_images(replace(part, node=node))
                 else:
-                    self._save(part.name, self._archive(replace(part, node=node)))
+                    self._save_files(replace(part, node=node))
             except B2ctError as error:
                 problems.append(error.message)
             else:
                 self.notes += [f"{one}; it is saved from {node}" for one in problems]
-                return []
+                return [] if part.name in LISTED else self._judge_contents(part.name)
         self._failed[part.name] = problems[0]
+        self._keep_age(part.name, self.before)
         return problems
+
+    def _keep_age(self, part: str, source: Saved | None) -> None:
+        """Note that a part is no newer than in another backup."""
+        self._older[part] = source.time_of(part) if source and part in source.snapshots else ""
+
+    def _judge_contents(self, part: str) -> list[str]:
+        contents = self._contents[part]
+        full = None if self.may_be_empty else last_full(self.restic, self.earlier, part, contents)
+        if not full:
+            return []
+        self._emptied[part] = full.name
+        self._keep_age(part, full)
+        state = f"nearly empty ({contents})" if contents.files else "empty"
+        fact = f"the part {part} has become {state}; the backup {full.name} has its data"
+        self.missing.append(fact)
+        restore = f"{self.running.command('restore')} --only {part} --backup {full.name}"
+        return [f"{fact}. Mount its disk, or run: {restore}; if this is intended, add --consent"]
+
+    def _save_files(self, part: Part) -> None:
+        """Save files without their holes; but with them, if a sparse file is being written to."""
+        try:
+            sparse_files = self._save(part.name, self._archive(part))
+            # Even if the archive looks sound: a surplus block of such a file can pass for a header.
+            if not any(f"tar: {name}: " in self._changed for name in sparse_files):
+                return
+        except DamagedError:
+            if not self._changed:
+                raise
+        self._snapshots.pop(part.name, None)
+        self._contents.pop(part.name, None)
+        self._save(part.name, self._archive(part, sparse=False))
 
     def _images(self, part: Part) -> Images:
         return Images(self.running, self.restic, self.before, part.name, partial(self._read, part))
@@ -211,31 +284,33 @@ class Saving:
         self.notes += [*images.notes, *images.missing]
         self.missing = [line for line in self.missing if line not in part.left_out] + images.missing
         self._held[held_key(part.name)] = images.held
+        if images.is_missing:
+            self._keep_age(part.name, self.before)
 
-    def _archive(self, part: Part) -> Iterator[bytes]:
+    def _archive(self, part: Part, *, sparse: bool = True) -> Iterator[bytes]:
         if part.name in LISTED:
             yield from self._images(part).archive(listing(self.running, part.name))
             return
+        self._changed = ""
+        read = from_node if sparse else partial(from_node, sparse=False)
         try:
-            yield from from_node(self.running.hosts, part.node, part.what, part.script)
+            yield from read(self.running.hosts, part.node, part.what, part.script)
         except TarError as error:
             if not (part.busy and error.code == 1 and error.lines):
                 raise
+            self._changed = error.said
 
-    def _save(self, part: str, archive: Iterable[bytes]) -> None:
-        file, size = f"/{part}.tar", 0
-
-        def counted() -> Iterator[bytes]:
-            nonlocal size
-            for chunk in archive:
-                size += len(chunk)
-                self.progress(f"saving {part}", size, 0)
-                yield chunk
-
-        snapshot = self._store(file, counted(), [saved.PART])
-        if (found := self._read_back(snapshot, part, size)) != size:
-            raise B2ctError(f"{file} has {found} bytes in restic, and had {size}")
-        self._snapshots[part] = snapshot
+    def _save(self, part: str, archive: Iterable[bytes]) -> list[str]:
+        """Store an archive, read each member back, and return the names of its sparse files."""
+        file = f"/{part}.tar"
+        written = _Counted(archive, self.progress, f"saving {part}")
+        snapshot = self._store(file, written, [saved.PART])
+        read = self._read_back(snapshot, part, written.size)
+        contents, sparse_files = walk(read)
+        if read.size != written.size:
+            raise B2ctError(f"{file} has {read.size} bytes in restic, and had {written.size}")
+        self._snapshots[part], self._contents[part] = snapshot, contents
+        return sparse_files
 
     def _store(self, file: str, data: Iterable[bytes], tags: Iterable[str]) -> str:
         every = (saved.OURS, f"{saved.RUN}{self._name}", *tags)
@@ -244,12 +319,9 @@ class Saving:
         said = self.restic.run("backup", *options, given=data)
         return str(json.loads(said.splitlines()[-1])["snapshot_id"])
 
-    def _read_back(self, snapshot: str, part: str, total: int = 0) -> int:
-        size = 0
-        for chunk in self.restic.read(snapshot, f"/{part}.tar"):
-            size += len(chunk)
-            self.progress(f"reading {part}", size, total)
-        return size
+    def _read_back(self, snapshot: str, part: str, total: int = 0) -> _Counted:
+        chunks = self.restic.read(snapshot, f"/{part}.tar")
+        return _Counted(chunks, self.progress, f"reading {part}", total)
 
     def _borrow(self, part: str) -> str:
         """Take a part from the backup before, and say whether that was possible."""
@@ -260,10 +332,16 @@ class Saving:
             about = described(self.restic, before)
             if part in _OF_A_RELEASE and self.about.release not in (None, about.release):
                 return "the backup lacks it: the one before is of another release"
-            self._read_back(before.snapshots[part], part)
+            # Not member by member: a restore also reads an earlier release's damaged archive.
+            for _ in self._read_back(before.snapshots[part], part):
+                pass
         except B2ctError as error:
             return f"the backup lacks it: in the one before, {error.message}"
         self._snapshots[part] = before.snapshots[part]
+        if part in before.contents:
+            self._contents[part] = before.contents[part]
+        if part in before.emptied:
+            self._emptied[part] = before.emptied[part]
         if part == DATABASE:
             self.about = replace(about, cloud=self.about.cloud or about.cloud)
         return f"it is taken from the backup {dict(before.lenders).get(part, before.name)}"
@@ -288,19 +366,30 @@ class Saving:
         if DATABASE in self._failed and DATABASE not in self._snapshots:
             return ["no backup was made: it would have no database"]
         about = replace(self.about, missing=(*gaps, *self.missing))
-        text = json.dumps(asdict(about) | {"held": None} | self._held, indent=1)
+        description = {"format": saved.FORMAT, **asdict(about), "held": None, **self._held}
+        backup = Saved(
+            self._name, self._time, self._snapshots, about, anew=self.anew,
+            contents=self._contents, emptied=self._emptied, older=self._older,
+        )  # fmt: skip
         every = saved.site_snapshots(self.restic, self.running.site.site.name)
-        tags = saved.mark_tags(about, self._snapshots, every, anew=self.anew)
-        self._store(saved.MARK, [text.encode()], tags)
+        text = json.dumps(description, indent=1)
+        self._store(saved.MARK, [text.encode()], saved.mark_tags(backup, every))
         self._is_marked = True
         if gaps:
             self.notes += [*gaps, f"the backup {self._name} was made nevertheless"]
-        if DATABASE not in self._failed:
-            note = f"mkdir -p {Path(BACKUP_NOTE).parent} && date >{BACKUP_NOTE}"
-            # A node that is down gets it the next time.
-            control = self.running.site.with_role(Role.CONTROL)
-            self.running.hosts.run_each(dict.fromkeys(control, note))
+        self._note_ages()
         return []
+
+    def _note_ages(self) -> None:
+        site = self.running.site
+        assert site.backup is not None
+        ages_s = {
+            part: time.time() - datetime.fromisoformat(last).timestamp() if last else None
+            for part, last in self._older.items()
+        }
+        # A node that is down gets it the next time.
+        control = site.with_role(Role.CONTROL)
+        self.running.hosts.run_each(dict.fromkeys(control, note_command(site.backup, ages_s)))
 
     def forget(self) -> list[str]:
         """Remove the backups that were cut off, and those that are not kept."""

@@ -64,6 +64,8 @@ class Images:
     held: dict[str, str] = field(default_factory=dict)
     missing: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    #: None of the files was there, as when the datastores are not mounted.
+    is_missing: bool = False
     _spoiled: dict[str, str] = field(default_factory=dict)
 
     def archive(self, listed: Listing) -> Iterator[bytes]:
@@ -82,6 +84,7 @@ class Images:
             still = lost
         gone = [lost.pop(path) for path in list(lost) if path not in still]
         self.notes = [f"{who} is not saved: it was deleted or started meanwhile" for who in gone]
+        self.is_missing = not self.held and any(path not in unfit for path in lost)
         yield from self._earlier(lost)
         yield END
         self.missing = [
@@ -106,7 +109,7 @@ class Images:
     def _fresh(self, paths: list[str], unfit: dict[str, str]) -> Iterator[bytes]:
         wanted = set(paths)
         try:
-            for name, data in members(self.read([f"/{path}" for path in paths])):
+            for name, _, data in members(self.read([f"/{path}" for path in paths])):
                 self.held[_among(name, wanted)] = ""
                 yield from data
         except TarError as error:
@@ -133,7 +136,7 @@ class Images:
             if dates is not None and dates.keys().isdisjoint(lost):
                 return
             archive = self.restic.read(before.snapshots[self.part], f"/{self.part}.tar")
-            for name, data in members(archive):
+            for name, _, data in members(archive):
                 if path := _among(name, lost):
                     self.held[path] = (dates or {}).get(path) or before.date
                     yield from data

@@ -9,7 +9,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import IO, Any, Final
 
@@ -86,7 +86,7 @@ class Restic:
         with contextlib.suppress(B2ctError):  # a lock that is in the way fails the next command
             self.run("unlock")
 
-    def read(self, snapshot: str, file: str) -> Iterator[bytes]:
+    def read(self, snapshot: str, file: str) -> Generator[bytes, None, None]:
         """Iterate over the bytes of a file; restic checks each block against its hash."""
         # Without a lock of its own, it needs no right to write, and no stale lock stops it.
         words = ("dump", "--no-cache", "--no-lock", snapshot, file)

@@ -59,15 +59,21 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     control = [said.get(name) for name in site.with_role(Role.CONTROL)]
     if "loaded" in facts and all(one and not one["release"] for one in control):
         noted = ""  # they were installed again since, so what it has loaded is gone
-    asked = {*choice.only} & saved.snapshots.keys() if choice.only else {*begun}
-    goes_on = saved.name == noted and asked == {*begun}
+    only = restore_choice.with_followers(every, choice.only, saved)
+    so_far = restore_choice.with_followers(every, begun, saved)
+    asked = only & saved.snapshots.keys() if only else so_far
+    goes_on = saved.name == noted and asked == so_far
     if noted and not goes_on and not choice.replace:
         work.obstacles.append(f"a restore of {', '.join(begun)} from {noted} is not finished")
         work.remedy = "leave out --backup and --only to finish it, or add --consent"
         return work
-    wanted = begun if goes_on else choice.only
+    wanted = begun if goes_on else only
     stores = [one.without(choice.lost) for one in every if not wanted or one.name in wanted]
     stores = restore_choice.held(saved, stores, choice, work)
+    if not goes_on:
+        is_chosen = bool(choice.backup)
+        restore_choice.judge_emptied(restic, backups, saved, stores, work, is_chosen=is_chosen)
+    work.notes += restore_choice.also_lost(running, every, stores, saved, said)
     archives = Archives(running, restic, progress, saved, work.notes)
     it = _Restoring(running, job, work, choice, archives, stores, nodes, said, goes_on)
     it.judge()

@@ -11,9 +11,11 @@ from b2ct.errors import B2ctError
 from b2ct.maintain.backups import restore_keys
 from b2ct.maintain.backups.backup import Saved
 from b2ct.maintain.backups.dumps import may_be_lost
+from b2ct.maintain.backups.emptied import contents_of, last_full
+from b2ct.maintain.backups.restic import Restic
 from b2ct.maintain.backups.restore_database import silent
 from b2ct.maintain.backups.restore_files import ASK_S
-from b2ct.maintain.backups.stores import SiteStore
+from b2ct.maintain.backups.stores import LISTED, SiteStore
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Work
 from b2ct.model import Role
@@ -100,6 +102,62 @@ def held(saved: Saved, stores: list[SiteStore], choice: Choice, work: Work) -> l
             lacks = f"the backup {saved.name} has no part {one.name}: {one.store.what}"
             (work.obstacles if is_needed else work.notes).append(lacks)
     return [one for one in stores if one.name in saved.snapshots]
+
+
+def with_followers(stores: Iterable[SiteStore], parts: Collection[str], saved: Saved) -> set[str]:
+    """Return some parts, and those of a backup that always come back with them."""
+    followers = {store.name for store in stores if store.store.follows in parts}
+    return {*parts} | followers & saved.snapshots.keys()
+
+
+def judge_emptied(
+    restic: Restic,
+    backups: list[Saved],
+    saved: Saved,
+    stores: Iterable[SiteStore],
+    work: Work,
+    *,
+    is_chosen: bool,
+) -> None:
+    """Name the parts that are empty. If one had data before, the admin must choose the backup."""
+    for store in stores:
+        part = store.name
+        if part in LISTED or store.store.load:
+            continue
+        contents, full = contents_of(restic, saved, part), saved.emptied.get(part)
+        if not contents.files:
+            work.notes.append(f"the part {part} of the backup {saved.name} has no files")
+        if is_chosen:
+            continue
+        if not contents.files and part not in saved.contents:
+            earlier = last_full(restic, backups[: backups.index(saved)], part, contents)
+            full = earlier.name if earlier else None
+        if full:
+            work.obstacles.append(
+                f"the part {part} has become empty in the last backup, {saved.name};"
+                f" the backup {full} has {store.store.what}"
+            )
+            work.remedy = f"choose one with --backup, such as: --only {part} --backup {full}"
+
+
+def also_lost(
+    running: RunningSite,
+    every: Iterable[SiteStore],
+    restored: Collection[SiteStore],
+    saved: Saved,
+    said: Answers,
+) -> list[str]:
+    """Name the parts of a backup that no node has any more, and that this restore leaves out."""
+    skipped = saved.snapshots.keys() - {store.name for store in restored}
+    notes = []
+    for store in every:
+        contents = saved.contents.get(store.name)
+        if store.name not in skipped or not store.store.found or (contents and not contents.files):
+            continue
+        if all(node in said and not said[node].get(store.name) for node in store.nodes):
+            command = f"{running.command('restore')} --only {store.name}"
+            notes.append(f"no node has {store.store.what}, and this leaves it out; see: {command}")
+    return notes
 
 
 def in_update(running: RunningSite, work: Work) -> list[str]:

@@ -112,6 +112,9 @@ class Archives:
             return
         listed = self.restic.run("ls", "--json", "--no-lock", self.saved.snapshots[one.name])
         size = sum(json.loads(line).get("size", 0) for line in listed.splitlines())
+        # Such a part may be stored with its holes, which are not written.
+        if one.store.busy and one.name in self.saved.contents:
+            size = self.saved.contents[one.name].size
         # A dump needs its room a second time when it is loaded; a survivor needs none.
         size *= 2 if one.store.load else 1
         counting = (_as(one) or "env") if one.store.keep or one.is_on_san else ""
@@ -166,12 +169,16 @@ class Archives:
             replaced |= bool(done["replaced"])
             stale = done.get("stale", [])
             busy = done.get("busy", [])
+            damaged = done.get("damaged", [])
+            special = done.get("special", [])
             for words, paths in {
                 "what was replaced is kept in": sorted({*done["replaced"].values()}),
                 "these files have survived and stay, but differ from the backup's": done["differ"],
                 "these were not restored, because a link or a file is in the way": done["blocked"],
                 "these memory images were not restored, because the disks are newer": stale,
                 "these were not restored, because another host has their thin pool active": busy,
+                "these changed while the backup read them, so their contents may be wrong": damaged,
+                "these were not restored, because they are pipes or devices": special,
             }.items():
                 more = f", and {len(paths) - _NAMED} more" if paths[_NAMED:] else ""
                 if named := ", ".join(map(printable, paths[:_NAMED])):

@@ -38,7 +38,9 @@ def kept(backups: Sequence[Saved], keep: Retention, about: Callable[[Saved], Abo
     for place, one in enumerate(backups):
         if one.name not in names and _ends_an_era(one, backups[place + 1 :], about):
             names.add(one.name)
-    lenders = {one.name: {name for _, name in one.lenders} for one in backups}
+    lenders = {
+        one.name: {name for _, name in (*one.lenders, *one.emptied.items())} for one in backups
+    }
     while needed := {lender for name in names for lender in lenders.get(name, ())} - names:
         names |= needed
     return names

@@ -8,14 +8,18 @@ of restic lists all. Earlier releases made no mark: they gave each part the tag 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from b2ct.errors import B2ctError
+from b2ct.maintain.backups.archive import Contents
 from b2ct.maintain.backups.restic import Restic
+from iso_builder.formats import refuse_newer
 
+FORMAT: Final = 1
 OURS: Final = "b2ct"
 WHOLE: Final = "whole"
 #: The tag of a snapshot that counts only with a mark.
@@ -34,6 +38,10 @@ _EARLIER: Final = (
     " persistent images that were in use"
 )
 Snapshot = dict[str, Any]
+
+
+class NewerBackupError(B2ctError):
+    """The repository has a backup in the format of a newer b2ct."""
 
 
 @dataclass(frozen=True)
@@ -69,11 +77,21 @@ class Saved:
     lenders: tuple[tuple[str, str], ...] = ()
     #: The admin has consented that it is not of the same cloud as the backup before.
     anew: bool = False
+    #: What each part holds. Earlier releases did not count that.
+    contents: dict[str, Contents] = field(default_factory=dict)
+    #: For each part that has become empty, the name of the last backup with its data.
+    emptied: dict[str, str] = field(default_factory=dict)
+    #: For each part whose data are older than the backup, when they were last read from a node.
+    older: dict[str, str] = field(default_factory=dict)
+
+    def time_of(self, part: str) -> str:
+        """Return when a part's data were last read from a node."""
+        return self.older.get(part, self.time)
 
     @property
     def date(self) -> str:
         """Its time, for people."""
-        return self.time[:16].replace("T", " ")
+        return date_of(self.time)
 
     @property
     def is_doubtful(self) -> bool:
@@ -84,15 +102,24 @@ class Saved:
         return f"{self.name}  {self.date}  {', '.join(sorted(self.snapshots))}"
 
 
-def mark_tags(
-    about: About, parts: Mapping[str, str], snapshots: list[Snapshot], *, anew: bool
-) -> Iterator[str]:
-    """Iterate over the tags of a mark; ``parts`` has the IDs of some of the ``snapshots``."""
+def date_of(time: str) -> str:
+    """Return the time of a snapshot for people."""
+    return time[:16].replace("T", " ")
+
+
+def mark_tags(backup: Saved, snapshots: list[Snapshot]) -> Iterator[str]:
+    """Iterate over the tags of a backup's mark; its parts are among the ``snapshots``."""
+    about, parts = backup.about, backup.snapshots
     lasting = {one["id"][:_DIGITS]: _lasting_id(one) for one in snapshots}
     missing = list(about.missing[:_NAMED])
     if more := len(about.missing[_NAMED:]):
         missing.append(f"and {more} more: see the file {MARK} of this backup")
-    values = vars(about) | {"missing": None, "anew": "yes" if anew else None}
+    values = vars(about) | {"missing": None, "anew": "yes" if backup.anew else None}
+    values |= {"format": FORMAT}
+    values |= {f"files.{part}": contents.files for part, contents in backup.contents.items()}
+    values |= {f"size.{part}": contents.size for part, contents in backup.contents.items()}
+    values |= {f"emptied.{part}": name for part, name in backup.emptied.items()}
+    values |= {f"older.{part}": time for part, time in backup.older.items()}
     values |= {f"part.{part}": lasting.get(it[:_DIGITS], it) for part, it in parts.items()}
     values |= {f"missing.{number:02}": text for number, text in enumerate(missing)}
     yield WHOLE
@@ -141,18 +168,33 @@ def backups_in(snapshots: list[Snapshot]) -> list[Saved]:
 
 def _marked(name: str, mark: Snapshot, by_id: Mapping[str, Snapshot]) -> list[Saved]:
     said = {key: unquote(it) for key, _, it in (tag.partition("=") for tag in sorted(mark["tags"]))}
-    missing = [text for key, text in said.items() if key.startswith("missing.")]
-    parts, lenders = {}, []
+    refuse_newer(said, f"the backup {name}", NewerBackupError, FORMAT)
+    missing = list(_section(said, "missing").values())
+    parts, lenders, older = {}, [], _section(said, "older")
     for key, lasting_id in said.items():
         if (part := key.removeprefix("part.")) == key:
             continue
         if snapshot := by_id.get(lasting_id):
             parts[part] = snapshot["id"]
-            lenders += [(part, run_of(snapshot))] * (run_of(snapshot) != name)
+            if run_of(snapshot) != name:
+                lenders.append((part, run_of(snapshot)))
+                older.setdefault(part, snapshot["time"])
         elif part == DATABASE:
             return []
         else:
             missing.append(f"the part {part} was removed from the repository")
     machines, images = (int(said[key]) if key in said else None for key in ("machines", "images"))
     about = About(said.get("cloud"), said.get("release"), machines, images, tuple(missing))
-    return [Saved(name, mark["time"], parts, about, mark["id"], tuple(lenders), "anew" in said)]
+    contents = {
+        part: Contents(int(files), int(said[f"size.{part}"]))
+        for part, files in _section(said, "files").items()
+        if part in parts
+    }
+    saved = Saved(name, mark["time"], parts, about, mark["id"], tuple(lenders), "anew" in said)
+    return [replace(saved, contents=contents, emptied=_section(said, "emptied"), older=older)]
+
+
+def _section(tags: Mapping[str, str], name: str) -> dict[str, str]:
+    """Return the values of the tags ``name.KEY`` by their keys."""
+    prefix = f"{name}."
+    return {key.removeprefix(prefix): text for key, text in tags.items() if key.startswith(prefix)}

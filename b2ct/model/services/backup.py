@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import json
+import shlex
+from collections.abc import Mapping
+from pathlib import PurePosixPath
 from typing import Annotated, Final
 
 from pydantic import Field
@@ -9,7 +13,7 @@ from pydantic import Field
 from b2ct.model.marks import DAYS, HOURS, MONTHS, WEEKS
 from b2ct.model.types import NOT_A_BOOLEAN, Model, matching, section
 
-#: The control nodes have this file; its time is that of the last backup of the database.
+#: The control nodes have this file; its time is that of the oldest part of the last backup.
 BACKUP_NOTE: Final = "/var/lib/b2ct/backup"
 _Count = Annotated[int, Field(ge=0, le=10000), NOT_A_BOOLEAN]
 
@@ -47,10 +51,40 @@ class Backup(Model):
     )
 
 
-def overdue(backup: Backup | None, hours: int | None) -> str:
-    """Say what is wrong with a last backup of this age; None means that there is none."""
+def note_command(backup: Backup, ages_s: Mapping[str, float | None]) -> str:
+    """Return the command that writes the note, with the node's own clock.
+
+    :param ages_s: of the parts that are not up to date. None, for a part without any copy, makes
+        the backup overdue at once.
+    """
+    known = {part: backup.hours * 3600 if age is None else age for part, age in ages_s.items()}
+    oldest_s = int(max([0, *known.values()]))
+    oldest = max(known, key=known.__getitem__, default=None)
+    unsaved = [part for part, age in ages_s.items() if age is None]
+    text = json.dumps({"format": 1, "oldest": oldest, "unsaved": unsaved})
+    new = f"{BACKUP_NOTE}.part"
+    return (
+        f"mkdir -p {PurePosixPath(BACKUP_NOTE).parent} && echo {shlex.quote(text)} >{new}"
+        f" && touch -d '{oldest_s} seconds ago' {new} && mv {new} {BACKUP_NOTE}"
+    )
+
+
+def overdue(backup: Backup | None, hours: int | None, note: str = "") -> str:
+    """Say what is wrong with a last backup of this age; None means that there is none.
+
+    :param note: the text of :data:`BACKUP_NOTE`. Earlier releases wrote a date there.
+    """
     if backup is None:
         return "the site has no backup: see docs/how-to/back-up-and-restore.md"
     if hours is None:
         return "no backup was made yet: run b2ct backup"
-    return f"the last backup is {hours} hours old: run b2ct backup" if hours >= backup.hours else ""
+    try:
+        facts = json.loads(note) if note.startswith("{") else {}
+    except ValueError:
+        facts = {}
+    if facts.get("format", 1) != 1:
+        return f"{BACKUP_NOTE} was written by a newer b2ct: update b2ct"
+    if unsaved := facts.get("unsaved"):
+        return f"the last backup lacks the part {', '.join(unsaved)}: run b2ct backup"
+    what = f"backup of the part {facts['oldest']}" if facts.get("oldest") else "backup"
+    return f"the last {what} is {hours} hours old: run b2ct backup" if hours >= backup.hours else ""

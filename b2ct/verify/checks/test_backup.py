@@ -18,5 +18,6 @@ def test_the_backup_is_recent(host: Host, job: Job, warn: Callable[[str], None])
     """The site has a recent backup"""
     made = host.file(BACKUP_NOTE).exists
     hours = age_s(host, BACKUP_NOTE, "run b2ct backup") // 3600 if made else None
-    if why := overdue(job.site.backup, hours):
+    note = host.file(BACKUP_NOTE).content_string if made else ""
+    if why := overdue(job.site.backup, hours, note):
         warn(why)

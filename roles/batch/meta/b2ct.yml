@@ -20,4 +20,6 @@ backup:
     files: hours.sh dump
     restore: last
     load: hours.sh load
+    # Without them, a new controller would spend the month's hours a second time.
+    follows: batch
     room: /var/lib/b2ct-overflow

@@ -60,11 +60,11 @@ class Nights:
         assert len(files) == len(dict(files))
         return {name.removeprefix(f"{STORES}/"): text.decode() for name, text in files}
 
-    def earlier_release(self, name, parts):
+    def earlier_release(self, name, parts, day="2020-01-01"):
         """Save as b2ct did before backups had a description."""
         for part, paths in parts.items():
             data = subprocess.check_output(["/usr/bin/tar", "-cS", *paths], cwd=self.control)
-            tags = f"--tag=b2ct,whole,run-{name}", "--time=2020-01-01 01:30:00"
+            tags = f"--tag=b2ct,whole,run-{name}", f"--time={day} 01:30:00"
             where = "--host", self.bench.data["site"]["name"], f"--stdin-filename=/{part}.tar"
             self.restic.run("backup", "--stdin", *tags, *where, given=[data])
 
@@ -236,11 +236,13 @@ def test_without_a_new_database_the_backup_is_overdue(nights, bench):
     assert not nights.listed()
     bench.program(dump, works)
     nights.backup()
-    note.unlink()
     bench.program(dump, "#!/bin/sh\nexit 1\n")
     bench.stage.machine("node1")
     nights.backup(code=1)
-    assert [one.about.machines for one in nights.listed()] == [0, 0] and not note.exists()
+    first, second = nights.listed()
+    assert first.about.machines == second.about.machines == 0
+    assert second.older == {"database": first.time}
+    assert json.loads(note.read_text())["oldest"] == "database"
 
 
 def test_any_number_of_names_and_any_driver(nights, bench):

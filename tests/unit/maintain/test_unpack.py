@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from b2ct.maintain.backups.archive import DamagedError, walk
 from b2ct.node.packing import script
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="it gives files to users")
@@ -69,6 +70,47 @@ def test_a_users_link_is_not_followed_and_a_line_break_is_part_of_a_name(homes):
     assert not list((homes.parent / "elsewhere").iterdir())
     assert str(homes / "anna/work/file") in done["blocked"]
     assert other.read_text() == "saved"
+
+
+@pytest.mark.parametrize("surplus", [bytes(512), bytes(2048), b"data" * 128 + bytes(512)])
+def test_files_after_surplus_blocks_come_back_and_the_damage_is_named(homes, surplus):
+    archive = b""
+    for name in ("torn", "later"):
+        (homes / name).write_text(name)
+        archive += pack(homes / name)[:1024] + surplus * (name == "torn")
+        (homes / name).unlink()
+    assert unpack(homes, archive + bytes(1024))["damaged"] == [str(homes / "torn")]
+    assert (homes / "later").read_text() == "later"
+    with pytest.raises(DamagedError, match=r"damaged after .*torn"):
+        walk([archive + bytes(1024)])
+
+
+def test_neither_a_cut_nor_data_after_the_end_nor_a_pipe_goes_unnoticed(homes):
+    os.mkfifo(pipe := homes / "pipe")
+    archive = pack(pipe)
+    done = unpack(homes, archive + b"data" * 128 + bytes(1024))
+    assert done["damaged"] == done["special"] == [str(pipe)]
+    with pytest.raises(subprocess.CalledProcessError):
+        unpack(homes, archive[:512])
+    with pytest.raises(DamagedError, match="cut off"):
+        walk([archive[:512]])
+
+
+def test_a_file_that_was_saved_with_its_holes_gets_them_back(homes):
+    with (disk := homes / "disk").open("wb") as file:
+        file.seek(1 << 23)
+        file.write(b"data")
+    data, archive = disk.read_bytes(), subprocess.check_output(["tar", "-cC/", str(disk)[1:]])
+    disk.unlink()
+    unpack(homes, archive)
+    assert disk.read_bytes() == data and disk.stat().st_blocks * 512 < 1 << 20
+
+
+def test_a_newer_list_of_restored_files_is_refused(homes):
+    (record := homes.parent / "written").write_bytes(b"format 2\0")
+    with pytest.raises(subprocess.CalledProcessError):
+        unpack(homes, pack(homes))
+    assert record.read_bytes() == b"format 2\0"
 
 
 def test_a_user_keeps_what_it_replaces_beside_it():

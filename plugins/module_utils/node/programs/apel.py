@@ -98,7 +98,7 @@ def monthly(
 def messages(store: sqlite3.Connection, settings: Settings) -> Iterator[Tuple[str, List[Receipt]]]:
     """Iterate over the messages that are due, each with the receipts of its records."""
     meta = dict(store.execute("SELECT key, value FROM meta"))
-    if meta["format"] != 1:
+    if meta.get("format", 1) != 1:
         sys.exit(f"{STORE} has the format of a newer b2ct; deploy with that version")
     if not meta.get("counted"):
         sys.exit("the first count is not finished; see: journalctl -u b2ct-usage")

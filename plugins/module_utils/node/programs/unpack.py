@@ -8,6 +8,9 @@ not changed since. What is replaced is kept in ASIDE/replaced, or beside its pla
 has below a PATH goes to ASIDE/not-restored. The program prints what it has done as JSON.
 
 If SURVIVORS is the word "all", every file that is in place counts as listed.
+
+Earlier releases may have saved surplus blocks after a sparse file that shrank while tar read it.
+These are skipped, even if they look like the end of the archive, and the file is reported.
 """
 
 import contextlib
@@ -26,12 +29,43 @@ from pathlib import Path
 from typing import IO, Any
 
 CHUNK = 1 << 20
+END_MARK = 2 * tarfile.BLOCKSIZE
 PART = ".b2ct-restore.part"
 CHECKPOINT = re.compile(r".*/[0-9]+/[0-9]+/checkpoint")
 
 
 class BlockedError(Exception):
     """In the place of a folder there is a file, or a link that a user may have made."""
+
+
+class Header(tarfile.TarInfo):
+    """Counts the blocks that are neither a header nor zeros; tarfile skips them in silence."""
+
+    invalid = 0
+
+    @classmethod
+    def fromtarfile(cls, tar: tarfile.TarFile) -> Any:  # noqa: ANN401 - an instance of cls
+        """Return the next member."""
+        try:
+            return super().fromtarfile(tar)
+        except tarfile.InvalidHeaderError:
+            Header.invalid += 1
+            raise
+
+
+def members(tar: tarfile.TarFile, damaged: "list[str]") -> "Iterator[tarfile.TarInfo]":
+    """Yield all members, and add to ``damaged`` those that surplus blocks follow."""
+    last, end, invalid = "", 0, 0
+    for member in iter(tar.next, None):
+        del tar.members[:]  # type: ignore[attr-defined]  # the homes may have millions
+        if member.offset != end:
+            damaged.append(f"/{last}")
+        last, end, invalid = member.name, tar.offset, Header.invalid
+        yield member
+    if Header.invalid > invalid:
+        damaged.append(f"/{last}")
+    if tar.offset < end + END_MARK:
+        raise tarfile.ReadError(f"the archive is cut off after /{last}")
 
 
 @contextlib.contextmanager
@@ -127,6 +161,8 @@ class Unpacker:
                 above, name = os.path.split(path)
                 with folder(above) as place:
                     self._file(member, path, place, name)
+            else:
+                self.done.setdefault("special", []).append(path)
         # A user may have a folder named like PART, or remove one meanwhile.
         except (BlockedError, IsADirectoryError, FileNotFoundError):
             self.done["blocked"].append(path)
@@ -207,8 +243,13 @@ class Unpacker:
                     file.seek(start)
                     for done in range(0, size, CHUNK):
                         wanted = min(CHUNK, size - done)
-                        if file.write(source.read(wanted)) < wanted:
+                        chunk = source.read(wanted)
+                        if len(chunk) < wanted:
                             raise tarfile.ReadError(f"the archive ends in {member.name}")
+                        if chunk == bytes(CHUNK):  # a file in use is saved with its holes
+                            file.seek(CHUNK, os.SEEK_CUR)
+                        else:
+                            file.write(chunk)
                 file.truncate(member.size)
                 os.fchown(file.fileno(), *owner(member))
                 os.fchmod(file.fileno(), member.mode)
@@ -241,25 +282,31 @@ def become(user: str) -> None:
         os.setuid(account.pw_uid)
 
 
+def refuse_newer(written: "IO[bytes]", name: str) -> None:
+    """Exit if the list of restored files begins with an entry ``format N``; format 1 has none."""
+    written.seek(0)
+    if written.read(7) == b"format ":
+        sys.exit(f"{name} was written by a newer b2ct; update b2ct")
+
+
 def unpack(user: str, listed: str, record: str, aside: str, *left: str) -> "dict[str, Any]":
     """Unpack standard input, and return what was done."""
     survivors = Path(listed).read_bytes() if Path(listed).exists() else b""
     for one in (Path(record).parent, Path(aside)):
         one.mkdir(mode=0o700, parents=True, exist_ok=True)
     stream = sys.stdin.buffer
-    with Path(record).open("a+b") as written, tarfile.open(fileobj=stream, mode="r|") as tar:
+    archive = tarfile.open(fileobj=stream, mode="r|", ignore_zeros=True, tarinfo=Header)  # noqa: SIM115 - closed below
+    with archive as tar, Path(record).open("a+b") as written:
+        refuse_newer(written, record)
         if user != "root":
             become(user)
         it = Unpacker(tar, None if listed == "all" else survivors, written, aside)
-        for member in iter(tar.next, None):
-            del tar.members[:]  # type: ignore[attr-defined]  # the homes may have millions
+        for member in members(tar, it.done.setdefault("damaged", [])):
             path = os.path.normpath("/" + member.name.lstrip("/"))
             it.done.setdefault("first", path)
             is_left = any(path == one or path.startswith(f"{one}/") for one in left)
             it.put(member, f"{aside}/not-restored{path}" if is_left else path)
         it.drop_stale_checkpoints()
-    while stream.read(CHUNK):
-        pass
     with contextlib.suppress(OSError):
         Path(aside).rmdir()
     return it.done

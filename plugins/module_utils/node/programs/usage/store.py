@@ -32,7 +32,7 @@ def open_store(path: str, create: bool = True) -> sqlite3.Connection:
     store = sqlite3.connect(f"file:{path}?mode={'rwc' if create else 'rw'}", timeout=120, uri=True)
     if create and not store.execute("SELECT 1 FROM sqlite_master").fetchone():
         store.executescript(SCHEMA)
-    if noted(store, "format") != FORMAT:
+    if noted(store, "format") > FORMAT:
         raise OneError(f"{path} has the format of a newer b2ct", "deploy with that version")
     return store
 
