@@ -40,6 +40,8 @@ CHOSEN_SLOW := tests/contract/test_targets.py tests/unit/test_galera_guard.py \
 	tests/unit/board/test_makes.py tests/unit/maintain/test_move_front_end.py \
 	tests/unit/maintain/test_remove.py tests/unit/maintain/test_upgrade.py \
 	tests/unit/maintain/test_unfinished.py::test_an_update_of_the_last_release_is_finished \
+	tests/unit/maintain/test_released_state.py \
+	tests/unit/maintain/test_backup_homes.py::test_a_sparse_file_that_shrinks_costs_no_other_file \
 	tests/unit/deploy/test_commands_lock.py tests/unit/test_san_multipath.py \
 	$(addprefix tests/unit/deploy/test_changed_settings.py::,$(CHOSEN_REFUSALS)) \
 	tests/unit/deploy/test_role_guards.py::test_a_disk_that_one_member_refuses_stops_all_members \

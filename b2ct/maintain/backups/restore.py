@@ -73,7 +73,7 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     if not goes_on:
         is_chosen = bool(choice.backup)
         restore_choice.judge_emptied(restic, backups, saved, stores, work, is_chosen=is_chosen)
-    work.notes += restore_choice.also_lost(running, every, stores, saved, said)
+    work.notes += restore_choice.also_lost(every, stores, saved, said)
     archives = Archives(running, restic, progress, saved, work.notes)
     it = _Restoring(running, job, work, choice, archives, stores, nodes, said, goes_on)
     it.judge()

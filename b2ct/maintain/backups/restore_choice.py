@@ -141,7 +141,6 @@ def judge_emptied(
 
 
 def also_lost(
-    running: RunningSite,
     every: Iterable[SiteStore],
     restored: Collection[SiteStore],
     saved: Saved,
@@ -155,8 +154,7 @@ def also_lost(
         if store.name not in skipped or not store.store.found or (contents and not contents.files):
             continue
         if all(node in said and not said[node].get(store.name) for node in store.nodes):
-            command = f"{running.command('restore')} --only {store.name}"
-            notes.append(f"no node has {store.store.what}, and this leaves it out; see: {command}")
+            notes.append(f"no node has {store.store.what}; to restore it, add --only {store.name}")
     return notes
 
 

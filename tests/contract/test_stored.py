@@ -1,0 +1,111 @@
+"""Today's code reads the files that each release has written.
+
+tests/unit/maintain/test_released_state.py has the backups and the unfinished operations.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+from types import SimpleNamespace
+
+from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.record import Record
+
+from b2ct.deploy import on_host
+from b2ct.image.revocations import revocations
+from b2ct.image.store import images
+from b2ct.lab import running
+from b2ct.node.machines import Machine
+from b2ct.node.packing import script
+from b2ct.node.programs import usage
+from b2ct.node.programs.idle.notes import Note, Notebook
+from b2ct.node.programs.overflow import ledger
+from b2ct.node.user_text import read_xml
+from b2ct.vendor.store import Store
+from tests.releases.stored import since, stored  # noqa: F401 - a fixture
+
+# ruff: noqa: F811 - the fixture is imported
+
+
+@since("0.1.0")
+def test_base_media(stored, monkeypatch):
+    monkeypatch.setenv("B2CT_BASE_DIR", str(stored / "store"))
+    assert [record.path for record in Store().records()] == ["/srv/iso/el9.iso"]
+
+
+@since("0.2.0")
+def test_system_images_and_revocations(stored, monkeypatch):
+    monkeypatch.setenv("B2CT_BASE_DIR", str(stored / "store"))
+    assert [image.manifest.release for image in images()] == ["debian-13"]
+    assert revocations() == {"1" * 64: "a hole"}
+
+
+@since("0.1.0")
+def test_lab(stored):
+    assert running.read(stored / "lab").guest("node1").ssh_port == 2222
+
+
+@since("0.1.0")
+def test_the_ca_keeps_its_key(stored):
+    key = (stored / "ca/key.pem").read_bytes()
+    folders = {"B2CT_TLS_AUTHORITY": stored / "ca", "B2CT_TLS_PUBLISHED": stored / "published"}
+    words = "authority", "--subject", "torino", "--permit", "example.org"
+    argv = [sys.executable, "-ISc", script("tls"), *words]
+    answer = json.loads(subprocess.check_output(argv, env=os.environ | folders))
+    assert answer["certificate"] == (stored / "ca/ca.pem").read_text()
+    assert (stored / "ca/key.pem").read_bytes() == key
+
+
+@since("0.2.0")
+def test_receipts(stored):
+    answer = on_host.answer({"file": str(stored / "receipts.json"), "do": "read", "run": "2"})
+    receipt = answer["receipts"]["base/0/base"]
+    assert (receipt["hash"], receipt["paths"]) == ("abc", ["/etc/b2ct/absent"])
+
+
+@since("0.3.0")
+def test_the_record_of_objects(stored):
+    text = (stored / "objects.txt").read_text().partition("RECORD=")[2].strip('"')
+    document = f"<DOCUMENT><ID>3</ID><TEMPLATE><RECORD>{text}</RECORD></TEMPLATE></DOCUMENT>"
+    pools = SimpleNamespace(root=read_xml(f"<POOLS>{document}</POOLS>"))
+    assert Record.read(pools) == Record({("user", 5)}, [["group", "belle"]], {7}, 3)
+
+
+@since("0.3.0")
+def test_usage_with_and_without_its_format(stored):
+    path = str(stored / "usage.db")
+    for _ in range(2):
+        with contextlib.closing(usage.open_store(path, create=False)) as store, store:
+            (row,) = usage.sums(store)["rows"]
+            store.execute("DELETE FROM meta WHERE key = 'format'")
+        assert row[:5] == ("2025-01", "belle", "dirac", 7200, 14400)
+
+
+@since("0.3.0")
+def test_the_note_of_an_idle_vm(stored):
+    if stored.name == "0.3.0":  # it signed no notes, and kept no copies
+        attribute = (stored / "idle-attribute.txt").read_text().split('"')[1]
+        (stored / "idle").mkdir()
+        (stored / "idle/b2ct_notes_key").write_text("today's key")
+        expected = Note("woken", 1800000100, state=8, record=0)
+    else:
+        attribute, expected = "", Note("told", 1800000100, 2, 1800600000, serial=5)
+    vm = read_xml(
+        "<VM><ID>7</ID><STIME>1800000000</STIME>"
+        f"<USER_TEMPLATE><B2CT_IDLE>{attribute}</B2CT_IDLE></USER_TEMPLATE><HISTORY_RECORDS>"
+        "<HISTORY><SEQ>1</SEQ><STIME>1800000200</STIME></HISTORY></HISTORY_RECORDS></VM>"
+    )
+    assert Notebook(str(stored / "idle/one_auth"), stored / "idle").latest(Machine(vm)) == expected
+
+
+@since("0.4.0")
+def test_remote_workers_and_their_hours(stored, monkeypatch):
+    monkeypatch.setattr(ledger, "FILE", str(stored / "ledger.json"))
+    assert ledger.Ledger().peers() == {"key": "10.99.0.2"}
+    assert ledger.Ledger().report()["clouds"]["padova"]["hours"] == {"2027-01": 2}
+    (stored / "ledger.json").unlink()
+    ledger.Ledger().take_over(json.loads((stored / "hours.json").read_text()))
+    assert ledger.Ledger().report()["clouds"]["padova"]["hours"] == {"2027-01": 2}

@@ -1,0 +1,66 @@
+"""Backups and unfinished operations that earlier releases have written.
+
+In each backup, a sparse file shrank while tar read it. The releases up to 0.4.0 restored no file
+after that one.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import time
+
+import pytest
+
+from b2ct.maintain.backups.restic import Restic
+from b2ct.maintain.site import RunningSite
+from tests.releases.stored import since, stored  # noqa: F401 - a fixture
+from tests.unit.maintain.releases import writable_etc
+from tests.unit.maintain.test_backup import FILES, PASSWORD, restic  # noqa: F401 - a fixture
+from tests.unit.maintain.test_backup_homes import FILES as HOME_FILES
+from tests.unit.maintain.test_backup_homes import HOMES, add_queue, overdue
+
+# ruff: noqa: F811 - the fixtures are imported
+
+pytestmark = pytest.mark.slow
+
+
+@since("0.3.0")
+def test_its_restore_of_damaged_homes_is_finished_and_backups_go_on(
+    stored, bench, restic, failing_checks, monkeypatch
+):
+    repository = Restic(str(stored / "repository"), PASSWORD)
+    monkeypatch.setattr("b2ct.maintain.backups.restic.open_restic", lambda *_: repository)
+    monkeypatch.setattr(RunningSite, "deploy", lambda *_, **__: [])
+    add_queue(bench)
+    writable_etc(bench)
+    for state in ("restored", "restoring"):
+        shutil.copytree(stored / state, bench.nodes, dirs_exist_ok=True)
+    assert bench.unfinished() == ["restore"]
+    said = bench.b2ct("restore").output
+    control = bench.nodes / "control1"
+    assert {file: (control / HOMES / file).read_text() for file in HOME_FILES} == HOME_FILES
+    assert ("may be wrong: /srv/batch/anna/output" in said) == (stored.name in ("0.3.0", "0.4.0"))
+
+    key = control / "etc/b2ct/ca/key.pem"
+    key.unlink()
+    bench.b2ct("restore", "--only", "authority")
+    assert key.read_text() == FILES["etc/b2ct/ca/key.pem"]
+
+    bench.put("control1", "var/lib/one/.one/one_key", "the first cloud\n")
+    bench.b2ct("backup")
+    earlier, _ = json.loads(bench.b2ct("backup list", "--json").stdout)["backups"]
+    assert {*earlier["snapshots"]} == {"authority", "batch", "database", "images", "opennebula"}
+
+
+@since("0.3.0")
+def test_its_update_is_finished_and_its_backup_has_an_age(stored, bench, restic, failing_checks):
+    for state in ("backed-up", "updating"):
+        shutil.copytree(stored / state, bench.nodes, dirs_exist_ok=True)
+    assert bench.unfinished() == ["update node2"]
+    bench.b2ct("update")
+    assert not bench.unfinished()
+    then = time.time() - 30.5 * 3600
+    os.utime(bench.nodes / "control1/var/lib/b2ct/backup", (then, then))
+    assert overdue(bench) == ["the last backup is 30 hours old: run b2ct backup"]
