@@ -48,7 +48,7 @@ class Header(tarfile.TarInfo):
         """Return the next member."""
         try:
             return super().fromtarfile(tar)
-        except tarfile.InvalidHeaderError:
+        except tarfile.InvalidHeaderError:  # type: ignore[attr-defined]  # typeshed lacks it
             Header.invalid += 1
             raise
 
