@@ -46,6 +46,19 @@ def parameters(report: Report) -> None:
         if cloud.kind is CloudKind.EC2:
             for key, message, hint in _refusals(cloud.parameters):
                 report.fault(("clouds", name, "parameters", key), message, hint)
+            if _keeps_a_volume(cloud.parameters.get("BlockDeviceMappings")):
+                report.note(
+                    ("clouds", name, "parameters", "BlockDeviceMappings"),
+                    "a worker's disks have the munge key, and are always deleted with it",
+                    "remove DeleteOnTermination",
+                )
+
+
+def _keeps_a_volume(mappings: object) -> bool:
+    if not isinstance(mappings, list):
+        return False
+    volumes = [mapping.get("Ebs") for mapping in mappings if isinstance(mapping, dict)]
+    return any(isinstance(ebs, dict) and ebs.get("DeleteOnTermination") is False for ebs in volumes)
 
 
 def _refusals(given: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:

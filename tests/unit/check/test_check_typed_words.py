@@ -73,6 +73,11 @@ def test_a_refusal_names_the_setting_that_was_meant(tmp_path, edit, words):
             True,
             'Unknown parameter in Placement: "Zone"',
         ),
+        (
+            in_ec2("parameters: {BlockDeviceMappings: [{Ebs: {DeleteOnTermination: false}}]}"),
+            False,
+            "always deleted with it",
+        ),
         ((EC2, f"{AMAZON}\n    region: eu-west-1"), True, "is in the region eu-south-1"),
         (("example.org/RPC2", "example.org/fireedge/sunstone"), False, "ends with /RPC2"),
         (added("monitoring: {readers: [10.99.1.0/24]}"), True, "10.99.0.0/22 is routed into a VPN"),
