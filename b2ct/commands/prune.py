@@ -78,7 +78,7 @@ def command(
         locked(loaded, vault, login, fleet.connection_to, check=dry_run, command="prune"),
         sources.connect(loaded.site, fleet) as hosts,
     ):
-        found = sources.find(hosts, fleet)
+        found = sources.find(hosts, fleet).keeping_data(consents)
         if found.unknown and (silence := no_node_answers()):
             if as_json:
                 _print_json(found, (), (), {})
@@ -91,7 +91,7 @@ def command(
             if not consent:
                 _ask(due, as_json=as_json)
             errors = _remove(hosts, fleet, found, due)
-            found = sources.find(hosts, fleet)
+            found = sources.find(hosts, fleet).keeping_data(consents)
         _name_silent(hosts, {one.node for one in found.unknown})
     removed = [] if dry_run else [one for one in due if one not in errors]
     if as_json:

@@ -132,4 +132,6 @@ def _leftover(target: Target, lost: Lost, *, access: bool) -> Leftover:
     if access and lost.kind == "user":  # a deployment also notes whom to enable again
         blocked = "b2ct deploy must disable the user first"
     kind = lost.kind.replace(" ", "-")
-    return Leftover(target.name, kind, lost.name, lost.detail, lost.data, access, blocked)
+    users = (Leftover(target.name, its.replace(" ", "-"), name) for its, name in lost.after)
+    after = tuple(user.ident for user in users)
+    return Leftover(target.name, kind, lost.name, lost.detail, lost.data, access, blocked, after)

@@ -27,6 +27,8 @@ class Leftover:
     access: bool = False
     #: Why it cannot be removed now; empty if it can.
     blocked: str = ""
+    #: The leftovers that use it, by ``ident``. It can be removed only after them.
+    after: tuple[str, ...] = ()
 
     @property
     def ident(self) -> str:

@@ -29,6 +29,18 @@ class Found:
     leftovers: Mapping[Leftover, Source]
     unknown: tuple[Unknown, ...] = ()
 
+    def keeping_data(self, consents: Collection[str]) -> Found:
+        """Block what is used by leftovers that stay: those with data that no consent names."""
+        staying: set[str] = set()
+        leftovers = {}
+        for leftover, source in self.leftovers.items():
+            users = ", ".join(ident for ident in leftover.after if ident in staying)
+            blocked = leftover.blocked or (users and f"it is used by {users}")
+            if blocked or (leftover.data and leftover.ident not in consents):
+                staying.add(leftover.ident)
+            leftovers[replace(leftover, blocked=blocked)] = source
+        return replace(self, leftovers=leftovers)
+
 
 @contextlib.contextmanager
 def connect(site: Site, fleet: Fleet, shared: Path | None = None) -> Iterator[RemoteHosts]:

@@ -31,7 +31,10 @@ _DATA = {
 
 @dataclass(frozen=True)
 class Lost:
-    """One thing that the site no longer has. ``users`` names what keeps it from being removed."""
+    """One thing that the site no longer has. ``users`` names what keeps it from being removed.
+
+    ``after`` are kind and name of the lost objects that use it, and must be removed first.
+    """
 
     kind: str
     name: str
@@ -39,6 +42,7 @@ class Lost:
     steps: tuple[Step, ...]
     users: tuple[str, ...] = ()
     data: bool = False
+    after: tuple[tuple[str, str], ...] = ()
 
 
 def access(compared: Comparison) -> Iterator[Lost]:
@@ -114,7 +118,7 @@ def objects(compared: Comparison, *, at_once: bool = False) -> Iterator[Lost]:
     :param at_once: whether those that are removed before it count among the users of an object.
     """
     pools = compared.pools
-    gone: set[tuple[str, int]] = set()
+    gone: dict[tuple[str, int], tuple[str, str]] = {}
     for kind, (_tag, prefix, _first) in KINDS.items():
         names = [pools.name(kind, number) for (number,) in compared.lost(kind)]
         for (number,), name in zip(compared.lost(kind), names):
@@ -123,12 +127,13 @@ def objects(compared: Comparison, *, at_once: bool = False) -> Iterator[Lost]:
             if text_of(one, "ENABLED") == "1" or text_of(one, "AUTH_DRIVER") in DIRECTORY_DRIVERS:
                 continue
             users = tuple(_users(pools, kind, one, gone))
-            if not users and not at_once:
-                gone.add((kind, number))
+            after = tuple({gone[it]: 0 for it in _references(pools, kind, one) if it in gone})
             step = Step(f"delete {kind} {name!r}", f"{prefix}.delete", (number,))
             unique = name if names.count(name) == 1 else f"{name}/{number}"
+            if not users and not at_once:
+                gone[kind, number] = kind, unique
             detail = f"ID {number}" + (f", {_DATA[kind]}" if kind in _DATA else "")
-            yield Lost(kind, unique, detail, (step,), users, kind in _DATA)
+            yield Lost(kind, unique, detail, (step,), users, kind in _DATA, after)
 
 
 def limits(compared: Comparison) -> Iterator[Lost]:

@@ -19,6 +19,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.opennebula.pools import
 from b2ct.errors import B2ctError
 from b2ct.leftovers import cloud as source
 from b2ct.leftovers.model import Leftover, Unknown
+from b2ct.leftovers.sources import Found
 from b2ct.load import load_site
 from b2ct.remote.connection import Connection
 from b2ct.remote.fleet import Fleet, Target
@@ -401,6 +402,19 @@ def test_leftovers_of_every_kind_are_removed_in_their_order(site: Site) -> None:
         site.remove(one)
     site.remove(found["hook note"])
     assert (site.leftovers(), site.failures()) == ({}, "")
+
+
+def test_the_group_of_a_user_who_is_kept_stays_too(site: Site) -> None:
+    site.write(*BOB).deploy()
+    site.write().deploy()
+    found = Found(dict.fromkeys(site.leftovers().values(), source))
+    _, group = found.keeping_data(()).leftovers
+    assert group.blocked == "it is used by control1:user:bob"
+    consented = found.keeping_data(["control1:user:bob"]).leftovers
+    assert not any(leftover.blocked for leftover in consented)
+    for leftover in consented:
+        site.remove(leftover)
+    assert site.leftovers() == {}
 
 
 def test_leftovers_in_use_are_refused_by_name(site: Site) -> None:

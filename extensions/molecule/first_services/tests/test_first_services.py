@@ -371,7 +371,7 @@ def test_a_full_run_changes_nothing_and_removed_sections_leave_nothing() -> None
     guest = Guest.of("ada", "afterwards")
     guest.answers()
     assert guest.reaches(Guest.of("mallory", "se01").address, 22)
-    attempt("b2ct", "prune", "torino", "--consent")
+    run("b2ct", "prune", "torino", "--consent")
     for node in ("control1", "node1"):
         left = on(node, "ls /usr/local/sbin /etc/systemd/system /etc/sudoers.d")
         assert not re.search("ec2|secrets|jail|ban-list", left)
