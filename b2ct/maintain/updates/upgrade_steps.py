@@ -129,9 +129,14 @@ class Upgrade:
 
     def fetch(self) -> list[str]:
         """Change the repository, and download."""
-        if failed := self.play("upgrade_repository", self.nodes):
+        if missed := sorted(self.silent.intersection(self.plan.nodes)):
+            self._job.note(missed=" ".join(missed))
+        return self._fetch(self.nodes)
+
+    def _fetch(self, names: list[str]) -> list[str]:
+        if failed := self.play("upgrade_repository", names):
             return failed
-        self._as_units("download the packages", self._new_packages("fetch", self.nodes))
+        self._as_units("download the packages", self._new_packages("fetch", names))
         return []
 
     def close(self) -> list[str]:
@@ -198,11 +203,17 @@ class Upgrade:
         self._note(Fact.OPENED)
         self._enable_zone()
 
-    def upgrade_hypervisors(self) -> None:
+    def upgrade_hypervisors(self) -> list[str]:
         """Install the packages, on all at the same time."""
+        # These were unreachable during the download, and may still have the old repository.
+        missed = self._job.facts.get("missed", "").split()
+        late = [name for name in self.hypervisors if name in missed]
+        if late and (failed := self._fetch(late)):
+            return failed
         restart = step_of("opennebula_node", "upgrade.sh")
         scripts = self._new_packages("install", self.hypervisors)
         self._as_units("upgrade", {name: f"{one} && {restart}" for name, one in scripts.items()})
+        return []
 
     def copy_drivers(self) -> None:
         """Copy the drivers; OpenNebula skips offline hosts without a word."""
