@@ -99,6 +99,23 @@ def is_off_option(text: str, *, names: bool = True) -> Callable[[Command], Comma
     )
 
 
+ignore_check_option = click.option(
+    "--ignore-check",
+    "ignored",
+    multiple=True,
+    metavar="AREA.NAME",
+    help="Go on even if this check fails, such as system.test_no_unit_has_failed. Repeatable.",
+)
+
+
+def refuse_unknown_checks(site_file: Path, ignored: tuple[str, ...]) -> None:
+    """Refuse a value of ``--ignore-check`` that names no check."""
+    if ignored:
+        from b2ct.verify import find_areas, gate
+
+        gate.refuse_unknown(ignored, find_areas(site_file.parent, ()))
+
+
 def nodes_argument(*, required: bool = False) -> Callable[[Command], Command]:
     """Return the arguments ``NODE...``; the function gets ``nodes: tuple[str, ...]``."""
     return click.argument(

@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING, Any, cast
 import click
 
 from b2ct.commands._duration import timeout_option
-from b2ct.commands._options import Command, dry_run_option, is_off_option
+from b2ct.commands._options import (
+    Command,
+    dry_run_option,
+    ignore_check_option,
+    is_off_option,
+    refuse_unknown_checks,
+)
 from b2ct.commands._silence import command_name, no_node_answers, print_json, reported, stop
 from b2ct.commands._site import show, site_options
 from b2ct.errors import B2ctError
@@ -46,14 +52,17 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
         as_json: bool,
         login: Login,
         vault: VaultOptions,
+        ignored: tuple[str, ...] = (),
         **own: object,
     ) -> None:
         from b2ct.deploy.session import locked
+        from b2ct.deploy.unfinished import can_give_up
         from b2ct.maintain.site import open_site
 
         loaded, name, begun = read_site(site), command_name(), None
+        refuse_unknown_checks(loaded.path, ignored)
         try:
-            with open_site(loaded, vault, login) as running, locked(
+            with open_site(loaded, vault, login, ignored) as running, locked(
                 loaded, vault, login, running.fleet.connection_to,
                 check=dry_run or urgent, command=name, reads_record=False,
             ):  # fmt: skip
@@ -74,18 +83,25 @@ def planned(plan: Callable[..., Work], *, urgent: bool = False) -> Callable[...,
         show(work, as_json=as_json, good=work.good or refused)
         if refused:
             remedy = work.remedy
-            if work.job and work.job.is_begun and not work.lasts:
-                remedy += f"; see also: b2ct give-up {site} {work.job.command} --dry-run"
+            entry = work.job.entry if work.job else None
+            if entry and can_give_up(entry, loaded.site):
+                remedy += f"; see also: b2ct give-up {site} {entry.command} --dry-run"
             raise B2ctError("the work was not begun, because something is in the way", remedy)
 
     command.__doc__ = inspect.cleandoc(plan.__doc__ or "").replace("\b", f"{_EXIT_CODES}\n\n\b")
     return command
 
 
+def checked(plan: Callable[..., Work]) -> Callable[..., None]:
+    """Like :func:`planned`, for work with steps that run the checks of `b2ct verify`."""
+    return ignore_check_option(planned(plan))
+
+
 def _plan(
     running: RunningSite, name: str, plan: Callable[[], Work], *, urgent: bool, dry_run: bool
 ) -> Work:
     """Return the command's work, or its refusal; end the command if no node answers."""
+    from b2ct.deploy.unfinished import reminders
     from b2ct.maintain.work import Work
     from b2ct.remote.hosts import HEARD
 
@@ -98,6 +114,8 @@ def _plan(
 
     with reported(report):
         work = (None if urgent else _waiting(running, name)) or plan()
+    if name in {"shutdown", "startup"}:
+        work.notes += reminders(running.record, running.loaded.path.parent)
     # A shutdown knows whether it has switched the site off.
     is_finished = work.good and name == "shutdown"
     if not is_finished and (silence := no_node_answers(ask=is_silent)):
@@ -115,7 +133,7 @@ def _waiting(running: RunningSite, name: str) -> Work | None:
 
     if name in unfinished.ALWAYS or not (entries := unfinished.in_the_way(running.record, name)):
         return None
-    remedy = unfinished.remedy(entries, running.loaded.path.parent)
+    remedy = unfinished.remedy(entries, running.site, running.loaded.path.parent)
     return Work(obstacles=[str(one) for one in entries], remedy=remedy)
 
 
@@ -156,7 +174,8 @@ def moving_options(command: Command) -> Command:
 remove_workers_option = click.option(
     "--remove-workers",
     is_flag=True,
-    help="Terminate workers, and lose their jobs, if other VMs need the capacity.",
+    help="Terminate workers, and lose their jobs, if other VMs need the capacity. Opportunistic"
+    " workers are preempted without it.",
 )
 
 

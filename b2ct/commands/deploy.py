@@ -7,6 +7,7 @@ import json
 import shlex
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -16,9 +17,11 @@ from b2ct.collection.stages import OWN_STAGES, PRECHECK, STAGES
 from b2ct.commands._options import (
     consent_option,
     dry_run_option,
+    ignore_check_option,
     json_option,
     login_options,
     nodes_argument,
+    refuse_unknown_checks,
     site_argument,
     stage_options,
     vault_options,
@@ -37,6 +40,7 @@ from b2ct.text.console import human_count, human_time, say
 @stage_options
 @dry_run_option("Only show what would change, like b2ct plan.")
 @consent_option("Apply the disruptive changes that b2ct plan lists.")
+@ignore_check_option
 @json_option("Report as JSON, one object per line.")
 @login_options
 @vault_options
@@ -90,6 +94,7 @@ def deploy(
     consent: bool = False,
     as_json: bool = False,
     verbose: int = 0,
+    ignored: tuple[str, ...] = (),
 ) -> bool:
     """Deploy a site, and report on it; return whether every node is finished."""
     from b2ct.deploy.session import open_session, stages_of
@@ -98,6 +103,7 @@ def deploy(
 
     loaded, again = read_site(site), _again(site, names, nodes)
     chosen = stages_of(loaded.site, names)
+    refuse_unknown_checks(loaded.path, ignored)
     with open_session(
         loaded,
         "deploy",
@@ -112,7 +118,7 @@ def deploy(
         shown = view(sys.stdout, chosen, as_json=as_json)
         interrupted = f"Interrupted; Ansible has ended. {again}"
         full, search = full or bool(names), chosen != (PRECHECK,)
-        outcome = session.stages(
+        outcome = replace(session, ignored=ignored).stages(
             chosen, shown, full=full, interrupted=interrupted, leftovers=search, consent=consent
         )
         for one in outcome.unfinished:

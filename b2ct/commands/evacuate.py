@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
 
 from b2ct.commands._options import is_off_option
-from b2ct.commands._work import moving_options, planned
+from b2ct.commands._work import checked, moving_options
 from b2ct.errors import B2ctError
 
 if TYPE_CHECKING:
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@planned
+@checked
 @moving_options
 @click.option(
     "--remove-workers/--keep-workers",
@@ -64,6 +65,7 @@ def command(
     if (back and lost) or (is_off and not lost):
         raise B2ctError("these options do not fit", "give --back, --lost, or --lost --is-off")
     names = evacuate.hypervisors_of(running.site, building)
+    moving = replace(moving, keeps_workers=not moving.consents.remove_workers)
     if lost:
         work = evacuate.after_loss(running, building, moving, is_off=is_off)
     elif back:

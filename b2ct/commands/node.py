@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import is_off_option, node_argument, nodes_argument
-from b2ct.commands._work import moving_options, planned, remove_workers_option
+from b2ct.commands._work import checked, moving_options, planned, remove_workers_option
 
 if TYPE_CHECKING:
     from b2ct.maintain.evacuation.drain import Moving
@@ -53,7 +53,7 @@ def drain(running: RunningSite, *, nodes: tuple[str, ...], partly: bool, moving:
 
 
 @command.command()
-@planned
+@checked
 @moving_options
 @click.option("--bring-back", is_flag=True, help="Also migrate their previous VMs back.")
 @click.option("--force", is_flag=True, help="Skip the checks of the nodes.")
@@ -77,7 +77,7 @@ def resume(
 
 
 @command.command()
-@planned
+@checked
 @moving_options
 @remove_workers_option
 @is_off_option(

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from b2ct.commands._options import nodes_argument, stage_options
+from b2ct.commands._options import nodes_argument, refuse_unknown_checks, stage_options
 from b2ct.commands._silence import no_node_answers, stop
 from b2ct.commands._site import EXIT_PROBLEMS, host_pattern, site_options
 from b2ct.load import VaultOptions, read_site
@@ -63,6 +63,7 @@ def show_plan(
     login: Login,
     vault: VaultOptions,
     diffs: bool = False,
+    ignored: tuple[str, ...] = (),
 ) -> bool:
     """Print the plan, and return whether it has changes; exit with 1 if it is incomplete."""
     from b2ct.deploy import plan_text
@@ -71,13 +72,14 @@ def show_plan(
 
     loaded = read_site(site)
     chosen, limit = stages_of(loaded.site, names), host_pattern(loaded.site, nodes, names)
+    refuse_unknown_checks(loaded.path, ignored)
     planner = Planner(sys.stderr, chosen)
     try:
         with open_session(
             loaded, "plan", vault, login, limit=limit, check=True, verbosity=verbose
         ) as session:
             interrupted = "Interrupted; nothing was changed."
-            outcome = session.stages(
+            outcome = replace(session, ignored=ignored).stages(
                 chosen, planner, full=full or bool(names), interrupted=interrupted, leftovers=True
             )
         plan = planner.plan(session.selected.hosts, outcome)

@@ -8,7 +8,7 @@ import click
 
 from b2ct.commands._options import consent_option
 from b2ct.commands._site import discard_option, lost_option
-from b2ct.commands._work import planned
+from b2ct.commands._work import checked
 from b2ct.text.console import ProgressPrinter
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@planned
+@checked
 @click.option(
     "--backup",
     default="",

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import nodes_argument
-from b2ct.commands._work import planned
+from b2ct.commands._work import checked
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@planned
+@checked
 @click.argument(
     "what",
     type=click.Choice(["oneadmin", "host-keys", "cluster", "pair", "batch", "serveradmin"]),
@@ -44,6 +44,7 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
       b2ct rotate torino host-keys node1
     """
     from b2ct.maintain.access import rotate, rotate_serveradmin, rotate_ssh
+    from b2ct.maintain.final_check import only_the_check
 
     if nodes and what != "host-keys":
         raise click.UsageError("NODE is only for host-keys: all nodes share the other keys")
@@ -55,6 +56,9 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
         "batch": rotate.batch_key,
         "serveradmin": rotate_serveradmin.serveradmin_password,
     }
+    job = rotate.rotation(running, what, nodes)
+    if rest := only_the_check(running, job):
+        return rest
     work = plans[what](running)
-    work.job = running.job("rotate", what, [what, *nodes])
+    work.job = job
     return work

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from b2ct.commands._work import planned, power_options
+from b2ct.commands._work import checked, power_options
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@planned
+@checked
 @power_options
 def command(running: RunningSite, *, is_off: tuple[str, ...], limit_s: float) -> Work:
     """Start the nodes, services and VMs that b2ct shutdown stopped.

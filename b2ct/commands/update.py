@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._options import nodes_argument
-from b2ct.commands._work import moving_options, planned, remove_workers_option
+from b2ct.commands._work import checked, moving_options, remove_workers_option
 
 if TYPE_CHECKING:
     from b2ct.maintain.evacuation.drain import Moving
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@planned
+@checked
 @moving_options
 @remove_workers_option
 @nodes_argument()

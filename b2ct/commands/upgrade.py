@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from b2ct.commands._duration import timeout_option
-from b2ct.commands._work import planned
+from b2ct.commands._work import checked
 
 if TYPE_CHECKING:
     from b2ct.maintain.site import RunningSite
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@planned
+@checked
 @timeout_option(10, "How long to wait for VMs that are starting, migrating or being saved.")
 def command(running: RunningSite, *, limit_s: float) -> Work:
     """Upgrade OpenNebula to the latest version of the release line in site.yml.

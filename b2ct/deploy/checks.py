@@ -1,6 +1,7 @@
 """The checks of `b2ct verify` in a deployment.
 
-A failed check makes its roles run. They may not mend it, so it is asked again at the end.
+A failed check makes its roles run. They may not mend it, so it is asked again at the end. No role
+can mend the failure of an outside party, or a limit that is reached: these are only noted.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ class Checks:
 
     :param unreachable: hypervisors. A check that fails because of them runs no role.
     :param note: gets the host of such a check, and a message.
+    :param ignored: the checks that the admin has overridden.
     """
 
     def __init__(
@@ -41,11 +43,13 @@ class Checks:
         fleet: Fleet,
         unreachable: Collection[str],
         note: Callable[[str, str], object],
+        ignored: Collection[str] = (),
     ) -> None:
         self._loaded = loaded
         self._fleet = fleet
         self._unreachable = unreachable
         self._note = note
+        self._ignored = ignored
         self._areas: dict[str, Area] = {}
         #: The areas that were asked on each host.
         self._asked: dict[str, set[str]] = {}
@@ -68,6 +72,9 @@ class Checks:
         for check in self._run(asked, sockets):
             if self._needs_unreachable_host(check):
                 self._note(check.host, f"a check does not pass yet: {check.title}: {check.detail}")
+                continue
+            if excuse := self._excuse(check):
+                self._note(check.host, f"a check fails ({excuse}): {check.summary}")
                 continue
             # A host that stops answering is in no area.
             area, mine = self._areas.get(check.area), {*roles[check.host]}
@@ -103,7 +110,7 @@ class Checks:
 
         def failure(check: Check, words: str) -> Failure:
             stage = stages.get(_key(check)) or next(reversed(stages.values()))
-            message = f"a check {words}: {check.title}: {' '.join(check.detail.split())}"
+            message = f"a check {words}: {check.summary}"
             return Failure(stage, check.host, check.title, message)
 
         later = [failure(one, "does not pass yet") for one in failed if one not in urgent]
@@ -119,6 +126,11 @@ class Checks:
         failed = self._run(asked)
         return [one for one in failed if _key(one) in keys or one.area not in self._areas]
 
+    def _excuse(self, check: Check) -> str:
+        from b2ct.verify.gate import excuse
+
+        return excuse(check, self._ignored)
+
     def _needs_unreachable_host(self, check: Check) -> bool:
         """Whether a check fails for a hypervisor that is down, which no role can fix."""
         area = self._areas.get(check.area)
@@ -132,11 +144,13 @@ class Checks:
 
     def _can_wait(self, check: Check) -> bool:
         """Whether a check may fail although the run has done all that it can."""
-        area, name = self._areas.get(check.area), check.name.partition("[")[0]
+        area = self._areas.get(check.area)
         if area is None:
             return False
+        if self._excuse(check) or check.is_among(area.later):
+            return True
         limited = len(self._fleet.targets) < len(self._loaded.site.nodes)
-        return bool({name, check.name} & {*area.later}) or (limited and name in area.of_others)
+        return limited and check.is_among(area.of_others)
 
     def _run(self, asked: Mapping[str, set[str]], sockets: Path | None = None) -> Sequence[Check]:
         """Run some areas on each host, and return the failed checks."""

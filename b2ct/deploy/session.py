@@ -68,6 +68,8 @@ class Session:
     notes: list[str] | None = None
     #: Whether that work is a restore, which fills empty nodes.
     restoring: bool = False
+    #: The checks whose failures the admin has overridden.
+    ignored: Collection[str] = ()
 
     def play(
         self, name: str, *extra: str, as_json: bool, interrupted: str, hosts: Sequence[str] = ()
@@ -166,7 +168,8 @@ class Session:
             return None
         if runner.receipts.answering:
             runner.call = replace(runner.call, extra=(*runner.call.extra, *_OTHERS_ANSWER))
-        checks = Checks(self.loaded, fleet, runner.receipts.unreachable_hypervisors, runner.note)
+        unreachable = runner.receipts.unreachable_hypervisors
+        checks = Checks(self.loaded, fleet, unreachable, runner.note, self.ignored)
         runner.due = runner.receipts.due(names, partial(checks.failed, sockets), runner.prepare)
         for line in reasons(runner.due, every):
             say(line)

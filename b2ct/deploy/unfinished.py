@@ -6,7 +6,9 @@ import shlex
 from collections.abc import Mapping
 from typing import Final
 
+from b2ct.derived.batch_resolved import batch_node
 from b2ct.errors import B2ctError
+from b2ct.model import Site
 from b2ct.remote.old_marks import HARMLESS
 from b2ct.remote.record import Entry, Record
 
@@ -61,14 +63,36 @@ def in_order(entries: list[Entry]) -> list[Entry]:
     return sorted(entries, key=lambda one: order.index(one.command) if one.command in order else 0)
 
 
-def remedy(entries: list[Entry], folder: object) -> str:
+def reminders(record: Record, folder: object) -> list[str]:
+    """Return notes on the unfinished work that a shutdown or a startup leaves as it is."""
+    entries = in_order(list(record.entries.values()))
+    others = (entry for entry in entries if entry.command not in {"shutdown", "startup"})
+    return [f"{entry}; once the site is up, run: {entry.ending(folder)}" for entry in others]
+
+
+def can_give_up(entry: Entry, site: Site) -> bool:
+    """Whether the record shows that `b2ct give-up` would accept. In doubt it is not offered."""
+    facts = entry.facts
+    shared_keys = {"cluster": site.cluster, "pair": site.ha, "batch": batch_node(site)}
+    has_replaced = facts.get("replaced") or "database" in facts.get("written", "").split()
+    answers = {
+        "update": "installing" not in facts,
+        "upgrade": "opened" not in facts,
+        "restore": not has_replaced and ("living" in facts or "choice" not in facts),
+        "node remove": entry.subject in site.nodes,
+        "rotate": entry.subject != "serveradmin" and not shared_keys.get(entry.subject),
+    }
+    return answers.get(entry.command, entry.command in {"startup", *_HOSTS})
+
+
+def remedy(entries: list[Entry], site: Site, folder: object) -> str:
     """Return the hint for a command that some work is in the way of."""
     giving_up = shlex.join(["b2ct", "give-up", str(folder), *entries[0].name.split()])
-    other = "" if entries[0].command == "shutdown" else f"; or: {giving_up}"
+    other = f"; or: {giving_up}" if can_give_up(entries[0], site) else ""
     return f"run: {entries[0].ending(folder)}{other}"
 
 
 def refuse(record: Record, command: str, folder: object) -> None:
     """Refuse a command on the site in ``folder``, if unfinished work is in its way."""
     if entries := in_the_way(record, command):
-        raise B2ctError("; ".join(map(str, entries)), remedy(entries, folder))
+        raise B2ctError("; ".join(map(str, entries)), remedy(entries, record.hosts.site, folder))

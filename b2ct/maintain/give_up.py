@@ -12,7 +12,7 @@ from b2ct.maintain.evacuation import remove
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.updates import update, upgrade
 from b2ct.maintain.work import Step, Work
-from b2ct.remote.record import Job
+from b2ct.remote.record import CHECKED_NODES, Job
 
 GiveUp = Callable[[RunningSite, Job], Work]
 
@@ -26,6 +26,7 @@ def _never(why: str) -> GiveUp:
 
 
 _DRAINED: Final = _leaving("hosts and VMs stay as they are; see b2ct node resume --help")
+_UNCHECKED: Final = _leaving("the work itself is complete; b2ct verify checks the site")
 _WAYS: Final[Mapping[str, GiveUp]] = {
     "update": update.give_up,
     "upgrade": upgrade.give_up,
@@ -56,7 +57,8 @@ def give_up(running: RunningSite, name: str) -> Work:
         raise B2ctError(why, f"unfinished: {', '.join(one.name for one in every)}")
     (entry,) = matching
     job = running.job(entry.command, entry.subject)
-    work = _WAYS.get(entry.command, _never("this b2ct knows no way back"))(running, job)
+    way = _WAYS.get(entry.command, _never("this b2ct knows no way back"))
+    work = (_UNCHECKED if CHECKED_NODES in entry.facts else way)(running, job)
     if work.obstacles:
         work.obstacles = [f"{entry.name} cannot be given up: {one}" for one in work.obstacles]
         work.remedy = f"run: {entry.ending(running.loaded.path.parent)}"

@@ -36,8 +36,6 @@ PAUSE_S: float = 10.0
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 #: These start a VM, are about site.yml, would find the work itself, or are about users' disks.
 _NOT_CHECKED = frozenset({"vm", "leftovers", "unfinished", "storage_contents"})
-#: This check says nothing about the running site, and must not block its remedy, `b2ct update`.
-_REPAIRED_BY_UPDATE = "test_next_kernel"
 
 
 @dataclass(frozen=True)
@@ -49,7 +47,9 @@ class RunningSite:
     hosts: RemoteHosts
     vault: VaultOptions
     login: Login = field(default_factory=Login)
-    #: The notes of its deployments and playbooks that nobody has shown yet.
+    #: The checks whose failures the admin has overridden.
+    ignored: Collection[str] = ()
+    #: The notes of its checks, deployments and playbooks that nobody has shown yet.
     notes: list[str] = field(default_factory=list)
 
     @property
@@ -113,20 +113,39 @@ class RunningSite:
         """Connect to the oned that is active now."""
         return open_oned(self.hosts, self.frontend())
 
-    def check(self, nodes: Collection[str]) -> list[str]:
-        """Run the checks of `b2ct verify` on some nodes, and return the failures."""
-        from b2ct import verify
+    def check(self, nodes: Collection[str], needs: Collection[str] = ()) -> list[str]:
+        """Run the checks of `b2ct verify` on some nodes, and return the failures that stop a step.
 
-        found = verify.find_areas(self.loaded.path.parent, ())
+        The other failures become notes.
+
+        :param needs: the areas that the step needs, if not all.
+        """
+        from b2ct import verify
+        from b2ct.verify.gate import excuse_in_step
+
+        areas = {area.name: area for area in verify.find_areas(self.loaded.path.parent, ())}
         report = verify.verify(
             self.site,
             replace(self.fleet, targets=tuple(self.targets[name] for name in nodes)),
-            tuple(area for area in found if area.name not in _NOT_CHECKED),
+            tuple(area for area in areas.values() if area.name not in _NOT_CHECKED),
             verify.Limits(narrow=True, old_checks=False),
             shared=self.hosts.sockets,
         )
-        failed = [check for check in report.failed if check.name != _REPAIRED_BY_UPDATE]
-        return [f"{one.host}: {one.title}: {' '.join(one.detail.split())}" for one in failed]
+        # Steps ask again and again, and only the last answer is still true.
+        outdated = tuple(f"{check.host}: {check.title}: " for check in report.checks)
+        self.notes[:] = [note for note in self.notes if not note.startswith(outdated)]
+        failed = []
+        for check in report.failed:
+            if excuse := excuse_in_step(check, areas.get(check.area), self.ignored, needs):
+                self.notes.append(f"{check.host}: {check.summary} ({excuse})")
+            else:
+                failed.append(check)
+        problems = [f"{check.host}: {check.summary}" for check in failed]
+        if failed and all(check.area in areas for check in failed):
+            idents = dict.fromkeys(check.ident for check in failed)
+            options = shlex.join(word for ident in idents for word in ("--ignore-check", ident))
+            problems.append(f"to go on anyway, add: {options}")
+        return problems
 
     def deploy(
         self, stages: Collection[str] = (), nodes: Collection[str] = (), *, full: bool = False
@@ -165,7 +184,7 @@ class RunningSite:
             loaded, what, self.vault, self.login, limit=limit, images=images, held=True
         ) as session:
             say(f"Log: {session.log}")
-            yield replace(session, notes=self.notes)
+            yield replace(session, notes=self.notes, ignored=self.ignored)
 
 
 def _failures(ends: Iterable[StageEnd]) -> list[str]:
@@ -174,13 +193,15 @@ def _failures(ends: Iterable[StageEnd]) -> list[str]:
 
 
 @contextlib.contextmanager
-def open_site(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Iterator[RunningSite]:
+def open_site(
+    loaded: LoadedSite, vault: VaultOptions, login: Login, ignored: Collection[str] = ()
+) -> Iterator[RunningSite]:
     """Connect to the nodes of a site as they are needed. The caller takes the lock."""
     every = fleet(loaded.path, (), vault, login)
     connections = {target.name: target.connection for target in every.targets}
     with socket_folder() as sockets, contained():
         hosts = RemoteHosts(loaded.site, connections, sockets)
-        running = RunningSite(loaded, every, hosts, vault, login)
+        running = RunningSite(loaded, every, hosts, vault, login, ignored)
         try:
             yield running
         finally:

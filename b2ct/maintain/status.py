@@ -364,7 +364,7 @@ def _problems_of(running: RunningSite, nodes: Iterable[str], program: str) -> li
     question = f"date +%s; cat {rounds.STATE.format(program)}"
     answers = running.hosts.run_each(dict.fromkeys(nodes, question)).values()
     now, _, state = next((one.text for one in answers if one.code == 0), "0").partition("\n")
-    return [f"b2ct-{program}: {one}" for one in rounds.problems_of(state, float(now))]
+    return [f"b2ct-{program}: {one}" for one in rounds.problems_of(program, state, float(now))]
 
 
 def _abroad(running: RunningSite, report: Status) -> list[str]:

@@ -23,6 +23,7 @@ class Step:
     :param only_if: asked right before it; it returns the reasons against the step.
     :param looks: it changes nothing, so it neither begins a job nor keeps one unfinished.
     :param job: if it is not that of the work.
+    :param is_final: its job begins when that of the work ends.
     """
 
     title: str
@@ -31,6 +32,7 @@ class Step:
     only_if: Callable[[], Iterable[str]] = tuple
     looks: bool = False
     job: Job | None = None
+    is_final: bool = False
 
 
 @dataclass
@@ -96,7 +98,11 @@ class Work:
         problems = list(step.do() or ())
         is_last = all(one.looks for one in later if (one.job or self.job) == job)
         if job and is_last and not (problems or self.problems or self.lasts):
-            job.end()
+            final = next((one for one in later if one.is_final), None)
+            if final:
+                job.end(final.job, final.title)
+            else:
+                job.end()
         return problems
 
     def as_json(self) -> dict[str, Any]:

@@ -23,6 +23,8 @@ from b2ct.remote.hosts import RemoteHosts, in_sections, sections
 
 FILE: Final = "/var/lib/b2ct/unfinished.json"
 _FORMAT: Final = 1
+#: The fact of an entry that stands for the final check of finished work.
+CHECKED_NODES: Final = "checked_nodes"
 QUESTION: Final = in_sections({"record": f"cat {FILE} 2>/dev/null", "marks": old_marks.QUESTION})
 _WRITE: Final = (
     f"mkdir -p {Path(FILE).parent} && umask 077 && cat >{FILE}.part && sync {FILE}.part"
@@ -86,6 +88,8 @@ class Record:
     entries: dict[tuple[str, str], Entry] = field(default_factory=dict)
     #: The nodes that have answered, control nodes first. Without one, nothing is known.
     answering: list[str] = field(default_factory=list)
+    #: Those of them that have no copy.
+    without_copy: set[str] = field(default_factory=set)
     _serial: int = 0
     _with_old_marks: set[str] = field(default_factory=set)
     _slow: set[str] = field(default_factory=set)
@@ -108,6 +112,7 @@ class Record:
             )
         self._serial, entries = max(copies, key=lambda copy: copy[0], default=(0, []))
         self.answering, self._slow = list(said), set()
+        self.without_copy = said.keys() - parsed.keys()
         self._with_old_marks = {name for name, one in said.items() if one["marks"]}
         self.entries = {(one.command, one.subject): one for one in entries}
         for name, one in said.items():
@@ -128,6 +133,7 @@ class Record:
             for name in self.answering
         }
         answers = self.hosts.run_each(scripts, feed=self._next())
+        self.without_copy -= {name for name, answer in answers.items() if answer.code == 0}
         answers = {name: one for name, one in answers.items() if needed in ("", name)}
         if all(one.code for one in answers.values()):
             why = [f"{name}: {one.reason}" for name, one in answers.items()] or ["no node answers"]
@@ -208,9 +214,12 @@ class Job:
         entry.facts = {key: one for key, one in (entry.facts | facts).items() if one is not None}
         self.record.write(self.node)
 
-    def end(self) -> None:
-        """Take it out of the record."""
+    def end(self, sequel: Job | None = None, step: str = "") -> None:
+        """Take it out of the record. The same writing begins ``sequel``, at ``step``."""
         if self.record.entries.pop((self.command, self.subject), None):
+            if sequel:
+                self.record.entries.pop((sequel.command, sequel.subject), None)
+                sequel._begin().step = step
             self.record.write()
 
     def _begin(self) -> Entry:

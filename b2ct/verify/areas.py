@@ -16,6 +16,11 @@ If the check still fails then, so does the deployment, unless one of two more co
 nodes which ``--limit`` may leave out. ``OF_HYPERVISORS`` has those that fail while a hypervisor is
 down, and then run no role.
 
+A failure means that the site is broken, unless ``OUTSIDE`` names the check (an outside party has
+failed), or ``LIMIT`` (a configured limit is reached), or the check itself says otherwise, with
+:mod:`b2ct.verify.failure`. Only a broken site runs roles, and stops deployments and maintenance.
+``NOT_NEEDED`` has the checks of the site on which no step of maintenance depends.
+
 They are read without importing the file: only the process that runs the checks imports it.
 """
 
@@ -23,18 +28,20 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from b2ct.compat.old_names import Kind, renamed
 from b2ct.errors import B2ctError
+from b2ct.node.causes import Cause
 from b2ct.text.suggest import did_you_mean
 
 #: The folder of the checks that come with b2ct.
 BUILTIN_CHECKS = Path(__file__).parent / "checks"
 #: The folder in a site's folder with checks that the site's admin wrote.
 SITE_CHECKS = "checks"
-_OF_CHECKS = ("LATER", "OF_OTHERS", "ALSO", "OF_HYPERVISORS")
+_OF_CAUSES = ("OUTSIDE", "LIMIT", "NOT_NEEDED")
+_OF_CHECKS = ("LATER", "OF_OTHERS", "ALSO", "OF_HYPERVISORS", *_OF_CAUSES)
 _CONSTANTS = frozenset({"GROUPS", "UNITS", "ROLES", *_OF_CHECKS})
 
 
@@ -51,6 +58,18 @@ class Area:
     of_others: tuple[str, ...] = ()
     also: tuple[str, ...] = ()
     of_hypervisors: tuple[str, ...] = ()
+    outside: tuple[str, ...] = ()
+    limit: tuple[str, ...] = ()
+    not_needed: tuple[str, ...] = ()
+    #: The names of its functions.
+    checks: tuple[str, ...] = ()
+
+    def cause(self, check: str) -> Cause:
+        """Return what the constants say that the failure of a check means."""
+        names = {check, check.partition("[")[0]}
+        if names.intersection(self.outside):
+            return Cause.OUTSIDE
+        return Cause.LIMIT if names.intersection(self.limit) else Cause.SITE
 
     def menders(self, check: str) -> tuple[str, ...]:
         """Return the roles that can make a failed check pass."""
@@ -108,8 +127,12 @@ def _area(file: Path) -> Area:
         )
     units = _names(file, "UNITS", constants["UNITS"])
     roles = _names(file, "ROLES", constants["ROLES"])
+    # The site's own checks may have used such a name for something else, as in LIMIT = 90.
+    constants |= {it: () for it in _OF_CAUSES if "test" not in repr(constants.get(it))}
     more = (_names(file, it, constants.get(it, ())) for it in _OF_CHECKS)
-    return Area(name, file, _today(Kind.GROUP, groups), units, _today(Kind.ROLE, roles), *more)
+    area = Area(name, file, _today(Kind.GROUP, groups), units, _today(Kind.ROLE, roles), *more)
+    functions = (node.name for node in ast.walk(tree) if isinstance(node, ast.FunctionDef))
+    return replace(area, checks=tuple(name for name in functions if name.startswith("test")))
 
 
 def _today(kind: Kind, names: tuple[str, ...]) -> tuple[str, ...]:

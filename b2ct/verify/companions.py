@@ -9,7 +9,9 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.node import rounds
+from b2ct.node.causes import Problem
 from b2ct.opennebula.frontend import is_active
+from b2ct.verify.failure import assert_none
 
 
 def on_active_front_end(host: Host, variables: Mapping[str, Any]) -> None:
@@ -38,5 +40,5 @@ def has_no_problems(host: Host, variables: Mapping[str, Any], name: str) -> None
 def last_round_is_good(host: Host, name: str) -> None:
     """Assert the same on a node that should run the program."""
     now, _, state = host.run(f"date +%s; cat {rounds.STATE.format(name)}").stdout.partition("\n")
-    problems = rounds.problems_of(state, float(now))
-    assert not problems, "\n".join(f"b2ct-{name}: {one}" for one in problems)
+    problems = rounds.problems_of(name, state, float(now))
+    assert_none(Problem(f"b2ct-{name}: {problem}", problem.cause) for problem in problems)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict
 from textwrap import indent, wrap
@@ -33,7 +34,9 @@ def summary(report: Report) -> str:
     """Return the verdict in one line."""
     passed, failed = report.count(Outcome.PASSED), report.count(Outcome.FAILED)
     skipped = report.count(Outcome.SKIPPED)
-    counts = [f"{passed} passed", f"{failed} failed"]
+    causes = Counter(check.cause_text for check in report.failed if check.cause_text)
+    because = "; ".join(f"{count} because {cause}" for cause, count in causes.items())
+    counts = [f"{passed} passed", f"{failed} failed" + (f" ({because})" if because else "")]
     if skipped:
         counts.append(f"{skipped} skipped")
     if warned := sum(check.warns for check in report.checks):
@@ -95,6 +98,8 @@ def _check(check: Check, alike: Sequence[Check]) -> Iterator[str]:
         return
     if check.detail:
         yield indent(check.detail, "            ")
+    if check.cause_text:
+        yield f"          cause: {check.cause_text}"
     if check.journal:
         yield "          from the journal:"
         yield indent(check.journal, "          | ", lambda _: True)
@@ -127,9 +132,10 @@ def json_text(report: Report) -> str:
 
 def _row(check: Check) -> dict[str, object]:
     same_as = successors(check.area, check.name)
+    cause = check.cause.value if check.outcome is Outcome.FAILED else None
     return {
         key: round(value, 3) if isinstance(value, float) else value
-        for key, value in asdict(check).items()
+        for key, value in (asdict(check) | {"cause": cause}).items()
         if key != "host"
     } | ({"same_as": same_as} if same_as else {})
 
@@ -171,7 +177,8 @@ def _suite(host: HostResult, report: Report) -> Xml.Element:
         )
         if check.outcome is Outcome.FAILED:
             first = check.detail.partition("\n")[0]
-            failure = Xml.SubElement(case, "failure", {"message": _clean(first)})
+            attributes = {"message": _clean(first), "type": check.cause.value}
+            failure = Xml.SubElement(case, "failure", attributes)
             failure.text = _clean(check.detail)
             if check.journal:
                 Xml.SubElement(case, "system-out").text = _clean(check.journal)

@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
 from b2ct.leftovers.model import Leftover, Unknown
+from b2ct.node.causes import Cause
 from b2ct.opennebula.trial.report import Step
 
 #: The area of the check that a host can be reached at all.
 CONNECTION = "connection"
+#: For people, what a failure means.
+CAUSE_TEXT = {
+    Cause.SITE: "this site is broken",
+    Cause.OUTSIDE: "an outside party has failed",
+    Cause.LIMIT: "a configured limit is reached",
+}
 
 
 class Outcome(StrEnum):
@@ -84,7 +92,7 @@ class Check:
     seconds from the start of the verification. ``detail`` says what failed, why it was
     skipped, or of what a passed check warns; ``journal`` is the end of the journal of the units
     concerned. ``steps`` are the parts of a long check, with their times; ``trials`` are the
-    connections that it has tried.
+    connections that it has tried. ``cause`` says what its failure means.
     """
 
     host: str
@@ -98,6 +106,26 @@ class Check:
     journal: str = ""
     steps: tuple[Step, ...] = ()
     trials: tuple[Trial, ...] = ()
+    cause: Cause = Cause.SITE
+
+    @property
+    def ident(self) -> str:
+        """The name by which ``--ignore-check`` names it."""
+        return f"{self.area}.{self.name}"
+
+    @property
+    def cause_text(self) -> str:
+        """What its failure means, unless the site is broken."""
+        return "" if self.cause is Cause.SITE else CAUSE_TEXT[self.cause]
+
+    @property
+    def summary(self) -> str:
+        """Title and detail in one line."""
+        return f"{self.title}: {' '.join(self.detail.split())}"
+
+    def is_among(self, names: Collection[str]) -> bool:
+        """Whether a constant of its file names it, with or without its parameters."""
+        return self.name in names or self.name.partition("[")[0] in names
 
     @property
     def warns(self) -> bool:

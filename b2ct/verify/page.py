@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from html import escape
 from pathlib import Path
 from typing import Final
@@ -40,7 +41,7 @@ _VERDICTS: Final = {
 def html(report: Report, site: Site) -> str:
     """Return the page."""
     return page_template("b2ct.verify").render(
-        report=report,
+        report=replace(report, hosts=tuple(map(_with_causes, report.hosts))),
         picture=picture(site),
         networks=svg(picture(site), titled=False),
         timeline=timeline(report),
@@ -50,6 +51,16 @@ def html(report: Report, site: Site) -> str:
         verdicts=_VERDICTS,
         took=human_time(report.seconds),
     )
+
+
+def _with_causes(host: HostResult) -> HostResult:
+    checks = (
+        replace(check, detail=f"{check.detail}\ncause: {check.cause_text}")
+        if check.cause_text
+        else check
+        for check in host.checks
+    )
+    return replace(host, checks=tuple(checks))
 
 
 def timeline(report: Report) -> str:

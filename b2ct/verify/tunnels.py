@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from testinfra.host import Host
 
 from b2ct.model.ports import TUNNEL_ECHO_PORT
+from b2ct.node.causes import Cause, Problem
+from b2ct.verify.failure import assert_none
 
 #: Prints a fault, or nothing. The far end says whether it finds our ssh port closed, then echoes.
 TRIAL: Final = r"""
@@ -31,9 +34,20 @@ if not is_whole:
     print("small packets cross the tunnel, but a large transfer does not; lower vpn.mtu")
 """
 _LIMIT_S: Final = 20
+#: How the faults begin that are the far end's.
+_OF_FAR_END: Final = ("it does not answer", "it gives an unknown answer")
 
 
 def faults(host: Host, address: str) -> list[str]:
     """Try the tunnel to an address, and return what is wrong."""
     done = host.run("python3 -c %s %s %s %s", TRIAL, address, str(TUNNEL_ECHO_PORT), str(_LIMIT_S))
     return str(done.stdout if done.stdout or not done.rc else done.stderr).splitlines()
+
+
+def assert_sound(host: Host, addresses: Mapping[str, str]) -> None:
+    """Try the tunnel to each of some addresses, which have the names of their sites or clouds."""
+    assert_none(
+        Problem(f"{name}: {fault}", Cause.OUTSIDE if fault.startswith(_OF_FAR_END) else Cause.SITE)
+        for name, address in addresses.items()
+        for fault in faults(host, address)
+    )

@@ -22,12 +22,14 @@ import pytest
 
 from b2ct.compat.old_names import successors
 from b2ct.errors import B2ctError
+from b2ct.node.causes import Cause
 from b2ct.node.client import OneError
 from b2ct.node.user_text import printable
 from b2ct.opennebula.trial.report import Step
 from b2ct.remote.connection import NotReachableError, TooSlowError
 from b2ct.text.redact import Redactor
-from b2ct.verify.areas import BUILTIN_CHECKS
+from b2ct.verify.areas import BUILTIN_CHECKS, Area
+from b2ct.verify.failure import CheckError
 from b2ct.verify.job import JOB, STEP, TRIAL, WARNING, Job
 from b2ct.verify.model import CONNECTION, Check, Outcome, Trial
 
@@ -99,6 +101,7 @@ class _Writer:
         journal: str = "",
         steps: tuple[Step, ...] = (),
         trials: tuple[Trial, ...] = (),
+        cause: Cause = Cause.SITE,
     ) -> None:
         self._send(
             Check(
@@ -113,6 +116,7 @@ class _Writer:
                 journal=self._redact(journal),
                 steps=steps,
                 trials=trials,
+                cause=cause,
             )
         )
 
@@ -221,8 +225,11 @@ class _Plugin:
         area = self._areas[item.path]
         warnings = [str(value) for name, value in item.user_properties if name == WARNING]
         outcome, detail, journal = Outcome.PASSED, "\n".join(warnings), ""
+        cause = Cause.SITE
         if bad is not None:
             outcome, detail = Outcome.FAILED, self._reason(*bad)
+            if bad[0].excinfo and not self._lost:
+                cause = cause_of(area, item.name, bad[0].excinfo.value)
             journal = self._journal(area.units)
         elif left is not None:
             outcome, detail = Outcome.SKIPPED, _why_skipped(left)
@@ -239,6 +246,7 @@ class _Plugin:
             journal=journal,
             steps=cast(tuple[Step, ...], steps),
             trials=cast(tuple[Trial, ...], trials),
+            cause=cause,
         )
 
     def _reason(self, call: pytest.CallInfo[None], report: pytest.TestReport) -> str:
@@ -284,6 +292,14 @@ class _Plugin:
         if units not in self._journals:
             self._journals[units] = _tail(self._job, units)
         return self._journals[units]
+
+
+def cause_of(area: Area, check: str, error: BaseException) -> Cause:
+    """Return what the failure of a check means. A bug in the check is nobody else's fault."""
+    if isinstance(error, CheckError):
+        return error.cause
+    is_verdict = isinstance(error, AssertionError | pytest.fail.Exception | TooSlowError)
+    return area.cause(check) if is_verdict else Cause.SITE
 
 
 def _tail(job: Job, units: tuple[str, ...]) -> str:

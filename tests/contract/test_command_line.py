@@ -244,6 +244,7 @@ SHOWN_BY = {
     "b2ct/lab/site.py": "rehearse",
     "b2ct/load/vault_passwords.py": "check, deploy, vault, kickstart, oemdrv, backup list",
     "b2ct/maintain/backups/backup.py": "backup",
+    "b2ct/maintain/access/rotate.py": "startup",
     "b2ct/maintain/access/ban.py": "user ban",
     "b2ct/maintain/evacuation/drain.py": "node drain",
     "b2ct/maintain/evacuation/evacuate.py": "evacuate",

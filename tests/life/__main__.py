@@ -17,6 +17,7 @@ def main():
     parser.add_argument("first", type=int, help="the first seed")
     parser.add_argument("last", type=int, nargs="?", help="the last; without it, all output shows")
     parser.add_argument("--without", choices=GUARDS, help="take a guard out; stop at a failure")
+    parser.add_argument("--plain", action="store_true", help="sites without helper services")
     seeds = parser.parse_args()
     numbers = range(seeds.first, (seeds.last or seeds.first) + 1)
     counts, failed = Counter(), []
@@ -24,7 +25,7 @@ def main():
         if seeds.without:
             GUARDS[seeds.without](patch)
         for seed in numbers:
-            life = Life(seed, wiring, loud=not seeds.last and sys.stdout)
+            life = Life(seed, wiring, loud=not seeds.last and sys.stdout, plain=seeds.plain)
             try:
                 life.live()
             except BrokenError as error:

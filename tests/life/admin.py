@@ -6,11 +6,11 @@ import re
 
 from tests.life.world import KEY
 
-_WORK = "update|upgrade|restore|startup|node|drain|resume|remove|evacuate"
+_WORK = "update|upgrade|restore|startup|node|drain|resume|remove|evacuate|check"
 #: verify only looks, and its checks need real services.
 _COMMAND = re.compile(
     r"b2ct (?!verify)((?:[a-z-]+ ){1,2}SITE"
-    rf"(?: (?:--[a-z-]+|node\d|control\d|hall-\w|{_WORK})\b)*)"
+    rf"(?: (?:--[a-z-]+|node\d|control\d|hall-\w|[0-9a-f]{{8}}|{_WORK})\b)*)"
 )
 #: She has looked at what they allow.
 _CONSENTS = re.compile(r"(?:or add(?= --consent)|(?:add|with)(?= --interrupt)) (--[a-z]+)")
@@ -67,6 +67,11 @@ def _advice(life, text, line=""):
     for number in re.findall(r"onevm unlock (\d+)", text):
         life.tell(f"onevm unlock {number}")
         cloud.oned.world.get("vm", int(number))["lock"] = 0
+    workers = (it for it in cloud.oned.world.machines() if it["uid"] and it.get("lock"))
+    for worker in workers if "too little memory" in text else ():
+        # A restore has locked it, so nothing preempts it.
+        life.tell(f"onevm unlock {worker['id']}")
+        worker["lock"] = 0
     hopeless = re.findall(r"VM (\d+) .*: its disks are on its host, which is off", text)
     for one in cloud.oned.world.machines():
         if ("in the state failed" in text and one.get("move")) or str(one["id"]) in hopeless:

@@ -48,6 +48,7 @@ class Cloud:
     def __init__(self, world, oned, empty):
         self._empty = empty
         self.world, self.oned, self.births, self.folders = world, oned, 0, {}
+        self._workers = set()
         self.lose()
         oned.entered, oned.events, oned.calls = self._entered, [], []
 
@@ -132,8 +133,12 @@ class Cloud:
 
     def _entered(self, one):
         """Do what oned's drivers do on the hosts that they reach."""
+        if not one["history"]:
+            return
         number, state, nodes = one["id"], lifecycle.state_name(one), self.world.nodes
         guest, host, move = f"one-{number}", one["history"][-1]["HOSTNAME"], one.get("move")
+        if state == "PROLOG" and number in self._workers and self._works(host):
+            self.folders[number] = Folder(host, (), ())
         if state in ("POWEROFF", "SUSPENDED", "DONE") and self._works(host):
             nodes[host].guests.discard(guest)
         if state == "DONE" and self._works(host) and self._has_files(host, number):
@@ -183,6 +188,12 @@ class Cloud:
         self.world.nodes[host].guests.add(f"one-{number}")
         self._judge()
         return number
+
+    def add_worker(self, number):
+        """Note a new machine that gets its files when the scheduler has placed it."""
+        if number in self.folders:
+            self.world.broken.append(f"an ID is given twice: {number}")
+        self._workers.add(number)
 
     def survey(self, node):
         """Return what the program survey prints."""

@@ -6,9 +6,11 @@ import re
 
 from b2ct.deploy import unfinished
 from b2ct.maintain import spare, status
-from b2ct.maintain.backups import backup_cloud, retention
+from b2ct.maintain.backups import backup_cloud, restore, retention
 from b2ct.node.programs.reconcile.compare import Reconciler
+from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote import life
+from b2ct.verify import gate
 from tests.life.wiring import everywhere
 
 
@@ -25,7 +27,17 @@ def _only_the_last_backup(patch):
     patch.setattr(retention, "kept", lambda backups, *_: {backups[-1].name})
 
 
+def _only_named_workers(patch):
+    """With --remove-workers, let only the workers go that the plan has named."""
+    real = Consents.preempts
+    patch.setattr(Consents, "preempts", lambda it, vm: not it.remove_workers and real(it, vm))
+
+
 GUARDS = {
+    "causes": _blind(gate, "excuse_in_step"),
+    "preemption": _only_named_workers,
+    "final-check": _blind(restore, "only_the_check"),
+    "give-up-hint": lambda patch: patch.setattr(unfinished, "can_give_up", lambda *_: True),
     "quorum": _blind(spare, "_cluster"),
     "pair": _blind(spare, "_pair"),
     "signs-of-life": lambda patch: patch.setattr(life, "_SIGNS_OF_LIFE", re.compile("(?!)")),

@@ -15,6 +15,7 @@ from b2ct.maintain.backups.backup import whole_backups
 from tests.life.admin import advised, heal
 from tests.life.programs import DUMP
 from tests.life.repository import unpacked
+from tests.life.services import Services
 from tests.life.sites import HYPERVISORS, NEW, OLD, Shape, site_text
 from tests.life.world import KEY, World
 from tests.unit.maintain.conftest import Killed
@@ -43,6 +44,10 @@ COMMANDS = {
 }
 FAULTS = ("dead", "burnt", "cut off", "without sshd") * 2 + ("without libvirt", "restarted")
 _DAYS = 8
+#: The dispatcher does a round before these steps. Before each one, a life would take too long.
+_MOVES = re.compile("(?i)move |shut down|back into service|disable|deploy opennebula|check")
+#: With helper services, these take the place of an update of one node half of the time.
+_UPDATES = ("update SITE", "update SITE --remove-workers")
 
 
 class BrokenError(AssertionError):
@@ -50,16 +55,17 @@ class BrokenError(AssertionError):
 
 
 class Life:
-    def __init__(self, seed, wiring, *, loud=False):
+    def __init__(self, seed, wiring, *, loud=False, plain=False):
         self.dice = dice = Random(seed)
         self.file, self.loud, self.story, self.counts = wiring.file, loud, [], Counter()
         pair, cluster, shared, is_old = (dice.random() < it for it in (0.4, 0.6, 0.6, 0.5))
-        shape = Shape(pair, cluster, shared, OLD if is_old else NEW)
+        shape = Shape(pair, cluster, shared, OLD if is_old else NEW, not plain)
         self.tell(f"life {seed}: {shape}")
         self.file.write_text(site_text(shape))
         shutil.rmtree(self.file.parent.parent / "state", ignore_errors=True)
         self.line, self.mishap, self.countdown, self.doomed = "", None, None, False
         wiring.life, self.world = self, World(shape, wiring.oned, wiring.empty)
+        self.services = None if plain else Services(self, Random(f"services {seed}"))
         #: The workstation has shut the site down, and has not seen a node since.
         self.believes_it_off = False
         self.killed, self.step, self.at = False, "", 0.0
@@ -94,6 +100,8 @@ class Life:
             self.user()
         if dice.random() < 0.55:
             self.mend()
+        if self.services:
+            self.services.day()
         if dice.random() < 0.04:
             self.tell("the control nodes are lost, and installed again")
             world.lose_control()
@@ -110,6 +118,10 @@ class Life:
             world.nodes[host].guests.add("by-hand")
         if line.startswith("update"):
             world.nodes[node].updates = True
+            if self.services and self.services.dice.random() < 0.5:
+                line = self.services.dice.choice(_UPDATES)
+                for name in HYPERVISORS:
+                    world.nodes[name].updates = True
         if line.startswith("upgrade"):
             self.set_line(dice.choice((NEW, NEW, NEW, OLD)))
         world.no_route = dice.random() < 0.03
@@ -118,13 +130,27 @@ class Life:
         backup = dice.choice(whole_backups(world.repository, "unit")).name
         line = line.replace("HOST", host).replace("NODE", node).replace("BACKUP", backup)
         if not self.is_a_lie(line):
-            self.b2ct(line, mishaps=0.65)
+            _, output = self.b2ct(line, mishaps=0.65)
+            if self.services:
+                self.take_at_its_word(line, output)
         world.no_route = False
         if dice.random() < 0.4:
             self.b2ct("backup SITE", mishaps=0.2)
         if dice.random() < 0.45:
             for line in advised(self.b2ct("status SITE")[1])[: dice.randint(0, 1)]:
                 self.b2ct(line, mishaps=0.4)
+
+    def take_at_its_word(self, line, output):
+        """Do what a command that has failed has promised to be possible."""
+        if offered := re.search(r"; or: b2ct (give-up SITE.*)", output):
+            answer = self.b2ct(f"{offered[1]} --dry-run")[1]
+            if "cannot be given up" in answer and "cannot be asked" not in answer:
+                self.fail("b2ct advises a give-up that it refuses")
+        elif "is complete; the same command only" in output:
+            self.step = ""
+            self.b2ct(line)
+            if self.step and not self.step.startswith("[1/1]"):
+                self.fail("finished work is repeated after a failed check")
 
     def is_a_lie(self, line):
         """Whether the admin calls a node off that runs, and b2ct has no way to notice."""
@@ -147,9 +173,8 @@ class Life:
             return
         cloud.settle()
         word = dice.choice(("create", "create", "resume", "resume", "poweroff", "terminate"))
-        machines = [
-            it for it in cloud.oned.world.machines() if (it["state"] == 8) == (word == "resume")
-        ]
+        placed = (it for it in cloud.oned.world.machines() if it["history"])
+        machines = [it for it in placed if (it["state"] == 8) == (word == "resume")]
         if word == "create":
             if (number := cloud.create(host := dice.choice(HYPERVISORS))) is not None:
                 self.tell(f"a user makes machine {number} on {host}")
@@ -177,6 +202,8 @@ class Life:
             world.switch_on(node)
 
     def mend(self, *, only_off=False):
+        if self.services and not only_off:
+            self.services.mend()
         for node in (self.world.nodes[name] for name in self.world.listed):
             if not node.on and not node.fault if only_off else node.fault:
                 self.tell(f"{node.name} is back")
@@ -189,6 +216,8 @@ class Life:
     def hear(self, text):
         if step := re.match(r"\[(\d+)/(\d+)\]", text):
             self.world.surprised, self.step = False, text
+            if self.services and _MOVES.search(text):
+                self.services.backfill()
             if self.mishap and self.countdown is None and int(step[1]) > self.at * int(step[2]):
                 self.countdown = self.dice.choice((0, 0, 1, 2, 3, 4, 6, 9, 14, 20))
         if self.loud:
@@ -269,6 +298,8 @@ class Life:
             world.broken += [
                 f"{name} exits with 0, and {one}" for one in self.untrue(line, output, listed)
             ]
+        if "workers are in the way" in output.partition("Stopped at")[2]:
+            world.broken.append("opportunistic workers stop a drain half-way")
         if line.startswith(("status", "startup")) and not world.no_route:
             self.believes_it_off &= all(world.nodes[it].silence for it in world.listed)
         self.believes_it_off |= line.startswith("shutdown") and code == 0

@@ -11,6 +11,8 @@ import yaml
 from tests.unit.site_texts import BASE
 
 HYPERVISORS = ("node1", "node2", "node3")
+#: The user of the opportunistic workers.
+WORKERS = "belle"
 OLD, NEW = "7.0", "7.4"
 
 
@@ -20,6 +22,7 @@ class Shape:
     cluster: bool
     shared: bool
     line: str
+    services: bool = False
 
     @property
     def control(self):
@@ -30,7 +33,7 @@ class Shape:
         return self.pair or self.cluster
 
     def __str__(self):
-        has = [word for word in ("pair", "cluster", "shared") if getattr(self, word)]
+        has = [word for word in ("pair", "cluster", "shared", "services") if getattr(self, word)]
         return f"OpenNebula {self.line}, with: {', '.join(has) or 'nothing more'}"
 
 
@@ -55,6 +58,11 @@ def site_text(shape):
         }
         for number, name in enumerate((*shape.control, *HYPERVISORS))
     }
+    if shape.services:
+        data["opennebula"]["images"] = {"worker": {"cloud_image": "worker"}}
+        size = {"cpu": 1, "memory": "7680MiB", "disk": "10GiB"}
+        workers = {"organisation": WORKERS, "image": "worker", "network": "private", "size": size}
+        data["workers"] = {WORKERS: workers | {"number": 9, "opportunistic": True}}
     box = data["hardware"]["box"]
     if shape.has_boards:
         box["fence"] = [{"agent": "fence_b2ctlab"}]

@@ -19,7 +19,7 @@ from types import SimpleNamespace
 import pytest
 
 import b2ct.maintain
-from b2ct import data, load
+from b2ct import data, load, verify
 from b2ct.collection.stages import STAGES
 from b2ct.commands import deploy as deploy_command
 from b2ct.deploy import lock, session, site_lock
@@ -79,6 +79,7 @@ class Wiring:
 
     def __init__(self, folder):
         self.file, self.life = folder / "site/site.yml", None
+        self._is_broken = False
         self.file.parent.mkdir()
         (folder / "one_auth").write_text("oneadmin:correct-horse\n")
         self.oned = Oned(folder / "one_auth")
@@ -113,13 +114,20 @@ class Wiring:
             (connection.NodeBackend, "run", partialmethod(partial(self._ssh))),
             (relay, "LineProgram", lambda *_: SimpleNamespace(close=lambda: None)),
             (relay.Oned, "call", partialmethod(partial(self._call))),
-            (site.RunningSite, "check", lambda _, names: self._check(names)),
+            (verify, "find_areas", cache(verify.find_areas)),
+            (verify, "verify", self._verify),
+            (
+                site.RunningSite,
+                "check",
+                partialmethod(partial(self._check, site.RunningSite.check)),
+            ),
             (site.RunningSite, "deploy", lambda *words, **_: self._deploy(*words)),
             (site.RunningSite, "play", partialmethod(partial(self._play))),
             (deploy_command, "deploy", self._deploy_command),
             (remove, "_prune", lambda *_: []),
             (lock, "hold", lambda *_: contextlib.nullcontext()),
             (site_lock, "hold", lambda *_: contextlib.nullcontext("")),
+            (session, "warn_of_other_run", lambda *_: None),
             (work, "say", self._hear),
             (time, "sleep", lambda seconds: self.life.pause(seconds * _HASTE)),
             (time, "time", lambda: self.world.now),
@@ -191,8 +199,31 @@ class Wiring:
         answers = {name: self._run(name, "true") for name in names}
         return {name: f"{name}: {text}" for name, (code, text) in answers.items() if code}
 
-    def _check(self, names):
-        return [*self._silent(names).values()] or self.world.failing_checks(names)
+    def _verify(self, _site, fleet, areas, *_, **__):
+        names, services = [target.name for target in fleet.targets], self.life.services
+        silent = self._silent(names)
+        lines = [*silent.values()] or self.world.failing_checks(names)
+        area = verify.CONNECTION if silent else "system"
+        failed = [
+            verify.Check(
+                name, area, "test_no_unit_has_failed", "runs", verify.Outcome.FAILED, 0, 0, why
+            )
+            for name, _, why in (line.partition(": ") for line in lines)
+        ]
+        by_name = {one.name: one for one in areas}
+        for name in names if services else ():
+            failed += services.failed_checks(name, by_name)
+        self._is_broken = bool(lines or (services and services.are_broken(names)))
+        return SimpleNamespace(checks=failed, failed=failed)
+
+    def _check(self, real, running, *words):
+        """Let b2ct decide which failures stop a step, and judge that."""
+        problems = real(running, *words)
+        if problems and not self._is_broken:
+            self.world.broken.append(f"a step is stopped although the site works: {problems[0]}")
+        if self._is_broken and not problems:
+            self.world.broken.append("a step goes on although the site is broken")
+        return problems
 
     def _deploy(self, running, stages=(), names=(), *, held=True):
         loaded = site.read_site(self.file)

@@ -18,6 +18,7 @@ from b2ct.clusters.cluster import CRM_MON, read_cluster
 from b2ct.clusters.pair_nodes import PairNodes
 from b2ct.derived.batch_resolved import batch_node
 from b2ct.errors import B2ctError
+from b2ct.maintain.final_check import final_check
 from b2ct.maintain.site import RunningSite, step_of, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import HaEngine
@@ -30,6 +31,16 @@ _SETTLE_S: Final = 120.0
 _STEP_S: Final = 300.0
 RESUMED: Final = "an interrupted change is finished, with the new key of that run"
 REMEDY: Final = "remove the causes; a node that will not come back: b2ct node remove --is-off"
+_OF_SSH: Final = ("opennebula_frontend", "opennebula_node", "opennebula_objects")
+#: The areas of checks that a new key can break.
+_USERS_OF_KEY: Final = {
+    "oneadmin": _OF_SSH,
+    "host-keys": _OF_SSH,
+    "cluster": ("cluster", "sbd", "san"),
+    "pair": ("ha", "cluster", "sbd", "mariadb", "opennebula_frontend"),
+    "batch": ("batch", "overflow"),
+}
+_COROSYNC_KEY, _HELD_KEY = "/etc/corosync/authkey", "/etc/ha.d/authkeys.held"
 
 
 def on_each(
@@ -82,34 +93,50 @@ class _Key:
     digits: int
 
     @property
-    def _file(self) -> str:
+    def file(self) -> str:
         return f"{_NEXT}/{self.role}"
 
     def script(self, *words: str) -> str:
-        return step_of(self.role, "key.sh", *words, self._file)
+        return step_of(self.role, "key.sh", *words, self.file)
 
     def step(self, title: str, verb: str, nodes: Sequence[str] = ()) -> Step:
         return step_on(self.running, nodes or self.nodes, title, self.script(verb))
 
     def look(self, work: Work) -> tuple[bool, dict[str, str]]:
         """Return whether a change was begun before, and what the nodes' checks say."""
-        question = f"{self.script('check')} && {{ [ ! -e {self._file} ] || echo begun; }}"
+        question = f"{self.script('check')} && {{ [ ! -e {self.file} ] || echo begun; }}"
         answers = look(self.running, self.nodes, question, work)
         if begun := any(one.endswith("begun") for one in answers.values()):
             work.notes.append(f"{self.owner}: {RESUMED}")
         return begun, {node: one.removesuffix("begun").strip() for node, one in answers.items()}
 
+    def nodes_where(self, condition: str) -> list[str]:
+        """Return the nodes on which a shell command succeeds."""
+        script = f"if {condition}; then echo yes; fi"
+        answers = on_each(self.running, self.nodes, "look for a new key", script)
+        return [node for node, answer in answers.items() if answer]
+
+    def write(self, order: Sequence[str]) -> list[str]:
+        """Write the key of an interrupted change, on one node after the other; return a note."""
+        self.share()
+        for node in order:
+            on_each(
+                self.running, [node], f"write the new key of {self.owner}", self.script("write")
+            )
+        return [f"{short_list(self.nodes)}: the new key of {self.owner} is written"]
+
     def around(self, *steps: Step) -> list[Step]:
         """Return some steps, between those that bring the new key and remove its file."""
         end = f"End the change for {self.owner}"
         return [
-            Step(f"Give {short_list(self.nodes)} a new key for {self.owner}", self._share),
+            Step(f"Give {short_list(self.nodes)} a new key for {self.owner}", self.share),
             *steps,
-            step_on(self.running, self.nodes, end, f"rm -f {self._file}"),
+            step_on(self.running, self.nodes, end, f"rm -f {self.file}"),
         ]
 
-    def _share(self) -> None:
-        run, file = partial(on_each, self.running, self.nodes), self._file
+    def share(self) -> None:
+        """Give all nodes the file with the new key: the one that any of them has, or another."""
+        run, file = partial(on_each, self.running, self.nodes), self.file
         begun = run("read the new key", f"cat {file} 2>/dev/null || true").values()
         key = next(filter(None, begun), "") or secrets.token_hex(self.digits // 2)
         write = f'printf %s "$key" >{file}.part && sync {file}.part && mv {file}.part {file}'
@@ -163,8 +190,20 @@ def _heartbeat(running: RunningSite, nodes: Sequence[str], work: Work) -> bool:
     return begun
 
 
-def _checked(running: RunningSite, nodes: Sequence[str], work: Work) -> Work:
-    work.steps.append(Step(f"Check {short_list(nodes)}", partial(running.check, nodes), looks=True))
+def rotation(running: RunningSite, what: str, names: Sequence[str] = ()) -> Job:
+    """Return the job that replaces the keys ``what``, of some nodes or of all."""
+    is_all = {*names} == {*running.site.nodes}
+    return running.job("rotate", what, [what, *(() if is_all else running.known(names))])
+
+
+def check_step(running: RunningSite, job: Job, nodes: Sequence[str], title: str = "") -> Step:
+    """Return the final check of a rotation."""
+    title = title or f"Check {short_list(nodes)}"
+    return final_check(running, job, title, nodes, needs=_USERS_OF_KEY[job.subject])
+
+
+def _checked(running: RunningSite, what: str, nodes: Sequence[str], work: Work) -> Work:
+    work.steps.append(check_step(running, rotation(running, what), nodes))
     return work
 
 
@@ -179,7 +218,7 @@ def cluster_key(running: RunningSite) -> Work:
     site, work = running.site, Work(remedy=REMEDY)
     nodes = _needed(site.cluster_nodes if site.cluster else (), "section cluster")
     _corosync(running, nodes, work)
-    return _checked(running, nodes, work)
+    return _checked(running, "cluster", nodes, work)
 
 
 def pair_keys(running: RunningSite) -> Work:
@@ -199,7 +238,52 @@ def pair_keys(running: RunningSite) -> Work:
     if not begun and work.good:
         work.obstacles += pair.status(members).problems
     work.obstacles = list(dict.fromkeys(work.obstacles))
-    return _checked(running, nodes, work)
+    return _checked(running, "pair", nodes, work)
+
+
+def finish_writing(running: RunningSite, present: Collection[str]) -> list[str]:
+    """Give the members that are present one key, if an interrupted rotation has left them two.
+
+    Otherwise one could not join, or be fenced. The files with the new key stay, for `b2ct rotate`
+    to end the change. Return notes on what was written.
+    """
+    site, notes = running.site, []
+    if site.cluster and running.job("rotate", "cluster").is_begun:
+        notes += _finish_corosync(running, [it for it in site.cluster_nodes if it in present])
+    if site.ha and running.job("rotate", "pair").is_begun:
+        nodes = [name for name in site.ha_nodes if name in present]
+        if site.ha.engine is HaEngine.PACEMAKER:
+            notes += _finish_corosync(running, nodes)
+        else:
+            notes += _finish_heartbeat(running, nodes)
+        drbd = _Key(running, nodes, "drbd", "DRBD", 40)
+        if len(nodes) == len(site.ha_nodes) and drbd.nodes_where(f"test -e {drbd.file}"):
+            notes += drbd.write(nodes)
+    return notes
+
+
+def _finish_corosync(running: RunningSite, nodes: Sequence[str]) -> list[str]:
+    key = _Key(running, nodes, "cluster", "Corosync", 256)
+    if not key.nodes_where(f"cmp -s {key.file} {_COROSYNC_KEY}"):
+        return []
+    notes = key.write(nodes)
+    # For members that run already, after a restart without a shutdown.
+    for node in nodes:
+        running.run(node, "reload Corosync", key.script("reload"))
+    return notes
+
+
+def _finish_heartbeat(running: RunningSite, nodes: Sequence[str]) -> list[str]:
+    """The keys differ only while the standby's file is held, and then it cannot start."""
+    key = _Key(running, nodes, "pair_heartbeat", "Heartbeat", 40)
+    if not (held := key.nodes_where(f"test -e {_HELD_KEY}")):
+        return []
+    if len(nodes) < len(running.site.ha_nodes):
+        raise B2ctError(
+            f"{held[0]} has no key for Heartbeat, because a rotation was interrupted",
+            "the new key needs both nodes of the HA pair; start without --is-off",
+        )
+    return key.write(sorted(nodes, key=held.__contains__))
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
@@ -228,4 +312,4 @@ def batch_key(running: RunningSite) -> Work:
     key = _Key(running, nodes, "batch", "munge", 256)
     key.look(work)
     work.steps += key.around(key.step("Give it to munge and to new workers", "write"))
-    return _checked(running, nodes, work)
+    return _checked(running, "batch", nodes, work)

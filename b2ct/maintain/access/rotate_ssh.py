@@ -11,7 +11,15 @@ from typing import Final
 
 from b2ct.check.report import short_list
 from b2ct.maintain.access import known_hosts
-from b2ct.maintain.access.rotate import REMEDY, RESUMED, look, on_each, step_on
+from b2ct.maintain.access.rotate import (
+    REMEDY,
+    RESUMED,
+    check_step,
+    look,
+    on_each,
+    rotation,
+    step_on,
+)
 from b2ct.maintain.site import RunningSite, step_of, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.model import Role
@@ -50,7 +58,7 @@ def oneadmin_key(running: RunningSite) -> Work:
         step_on(running, fronts, "Use it, also in the ssh agent", _as_oneadmin("switch")),
         Step("Withdraw the old key everywhere", partial(change.tell, "retire")),
         step_on(running, fronts, "Take the old key out of the ssh agent", _as_oneadmin("end")),
-        Step(f"Check {short_list(fronts)}", partial(running.check, fronts), looks=True),
+        check_step(running, rotation(running, "oneadmin"), fronts),
     ]
     work.notes.append("backups have the old key; make a new one")
     return work
@@ -133,7 +141,7 @@ def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
             work.obstacles.append(f"{name} has the keys of {short_list(twins)}; name them, too")
         if lookup.strict and not lookup.has(keys[name]):
             work.obstacles.append(f"this workstation has the key of {name} in no known_hosts file")
-    change = _HostKeys(running, lookups, work)
+    change, job = _HostKeys(running, lookups, work), rotation(running, "host-keys", names)
     work.steps = [
         Step(f"Make new keys on {short_list(nodes)}", partial(change.make, script("prepare"))),
         Step("Add them wherever the old ones are known", partial(change.tell, "add"), change.files),
@@ -141,7 +149,7 @@ def host_keys(running: RunningSite, names: Sequence[str]) -> Work:
         Step("Log in, trusting only the new keys", partial(until_none, change.prove, _RELOAD_S)),
         Step("Remove the old keys wherever they are known", partial(change.tell, "replace")),
         step_on(running, nodes, "End the change", script("end")),
-        Step("Check the site", partial(running.check, tuple(running.site.nodes)), looks=True),
+        check_step(running, job, tuple(running.site.nodes), "Check the site"),
     ]
     work.notes.append("other workstations will refuse the new keys until their admins accept them")
     return work

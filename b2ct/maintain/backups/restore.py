@@ -22,6 +22,7 @@ from b2ct.maintain.backups.restore_choice import DATABASE, OPENNEBULA, Choice
 from b2ct.maintain.backups.restore_files import Archives, feed
 from b2ct.maintain.backups.restore_plan import Plan, parts_in
 from b2ct.maintain.backups.stores import SiteStore, site_stores
+from b2ct.maintain.final_check import final_check, only_the_check
 from b2ct.maintain.services import release_opennebula, start_opennebula, stop_opennebula
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.switching.power_machines import is_shut_down, open_zone
@@ -48,6 +49,8 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     work, facts = Work(job=job), job.facts
     restore_choice.refuse_unknown(every, choice.only)
     refuse_as_lost(site, choice.lost)
+    if rest := only_the_check(running, _as_typed(job, choice), _CHECKS_S):
+        return rest
     work.obstacles += [
         f"--is-off is refused: {why}" for why in against_off(running.hosts, choice.lost)
     ]
@@ -73,6 +76,13 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     it.judge()
     work.steps += it.steps() if stores else ()
     return work
+
+
+def _as_typed(job: Job, choice: Choice) -> Job:
+    """Return the job with the options that tell one restore from another."""
+    values = {"--backup": [choice.backup], "--only": choice.only, "--is-off": choice.lost}
+    pairs = ((option, value) for option in values for value in sorted(values[option]) if value)
+    return Job(job.record, job.command, words=[word for pair in pairs for word in pair])
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
@@ -134,7 +144,8 @@ class _Restoring(Plan):
         if stopped:
             yield Step("Wait until each host has reported anew", self._measured, looks=True)
         if stopped or last:
-            yield Step("Check the site", self._check, looks=True)
+            job = _as_typed(self.job, self.choice)
+            yield final_check(running, job, "Check the site", self._deployed, check=self._check)
 
     def _fitting(self) -> Iterator[Step]:
         if self.older and OPENNEBULA in self._parts:
@@ -280,11 +291,8 @@ class _Restoring(Plan):
                 ours = [one for one in hosts if one.name in self._deployed]
                 return [*measurements.missing(oned, ours).values()]
 
-            return self._complete(until_none(missing, MEASURED_S))
+            late = until_none(missing, MEASURED_S)
+        return late and [*late, "the restore is complete; the same command only checks the site"]
 
     def _check(self) -> list[str]:
-        return self._complete(until_none(partial(self.running.check, self._deployed), _CHECKS_S))
-
-    def _complete(self, failed: list[str]) -> list[str]:
-        done = f"the restore is complete; what to run again is {self.running.command('verify')}"
-        return [*failed, done] if failed else []
+        return until_none(partial(self.running.check, self._deployed), _CHECKS_S)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from b2ct.check.report import short_list
+from b2ct.derived.starts import opportunistic_workers
 from b2ct.errors import B2ctError
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
@@ -22,6 +23,7 @@ from b2ct.text.console import human_count
 
 #: Their entries in the record have the fact ``hosts``.
 _OF_HOSTS = ("node drain", "node resume", "evacuate")
+_WORKERS_IN_THE_WAY = "workers are in the way, which --remove-workers terminates"
 
 
 @dataclass(frozen=True)
@@ -32,6 +34,21 @@ class Moving:
     jobs: int
     limit_s: float
     may_stay: Callable[[Machine], bool] = lambda _: False
+    #: Not even an opportunistic worker is removed, as for the way back to a drained host.
+    keeps_workers: bool = False
+
+    def consents_at(self, running: RunningSite) -> Consents:
+        """Return the consents, with the one that site.yml gives for opportunistic workers."""
+        if self.keeps_workers:
+            return replace(self.consents, remove_workers=False)
+        return replace(self.consents, opportunistic=opportunistic_workers(running.site))
+
+    def _blocked_by_workers(self, cloud: Cloud, goal: Goal, consents: Consents) -> set[int]:
+        """Return the machines that stay only because workers may not be removed."""
+        if self.keeps_workers or not any(one.is_worker for one in cloud.machines.values()):
+            return set()
+        ruthless = replace(consents, remove_workers=True, named=None)
+        return plan(cloud, goal, consents).stuck.keys() - plan(cloud, goal, ruthless).stuck.keys()
 
     def move(
         self,
@@ -41,15 +58,18 @@ class Moving:
     ) -> list[str]:
         """Move the machines of a goal; return why some stay.
 
-        :param shown: what the plan has shown. No other workers are removed than it says.
+        :param shown: what the plan has shown. Other workers are removed only if opportunistic.
         """
         named = {one.number for move in shown if isinstance(move, Move) for one in move.removed}
-        consents = replace(self.consents, named=named)
+        consents = replace(self.consents_at(running), named=named)
         with running.oned() as oned:
             witnesses = Witnesses(running.hosts, oned, consents.fenced)
-            return Mover(
-                oned, goal, consents, self.jobs, self.limit_s, witnesses, self.may_stay
-            ).run()
+            mover = Mover(oned, goal, consents, self.jobs, self.limit_s, witnesses, self.may_stay)
+            if stuck := mover.run():
+                cloud = read_cloud(oned)
+                if self._blocked_by_workers(cloud, goal(cloud), consents):
+                    stuck.append(_WORKERS_IN_THE_WAY)
+            return stuck
 
     def step(
         self, running: RunningSite, cloud: Cloud, goal: Callable[[Cloud], Goal]
@@ -59,7 +79,11 @@ class Moving:
         with running.oned() as oned:
             witnesses = Witnesses(running.hosts, oned, self.consents.fenced)
             doubts = witnesses.doubts(cloud, wanted)
-        planned = plan(cloud, {it: wanted[it] for it in wanted.keys() - doubts}, self.consents)
+        certain = {it: wanted[it] for it in wanted.keys() - doubts}
+        consents = self.consents_at(running)
+        planned = plan(cloud, certain, consents)
+        for number in self._blocked_by_workers(cloud, certain, consents) if planned.stuck else ():
+            planned.stuck[number] += f"; {_WORKERS_IN_THE_WAY}"
         waiting = [f"{one}: is busy, and moves when that has ended" for one in planned.busy]
         title = f"Move {human_count(len(planned.moves) + len(waiting), 'VM')}"
         stuck = [
@@ -181,7 +205,9 @@ def drain(running: RunningSite, names: Sequence[str], moving: Moving, *, partly:
         work.notes = [f"it stays: {line}" for line in stuck]
     elif stuck:
         work.obstacles += stuck
-        work.remedy = "remove the causes; or add --partly, to move the other VMs now"
+        is_full = any(line.endswith(_WORKERS_IN_THE_WAY) for line in stuck)
+        first = "add --remove-workers" if is_full else "remove the causes"
+        work.remedy = f"{first}; or add --partly, to move the other VMs now"
     return work
 
 
@@ -215,7 +241,7 @@ def resume(
         work.steps.append(Step(f"Wait until OpenNebula has measured {short_list(awaited)}", wait))
     if bring_back:
         # While the hosts are disabled, the scheduler does not give their room to others.
-        moving = replace(moving, consents=replace(moving.consents, remove_workers=False))
+        moving = replace(moving, keeps_workers=True)
         moves, stuck = moving.step(running, cloud, partial(back_to, names))
         if late:
             moves, stuck = Step("Move the VMs back", moves.do), []

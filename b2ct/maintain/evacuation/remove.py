@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
@@ -22,6 +23,7 @@ from b2ct.load import read_site
 from b2ct.load.without import Without, without_node
 from b2ct.maintain.access import known_hosts
 from b2ct.maintain.evacuation import drain, evacuate
+from b2ct.maintain.final_check import final_check, only_the_check
 from b2ct.maintain.site import BOOT_ID, RunningSite, is_this_machine, open_site, step_of
 from b2ct.maintain.spare import can_spare
 from b2ct.maintain.work import Step, Work
@@ -50,7 +52,10 @@ def remove(running: RunningSite, name: str, moving: drain.Moving, *, dead: bool)
     """
     if not re.fullmatch(r"[a-z0-9][a-z0-9-]*", name):
         running.known([name])
-    return _Removal(running, name, moving, dead, Work(job=running.job("node remove", name))).plan()
+    job = running.job("node remove", name)
+    if name not in running.site.nodes and (rest := only_the_check(running, job)):
+        return rest
+    return _Removal(running, name, moving, dead, Work(job=job)).plan()
 
 
 def give_up(running: RunningSite, job: Job) -> Work:
@@ -114,7 +119,10 @@ class _Removal:
         work.steps.append(Step("Deploy the site", running.deploy))
         if self.member:
             work.steps.append(self._in_cluster(f"Remove {name} from Pacemaker and SBD", "expel"))
-        work.steps.append(Step(f"Remove {name}'s host keys and leftovers, and check", self._end))
+        work.steps.append(Step(f"Remove {name}'s host keys and leftovers", self._end))
+        job = running.job("node remove", name)
+        check = final_check(running, job, "Check the site", after.nodes, check=self._check)
+        work.steps.append(check)
         work.notes.append(
             f"no disk is erased; {name} still has data"
             + ("" if self._is_reached else ", and keys of the site: see b2ct rotate --help")
@@ -272,9 +280,16 @@ class _Removal:
         by_hand = [f"{why}; remove {', '.join(lines)}"]
         return Step(f"You take {self.name} out of {file.name}", lambda: by_hand, lines)
 
-    def _end(self) -> list[str]:
+    def _site_without_it(self) -> AbstractContextManager[RunningSite]:
         before = self.running
-        with open_site(read_site(before.loaded.path), before.vault, before.login) as running:
+        return open_site(read_site(before.loaded.path), before.vault, before.login, before.ignored)
+
+    def _check(self) -> list[str]:
+        with self._site_without_it() as running:
+            return running.check(tuple(running.site.nodes))
+
+    def _end(self) -> list[str]:
+        with self._site_without_it() as running:
             nodes, connections = tuple(running.site.nodes), running.hosts.connections.values()
             lookups = [known_hosts.lookup(one) for one in connections]
             # Its address may belong to another node by now.
@@ -282,8 +297,7 @@ class _Removal:
             names = "".join(f"{one}\n" for one in sorted({self.name, *self.names} - used))
             files = {str(file) for one in lookups for file in one.files}
             known_hosts.edit(running, nodes, files, "forget", names)
-            problems = [one.blocked for one in _prune(running, running.fleet, self.name)]
-            return problems or running.check(nodes)
+            return [one.blocked for one in _prune(running, running.fleet, self.name)]
 
 
 def _duties(site: Site, name: str) -> Iterator[str]:

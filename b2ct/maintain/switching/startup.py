@@ -8,8 +8,10 @@ from dataclasses import replace
 from functools import partial
 
 from b2ct.check.report import short_list
+from b2ct.deploy.unfinished import reminders
 from b2ct.errors import B2ctError
 from b2ct.load import VAULT_FILE, Secrets, load_secrets
+from b2ct.maintain.access.rotate import finish_writing
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.switching.power import ABOVE_MACHINES, BELOW_MACHINES, Power
 from b2ct.maintain.switching.power_machines import open_zone, start_machines
@@ -37,7 +39,7 @@ def startup(running: RunningSite, without: Collection[str], limit_s: float) -> W
     details = [f"through their BMCs: {', '.join(by_board)}"] if by_board else []
     if by_hand := [name for name in silent if name not in by_board]:
         details.append(f"switch on yourself, after network and storage: {', '.join(by_hand)}")
-    switch = partial(_switch_on, power, by_board, secrets)
+    switch = partial(_switch_on, power, by_board, secrets, work)
     work.steps.append(Step("Switch the nodes on, and wait until all answer", switch, details))
     work.steps += power.starting(BELOW_MACHINES)
     # One machine that fails must not keep the batch queue and the alerts from starting.
@@ -63,7 +65,9 @@ def _silent(running: RunningSite, names: Collection[str]) -> dict[str, str]:
     return {name: answer.reason for name, answer in answers.items() if answer.code != 0}
 
 
-def _switch_on(power: Power, by_board: Sequence[str], secrets: Secrets | None) -> list[str]:
+def _switch_on(
+    power: Power, by_board: Sequence[str], secrets: Secrets | None, work: Work
+) -> list[str]:
     """Ask the boards of silent nodes again and again: one may still be shutting down."""
     running, usable = power.running, set(by_board)
 
@@ -91,7 +95,16 @@ def _switch_on(power: Power, by_board: Sequence[str], secrets: Secrets | None) -
         hint = "to go on without a node, add --is-off NODE"
         return reasons and [f"no answer from {short_list(list(silent))}", *reasons, hint]
 
-    return until_none(missing, power.limit_s) or _take_over(power)
+    return until_none(missing, power.limit_s) or _take_over(power) or _settle_keys(power, work)
+
+
+def _settle_keys(power: Power, work: Work) -> list[str]:
+    """The record is on the nodes, so the plan may not have known of other unfinished work."""
+    running = power.running
+    notes = reminders(running.record, running.loaded.path.parent)
+    work.notes += [note for note in notes if note not in work.notes]
+    work.notes += finish_writing(running, power.nodes)
+    return []
 
 
 def _take_over(power: Power) -> list[str]:

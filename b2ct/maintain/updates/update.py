@@ -101,7 +101,7 @@ def _plan_machines(
 ) -> dict[str, Staying]:
     """Add obstacles and removals for some hypervisors, and return what stays on each."""
     fresh = [name for name in names if not running.job("update", name).is_begun]
-    consents, staying = moving.consents, {}
+    consents, staying = moving.consents_at(running), {}
     if planned := names if consents.remove_workers or consents.interrupt else fresh:
         cloud = drain.look(running)
         for name in planned:
@@ -279,7 +279,9 @@ class _Update:
         # Before others take their room. One that fails does not keep the host out of service.
         failed = self.staying.start(self._power)
         if resumes:
-            away = self.moving.move(self.running, partial(back_to, names))
+            away = replace(self.moving, keeps_workers=True).move(
+                self.running, partial(back_to, names)
+            )
             self.work.notes += [f"it stays away: {line}" for line in away]
             drain.enable(self.running, names)
         if insist:

@@ -36,18 +36,24 @@ class How(StrEnum):
 class Consents:
     """What may be done. ``fenced`` are hosts that are known to be off.
 
-    Once a plan has been shown, ``named`` are the only workers that may be removed.
+    Once a plan has been shown, ``named`` are the only workers that may be removed. Those of the
+    ``opportunistic`` users need no consent: their dispatcher refills free capacity at any time.
     """
 
     interrupt: bool = False
     remove_workers: bool = False
     fenced: Collection[int] = ()
     named: Collection[int] | None = None
+    opportunistic: Collection[str] = ()
+
+    def preempts(self, machine: Machine) -> bool:
+        """Whether a machine is an opportunistic worker."""
+        return machine.is_worker and machine.owner in self.opportunistic
 
     def removes(self, machine: Machine) -> bool:
         """Whether a machine may be removed."""
         is_named = self.named is None or machine.number in self.named
-        return self.remove_workers and machine.is_worker and is_named
+        return self.preempts(machine) or (self.remove_workers and machine.is_worker and is_named)
 
 
 @dataclass(frozen=True)
@@ -225,7 +231,8 @@ class _Planner:
         """Return the workers that must go, or all that may."""
         if all(one.is_worker for one in unit):
             return []
-        return room.displaced(unit, filter(self.consents.removes, room.workers))
+        workers = filter(self.consents.removes, room.workers)
+        return room.displaced(unit, sorted(workers, key=lambda it: not self.consents.preempts(it)))
 
     def _place(self, unit: Sequence[Machine]) -> None:
         possible, reasons = [], defaultdict(list)
@@ -236,7 +243,8 @@ class _Planner:
             else:
                 abroad = room.host.cluster != self.cloud.hosts[unit[0].host].cluster
                 memory = room.memory if self.tight else -room.memory
-                possible.append(((len(gone), abroad, memory), room, gone))
+                regular = sum(not self.consents.preempts(worker) for worker in gone)
+                possible.append(((regular, len(gone), abroad, memory), room, gone))
         if not possible:
             why = "; ".join(f"{why} {short_list(names)}" for why, names in reasons.items())
             group = f"its VM group keeps {len(unit)} VMs together: " if len(unit) > 1 else ""

@@ -15,12 +15,15 @@ from b2ct.data import role_program
 from b2ct.inventory.roles.base import UPDATE_WINDOWS
 from b2ct.render.package_access import library
 from b2ct.verify.denials import ASK_DENIALS, read_denials
+from b2ct.verify.failure import outside
 from b2ct.verify.openings import Rule, beyond
 
 GROUPS = ("all",)
 UNITS = ("chronyd", "chrony", "sshd", "ssh", "firewalld", "nftables")
 #: chrony needs some answers first.
 LATER = ("test_clock_is_synchronised",)
+#: It must not block its own remedy, `b2ct update`.
+NOT_NEEDED = ("test_next_kernel",)
 ZONE = "/etc/firewalld/zones/b2ct.xml"
 
 Variables = Mapping[str, Any]
@@ -144,7 +147,8 @@ def test_clock_is_synchronised(host: Host, variables: Variables) -> None:
         pytest.skip("a virtual server of b2ct lab takes the time from its host")
     fields = host.run("chronyc -c tracking").stdout.strip().split(",")
     assert len(fields) > 5, "chronyc does not answer"
-    assert fields[0] not in {"00000000", "7F7F0101"}, "no time server has answered yet"
+    with outside():
+        assert fields[0] not in {"00000000", "7F7F0101"}, "no time server has answered yet"
     assert abs(float(fields[4])) < 1, f"the clock is off by {float(fields[4]):.1f} s"
 
 

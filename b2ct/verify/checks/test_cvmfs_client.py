@@ -15,6 +15,8 @@ from b2ct.verify import clients
 GROUPS = ("cvmfs",)
 UNITS = ("autofs",)
 OF_OTHERS = ("test_caches_answer", "test_repositories")
+#: They cannot tell a broken cache from a Stratum 1 that is down.
+NOT_NEEDED = ("test_caches_answer", "test_repositories")
 
 
 def test_autofs_runs(host: Host) -> None:

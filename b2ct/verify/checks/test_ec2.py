@@ -14,6 +14,7 @@ UNITS = ("b2ct-ec2",)
 ALSO = ("test_signed_requests_are_answered opennebula_frontend opennebula_objects",)
 #: It needs the next round, or somebody else.
 LATER = ("test_last_round_has_no_problems",)
+NOT_NEEDED = ("test_last_round_has_no_problems",)
 
 
 def test_program_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:

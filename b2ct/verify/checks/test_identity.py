@@ -15,6 +15,7 @@ from b2ct.node.programs.ldap_login import NAME
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import ASK_ONED, Frontend, is_active
 from b2ct.verify import clients
+from b2ct.verify.failure import outside
 from b2ct.verify.objects import AGAIN
 
 GROUPS = ("identity",)
@@ -23,6 +24,7 @@ ALSO = (
     "test_only_mapped_groups_get_in opennebula_frontend",
     "test_certificates_are_judged opennebula_frontend",
 )
+OUTSIDE = ("test_the_directory_answers",)
 
 MAPPING = "/var/lib/one/b2ct-ldap-groups.yaml"
 _ASK = f"""{ASK_ONED}
@@ -113,8 +115,9 @@ def test_a_person_has_one_account(
 @pytest.mark.usefixtures("authorities")
 def test_revocation_lists_are_current(host: Host, warn: Callable[[str], None]) -> None:
     """The CRLs are signed and current, and are fetched each hour"""
-    _as_oneadmin(host, "b2ct-x509 check", warn)
     assert host.service("b2ct-x509.timer").is_running, f"b2ct-x509.timer is stopped; {AGAIN}"
+    with outside():
+        _as_oneadmin(host, "b2ct-x509 check", warn)
     if host.run("systemctl is-failed b2ct-x509.service").rc == 0:
         warn("the last fetch has failed; see: journalctl -u b2ct-x509")
 

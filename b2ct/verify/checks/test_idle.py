@@ -16,6 +16,8 @@ GROUPS = ("idle",)
 UNITS = ("b2ct-idle",)
 #: They need the timer's next run, or a user.
 LATER = ("test_timer_follows_oned", "test_no_machine_is_stuck")
+OUTSIDE = ("test_mail_server_accepts_the_sender",)
+NOT_NEEDED = ("test_no_machine_is_stuck",)
 
 
 def test_timer_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:

@@ -14,6 +14,7 @@ GROUPS = ("machine_secrets",)
 UNITS = ("b2ct-machine-secrets",)
 #: It needs the next round, or somebody else.
 LATER = ("test_last_round_has_no_problems",)
+NOT_NEEDED = ("test_last_round_has_no_problems",)
 
 
 def test_program_follows_oned(host: Host, variables: Mapping[str, Any]) -> None:

@@ -18,6 +18,7 @@ GROUPS = ("database",)
 UNITS = ("mariadb", "garb", "garbd", "b2ct-database-backup")
 #: It needs the timer's next run.
 LATER = ("test_dumps_are_made",)
+NOT_NEEDED = ("test_dumps_are_made",)
 #: The last dump must be younger than this: a day, and two hours of grace.
 OLDEST_S = 26 * 3600
 ONED_CONF = "/etc/one/oned.conf"

@@ -13,6 +13,8 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.paths import CONFIGURATION
+from b2ct.node.causes import Cause, Problem
+from b2ct.verify.failure import assert_none, outside
 from b2ct.verify.files import age_s
 
 GROUPS = ("all",)
@@ -24,7 +26,7 @@ UNITS = (
     "prometheus-alertmanager",
     "b2ct-status",
 )
-#: Alerts that any user can raise. A failure would stop an update, and roll an upgrade back.
+#: Alerts that any user can raise. They must not reject the site.
 _OF_USERS = ("SquidRefuses", "SquidHitsLow", "VmFailed", "VmsNotPlaced")
 #: They show what was measured before.
 LATER = (
@@ -34,6 +36,8 @@ LATER = (
     "test_alerts_reach_somebody",
     "test_page_is_served",
 )
+#: What a step needs has a check of its own. Alerts lag behind these, and most concern no step.
+NOT_NEEDED = ("test_no_alert_is_raised",)
 #: A new node is on the page when Prometheus has asked it, and the page has been written again.
 NEXT_PAGE_S = 130
 METRICS = "/var/lib/b2ct/metrics/b2ct.prom"
@@ -157,11 +161,15 @@ def test_rules_are_sound(host: Host) -> None:
 def test_no_alert_is_raised(host: Host, warn: Callable[[str], None]) -> None:
     """No alert is firing"""
     alerts = [one for one in _asked(host, "alerts")["alerts"] if one["state"] == "firing"]
-    summaries: list[str] = []
-    for one in alerts:
-        tell = warn if one["labels"]["alertname"] in _OF_USERS else summaries.append
-        tell(one["annotations"]["summary"])
-    assert not summaries, "; ".join(summaries)
+    problems = []
+    for alert in alerts:
+        labels, summary = alert["labels"], alert["annotations"]["summary"]
+        if labels["alertname"] in _OF_USERS:
+            warn(summary)
+        else:
+            cause = next((cause for cause in Cause if cause == labels.get("cause")), Cause.SITE)
+            problems.append(Problem(summary, cause))
+    assert_none(problems, "; ")
 
 
 @pytest.mark.usefixtures("server")
@@ -173,7 +181,8 @@ def test_alerts_reach_somebody(host: Host, variables: Mapping[str, Any]) -> None
     assert _asked(host, "alertmanagers")["activeAlertmanagers"], "Prometheus does not know it"
     failed = _asked(host, f"query?query={quote(UNDELIVERED)}")["result"]
     ways = ", ".join(one["metric"]["integration"] for one in failed)
-    assert not failed, f"alerts could not be sent within the last hour: {ways}"
+    with outside():
+        assert not failed, f"alerts could not be sent within the last hour: {ways}"
 
 
 @pytest.mark.usefixtures("server")

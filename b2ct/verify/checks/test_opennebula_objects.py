@@ -41,6 +41,7 @@ ALSO = (
     "test_hosts_offer_their_pci_devices opennebula_frontend",
 )
 #: They need oned's next monitoring or backup, a download, or a user.
+NOT_NEEDED = ("test_machines_are_backed_up",)
 LATER = (
     "test_hosts_are_on",
     "test_hosts_offer_their_pci_devices",

@@ -15,6 +15,7 @@ UNITS = ("b2ct-overflow", "b2ct-tunnel-workers")
 ROLES = ("workers_vpn", "batch")
 #: They need the other clouds.
 LATER = ("test_last_round_has_no_problems", "test_large_transfer_and_closed_port")
+NOT_NEEDED = ("test_large_transfer_and_closed_port",)
 
 
 def test_tunnel_and_program_run(host: Host) -> None:
@@ -39,5 +40,4 @@ def test_large_transfer_and_closed_port(host: Host) -> None:
     newest = {name: one["addresses"][-1] for name, one in clouds.items() if one["addresses"]}
     if not newest:
         pytest.skip("no worker runs in another cloud; submit a job to its partition first")
-    found = [f"{name}: {it}" for name, one in newest.items() for it in tunnels.faults(host, one)]
-    assert not found, "\n".join(found)
+    tunnels.assert_sound(host, newest)

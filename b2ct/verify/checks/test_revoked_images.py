@@ -19,6 +19,7 @@ GROUPS = ("control",)
 UNITS = ("opennebula",)
 # No role replaces an image.
 ROLES = ()
+NOT_NEEDED = ("test_no_image_is_revoked",)
 
 #: Prints the images whose SHA256 is among the arguments, each with the machines that run from it.
 USED = (

@@ -11,7 +11,9 @@ from testinfra.host import Host
 
 from b2ct.derived.stratum_ones import host_of, site_servers
 from b2ct.model.ports import SQUID_SNMP_PORT
+from b2ct.node.causes import Cause
 from b2ct.verify import clients
+from b2ct.verify.failure import CheckError
 from b2ct.verify.job import Job
 
 GROUPS = ("cache",)
@@ -123,7 +125,8 @@ def test_fetches(host: Host, variables: Mapping[str, Any]) -> None:
     offline = variables.get("b2ct_lab") or host.run("timeout 20 getent hosts %s", names[0]).rc != 0
     if offline and not denied:
         pytest.skip(f"this node does not reach {names[0]}, so it cannot be tried")
-    pytest.fail(f"{urls[0]}: {answers[0]}; does a firewall block the cache's connections?")
+    message = f"{urls[0]}: {answers[0]}; does a firewall block the cache's connections?"
+    raise CheckError(message, Cause.SITE if denied else Cause.OUTSIDE)
 
 
 def test_allows_all_cvmfs_servers(host: Host, variables: Mapping[str, Any], job: Job) -> None:

@@ -7,7 +7,9 @@ from collections.abc import Callable
 import pytest
 from testinfra.host import Host
 
+from b2ct.node import causes
 from b2ct.raid.arrays import ASK_ARRAYS, read_arrays
+from b2ct.verify.failure import CheckError
 
 GROUPS = ("all",)
 #: Percent of a file system, and of its inodes, that must be free.
@@ -34,7 +36,9 @@ def test_no_unit_has_failed(host: Host) -> None:
     """No systemd unit has failed"""
     output = host.check_output("systemctl list-units --state=failed --plain --no-legend --full")
     failed = [line.split()[0] for line in output.splitlines() if line.strip()]
-    assert not failed, f"failed: {', '.join(failed)}; see: systemctl status {failed[0]}"
+    if failed:
+        message = f"failed: {', '.join(failed)}; see: systemctl status {failed[0]}"
+        raise CheckError(message, causes.worst(map(causes.of_unit, failed)))
 
 
 @pytest.mark.parametrize(

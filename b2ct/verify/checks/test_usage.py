@@ -9,13 +9,16 @@ from typing import Any
 import pytest
 from testinfra.host import Host
 
+from b2ct.node import causes
 from b2ct.opennebula.frontend import is_active
 from b2ct.opennebula.usage.report import PROGRAM, STALE_S
+from b2ct.verify.failure import CheckError
 
 GROUPS = ("usage",)
 UNITS = ("b2ct-usage", "b2ct-usage-purge", "b2ct-apel")
 #: They need a timer's next run, or the hosts' next report.
 LATER = ("test_counting", "test_cpu_time", "test_purging", "test_apel_delivery")
+NOT_NEEDED = ("test_apel_sender",)
 _DAY_S = 86400
 
 
@@ -39,8 +42,9 @@ def apel(variables: Mapping[str, Any]) -> dict[str, Any]:
 
 def _timer_works(host: Host, unit: str) -> None:
     assert host.service(f"{unit}.timer").is_running, f"{unit}.timer is not running"
-    failed = host.run("systemctl is-failed %s", f"{unit}.service").rc == 0
-    assert not failed, f"the last run failed; see journalctl -u {unit}"
+    if host.run("systemctl is-failed %s", f"{unit}.service").rc == 0:
+        cause = causes.of_unit(f"{unit}.service")
+        raise CheckError(f"the last run failed; see journalctl -u {unit}", cause)
 
 
 def test_counting(host: Host, status: Mapping[str, Any], warn: Callable[[str], None]) -> None:

@@ -14,6 +14,7 @@ GROUPS = ("vpn",)
 UNITS = ("b2ct-tunnel-sites", "b2ct-vpn")
 #: They need the other site's admin.
 LATER = ("test_sites_answer", "test_large_transfer_and_closed_port")
+NOT_NEEDED = ("test_large_transfer_and_closed_port",)
 
 
 def _on_gateway(host: Host) -> None:
@@ -44,5 +45,4 @@ def test_large_transfer_and_closed_port(host: Host, variables: Mapping[str, Any]
     sites = [one for one in variables["vpn_sites"] if one["gateway"]]
     if not sites:
         pytest.skip("no other site has a gateway that answers")
-    found = [f"{one['name']}: {it}" for one in sites for it in tunnels.faults(host, one["gateway"])]
-    assert not found, "\n".join(found)
+    tunnels.assert_sound(host, {site["name"]: site["gateway"] for site in sites})

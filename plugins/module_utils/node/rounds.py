@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from .atomic import replace_file
+from .causes import Cause, Problem, of_program
 from .client import OneError
 from .user_text import printable
 
@@ -29,28 +30,40 @@ def settings_of(name: str) -> Any:  # noqa: ANN401 - JSON
 
 
 def repeat(name: str, work: "Callable[[], Iterable[str]]", pause_s: float) -> NoReturn:
-    """Do the work, which yields its problems, until the program is stopped."""
-    before: list[str] = []  # novermin
+    """Do the work, which yields its problems, until the program is stopped.
+
+    A :class:`Problem` has a cause of its own; a plain sentence has that of the program.
+    """
+    before: list[Problem] = []  # novermin
     while True:
         problems, pause = [], pause_s
         try:
             for problem in work():
-                problems.append(printable(problem))
+                problems.append(Problem(printable(problem), of_program(name, problem)))
         except OneError as error:
-            problems.append(printable(error.reason))
+            problems.append(Problem(printable(error.reason)))
             pause = min(pause_s, 10)
         for problem in problems:
             if problem not in before:
                 print(problem, file=sys.stderr)
-        state = {"problems": problems, "due": time.time() + pause + _LONGEST_S}
-        replace_file(Path(STATE.format(name)), json.dumps(state), 0o644)
+        replace_file(Path(STATE.format(name)), state_of(problems, pause), 0o644)
         before = problems
         time.sleep(pause)
 
 
-def problems_of(state: str, now: float) -> "list[str]":
+def state_of(problems: "list[Problem]", pause_s: float) -> str:
+    """Return the text that publishes the result of a round."""
+    causes = [problem.cause.value for problem in problems]
+    due = time.time() + pause_s + _LONGEST_S
+    return json.dumps({"problems": problems, "causes": causes, "due": due})
+
+
+def problems_of(name: str, state: str, now: float) -> "list[Problem]":
     """Return what is wrong with a program, from the text of its state."""
     if not state:
-        return ["it does not run, or has not ended its first round"]
+        return [Problem("it does not run, or has not ended its first round")]
     found = json.loads(state)
-    return [*found["problems"], *["its last round has not ended"] * (now > found["due"])]
+    # The programs of earlier releases publish no causes.
+    causes = found.get("causes") or [of_program(name, text) for text in found["problems"]]
+    problems = [Problem(text, Cause(causes[at])) for at, text in enumerate(found["problems"])]
+    return problems + [Problem("its last round has not ended")] * (now > found["due"])

@@ -77,6 +77,36 @@ def test_a_check_is_asked_again(
         assert not running.deploy()
 
 
+OF_PARTNER = '''\
+from pathlib import Path
+GROUPS = ("hypervisor",)
+ROLES = ("writer",)
+OUTSIDE = ("test_partner",)
+
+def test_partner():
+    """The partner answers"""
+    assert False, "it is down"
+
+def test_fan():
+    """The fan turns"""
+    assert False, "it stands"
+'''
+
+
+@pytest.mark.slow
+def test_no_role_runs_for_an_outside_party_or_an_ignored_check(
+    b2ct: Run, scratch: Path, site: Path
+) -> None:
+    (site / "checks").mkdir()
+    (site / "checks/test_own.py").write_text(OF_PARTNER)
+    (scratch / "flag").touch()
+    assert b2ct("deploy", "node1").exit_code == 0
+    done = b2ct("deploy", "node1", "--ignore-check", "own.test_fan")
+    assert done.exit_code == 0 and "writer runs" not in done.output, done.output
+    assert "(an outside party has failed): The partner answers: it is down" in done.output
+    assert "(ignored, as requested): The fan turns" in done.output
+
+
 OF_WRITER = '''\
 from pathlib import Path
 GROUPS = ("hypervisor",)
@@ -143,6 +173,9 @@ def test_the_areas_name_checks_that_they_have() -> None:
             *one.later,
             *one.of_others,
             *one.of_hypervisors,
+            *one.outside,
+            *one.limit,
+            *one.not_needed,
             *(line.split()[0] for line in one.also),
         )
     ]

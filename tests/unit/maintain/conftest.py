@@ -153,7 +153,7 @@ def failing_checks(monkeypatch: pytest.MonkeyPatch) -> set[str]:
     """The nodes that fail `b2ct verify`, which needs real services."""
     failing: set[str] = set()
 
-    def check(_self, nodes):
+    def check(_self, nodes, _needs=()):
         return [f"{name}: a check fails" for name in nodes if name in failing]
 
     monkeypatch.setattr(RunningSite, "check", check)

@@ -17,6 +17,7 @@ from tests.unit.opennebula.conftest import Cloud
 
 GPU = {"VENDOR": "10de", "DEVICE": "20b5"}
 WITH_GPU = 'PCI=[VENDOR="10de", DEVICE="20b5"]'
+LOGIN = "oneadmin:correct-horse"
 WORKER = "B2CT_EPHEMERAL=YES"
 
 
@@ -168,10 +169,46 @@ def test_workers_make_room_only_with_consent_and_the_youngest_first(bench, plann
     stage.machine("node3", 16)
     old, young = (stage.machine("node2", 8, WORKER) for _ in range(2))
     server, worker = stage.machine("node1", 8), stage.machine("node1", 8, WORKER)
-    assert len(planned().obstacles) == 2
+    assert len(planned().obstacles) == 2 and planned().remedy.startswith("add --remove-workers")
     work = finish(planned(remove_workers=True))
     assert moves(work) == {server: ("node2", "live"), worker: (None, "removed")}
     assert stage.places().keys() == {0, old, server}, f"only {young} and {worker} are removed"
+
+
+def test_opportunistic_workers_give_way_unasked_even_if_the_plan_lacks_them(
+    bench, planned, monkeypatch
+):
+    stage = bench.stage
+    monkeypatch.setattr(drain, "opportunistic_workers", lambda _: ["fill"])
+    bench.oned.call("one.user.allocate", [LOGIN, "fill", "a-long-password", "core", [1]])
+    server, regular = stage.machine("node1", 8), stage.machine("node2", 16, WORKER)
+    work = planned(remove_workers=True)
+    # The dispatcher fills the room that the plan has counted on.
+    for number in (stage.machine("node1", 8, WORKER), stage.machine("node3", 16, WORKER)):
+        stage.world.get("vm", number)["uid"] = stage.world.named("user", "fill")["id"]
+    assert not planned().obstacles
+    finish(work)
+    places = stage.places()
+    assert (places[server][0], places[regular][0]) == ("node3", "node2")
+
+
+def test_keep_workers_also_keeps_opportunistic_ones(bench, failing_checks, monkeypatch):
+    for name, node in bench.data["nodes"].items():
+        node["building"] = "a" if name == "node1" else "b"
+    bench.save()
+    monkeypatch.setattr(drain, "opportunistic_workers", lambda _: ["oneadmin"])
+    bench.stage.machine("node1", 8)
+    for host in ("node2", "node3"):
+        bench.stage.machine(host, 16, WORKER)
+    assert "too little memory" in bench.b2ct("evacuate", "a", "--keep-workers", "--dry-run").stdout
+
+
+def test_a_new_regular_worker_in_the_way_is_named_as_the_cause(bench, planned):
+    bench.stage.machine("node1", 8)
+    work = planned(remove_workers=True)
+    workers = {bench.stage.machine(host, 16, WORKER) for host in ("node2", "node3")}
+    work.perform()
+    assert "--remove-workers" in work.problems[-1] and workers < bench.stage.places().keys()
 
 
 def test_a_failed_live_migration_is_no_success(bench, planned):

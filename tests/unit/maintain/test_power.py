@@ -323,6 +323,63 @@ def test_a_whole_site_goes_down_and_up_with_a_kill_after_each_step(site):
     assert not [*site.nodes.glob("*/units/*/*")]
 
 
+def interrupt_rotation(site, what, files):
+    """Leave the files of a rotation on the nodes, whose folders in /etc become writable."""
+    ssh = site.nodes.parent / "bin/ssh"
+    own = "for one in corosync ha.d b2ct drbd.d; do mount -n --bind etc/$one /etc/$one; done && "
+    ssh.write_text(ssh.read_text().replace("PATH=", f"{own}PATH="))
+    for name in site.data["nodes"]:
+        for folder in ("corosync", "ha.d", "b2ct", "drbd.d"):
+            site.put(name, f"etc/{folder}/.keep")
+    for file, text in files.items():
+        site.put(".", file, text)
+    with site.running() as running:
+        running.job("rotate", what).at("Write the key")
+
+
+def first_step_of_startup(site, without=()):
+    with site.running() as running:
+        work = startup(running, without, 60)
+        del work.steps[1:]
+        work.perform()
+    assert not lines(site, "starts")
+    return work
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("written", "expected"), [(HYPERVISORS[:2], "new"), ((), "old")])
+def test_corosync_starts_with_one_key_after_an_interrupted_rotation(site, written, expected):
+    keys = {f"{it}/etc/corosync/authkey": "new" if it in written else "old" for it in HYPERVISORS}
+    begun = {f"{name}/var/lib/b2ct/next-key/cluster": "new" for name in HYPERVISORS}
+    interrupt_rotation(site, "cluster", keys | begun)
+    site.program(site.nodes / "bin/corosync-cmapctl", "#!/bin/sh\nexit 1\n")
+    for command in ("shutdown", "startup"):
+        assert "note: rotate cluster is not finished" in site.b2ct(command, "--dry-run").stdout
+    work = first_step_of_startup(site)
+    assert work.good and "rotate cluster is not finished" in work.notes[0]
+    assert {(site.nodes / file).read_text() for file in keys} == {expected}
+    assert all((site.nodes / file).exists() for file in begun), "b2ct rotate ends the change"
+
+
+@pytest.mark.slow
+def test_the_pair_starts_with_one_key_after_an_interrupted_rotation(site):
+    files = {"control1/etc/ha.d/authkeys": "auth 1\n1 sha1 new\n"}
+    files["control2/etc/ha.d/authkeys.held"] = "auth 1\n1 sha1 old\n"
+    for name, secret in (("control1", "new"), ("control2", "old")):
+        files[f"{name}/var/lib/b2ct/next-key/pair_heartbeat"] = "new"
+        files[f"{name}/var/lib/b2ct/next-key/drbd"] = "new"
+        files[f"{name}/etc/b2ct/ha/drbd.secret"] = f"{secret}\n"
+        files[f"{name}/etc/drbd.d/one.res"] = f'shared-secret "{secret}";\n'
+    interrupt_rotation(site, "pair", files)
+    down = site.put("control1", "down")
+    assert "needs both nodes" in first_step_of_startup(site, ["control1"]).problems[0]
+    down.unlink()
+    assert first_step_of_startup(site).good
+    for name in ("control1", "control2"):
+        assert (site.nodes / name / "etc/ha.d/authkeys").read_text() == "auth 1\n1 sha1 new\n"
+        assert (site.nodes / name / "etc/drbd.d/one.res").read_text() == 'shared-secret "new";\n'
+
+
 def test_what_is_in_the_way_is_named_before_anything_stops(site):
     site.stage.machine("node2")
     site.put("node1", "guests", "by-hand\n")

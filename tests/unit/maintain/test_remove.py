@@ -78,7 +78,9 @@ def test_a_kill_after_each_step_leaves_no_trace_in_the_end(site):
             gone = "node3" not in (site.folder / "site.yml").read_text()
             running = stack.enter_context(site.running()) if gone else listed
             work = remove(running, "node3", MOVING, dead=False)
-            if not work.steps:
+            if [step.title for step in work.steps] == ["Check the site"]:
+                work.perform()
+                work = remove(running, "node3", MOVING, dead=False)
                 break
             new = next(one for one in work.steps if one.title.split()[0] not in seen)
             seen.add(new.title.split()[0])

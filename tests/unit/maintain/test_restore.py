@@ -331,6 +331,11 @@ def test_killed_after_each_step_it_goes_on_and_keeps_what_has_survived(
         work.perform()
         assert "their IDs begin at 1001" in work.as_text()
         assert "the restore is complete" in work.problems[-1]
+        failing_checks.clear()
+        again = restore.restore(running, shelf, silent, Choice(replace=True))
+        assert [step.title for step in again.steps] == ["Check the site"]
+        again.perform()
+        assert again.good and not running.record.entries
     restored(day)
     assert survivor.read_text() == "newer"
     assert day.oned.world.get("vm", used), "the dump was loaded over a cloud in use"

@@ -82,7 +82,7 @@ def test_what_the_site_lacks_is_refused(bench, words):
 )
 def test_the_roles_look_first_for_the_file_of_an_unfinished_change(role, file):
     first = yaml.safe_load((collection_folder("roles") / role / f"tasks/{file}.yml").read_text())[0]
-    assert rotate._Key(None, (), role, "", 0)._file == first["ansible.builtin.stat"]["path"]
+    assert rotate._Key(None, (), role, "", 0).file == first["ansible.builtin.stat"]["path"]
 
 
 @pytest.mark.parametrize("what", ["oneadmin", "cluster"])

@@ -286,7 +286,8 @@ def test_the_hours_of_a_month_end_all_machines_until_the_next_one(abroad):
         "too few hours are left this month",
     )
     abroad.restart()
-    assert abroad.round(3600) == ["padova: the hours of this month are used up"]
+    (problem,) = abroad.round(3600)
+    assert (problem, problem.cause) == ("padova: the hours of this month are used up", "limit")
     assert abroad.settled() == [] and abroad.peers == {}
     abroad.round(15)
     abroad.round(17 * 86400)

@@ -28,6 +28,7 @@ from b2ct.verify.checks import (
     test_system,
     test_tls,
 )
+from b2ct.verify.failure import CheckError
 from tests.unit.test_lvs import alone
 
 HOST = testinfra.get_host("local://")
@@ -90,8 +91,8 @@ def server(
     ("answer", "resolves", "outcome"),
     [
         ((404, {}, ""), True, None),
-        (DENIED, False, pytest.fail.Exception),
-        (BLOCKED, True, pytest.fail.Exception),
+        (DENIED, False, CheckError),
+        (BLOCKED, True, CheckError),
         (BLOCKED, False, pytest.skip.Exception),
     ],
 )

@@ -165,7 +165,7 @@ def raid_case(rules: str) -> str:
         for state, number in (("active", active), ("failed", 0), ("spare", 0)):
             series[f'node_md_disks{{{labels},state="{state}"}}'] = number
     alert = {
-        "exp_labels": {"device": "md127", "host": "node1", "severity": "critical"},
+        "exp_labels": {"device": "md127", "host": "node1", "severity": "critical", "cause": "site"},
         "exp_annotations": {
             "summary": "The RAID md127 of node1 lacks 1 of its disks",
             "action": "Put a new disk in, then: b2ct disk replace SITE node1",

@@ -15,6 +15,7 @@ from xml.etree.ElementTree import Element
 
 from .. import rounds, serveradmin
 from ..bans import LISTED, Bans, Keeper, is_admin, is_enabled
+from ..causes import Problem
 from ..client import Client, OneError
 from ..deadline import begin
 from ..pools import GATE_PREFIX
@@ -137,7 +138,7 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
                 if not listed.fault:
                     yield f"{name} stays banned: the list {url} {doubt}; or use b2ct user unban"
         except OneError as error:
-            yield f"{name}: {error.reason}"
+            yield Problem(f"{name}: {error.reason}")
 
 
 def _ban(
@@ -152,7 +153,7 @@ def _ban(
     facts = {LISTED: date, _WAS_ENABLED: was_enabled, _WAS_NAMED: name in settings["users"]}
     more: dict[str, Any] = {key: str(int(value)) for key, value in facts.items()}  # novermin
     for wrong in keeper.close(user, note, **more):
-        yield f"{name}: {wrong}"
+        yield Problem(f"{name}: {wrong}")
     print(f"{name} is banned")
 
 

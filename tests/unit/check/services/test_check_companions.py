@@ -89,5 +89,9 @@ def test_the_alert_counts_problems_and_a_program_that_is_stopped_or_stuck(tmp_pa
     assert counts == {"ec2": 0, "jail": 2, "ban-list": 1, "machine-secrets": 1, "vpn": 1} | {
         "overflow": 1
     }
+    causes = {labels["name"]: labels["cause"] for _, labels, _ in system.companions({})}
+    assert (causes["jail"], causes["ban-list"], causes["vpn"]) == ("site", "site", "site")
+    (tmp_path / "vpn.state").write_text(json.dumps({"problems": ["down"], "due": 2**40}))
+    assert ("companion_problems", {"name": "vpn", "cause": "outside"}, 1) in system.companions({})
     monkeypatch.setattr(system, "stands_by", lambda: True)
     assert [labels["name"] for _, labels, _ in system.companions({})] == ["overflow"]

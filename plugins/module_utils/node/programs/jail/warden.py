@@ -10,6 +10,7 @@ from ipaddress import IPv4Address
 from typing import Any, NamedTuple
 from xml.etree.ElementTree import Element
 
+from ...causes import Cause, Problem
 from ...client import BadAnswerError, Client, OneError, RefusedError
 from ...hypervisors import AT_ONCE, HostError, run_on
 from ...machines import RUNNING, Machine, read_machine, read_machines
@@ -145,7 +146,8 @@ class Warden:
                     known = sorted(socket.gethostbyname_ex(host)[2])
                 self._addresses[host] = known, time.monotonic() + _LOOKUP_S * bool(known)
             if not known:
-                yield f"the mirror {host} has no IPv4 address, so quarantined VMs cannot reach it"
+                why = f"the mirror {host} has no IPv4 address, so quarantined VMs cannot reach it"
+                yield Problem(why, Cause.OUTSIDE)
 
     def _wish(self, cards: "list[Card]", record: Record) -> str:
         settings, tcp, udp = self._settings, socket.IPPROTO_TCP, socket.IPPROTO_UDP

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from ... import rounds
+from ... import causes, rounds
 from .cloud import stands_by
 from .probe import CONFIGURATION, run
 from .samples import Sample
@@ -20,7 +20,7 @@ def units(_: "dict[str, Any]") -> "Iterable[Sample]":
     names = [line.split()[0] for line in listing.splitlines() if line.strip()]
     yield "failed_units", {}, len(names)
     for name in names:
-        yield "failed_unit", {"unit": name}, 1
+        yield "failed_unit", {"unit": name, "cause": causes.of_unit(name).value}, 1
 
 
 def companions(_: "dict[str, Any]") -> "Iterable[Sample]":
@@ -31,8 +31,9 @@ def companions(_: "dict[str, Any]") -> "Iterable[Sample]":
             state = ""
             with contextlib.suppress(OSError):
                 state = Path(rounds.STATE.format(name)).read_text(encoding="utf-8")
-            problems = rounds.problems_of(state, time.time())
-            yield "companion_problems", {"name": name}, len(problems)
+            problems = rounds.problems_of(name, state, time.time())
+            cause = causes.worst(problem.cause for problem in problems)
+            yield "companion_problems", {"name": name, "cause": cause.value}, len(problems)
 
 
 def certificates(wishes: "dict[str, Any]") -> "Iterable[Sample]":

@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ... import rounds
+from ...causes import Problem
 from ...client import OneError
 from ...slurm import Nodes, slurm_nodes
 from .keeper import Keeper
@@ -55,7 +56,7 @@ class Overflow:
             try:
                 nodes, self.heard = slurm_nodes(), time.monotonic()
             except OneError as error:
-                yield error.reason
+                yield Problem(error.reason)
             yield from _adjust(keeper, nodes)
         yield from self._admit()
 
@@ -63,7 +64,7 @@ class Overflow:
         try:
             self.tunnel.admit(self.ledger.peers())
         except OneError as error:
-            yield error.reason
+            yield Problem(error.reason)
 
 
 def clear() -> int:

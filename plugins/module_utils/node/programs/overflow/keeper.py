@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ... import slurm
+from ...causes import Cause, Problem
 from ...client import OneError
 from ...machines import MOST_PENDING
 from ...slurm import Nodes, log
@@ -92,7 +93,7 @@ class Keeper:
         if self.unlisted or self.lack or (is_problem and now < until + _REPORTED_S):
             yield f"{self.name}: {self.unlisted or self.lack or reason}"
         if self._hours_left(now) < 1:
-            yield f"{self.name}: the hours of this month are used up"
+            yield Problem(f"{self.name}: the hours of this month are used up", Cause.LIMIT)
 
     def _pause(self, reason: str, *, is_problem: bool) -> None:
         if reason != self.book.pause[1] or self.book.pause[0] < time.time():

@@ -1,0 +1,72 @@
+"""The check that ends work which must not be done twice, such as a restore.
+
+Until it has passed, it has an entry of its own in the record, which blocks nothing. The same
+command then only repeats the check.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from b2ct.maintain.site import RunningSite, until_none
+from b2ct.maintain.work import Step, Work
+from b2ct.remote.old_marks import HARMLESS
+from b2ct.remote.record import CHECKED_NODES, Job
+
+_WORK: Final = {"rotate": "the rotation", "restore": "the restore", "node remove": "the removal"}
+
+
+def final_check(
+    running: RunningSite,
+    job: Job,
+    title: str,
+    nodes: Collection[str],
+    *,
+    needs: Collection[str] = (),
+    check: Callable[[], list[str]] | None = None,
+) -> Step:
+    """Return the last step of a job. Its ``words`` tell whether a later command is the same.
+
+    :param needs: the areas of checks that the work may have broken, if not all.
+    :param check: replaces a single run of the nodes' checks.
+    """
+    facts = {HARMLESS: "yes", CHECKED_NODES: " ".join(nodes), "needs": " ".join(needs)}
+    sequel = replace(_sequel(job), known=facts)
+    run = check or partial(running.check, nodes, needs)
+    return Step(title, partial(_conclude, run, job), looks=True, job=sequel, is_final=True)
+
+
+def only_the_check(running: RunningSite, job: Job, limit_s: float = 0) -> Work | None:
+    """Return the rest of a job of which only the final check is left; None for any other."""
+    entry = _sequel(job).entry
+    if job.is_begun or entry is None or entry.words != list(_words(job)):
+        return None
+    nodes = [name for name in entry.facts[CHECKED_NODES].split() if name in running.site.nodes]
+    # A node without the record was installed again, and has lost the result of the work.
+    if not nodes or running.record.without_copy.intersection(nodes):
+        return None
+    needs = entry.facts["needs"].split()
+    check = partial(until_none, partial(running.check, nodes, needs), limit_s)
+    step = final_check(running, job, entry.step, nodes, needs=needs, check=check)
+    note = (
+        f"{_WORK[job.command]} was completed by an earlier run, so only its check is repeated;"
+        " to do it anew, run the command again once the check has passed, or after:"
+        f" {running.command('give-up')} {entry.name}"
+    )
+    return Work([step], notes=[note])
+
+
+def _words(job: Job) -> Sequence[str]:
+    return job.subject.split() if job.words is None else job.words
+
+
+def _sequel(job: Job) -> Job:
+    return Job(job.record, job.command, f"{job.subject} check".strip(), _words(job))
+
+
+def _conclude(check: Callable[[], list[str]], job: Job) -> list[str]:
+    complete = f"{_WORK[job.command]} is complete; the same command only repeats this check"
+    return [*problems, complete] if (problems := check()) else []
