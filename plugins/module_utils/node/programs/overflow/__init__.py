@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from ... import rounds
+from ...causes import Problem
 from ...client import OneError
 from ...slurm import Nodes, slurm_nodes
 from .keeper import Keeper
@@ -63,7 +64,7 @@ class Overflow:
             try:
                 nodes, self.heard = slurm_nodes(), time.monotonic()
             except OneError as error:
-                yield error.reason
+                yield Problem(error.reason)
             yield from _adjust(keeper, nodes)
         yield from self._admit()
 
@@ -71,7 +72,7 @@ class Overflow:
         try:
             self.tunnel.admit(self.ledger.peers())
         except OneError as error:
-            yield error.reason
+            yield Problem(error.reason)
 
 
 def clear() -> int:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ... import slurm
+from ...causes import Cause, Problem
 from ...client import OneError
 from ...machines import MOST_PENDING
 from ...slurm import Nodes, log
@@ -94,7 +95,7 @@ class Keeper:
         if problem:
             yield f"{self.name}: {problem}"
         if self._hours_left(now) < 1:
-            yield f"{self.name}: the hours of this month are used up"
+            yield Problem(f"{self.name}: the hours of this month are used up", Cause.LIMIT)
 
     def _problem(self, now: float) -> str:
         until, reason, is_problem = self.book.pause
