@@ -144,7 +144,7 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
         yield f"the list {url} {listed.fault}; no ban is lifted"
     for name, subject in settings["subjects"].items():
         if not _entry(subject):
-            yield f"the subject DN of {name} cannot be read, so no list can ban it"
+            yield Problem(f"the subject DN of {name} cannot be read, so no list can ban it")
     users = list(serveradmin.accounts(oned))
     unknown = listed.entries - {text_of(one, "NAME").casefold() for one in users}
     if len(listed.entries) == 1 and any(map(_LOGIN.fullmatch, unknown)):
