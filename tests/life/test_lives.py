@@ -30,8 +30,9 @@ FOUND_WITH_SERVICES = {
 #: Lives beyond the first that have found a fault. They tell another story once the steps change.
 RARE = [527, 825, 66625669]
 #: A hypervisor misses the download of an upgrade, and is back for the installation;
-#: a worker that a restore has locked takes the room that an evacuation needs.
-RARE_WITH_SERVICES = [89, 348]
+#: a worker that a restore has locked takes the room that an evacuation needs;
+#: the front-end is lost after an upgrade can no longer be undone.
+RARE_WITH_SERVICES = [89, 348, 468]
 
 
 def live(*words):

@@ -44,7 +44,8 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
     fit = all(numbers(one) == numbers(site.opennebula.version) for one in versions.values())
     front = Plan.of(facts[Fact.PLAN]).front if Fact.PLAN in facts else ""
     goes_on = front in begun_on
-    if front and not goes_on and Fact.SERVING not in facts:
+    is_lost = front and not goes_on and Fact.SERVING not in facts
+    if is_lost:
         work.notes.append(
             f"{front} was installed again, so the upgrade can neither go on nor back; give it up,"
             f" and restore a backup from before it: {running.command('restore')} --consent"
@@ -56,6 +57,8 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
     else:
         found = _begin(running, versions, silent, work)
         if found is None:
+            # The unfinished upgrade of a lost front-end blocks every other remedy.
+            work.remedy = f"run: {running.command('give-up')} upgrade" if is_lost else work.remedy
             return work
         plan, facts = found, {}
     work.notes += [f"{why}; run the command again when it is back" for why in silent.values()]
