@@ -20,9 +20,21 @@ sys.path.insert(0, "/usr/lib/b2ct/b2ct_node.zip")
 from b2ct_node.client import Client
 from b2ct_node.programs.guard.relay import SECRET_FILE
 from b2ct_node.programs.guard.tokens import Tokens
-from b2ct_node.serveradmin import GUARD
+from b2ct_node.serveradmin import FILTER, GUARD
 
 POOL = ("one.vmpool.info", -2, -1, -1, -1)
+#: A template of ordinary size, for the filter to parse.
+TEMPLATE = """CPU=1
+MEMORY=2048
+DESCRIPTION="Ask Ada <ada@example.org>"
+SCHED_REQUIREMENTS="FREE_CPU > 50"
+DISK=[IMAGE="debian", SIZE="20480"]
+NIC=[NETWORK="private", SECURITY_GROUPS="0"]
+GRAPHICS=[TYPE="vnc", LISTEN="0.0.0.0"]
+CONTEXT=[NETWORK="YES", SSH_PUBLIC_KEY="$USER[SSH_PUBLIC_KEY]", START_SCRIPT="cat <<EOF >/etc/motd
+Welcome
+EOF"]
+"""
 
 
 def timed(endpoint, login, method, *arguments):
@@ -50,12 +62,16 @@ def main():
     claim = f"serveradmin:{oned.user}:"
     token = claim + Tokens(oned.auth_file).seal(f"{claim}{int(time.time()) + 7200}")
     timed(GUARD, token, "one.system.version")
+    password = Path(oned.auth_file).read_text().strip()
     ways = {
         "guard": (GUARD, token),
         "direct": (oned.endpoint, claim + Path(SECRET_FILE).read_text().strip()),
-        "password": (oned.endpoint, Path(oned.auth_file).read_text().strip()),
+        "filter": (FILTER, password),
+        "password": (oned.endpoint, password),
     }
-    for call, rounds, aim in ((("one.template.info", 0), 300, 2), (POOL, 15, 1.2)):
+    template = oned.call("one.template.allocate", f"NAME=benchmark-{int(time.time())}\n{TEMPLATE}")
+    read, write = ("one.template.info", template), ("one.template.update", template, TEMPLATE, 0)
+    for call, rounds in ((read, 300), (write, 300), (POOL, 15)):
         seconds = {way: [] for way in ways}
         for _ in range(rounds):
             for way, (endpoint, login) in ways.items():
@@ -63,11 +79,14 @@ def main():
                 seconds[way].append(took)
         ms = {way: statistics.median(each) * 1000 for way, each in seconds.items()}
         print(
-            f"{call[0]}, {size / 1e6:.3f} MB: {ms['guard']:.1f} ms through the guard;"
-            f" {ms['guard'] / ms['direct']:.2f} x direct with the same driver (aim {aim}),"
-            f" {ms['guard'] / ms['password']:.2f} x direct with a password;"
+            f"{call[0]}, {size / 1e6:.3f} MB:"
+            f" with a token {ms['guard']:.1f} ms,"
+            f" {ms['guard'] / ms['direct']:.2f} x direct (aim 1.3);"
+            f" with a password {ms['filter']:.1f} ms,"
+            f" {ms['filter'] / ms['password']:.2f} x direct (aim 1.6);"
             f" the guard's peak memory {peak_mb():.1f} MB"
         )
+    oned.call("one.template.delete", template)
 
 
 main()

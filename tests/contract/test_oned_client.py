@@ -13,6 +13,8 @@ from b2ct.node import packing
 
 ROOT = Path(__file__).resolve().parents[2]
 CLIENT = "plugins/module_utils/node/client.py"
+#: The guard's filter reads the calls of others.
+SERVER = "plugins/module_utils/node/programs/guard/calls.py"
 PRODUCT = {
     str(file.relative_to(ROOT)): file.read_text(errors="replace")
     for folder in ("b2ct", "iso_builder", "kickstart_templates", "playbooks", "plugins", "roles")
@@ -24,7 +26,7 @@ PRODUCT = {
 def test_no_other_file_uses_xmlrpc() -> None:
     """Also in the text of a program that b2ct sends to a node."""
     use = re.compile(r"\b(import|from)\b[\w ,.]*\bxmlrpc\b|\bxmlrpc\.client|\bpyone\b")
-    assert [name for name, text in PRODUCT.items() if use.search(text)] == [CLIENT]
+    assert [name for name, text in PRODUCT.items() if use.search(text)] == [CLIENT, SERVER]
 
 
 def test_the_active_node_is_found_in_one_way() -> None:

@@ -124,11 +124,7 @@ class RealCloud(contextlib.ExitStack):
         self.callback(process.kill)
         return process
 
-    def start(self, hosts: int, *, copies: bool = False, **attributes: object) -> None:
-        """Start oned, with hosts that have these attributes.
-
-        :param copies: images are really copied: see :meth:`add_disks`.
-        """
+    def _start_mariadb(self) -> None:
         data = self.folder / "database"
         own = ("--no-defaults", "--user=root", f"--datadir={data}")
         subprocess.run(["mariadb-install-db", *own], check=True, capture_output=True)
@@ -138,6 +134,17 @@ class RealCloud(contextlib.ExitStack):
             "--character-set-server=utf8mb4",
         )  # fmt: skip
         until("MariaDB runs", (data / "socket").exists)
+
+    def start(
+        self, hosts: int, *, copies: bool = False, mariadb: bool = True, **attributes: object
+    ) -> None:
+        """Start oned, with hosts that have these attributes.
+
+        :param copies: images are really copied: see :meth:`add_disks`.
+        :param mariadb: false if the settings have chosen SQLite.
+        """
+        if mariadb:
+            self._start_mariadb()
         oned = self.spawn("oned", self.one / "bin/oned", "-f")
         until("oned answers", lambda: oned.poll() is not None or self._answers(), pause_s=1)
         assert oned.poll() is None, (self.one / "var/oned.log").read_text()[-2000:]

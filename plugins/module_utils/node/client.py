@@ -211,6 +211,8 @@ class Client:
             if reading:
                 return OneError(message, hint)
             return LostError(f"{message}; oned may have made this change or not", hint)
+        if status == http.client.REQUEST_ENTITY_TOO_LARGE:
+            return OneError(message, "the call is too large; nothing was changed")
         return OneError(message, "check that the endpoint is that of oned, and ends in /RPC2")
 
     def _read(self, method: str, reply: bytes) -> Any:  # noqa: ANN401 - what XML-RPC carries

@@ -19,6 +19,8 @@ from .user_text import printable, text_of
 NAME, ID, DRIVER = "serveradmin", 1, "server_b2ct"
 #: Only root can listen on this port, so nobody can take the guard's place while it is down.
 GUARD = "http://127.0.0.1:263/RPC2"
+#: The guard's socket for everybody else. It only filters, and accepts no token.
+FILTER = "http://127.0.0.1:262/RPC2"
 _PREFIX = NAME.encode() + b":"
 
 

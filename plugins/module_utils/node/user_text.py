@@ -96,11 +96,11 @@ def read_xml(text: str) -> Element:
     account = _ACCOUNT.match(text) if text.endswith("</USER>") else None
     if account:
         try:
-            _tolerated(account.group(2))
+            read_unpruned(account.group(2))
         except UnreadableError:
             plain = "".join(one for one, _ in _PLAIN_ATTRIBUTE.findall(account.group(2)))
             text = f"{account.group(1)}<TEMPLATE>{plain}</TEMPLATE>{account.group(3)}"
-    root = _tolerated(text)
+    root = read_unpruned(text)
     for one in root if root.tag.endswith("_POOL") else [root]:
         for tag in ("TEMPLATE", "USER_TEMPLATE"):
             found = one.findall(tag)
@@ -110,7 +110,8 @@ def read_xml(text: str) -> Element:
     return root
 
 
-def _tolerated(text: str) -> Element:
+def read_unpruned(text: str) -> Element:
+    """Return the root element with all that attributes have added; see :func:`read_xml`."""
     try:
         return _parsed(text)
     except UnreadableError:

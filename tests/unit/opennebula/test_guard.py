@@ -38,8 +38,11 @@ from tests.unit.opennebula.conftest import PASSWORD, Cloud
 
 ROOT = Path(__file__).parents[3]
 DRIVER = ROOT / "roles/opennebula_frontend/files/authenticate.sh"
-#: systemd passes the socket as descriptor 3.
-AS_SYSTEMD = "import os, sys; os.dup2(0, 3); os.execv(sys.argv[1], sys.argv[1:])"
+#: systemd passes the sockets from descriptor 3 on.
+AS_SYSTEMD = (
+    "import os, sys; os.dup2(0, 3); os.dup2(1, 4); os.environ['LISTEN_FDS'] = '2';"
+    " os.execv(sys.argv[1], sys.argv[1:])"
+)
 
 
 class Front:
@@ -59,9 +62,10 @@ class Front:
         driver.parent.mkdir(parents=True)
         driver.write_text(DRIVER.read_text().replace("/run/b2ct-guard/secret", str(self.secret)))
         driver.chmod(0o755)
-        with (folder / "log").open("w") as log:
+        with (folder / "log").open("w") as log, socket.create_server(("127.0.0.1", 0)) as second:
+            self.filter = f"http://127.0.0.1:{second.getsockname()[1]}/RPC2"
             argv = [sys.executable, "-c", AS_SYSTEMD, self.program, "serve"]
-            self.process = subprocess.Popen(argv, stdin=listening, stderr=log)
+            self.process = subprocess.Popen(argv, stdin=listening, stdout=second, stderr=log)
 
     def deploy(self) -> None:
         """Do what the role does."""

@@ -1,7 +1,10 @@
-"""The guard between OpenNebula's web services and oned: a token is worth its owner's rights.
+"""The guard in front of oned: it filters calls, and a token is worth only its owner's rights.
 
-serve: relay the calls that arrive at the socket of systemd.
-check: try whether the guard holds, and print a report in JSON.
+serve: relay the calls that arrive at the sockets of systemd.
+check: try whether tokens are checked, and print a report in JSON.
+scan: print the objects that look tampered with, one a line.
+route ENDPOINT: print why calls of this account to an endpoint are not filtered, if they are not.
+knock SOCKET...: print those of the sockets that this account can reach, such as tcp:127.0.0.1:2101.
 """
 
 import argparse
@@ -9,21 +12,38 @@ import json
 import sys
 
 from ...client import Client, OneError
+from .knocking import fault_of_route, reaches
 from .proof import report
 from .relay import serve
+from .tampering import Scan
 
 
 def main() -> int:
     """Run the program, and return the exit code."""
-    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
-    parser.add_argument("command", choices=["serve", "check"])
-    command = parser.parse_args().command
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False
+    )
+    parser.add_argument("command", choices=["serve", "check", "scan", "route", "knock"])
+    parser.add_argument("targets", nargs="*")
+    options = parser.parse_args()
     try:
-        if command == "serve":
-            serve()
-        else:
-            print(json.dumps(report(Client())))
+        for line in _run(options.command, options.targets):
+            print(line)
     except (OneError, OSError, ImportError) as error:
         print(error, file=sys.stderr)
         return 1
     return 0
+
+
+def _run(command: str, targets: "list[str]") -> "list[str]":
+    if command == "check":
+        return [json.dumps(report(Client()))]
+    if command == "scan":
+        return Scan(Client(timeout=600)).suspects()
+    if command == "route":
+        faults = (fault_of_route(Client(endpoint, login="none")) for endpoint in targets)
+        return [fault for fault in faults if fault]
+    if command == "knock":
+        return [target for target in targets if reaches(target)]
+    serve()
+    return []
