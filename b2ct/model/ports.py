@@ -21,6 +21,10 @@ GALERA_PORTS: Final = (4567, 4568, 4444)
 #: XML-RPC and gRPC of oned; only nginx and services of the same machine may reach these.
 ONED_PORT: Final = 2633
 ONED_GRPC_PORT: Final = 2634
+#: The guard's sockets, for users and for the web services, and the EC2 gateway.
+FILTER_PORT: Final = 262
+GUARD_PORT: Final = 263
+EC2_PORT: Final = 264
 ONEFLOW_PORT: Final = 2474
 ONEGATE_PORT: Final = 5030
 FIREEDGE_PORT: Final = 2616

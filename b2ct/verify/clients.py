@@ -102,6 +102,19 @@ except RefusedError:
 """
 )
 
+#: A call that the filter refuses. Without the filter, oned refuses its login.
+FILTERED: Final = (
+    _START
+    + r"""
+try:
+    Front(login="none").call("one.template.allocate", 'B2CT_VERIFY="]"')
+except OneError as error:
+    if "Refused by b2ct-guard" in error.reason:
+        sys.exit()
+sys.exit("nginx does not send /RPC2 through the filter; run the stage opennebula")
+"""
+)
+
 #: A browser. It does not log out, because all sessions of a user share one token.
 FIREEDGE: Final = (
     _START

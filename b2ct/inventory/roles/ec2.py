@@ -9,6 +9,7 @@ from b2ct.inventory.roles.opennebula_objects import PASSWORDS
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.opennebula.cloud import OWN_USERS
 from b2ct.model.service import Secret
+from b2ct.node.serveradmin import FILTER
 
 SECRETS: Final = "vault_ec2_secrets"
 
@@ -25,6 +26,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     objects = (*site.opennebula.images.values(), *site.opennebula.templates.values())
     return {
         "opennebula_frontend_ec2": True,
+        "ec2_endpoint": FILTER,
         "ec2_users": list(users),
         "ec2_secrets": Secret(SECRETS, keys=users),
         "ec2_passwords": Secret(PASSWORDS, keys=users),

@@ -66,6 +66,19 @@ def _peers(site: Site) -> list[str]:
     return shared_list("opennebula_peers", list(site.with_role(Role.CONTROL, Role.HYPERVISOR)))
 
 
+@once
+def _monitored(site: Site) -> tuple[str, ...]:
+    """Return the senders of monitoring data, which monitord believes without a key.
+
+    If a hypervisor has its address from DHCP, these are the whole service networks.
+    """
+    hypervisors = [site.resolved[name] for name in site.with_role(Role.HYPERVISOR)]
+    if not all(node.service_address for node in hypervisors):
+        return site.service_subnets
+    links = (link for node in hypervisors for link in node.links if link.is_service)
+    return tuple(address for link in links for address in link.fixed)
+
+
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     """Return the ports of a node.
 
@@ -75,11 +88,12 @@ def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
     nodes = site.service_subnets
     opened: list[Ports] = []
     if Role.CONTROL in node.roles:
-        opened += [
-            Ports("OpenNebula", (HTTP_PORT, HTTPS_PORT), ()),
-            Ports("monitoring of hypervisors", (ONE_MONITOR_PORT,), nodes),
-            Ports("monitoring of hypervisors", (ONE_MONITOR_PORT,), nodes, "udp"),
-        ]
+        opened.append(Ports("OpenNebula", (HTTP_PORT, HTTPS_PORT), ()))
+        if senders := _monitored(site):
+            opened += [
+                Ports("monitoring of hypervisors", (ONE_MONITOR_PORT,), senders),
+                Ports("monitoring of hypervisors", (ONE_MONITOR_PORT,), senders, "udp"),
+            ]
     if Role.HYPERVISOR in node.roles:
         opened.append(Ports("live migration", (MIGRATION_PORTS,), nodes))
         if front := tuple(control.address for control in control_nodes(site)):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -14,12 +14,14 @@ from testinfra.host import Host
 from b2ct.model import Role, ports
 from b2ct.model.opennebula.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.node.serveradmin import DRIVER
+from b2ct.node.client import DEFAULT_ENDPOINT
+from b2ct.node.serveradmin import DRIVER, GUARD
 from b2ct.node.user_text import printable
 from b2ct.opennebula.frontend import is_active
 from b2ct.verify import clients
 from b2ct.verify.job import Job
 from b2ct.verify.plain import has_site
+from b2ct.verify.sockets import listeners, open_to_users
 
 GROUPS = ("control",)
 UNITS = (
@@ -43,7 +45,22 @@ INNER = {
     ports.GUACD_PORT: "guacd",
 }
 INNER_CLASSIC = {ports.SUNSTONE_PORT: "Sunstone"}
+#: What every account of the node may reach of OpenNebula. oned's port leads it to the filter.
+FOR_USERS = {("opennebula", ports.ONED_PORT), ("opennebula-flow", ports.ONEFLOW_PORT)}
+#: The packages start these with the units of a release line.
+HELPERS = (HOOKS, "opennebula-guacd", "opennebula-ssh-agent", "opennebula-novnc")
+#: The other services that b2ct sets up, but for nginx, which is there for everybody.
+OTHER_UNITS = re.compile(r"b2ct-.*|mariadb|squid|rocci|prometheus.*|slurm.*|munge|.*nrpe.*")
+#: Their TCP ports, besides those in variables. Each has its own credentials or access list.
+OTHER_PORTS = {
+    *(ports.FILTER_PORT, ports.GUARD_PORT, ports.EC2_PORT, ports.MARIADB_PORT, *ports.GALERA_PORTS),
+    *(ports.SLURMCTLD_PORT, ports.SIGN_OF_LIFE_PORT, ports.TUNNEL_ECHO_PORT),
+    *range(ports.FIRST_CACHE_RELAY_PORT, ports.FIRST_CACHE_RELAY_PORT + 10),
+    *(6819, 9090, 9093),  # slurmdbd, Prometheus and Alertmanager
+}
 
+GUARD_PROGRAM = "/usr/local/sbin/b2ct-guard"
+GUEST_AGENT_CONF = f"{ONEADMIN_HOME}/remotes/etc/im/kvm-probes.d/guestagent.conf"
 ONED_CONF = "/etc/one/oned.conf"
 #: Where opennebula-ssh-agent listens; oned gives it to its drivers.
 AGENT = "/var/run/one/ssh-agent.sock"
@@ -210,7 +227,7 @@ def test_guard_is_set_up(host: Host, variables: Mapping[str, Any]) -> None:
 @pytest.fixture(scope="module")
 def guard(host: Host, active: None) -> dict[str, Any]:
     """Return the guard's report on its own trials."""
-    done = host.run("cd / && runuser -u oneadmin -- /usr/local/sbin/b2ct-guard check")
+    done = host.run(f"cd / && runuser -u oneadmin -- {GUARD_PROGRAM} check")
     assert done.rc == 0, f"{printable(done.stderr.strip())}; run the stage opennebula"
     return dict(json.loads(done.stdout))
 
@@ -221,10 +238,77 @@ def test_guard(host: Host, variables: Mapping[str, Any], guard: Mapping[str, Any
     shown = host.check_output("systemctl show --property=Environment opennebula-fireedge")
     if "ONE_AUTH=/etc/b2ct/no-login" not in shown:
         problems.append("the programs that FireEdge starts are oneadmin")
-    knock = f"exec 3<>/dev/tcp/127.0.0.1/{ports.FIREEDGE_PORT}"
-    if host.run("cd / && runuser -u nobody -- bash -c %s", knock).rc == 0:
-        problems.append("the node's users reach FireEdge without nginx: restart it")
     assert not problems, f"{'; '.join(problems)}; run the stage opennebula"
+
+
+def test_xmlrpc_is_filtered(host: Host, variables: Mapping[str, Any], active: None) -> None:
+    """XML-RPC over TLS passes the filter"""
+    _by_name(host, variables, clients.FILTERED)
+
+
+def test_local_routes_are_filtered(host: Host, variables: Mapping[str, Any], active: None) -> None:
+    """The web services, EC2, rOCCI and the node's users reach oned only through the filter"""
+    # Like a user, EC2 and rOCCI run neither as root nor as oneadmin.
+    routes = {"the node's users": DEFAULT_ENDPOINT, "the guard": GUARD}
+    if variables.get("ec2_users"):
+        routes["EC2"] = variables["ec2_endpoint"]
+    if variables.get("rocci_enabled"):
+        routes["rOCCI"] = variables["rocci_endpoint"]
+    problems = []
+    for name, endpoint in routes.items():
+        done = host.run(f"cd / && runuser -u nobody -- {GUARD_PROGRAM} route %s", endpoint)
+        if fault := (done.stdout + done.stderr).strip():
+            problems.append(f"{name}: {printable(fault, 200)}")
+    for service in line_of(str(variables["opennebula_frontend_version"])).services:
+        lines = host.run("grep -E '^:?one_xmlrpc *:' %s", f"/etc/one/{service.file}").stdout
+        if GUARD not in lines.strip().rpartition("\n")[2]:
+            problems.append(f"{service.unit}: its one_xmlrpc is not the guard")
+    assert not problems, f"{'; '.join(problems)}; run the stage opennebula"
+
+
+def test_local_ports(
+    host: Host, variables: Mapping[str, Any], units: tuple[str, ...], warn: Callable[[str], None]
+) -> None:
+    """An unprivileged account of the node reaches only the sockets on the allow list"""
+    # A standby has no sockets to try.
+    loaded = host.run("nft list table inet b2ct_local && nft list table ip b2ct_local").rc == 0
+    assert loaded, "the rules of b2ct-local-ports are not loaded; run the stage opennebula"
+    known = OTHER_PORTS | {
+        int(value)
+        for name, value in variables.items()
+        if name.endswith("_port") and str(value).isdecimal()
+    }
+    internal, unknown = [], []
+    for listener in listeners(host):
+        if listener.unit in (*units, *HELPERS):
+            if (listener.unit, listener.port) not in FOR_USERS:
+                internal.append(listener)
+        elif OTHER_UNITS.fullmatch(listener.unit) and listener.protocol == "tcp":
+            unknown += [listener] if listener.port not in known else []
+    if reached := open_to_users(host, unknown):
+        warn(f"every account reaches {', '.join(reached)}, which b2ct does not know")
+    reached = open_to_users(host, internal)
+    assert not reached, (
+        f"every account reaches {', '.join(reached)};"
+        " see docs/reference/opennebula.md, Local accounts"
+    )
+
+
+def test_objects_are_untampered(host: Host, active: None, warn: Callable[[str], None]) -> None:
+    """No object looks as if a user had bypassed the restricted attributes"""
+    done = host.run(f"cd / && runuser -u oneadmin -- {GUARD_PROGRAM} scan")
+    assert done.rc == 0, f"{printable(done.stderr.strip())}; run the stage opennebula"
+    if suspects := done.stdout.splitlines():
+        warn(
+            f"{len(suspects)} suspect: {printable('; '.join(suspects[:10]), 2000)};"
+            " see docs/explanation/guard.md, Existing objects"
+        )
+
+
+def test_guest_agent_probes(host: Host, active: None, warn: Callable[[str], None]) -> None:
+    """oned does not store what guest agents report"""
+    if host.run("grep -Eiqs '^:enabled: *(true|yes|on)' %s", GUEST_AGENT_CONF).rc == 0:
+        warn(f"guests' answers bypass the filter; set :enabled: false in {GUEST_AGENT_CONF}")
 
 
 def test_server_accounts(variables: Mapping[str, Any], guard: Mapping[str, Any]) -> None:

@@ -39,6 +39,7 @@ opennebula_frontend_proxy_direct: []
 opennebula_frontend_settings: {}
 opennebula_frontend_scheduler_settings: {}
 opennebula_frontend_server_accounts: {}
+opennebula_frontend_trusted_accounts: []
 opennebula_frontend_secret_settings: false
 opennebula_frontend_dummy_drivers: false
 opennebula_frontend_datastore_folder: /var/lib/one/datastores

@@ -157,6 +157,12 @@ argument_specs:
         description: >-
           Accounts that act for users without going through the guard, each mapped to its driver, C(server_cipher) or
           C(server_x509).
+      opennebula_frontend_trusted_accounts:
+        type: list
+        elements: str
+        description: >-
+          Local accounts besides root and oneadmin that reach OpenNebula's internal ports, without the filter. They must exist
+          at boot, and can read every VM's context.
       opennebula_frontend_secret_settings:
         type: bool
         description: Whether the settings contain secrets. If so, changes to oned.conf are not shown.

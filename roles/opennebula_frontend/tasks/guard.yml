@@ -40,15 +40,6 @@
     group: root
     mode: "0644"
 
-- name: Write the rule that keeps the node's users from going around nginx
-  ansible.builtin.copy:
-    src: fireedge.nft
-    dest: /etc/b2ct/fireedge.nft
-    owner: root
-    group: root
-    mode: "0644"
-  notify: Restart opennebula-fireedge
-
 - name: Write the guard's units
   b2ct.cloud.config_file:
     src: etc/systemd/system/{{ item }}.j2
@@ -89,10 +80,30 @@
     label: "{{ item.file }}"
   notify: Restart {{ item.unit }}
 
-- name: Open the guard's socket
+- name: Open the guard's sockets
   ansible.builtin.systemd_service:
     name: b2ct-guard.socket
     daemon_reload: "{{ __opennebula_frontend_guard_units is changed or __opennebula_frontend_drop_ins is changed }}"
     enabled: true
     state: started
   when: not (ansible_check_mode and __opennebula_frontend_guard_units is changed)
+
+- name: Check whether the filter's socket is open
+  ansible.builtin.command:
+    argv: [ss, --no-header, --listening, --tcp, --numeric, src, "{{ __opennebula_frontend_filter | urlsplit('netloc') }}"]
+  register: __opennebula_frontend_filter_socket
+  changed_when: false
+  check_mode: false
+
+# Earlier releases had only one socket. The guard restarts with it.
+- name: Open the filter's socket
+  ansible.builtin.systemd_service:
+    name: b2ct-guard.socket
+    daemon_reload: true
+    state: restarted
+  when:
+    - __opennebula_frontend_filter_socket.stdout | length == 0
+    - not ansible_check_mode
+
+- name: Close OpenNebula's ports to the other accounts of this node
+  ansible.builtin.import_tasks: local_ports.yml

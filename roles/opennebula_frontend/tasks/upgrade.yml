@@ -9,6 +9,14 @@
   ansible.builtin.set_fact:
     __opennebula_frontend_states: {stdout_lines: []}
 
+- name: Look up the distribution
+  ansible.builtin.setup:
+    gather_subset: [min]
+  when: ansible_facts['os_family'] is not defined
+
+- name: Load the variables of this distribution
+  ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
+
 - name: Set up the guard between the services and oned
   ansible.builtin.import_tasks: guard.yml
   when: __opennebula_frontend_installed.stat.exists

@@ -24,6 +24,7 @@ __opennebula_frontend_running: >-
 __opennebula_frontend_listening: "{{ __opennebula_frontend_line.services }}"
 __opennebula_frontend_own_settings: "{{ dict(__opennebula_frontend_line.listen_settings | product(['127.0.0.1'])) }}"
 __opennebula_frontend_guard: http://127.0.0.1:263/RPC2
+__opennebula_frontend_filter: http://127.0.0.1:262/RPC2
 # Of the drivers with which an account acts for others, only the guard's is left, and those that the site has asked for.
 __opennebula_frontend_drivers: >-
   {{ (opennebula_frontend_settings.AUTH_MAD.AUTHN | default('ssh,x509,ldap,saml')).split(',') | map('trim') | reject('match', 'server') | list

@@ -15,6 +15,7 @@ import yaml
 from jinja2 import Environment
 
 from b2ct.model.opennebula.lines import line_of
+from tests.filter_calls import filter_before
 from tests.oned import Oned
 from tests.waiting import FAR_S, until
 
@@ -105,7 +106,8 @@ def front(
     subprocess.run(make, check=True, capture_output=True)
     with contextlib.ExitStack() as stack:
         oned = stack.enter_context(Oned(home / ".one/one_auth", auth_folder=home / ".one"))
-        ports = {2633: oned.port, **free_ports(80, 443, *_TITLES)}
+        filter_port = stack.enter_context(filter_before(oned.endpoint))
+        ports = {2633: oned.port, 262: filter_port, **free_ports(80, 443, *_TITLES)}
         for service in line_of(version).services:
             port, indent = ports[service.port], "  " if service.section else ""
             (home / service.file).write_text(

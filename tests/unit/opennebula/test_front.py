@@ -103,7 +103,7 @@ def verify(one: Front, *names: str) -> dict[str, str]:
 @pytest.mark.parametrize("version", LINES)
 def test_every_client_is_served(start: Start, client: requests.Session, version: str) -> None:
     one = start(version)
-    assert verify(one, "onegate") == {}
+    assert verify(one, "onegate", "xmlrpc_is_filtered") == {}
     token = guest(one)
     assert verify(one) == {}
     # The program onegate, and curl with an endpoint that has a path.
@@ -117,6 +117,11 @@ def test_every_client_is_served(start: Start, client: requests.Session, version:
         assert without_token.text == "csrftoken", "this is Sunstone's list of machines"
     else:
         assert without_token.status_code == 404
+
+
+def test_verify_sees_whether_nginx_leads_to_the_filter(start: Start) -> None:
+    one = start("7.4", change=lambda text: text.replace(":262/", ":2633/"))
+    assert "does not send /RPC2 through" in verify(one, "xmlrpc_is_filtered")["xmlrpc_is_filtered"]
 
 
 def test_verify_sees_that_sinatra_refuses_a_name(start: Start) -> None:

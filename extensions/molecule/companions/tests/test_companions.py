@@ -2,6 +2,7 @@
 
 import pytest
 
+from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.waiting import until
 
 testinfra_hosts = ["ssh://control1"]
@@ -45,6 +46,19 @@ def test_they_stop_and_start_with_oned(root):
     states = " ".join(f"/run/b2ct-{name}/state.json" for name in NAMES)
     until("each has done a round", lambda: root.run(f"ls {states}").rc == 0, pause_s=1)
     assert root.check_output("b2ct-ec2 https://127.0.0.1/ec2/") == ""
+
+
+def test_verify_finds_an_open_port_of_opennebula(root):
+    def walk():
+        checks.test_local_ports(root, {}, ("opennebula", "opennebula-fireedge"), pytest.fail)
+
+    walk()
+    root.check_output("nft flush table inet b2ct_local")
+    try:
+        with pytest.raises(AssertionError, match=r"opennebula-fireedge \(tcp 2616\)"):
+            walk()
+    finally:
+        root.check_output("systemctl reload b2ct-local-ports")
 
 
 def test_user_data_and_secrets_are_in_no_log(root):

@@ -32,6 +32,8 @@ TOKENS: list[str] = []
 #: For a program on the front-end; the login is on its standard input.
 LOCAL = """import sys, xmlrpc.client
 print(xmlrpc.client.ServerProxy(sys.argv[1]).one.user.info(input(), -1)[0])"""
+POST = """import sys, urllib.request as web
+web.urlopen(web.Request(sys.argv[1], sys.stdin.buffer.read(), {"Content-Type": "text/xml"}))"""
 
 
 def web(method: str, path: str, **options: Any) -> requests.Response:
@@ -225,7 +227,11 @@ def test_an_account_with_a_second_name_gets_no_token() -> None:
         value = escape("]]]]><![CDATA[></A></TEMPLATE><NAME>admin</NAME><TEMPLATE><A><![CDATA[")
         call = (login, number, f"<TEMPLATE><A>{value}</A></TEMPLATE>", 1)
         body = xmlrpc.client.dumps(call, "one.user.update")
-        web("POST", "/RPC2", data=body, headers={"Content-Type": "text/xml"})
+        answer = web("POST", "/RPC2", data=body, headers={"Content-Type": "text/xml"})
+        assert "Refused by b2ct-guard" in answer.text
+        assert accepting(login) == list(ROUTES)
+        # An account may have it from before the filter. root's calls do not pass that.
+        run("podman", "exec", "-i", "control1", "python3", "-c", POST, DEFAULT_ENDPOINT, feed=body)
         assert accepting(login) == list(ROUTES)[:2]
     finally:
         oneadmin(f"oneuser delete {number}")
@@ -240,13 +246,13 @@ def test_verify_names_a_portal_s_account() -> None:
         oneadmin("oneuser delete portal")
 
 
-def test_without_the_guard_only_the_web_services_fail() -> None:
+def test_without_the_guard_only_oneadmin_on_the_front_end_gets_in() -> None:
     units = ("b2ct-guard.socket", "b2ct-guard.service")
     run("podman", "exec", "control1", "systemctl", "stop", *units)
     try:
-        assert by_xmlrpc(f"ada:{PASSWORD}") and "node1" in oneadmin("onehost list")
+        assert "node1" in oneadmin("onehost list")
         assert not by_oneflow(f"ada:{PASSWORD}")
-        assert not by_xmlrpc(f"serveradmin:ada:{TOKENS[-1]}")
+        assert web("POST", "/RPC2", data="<methodCall/>").status_code == 502
     finally:
         run("b2ct", "deploy", "torino")
     assert by_oneflow(f"ada:{PASSWORD}")

@@ -70,10 +70,24 @@ def test_each_path_leads_to_its_service(host, path, header, answer):
     assert "Strict-Transport-Security: max-age=31536000" in said
 
 
-@pytest.mark.parametrize("port", [2633, 2634, 2474, 5030, 2616, 9869])
+@pytest.mark.parametrize("port", [262, 263, 2633, 2634, 2474, 5030, 2616, 9869])
 def test_nothing_else_is_reachable(host, port):
     assert host.check_output("python3 -c %s %s %s", REACH, "10.89.0.11", str(port)) == "closed"
     assert host.check_output("python3 -c %s %s %s", REACH, "10.89.0.11", "443") == "open"
+
+
+def test_a_shell_user_is_filtered_also_after_the_firewall_has_restarted(front):
+    guard = "cd / && runuser -u %s -- /usr/local/sbin/b2ct-guard"
+    ports = "tcp:127.0.0.1:2474 tcp:127.0.0.1:2616 tcp:127.0.0.1:5030"
+    # The EL-like image has Debian's unit, but not its file.
+    front.check_output("touch /etc/nftables.conf")
+    front.check_output("systemctl start nftables && systemctl restart nftables")
+    until("the rules are back", lambda: front.service("b2ct-local-ports").is_running)
+    assert front.check_output(f"{guard} knock {ports}", "oneadmin").split() == ports.split()
+    assert front.check_output(f"{guard} knock {ports}", "nobody") == "tcp:127.0.0.1:2474"
+    route = f"{guard} route http://127.0.0.1:2633/RPC2"
+    assert front.check_output(route, "nobody") == ""
+    assert front.check_output(route, "oneadmin") == "it is not filtered"
 
 
 def test_oneadmin_of_the_front_reaches_the_nodes(front):

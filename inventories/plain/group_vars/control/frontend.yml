@@ -11,10 +11,11 @@ opennebula_frontend_peers: "{{ (groups['control'] + groups['hypervisor']) | uniq
 tls_certificates:
   - {name: opennebula, hosts: "{{ opennebula_frontend_names }}", reload: [nginx.service]}
 
+cloud_hypervisors: "{{ groups['hypervisor'] | map('extract', hostvars, 'ansible_host') | list or ['127.0.0.1'] }}"
 cloud_control_ports:
   - {name: OpenNebula, ports: ["80", "443"]}
-  - {name: host monitoring, ports: ["4124"], sources: ["{{ cloud_subnet }}"]}
-  - {name: host monitoring, ports: ["4124"], sources: ["{{ cloud_subnet }}"], protocol: udp}
+  - {name: host monitoring, ports: ["4124"], sources: "{{ cloud_hypervisors }}"}
+  - {name: host monitoring, ports: ["4124"], sources: "{{ cloud_hypervisors }}", protocol: udp}
 
 # Keep these: OpenNebula's drivers pass such attributes from users to their scripts unchecked.
 # Ceph and LVM datastores need more of them: see docs/reference/opennebula.md.

@@ -1,0 +1,141 @@
+"""Which accounts of the front-end, and which other nodes, reach OpenNebula's internal ports."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import re
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from b2ct.inventory.roles.opennebula import ports
+from b2ct.load import load_site
+from b2ct.node.programs.guard.knocking import reaches
+from b2ct.node.serveradmin import FILTER
+from b2ct.verify.checks import test_opennebula_frontend as checks
+from tests.templates import evaluate
+from tests.unit.cloud_sites import write_site
+
+ROOT = Path(__file__).parents[3]
+CGROUPS = """\
+/proc/7/cgroup:1:name=systemd:/system.slice/opennebula.service
+/proc/8/cgroup:0::/system.slice/opennebula-ssh-agent.service
+"""
+SOCKETS = """\
+tcp LISTEN 0 15 127.0.0.1:2633 0.0.0.0:* uid:9869 ino:1 cgroup:/system.slice/opennebula.service <->
+tcp LISTEN 0 9 127.0.0.1:2101 0.0.0.0:* users:(("ruby",pid=7,fd=3)) uid:9869 ino:2 sk:1 <->
+udp UNCONN 0 0 *:4124 *:* uid:9869 ino:3 cgroup:/system.slice/opennebula.service v6only:0 <->
+udp UNCONN 0 0 0.0.0.0:45000 0.0.0.0:* ino:4 cgroup:/system.slice/opennebula.service <->
+tcp LISTEN 0 9 [::1]:7777 [::]:* ino:5 cgroup:/system.slice/opennebula-fireedge.service <->
+tcp LISTEN 0 9 0.0.0.0:5901 0.0.0.0:* uid:9869 ino:6 cgroup:/machine.slice/machine-qemu.scope <->
+tcp LISTEN 0 9 127.0.0.1:262 0.0.0.0:* ino:7 cgroup:/system.slice/b2ct-guard.socket <->
+tcp LISTEN 0 9 0.0.0.0:3129 0.0.0.0:* ino:8 cgroup:/system.slice/squid.service <->
+tcp LISTEN 0 9 127.0.0.53%lo:9094 0.0.0.0:* ino:9 cgroup:/system.slice/prometheus.service <->
+u_str LISTEN 0 128 /run/one/agent 10 * 0 users:(("ssh-agent",pid=8,fd=3)) <-> ino:1 dev:0/2
+"""
+INTERNAL = {
+    "tcp:127.0.0.1:2101": "opennebula (tcp 2101)",
+    "udp:127.0.0.1:4124": "opennebula (udp 4124)",
+    "udp:::1:4124": "opennebula (udp 4124)",
+    "tcp:::1:7777": "opennebula-fireedge (tcp 7777)",
+    "unix:/run/one/agent": "opennebula-ssh-agent (unix /run/one/agent)",
+}
+OTHER = "tcp:127.0.0.53:9094"
+KNOCKED = (262, 2101, 2102, 2474, 2616, 2633, 2634, 4124, 4822, 5030, 9869, 29876)
+FAMILIES = (socket.AF_INET, socket.AF_UNIX)
+
+
+def walked(reachable, rules_loaded=True):
+    """Run the check on a node with SOCKETS; return where it has knocked, and its warnings."""
+    knocked, warnings = set(), []
+
+    def run(command, *targets):
+        knocked.update(targets)
+        printed = CGROUPS if "cgroup" in command else "\n".join(set(targets) & reachable)
+        failed = command.startswith("nft") and not rules_loaded
+        return SimpleNamespace(rc=int(failed), stdout=printed, stderr="")
+
+    host = SimpleNamespace(run=run, check_output=lambda _: SOCKETS)
+    checks.test_local_ports(host, {"squid_port": 3129}, checks.UNITS[:4], warnings.append)
+    return knocked, warnings
+
+
+def test_verify_knocks_at_each_socket_that_is_not_on_the_allow_list():
+    assert walked(set()) == ({*INTERNAL, OTHER}, [])
+    (warning,) = walked({OTHER})[1]
+    assert "prometheus (tcp 9094)" in warning
+
+
+@pytest.mark.parametrize("target", INTERNAL)
+def test_verify_names_an_open_socket_of_opennebula(target):
+    with pytest.raises(AssertionError) as failure:
+        walked({target})
+    assert f"every account reaches {INTERNAL[target]};" in str(failure.value)
+
+
+def test_verify_wants_the_rules_on_a_standby_too():
+    with pytest.raises(AssertionError, match="b2ct-local-ports"):
+        walked(set(), rules_loaded=False)
+
+
+def test_knocking_tells_open_sockets_from_closed_ones(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with contextlib.ExitStack() as stack:
+        tcp, unix = (stack.enter_context(socket.socket(family)) for family in FAMILIES)
+        tcp.bind(("127.0.0.1", 0))
+        unix.bind("socket")
+        targets = (f"tcp:127.0.0.1:{tcp.getsockname()[1]}", "unix:socket")
+        assert list(map(reaches, targets)) == [False, False]
+        tcp.listen()
+        unix.listen()
+        assert list(map(reaches, targets)) == [True, True]
+
+
+def monitoring_sources(site):
+    control = site.resolved[next(iter(site.with_role("control")))]
+    return {tuple(rule.sources) for rule in ports(site, control) if 4124 in rule.ports}
+
+
+def test_only_hypervisors_reach_the_monitoring_port(tmp_path):
+    assert monitoring_sources(load_site(write_site(tmp_path))) == {("10.20.0.21", "10.20.0.22")}
+
+
+def test_a_hypervisor_without_a_fixed_address_keeps_its_monitoring(tmp_path):
+    site = load_site(write_site(tmp_path, nodes="node2: {addresses: {service: dhcp}}"))
+    assert monitoring_sources(site) == {site.service_subnets}
+
+
+@pytest.mark.parametrize(
+    ("account", "reached"),
+    [
+        ("oneadmin", {port: port for port in KNOCKED}),
+        ("www-data", {2633: 262, **{port: port for port in (262, 2474, 2616, 5030, 9869)}}),
+        ("slurm", {2633: 262, 262: 262, 2474: 2474}),
+    ],
+)
+def test_the_rules_let_each_account_reach_only_its_ports(tmp_path, account, reached):
+    role = ROOT / "roles/opennebula_frontend"
+    variables = {
+        "ansible_managed": "managed",
+        "opennebula_frontend_trusted_accounts": [],
+        "__opennebula_frontend_nginx_user": "www-data",
+        "__opennebula_frontend_filter": FILTER,
+    }
+    rules = evaluate((role / "templates/etc/b2ct/local-ports.nft.j2").read_text(), variables)
+    # The kernel takes only IDs that the namespace maps, and it maps one.
+    rules = re.sub(r"(?m)^.*skuid.*$", lambda rule: for_account(rule[0], account), rules)
+    (tmp_path / "rules").write_text(rules)
+    argv = ["unshare", "--map-root-user", "--net", sys.executable, ROOT / "tests/port_walk.py"]
+    printed = subprocess.check_output([*argv, tmp_path / "rules", *map(str, KNOCKED)], text=True)
+    assert {int(port): answering for port, answering in json.loads(printed).items()} == reached
+
+
+def for_account(rule, account):
+    """Return a rule as it acts on an account, for the namespace's root."""
+    assert '"root"' in rule
+    return re.sub(r"skuid != \{.*?\}", "skuid != 0" if f'"{account}"' in rule else "skuid 0", rule)
