@@ -101,6 +101,7 @@ class Relay(Workers):
 
 class _Request(BaseHTTPRequestHandler):
     server: Relay
+    raw_requestline: bytes
     timeout = 60
     disable_nagle_algorithm = True
 
