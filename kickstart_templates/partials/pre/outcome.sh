@@ -4,7 +4,8 @@ UNFINISHED=b2ct-unfinished
 # The new system's root; Anaconda mounts it here before %pre-install.
 T=$R/mnt/sysimage
 FINISH_UNIT=$T/etc/systemd/system/b2ct-finish.service
-FINISH_LINK=$T/etc/systemd/system/sysinit.target.wants/b2ct-finish.service
+# Not a link in sysinit.target.wants: systemd's package would remove that, with systemctl preset-all.
+FINISH_DROP_IN=$T/etc/systemd/system/sysinit.target.d/b2ct-finish.conf
 # LVM would complain about the open consoles, among its real errors.
 export LVM_SUPPRESS_FD_WARNINGS=1
 
@@ -31,15 +32,15 @@ begin_installation() {
 # installer may take it for unfinished.
 unmark_at_first_start() (
     umask 022
-    mkdir -p "${FINISH_LINK%/*}" || exit 1
+    mkdir -p "${FINISH_DROP_IN%/*}" || exit 1
     {
         printf '%s\n' '[Unit]' 'Description=End the mark of an unfinished installation' 'DefaultDependencies=no' \
             'After=local-fs.target' 'Before=sysinit.target' '[Service]' 'Type=oneshot' \
             "ExecStart=/usr/sbin/lvm vgchange --deltag $UNFINISHED $GROUP"
         # A further disk may be missing.
         sed "1d; s|^|ExecStart=-/usr/sbin/lvm vgchange --deltag $UNFINISHED |" "$W/unfinished"
-        echo "ExecStartPost=/usr/bin/rm ${FINISH_LINK#"$T"}"
-    } >"$FINISH_UNIT" && ln -sf ../b2ct-finish.service "$FINISH_LINK" && sync
+        echo "ExecStartPost=/usr/bin/rm ${FINISH_DROP_IN#"$T"}"
+    } >"$FINISH_UNIT" && printf '%s\n' '[Unit]' 'Wants=b2ct-finish.service' >"$FINISH_DROP_IN" && sync
 )
 
 finish_installation() {
@@ -47,7 +48,7 @@ finish_installation() {
     # shellcheck disable=SC2046 # one word a group
     lvm vgchange --deltag "$UNFINISHED" $(cat "$W/unfinished") </dev/null ||
         fail_installation 'The mark of an unfinished installation could not be removed.'
-    rm -f "$FINISH_LINK" "$FINISH_UNIT"
+    rm -f "$FINISH_DROP_IN" "$FINISH_UNIT"
     record_result installed
 }
 

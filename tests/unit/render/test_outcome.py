@@ -177,7 +177,7 @@ def test_the_mark_lasts_from_the_partitioning_to_the_last_step(prepared, tmp_pat
     units = prepared.root / "mnt/sysimage/etc/systemd/system"
     run(prepared, "%pre-install")
     assert "vgchange --addtag b2ct-site-example --addtag b2ct-unfinished b2ct\n" in prepared.calls()
-    unit = units / "sysinit.target.wants/b2ct-finish.service"
+    unit = units / "b2ct-finish.service"
     assert "\nExecStart=/usr/sbin/lvm vgchange --deltag b2ct-unfinished b2ct\n" in unit.read_text()
     assert (unit.stat().st_mode & 0o777, units.stat().st_mode & 0o777) == (0o644, 0o755)
     assert "and did not end; boot this USB key again" in inspected(tmp_path, on_key(prepared))
@@ -187,6 +187,20 @@ def test_the_mark_lasts_from_the_partitioning_to_the_last_step(prepared, tmp_pat
     (result,) = json.loads(inspected(tmp_path, on_key(prepared), "--json"))["results"]
     assert (result["node"], result["state"]) == ("control1", "installed")
     assert datetime.fromisoformat(result["time"]).tzinfo
+
+
+def test_the_first_start_is_prepared_whatever_the_presets_say(prepared):
+    """systemd's package applies them, after %pre-install."""
+    new = prepared.root / "mnt/sysimage"
+    run(prepared, "%pre-install")
+    written = sorted(new.rglob("b2ct-*"))
+    prepared.write("mnt/sysimage/usr/lib/systemd/system-preset/99-default.preset", "disable *\n")
+    subprocess.run(["systemctl", f"--root={new}", "preset-all"], check=True)
+    assert sorted(new.rglob("b2ct-*")) == written
+    drop_in = "etc/systemd/system/sysinit.target.d/b2ct-finish.conf"
+    assert (new / drop_in).read_text() == "[Unit]\nWants=b2ct-finish.service\n"
+    unit = (new / "etc/systemd/system/b2ct-finish.service").read_text()
+    assert unit.endswith(f"\nExecStartPost=/usr/bin/rm /{drop_in}\n")
 
 
 def test_damaged_results_are_shown_as_such(tmp_path):
