@@ -16,6 +16,7 @@ from b2ct.node import client
 from b2ct.node.hypervisors import HostError
 from b2ct.node.machines import ACTIVE, POWEROFF, read_machines
 from b2ct.node.pools import JAIL_TYPE
+from b2ct.node.programs.guard.values import check_text
 from b2ct.node.programs.jail import checks, gate, script, warden
 from b2ct.node.programs.jail.warden import NOTE, Warden
 from b2ct.node.user_text import read_xml
@@ -106,6 +107,16 @@ def test_a_new_machine_is_held_until_its_check_passes_and_an_old_one_is_free(sit
     site.rounds()
     assert site.free == ["one-0-0", "one-1-0"]
     assert site.note(new).startswith("free") and site.note(elsewhere) is None
+
+
+@pytest.mark.parametrize("output", ["ports [[23]]", "a ]]$B ]]]> c", "a@^_^@B=1 ^_"])
+def test_a_guests_answer_becomes_a_note_that_the_filter_would_pass(site, output):
+    site.rounds(1)
+    site.settings["check"] = f"echo '{output}'; exit 1"
+    number = site.start()
+    site.rounds()
+    check_text("the note", site.note(number))
+    assert site.note(number).replace(" ", "").endswith(output.replace(" ", ""))
 
 
 def test_its_owner_cannot_free_it(site):

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import socket
 import time
 from collections.abc import Iterator
@@ -32,6 +33,8 @@ _MAIL_AT = 4
 #: It is a problem if no machine on a bridge has passed for so long, although some have tried.
 _STUCK_S = 3600
 _OFFLINE, _MERGE = 8, 1
+#: A note quotes a guest, and oneadmin's calls are not filtered: see guard/values.py.
+_WITHIN_MARK = re.compile(r"(?<=\])(?=\])|(?<=\^)(?=_)")
 _FREE = "free: it has passed the check"
 _UNFIT = "shut: a card without an IPv4 address cannot be checked"
 
@@ -235,7 +238,7 @@ class Warden:
             number = machine.number
             count, _, why = self._checks.failed.get(number, (0, 0, "it waits for the check"))
             note = _UNFIT if number in unfit else _FREE
-            note = f"shut: {why}".replace("]]>", "]] >") if runs[number].shut else note
+            note = _WITHIN_MARK.sub(" ", f"shut: {why}") if runs[number].shut else note
             if why.startswith(CANNOT_RUN):
                 yield why
             try:
