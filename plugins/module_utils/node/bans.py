@@ -168,6 +168,8 @@ class Keeper:
         """
         prefix = f"{secrets.token_hex(16)}-banned-" if note else ""
         key = _storable(GATE_PREFIX.sub("", text_of(user, f"TEMPLATE/{_GATE_KEY}")))
+        if key.lstrip().startswith(("]", "_")):  # the filter has seen it only behind a prefix
+            key = ""
         kept = {name: _storable(text_of(user, f"TEMPLATE/{name}")) for name in _ESSENTIAL}
         # Oned drops empty elements.
         values = {BANNED: note or " ", _GATE_KEY: prefix + (key or secrets.token_hex(32))}

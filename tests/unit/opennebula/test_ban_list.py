@@ -13,6 +13,7 @@ import trustme
 from b2ct.node import client
 from b2ct.node.bans import Bans, Keeper
 from b2ct.node.programs.ban_list import BanList, apply, download, parse
+from b2ct.node.programs.guard.values import check_text
 from tests import role_settings
 from tests.unit.opennebula.client import LOGIN, Client
 
@@ -94,6 +95,17 @@ def test_a_user_who_forges_the_mark_of_a_ban_is_banned(site):
     marks = f'B2CT_BANNED=x\nTOKEN_PASSWORD="{"0" * 32}-banned-x"'
     site("one.user.update", site.users["ada"], marks, 1)
     assert site.take("ada\n") == [] and site.disabled == ["ada"]
+
+
+@pytest.mark.parametrize("rest", ["]>", " _^@"])
+def test_lifting_a_ban_uncovers_no_value_that_the_filter_refuses(site, rest):
+    forged = f"{'0' * 32}-banned-{rest}"
+    check_text("the forged key", forged)
+    site("one.user.update", site.users["ada"], f'TOKEN_PASSWORD="{forged}"', 1)
+    site.take("ada\n", NOW - 9)
+    assert site.take(OTHERS) == [] and site.disabled == []
+    ada = site.own.info("one.user.info", site.users["ada"])
+    check_text("the key", ada.findtext("TEMPLATE/TOKEN_PASSWORD"))
 
 
 def test_no_list_bans_an_admin_and_the_other_lines_count(site):
