@@ -73,9 +73,10 @@ def _monitored(site: Site) -> tuple[str, ...]:
     If a hypervisor has its address from DHCP, these are the whole service networks.
     """
     hypervisors = [site.resolved[name] for name in site.with_role(Role.HYPERVISOR)]
-    if not all(node.service_address for node in hypervisors):
+    links = [link for node in hypervisors for link in node.links if link.is_service]
+    has_dhcp = any(link.ipv4 == "dhcp" for link in links)
+    if has_dhcp or not all(node.service_address for node in hypervisors):
         return site.service_subnets
-    links = (link for node in hypervisors for link in node.links if link.is_service)
     return tuple(address for link in links for address in link.fixed)
 
 

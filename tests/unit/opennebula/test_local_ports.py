@@ -105,8 +105,11 @@ def test_only_hypervisors_reach_the_monitoring_port(tmp_path):
     assert monitoring_sources(load_site(write_site(tmp_path))) == {("10.20.0.21", "10.20.0.22")}
 
 
-def test_a_hypervisor_without_a_fixed_address_keeps_its_monitoring(tmp_path):
-    site = load_site(write_site(tmp_path, nodes="node2: {addresses: {service: dhcp}}"))
+@pytest.mark.parametrize("address", ["dhcp", "{ipv4: dhcp, ipv6: 'fd00:20::22'}"])
+def test_a_hypervisor_without_a_fixed_address_keeps_its_monitoring(tmp_path, address):
+    nodes = f"node2: {{addresses: {{service: {address}}}}}"
+    networks = "service: {ipv6: {subnet: 'fd00:20::/64'}}"
+    site = load_site(write_site(tmp_path, nodes=nodes, networks=networks))
     assert monitoring_sources(site) == {site.service_subnets}
 
 
