@@ -9,6 +9,8 @@ import pytest
 from testinfra.host import Host
 
 from b2ct.model.services.batch import BATCH_HOMES
+from b2ct.node.causes import Cause, Problem
+from b2ct.verify.failure import assert_none
 
 GROUPS = ("batch",)
 UNITS = ("slurmctld", "slurmdbd", "munge", "b2ct-batch", "nfs-server")
@@ -49,10 +51,19 @@ def test_partitions_take_jobs(host: Host, variables: Mapping[str, Any]) -> None:
         for name, available, state in rows
         if name in may_pause and available == "up" and state.endswith(("~", "%", "!"))
     }
-    refused = sorted({name for name, _, state in rows if state.startswith("inval")})
-    assert not refused, f"Slurm refuses a worker in {', '.join(refused)}; see: sinfo --list-reasons"
-    stuck = sorted({row[0] for row in rows} - usable)
-    assert not stuck, f"no job can start in {', '.join(stuck)}; see: sinfo --list-reasons"
+    refused = {name for name, _, state in rows if state.startswith("inval")}
+    stuck = {row[0] for row in rows} - usable - refused
+    # A remote cloud's workers may fail, but only this site can take their partition down.
+    is_up = {name for name, available, _ in rows if available == "up"}
+    remote = is_up.intersection(cloud["name"] for cloud in clouds)
+    assert_none(
+        Problem(
+            f"{what} in {', '.join(sorted(names))}; see: sinfo --list-reasons",
+            Cause.OUTSIDE if names <= remote else Cause.SITE,
+        )
+        for what, names in (("Slurm refuses a worker", refused), ("no job can start", stuck))
+        if names
+    )
 
 
 def test_machines_can_be_started(host: Host) -> None:

@@ -229,6 +229,24 @@ def test_only_a_paused_cloud_is_excused(program: Program) -> None:
         test_batch.test_partitions_take_jobs(HOST, variables)
 
 
+@pytest.mark.parametrize(
+    ("home", "remote", "cause"),
+    [
+        ("up idle~", "up down", "outside"),
+        ("up idle~", "up inval", "outside"),
+        ("up idle~", "down idle~", "site"),
+        ("up inval", "up idle~", "site"),
+        ("up down", "up inval", "site"),
+    ],
+)
+def test_a_remote_clouds_failed_workers_are_not_the_sites_fault(program, home, remote, cause):
+    variables = {"batch_clouds": [{"name": "b", "overflow_of": "a"}]}
+    program("sinfo", f"echo a {home}; echo b {remote}")
+    with pytest.raises(AssertionError) as failure:
+        test_batch.test_partitions_take_jobs(HOST, variables)
+    assert getattr(failure.value, "cause", "site") == cause
+
+
 def test_a_database_that_refuses_oned(
     program: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
