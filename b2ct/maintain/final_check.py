@@ -33,7 +33,8 @@ def final_check(
     :param needs: the areas of checks that the work may have broken, if not all.
     :param check: replaces a single run of the nodes' checks.
     """
-    facts = {HARMLESS: "yes", CHECKED_NODES: " ".join(nodes), "needs": " ".join(needs)}
+    # By this value, installed.sh of the role opennebula_repository tells it from an upgrade.
+    facts = {HARMLESS: "check", CHECKED_NODES: " ".join(nodes), "needs": " ".join(needs)}
     sequel = replace(_sequel(job), known=facts)
     run = check or partial(running.check, nodes, needs)
     return Step(title, partial(_conclude, run, job), looks=True, job=sequel, is_final=True)
