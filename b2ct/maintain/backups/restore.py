@@ -50,6 +50,7 @@ def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Ch
     restore_choice.refuse_unknown(every, choice.only)
     refuse_as_lost(site, choice.lost)
     if rest := only_the_check(running, _as_typed(job, choice), _CHECKS_S):
+        restore_choice.judge_lost_again(running, restic, every, choice, rest)
         return rest
     work.obstacles += [
         f"--is-off is refused: {why}" for why in against_off(running.hosts, choice.lost)

@@ -9,7 +9,7 @@ from typing import Final
 from b2ct.deploy.installed import question
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups import restore_keys
-from b2ct.maintain.backups.backup import Saved
+from b2ct.maintain.backups.backup import Saved, whole_backups
 from b2ct.maintain.backups.dumps import may_be_lost
 from b2ct.maintain.backups.emptied import contents_of, last_full
 from b2ct.maintain.backups.restic import Restic
@@ -156,6 +156,27 @@ def also_lost(
         if all(node in said and not said[node].get(store.name) for node in store.nodes):
             notes.append(f"no node has {store.store.what}; to restore it, add --only {store.name}")
     return notes
+
+
+def judge_lost_again(
+    running: RunningSite, restic: Restic, every: list[SiteStore], choice: Choice, work: Work
+) -> None:
+    """Refuse to repeat only the final check of a restore whose parts are gone again."""
+    stores = [store.without(choice.lost) for store in every if store.store.found]
+    stores = [store for store in stores if not choice.only or store.name in choice.only]
+    said = ask(running, {node for store in stores for node in store.nodes}, stores, Work())
+    for store in stores:
+        part = store.name
+        if not store.nodes or any(node not in said or said[node].get(part) for node in store.nodes):
+            continue
+        backups = reversed(whole_backups(restic, running.site.site.name))
+        with_part = (saved for saved in backups if part in saved.snapshots)
+        if any(contents_of(restic, saved, part).files for saved in with_part):
+            work.obstacles.append(f"no node has {store.store.what} any more (part {part})")
+            work.remedy = (
+                "if it is only stopped or not mounted, correct that; to restore it anew, first"
+                f" run: {running.command('give-up')} restore check"
+            )
 
 
 def in_update(running: RunningSite, work: Work) -> list[str]:

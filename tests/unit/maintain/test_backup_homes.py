@@ -176,6 +176,24 @@ def test_a_lost_controller_gets_its_hours_back_and_other_lost_parts_are_named(ni
     assert "no node has the certificate authority" in said and "--only authority" in said
 
 
+def test_a_repeated_final_check_does_not_pass_for_homes_that_are_lost_again(
+    nights, bench, failing_checks, monkeypatch
+):
+    monkeypatch.setattr("b2ct.maintain.backups.restore._CHECKS_S", 0)
+    restore = "restore", "--only", "batch"
+    nights.backup()
+    lose_homes(nights)
+    failing_checks.add("node1")
+    bench.b2ct(*restore, code=1)
+    assert "only its check is repeated" in bench.b2ct(*restore, code=1).output
+    failing_checks.clear()
+    lose_homes(nights)
+    assert "no node has the homes of the batch queue" in bench.b2ct(*restore, code=2).output
+    bench.b2ct("give-up", "restore", "check")
+    bench.b2ct(*restore)
+    assert has_homes(nights)
+
+
 def test_a_backup_of_a_newer_b2ct_is_neither_read_nor_removed(nights, bench, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(saved, "FORMAT", 2)
