@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from itertools import product
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -14,7 +15,7 @@ from b2ct.derived.abroad import gateways, joined_network, sites_nodes, tunnel_su
 from b2ct.derived.equipment import equipment, ipv4
 from b2ct.derived.reach import leased_subnets
 from b2ct.documents.yaml_path import YamlPath
-from b2ct.model import Site
+from b2ct.model import Role, Site
 
 _VPN: Final = "vpn"
 _NETWORKS: Final[list[YamlPath]] = [("networks",)]
@@ -71,32 +72,34 @@ def subnets(report: Report) -> None:
         taken.append((subnet, whose))
 
 
-def _clients(site: Site) -> Iterator[tuple[YamlPath, IPv4Network | IPv6Network]]:
-    """Iterate over the subnets that the site's services answer, with their paths."""
-    lists: dict[YamlPath, Sequence[IPv4Network | IPv6Network]] = {
-        ("monitoring", "readers"): site.monitoring.readers,
-        ("squid", "clients"): site.squid.clients,
-        ("rocci", "clients"): site.rocci.clients if site.rocci else (),
-    }
-    for name, service in site.lvs.services.items() if site.lvs else ():
-        lists["lvs", "services", name, "clients"] = service.clients
-    for path, listed in lists.items():
-        yield from (((*path, position), subnet) for position, subnet in enumerate(listed))
-
-
 def clients(report: Report) -> None:
     """No answer to a client of the site's services is routed into a VPN."""
     site = report.site
-    routed = {subnet for node in site.nodes for subnet in tunnel_subnets(site, node)}
-    for path, client in _clients(site):
-        for subnet in sorted(routed):
-            # As for routes, a whole /8 only says "private addresses".
-            if client.version != 4 or client.prefixlen <= 8 or not client.overlaps(subnet):
-                continue
+    _clients(report, ("monitoring", "readers"), site.monitoring.readers, site.nodes)
+    _clients(report, ("squid", "clients"), site.squid.clients, site.with_role(Role.CACHE))
+    if site.rocci:
+        nodes = [site.rocci.node] if site.rocci.node else site.with_role(Role.CONTROL)
+        _clients(report, ("rocci", "clients"), site.rocci.clients, nodes)
+    if site.lvs:
+        for name, service in site.lvs.services.items():
+            path = ("lvs", "services", name, "clients")
+            _clients(report, path, service.clients, site.lvs.directors)
+
+
+def _clients(
+    report: Report,
+    path: YamlPath,
+    listed: Sequence[IPv4Network | IPv6Network],
+    nodes: Iterable[str],
+) -> None:
+    routed = {subnet for node in nodes for subnet in tunnel_subnets(report.site, node)}
+    for (position, client), subnet in product(enumerate(listed), sorted(routed)):
+        # As for routes, a whole /8 only says "private addresses".
+        if client.version == 4 and client.prefixlen > 8 and client.overlaps(subnet):
             say = report.fault if client.prefixlen >= subnet.prefixlen else report.note
             say(
-                path,
-                f"{subnet} is routed into a VPN, so these clients cannot reach the VPN's node",
+                (*path, position),
+                f"{subnet} is routed into a VPN, so its clients get no answer",
                 "correct it, or change vpn.workers.subnet or the peer's subnets",
                 depends_on=[(_VPN,)],
             )

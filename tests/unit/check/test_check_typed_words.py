@@ -81,7 +81,7 @@ def test_a_refusal_names_the_setting_that_was_meant(tmp_path, edit, words):
         ((EC2, f"{AMAZON}\n    region: eu-west-1"), True, "is in the region eu-south-1"),
         (("example.org/RPC2", "example.org/fireedge/sunstone"), False, "ends with /RPC2"),
         (added("monitoring: {readers: [10.99.1.0/24]}"), True, "10.99.0.0/22 is routed into a VPN"),
-        (added("squid: {clients: [10.214.0.0/16]}"), False, "10.214.0.0/22 is routed into a VPN"),
+        (added("rocci: {clients: [10.214.0.0/16]}"), False, "10.214.0.0/22 is routed into a VPN"),
         (added("squid: {clients: [10.50.0.0]}"), False, "10.50.0.0 has no prefix length"),
         (
             (
@@ -98,11 +98,11 @@ def test_a_setting_that_cannot_work_is_reported(tmp_path, edit, is_fault, words)
     assert isinstance(note, Fault) == is_fault
 
 
-def test_valid_parameters_and_a_whole_private_range_get_no_note(tmp_path):
+def test_valid_parameters_and_the_clients_of_a_node_without_vpn_get_no_note(tmp_path):
     parameters = "parameters: {SubnetId: a, SecurityGroupIds: [b], Monitoring: {Enabled: true}}"
     (tmp_path / "site.yml").write_text(SITE)
     before = len(read_site(tmp_path).notes)
-    for edit in (in_ec2(parameters), added("squid: {clients: [10.0.0.0/8, 10.50.0.1]}")):
+    for edit in (in_ec2(parameters), added("squid: {clients: [10.0.0.0/8, 10.99.0.1]}")):
         assert len(read_site(site_with(tmp_path, *edit)).notes) == before
 
 
