@@ -83,19 +83,21 @@ def test_a_refusal_ends_the_run_on_all_nodes(site, role, hosts, setting, value):
 
 
 @pytest.mark.parametrize(
-    ("role", "file", "variable", "disks"),
+    ("role", "file", "variable"),
     [
-        ("san", "inspect.yml", "san_luns", [{}, {"disk1": {"wwid": "3" + "0" * 32, "paths": 1}}]),
-        ("cluster", "sbd_prepare.yml", "cluster_sbd_disks", [[], ["/dev/mapper/missing"]]),
+        ("san", "inspect.yml", "san_luns"),
+        ("cluster", "sbd_prepare.yml", "cluster_sbd_disks"),
     ],
 )
-def test_a_disk_that_one_member_refuses_stops_all_members(site, role, file, variable, disks):
+def test_a_disk_that_one_member_refuses_stops_all_members(site, role, file, variable):
     deployed = DeployedSite(site, pair_site()).deploy()
     # Only the first task: the others would act on this machine.
     inspect = yaml.safe_load((ROOT / "roles" / role / "tasks" / file).read_text())[0]
     defaults = yaml.safe_load((ROOT / "roles" / role / "defaults/main.yml").read_text())
-    chosen = "{{ disks[1 if inventory_hostname == 'node2' else 0] }}"
-    variables = defaults | {"disks": disks, variable: chosen}
+    variables = defaults | {
+        "missing": {"disk1": {"wwid": "3" + "0" * 32, "paths": 1}},
+        variable: "{{ missing if inventory_hostname == 'node2' else {} }}",
+    }
     output = play(deployed, {"hosts": "san", "vars": variables, "tasks": [inspect]})
     assert "ok: [node1]" in output
     assert "fatal: [node2]" in output
