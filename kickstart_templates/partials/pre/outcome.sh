@@ -103,7 +103,7 @@ anaconda_error() {
 # packages are missing.
 check_repositories() {
     for repository in $REPOSITORIES; do
-        if ! reason=$(curl --silent --show-error --fail --location --max-time 20 ${PROXY:+--proxy "$PROXY"} \
+        if ! reason=$(curl --silent --show-error --fail --location --max-time 20 ${PROXY:+-x "$PROXY"} \
             --output "$W/repomd.xml" "${repository}repodata/repomd.xml" 2>&1); then
             echo "The repository $repository does not answer:"
             printf '%s\n' "$reason" | sed -n '1s/^curl: ([0-9]*) /- /p'

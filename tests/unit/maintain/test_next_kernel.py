@@ -19,6 +19,7 @@ from b2ct.load import load_site
 from b2ct.maintain.site import step_of
 from b2ct.maintain.updates.update import update
 from b2ct.verify.checks import test_base
+from b2ct.verify.model import Check, Outcome
 from tests.unit.maintain.conftest import MOVING, finish
 from tests.unit.test_drbd_role import rendered
 
@@ -169,8 +170,10 @@ def test_without_grubby_the_update_fails_before_the_reboot(node):
 
 
 def test_the_failing_check_does_not_block_the_update(bench, monkeypatch):
-    failed = SimpleNamespace(name=test_base.test_next_kernel.__name__)
-    monkeypatch.setattr(verify, "verify", lambda *_, **__: SimpleNamespace(failed=[failed]))
+    name = test_base.test_next_kernel.__name__
+    failed = Check("control1", "base", name, "Kernel", Outcome.FAILED, begun=0, seconds=0)
+    report = SimpleNamespace(checks=[failed], failed=[failed])
+    monkeypatch.setattr(verify, "verify", lambda *_, **__: report)
     bench.put("control1", "pending", "kernel\n")
     bench.put("control1", "var/lib/b2ct/skipped-kernel", f"{NEW} lacks the module drbd\n")
     with bench.running() as running:
