@@ -92,8 +92,9 @@ def clear() -> int:
 def main() -> int:
     """Run the program, and return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
-    commands = ["serve", "retry", "report", "clear", "load"]
-    parser.add_argument("command", nargs="?", default="serve", choices=commands)
+    parser.add_argument(
+        "command", nargs="?", default="serve", choices=["serve", "retry", "report", "clear", "load"]
+    )
     command = parser.parse_args().command
     syslog.openlog("b2ct-overflow", syslog.LOG_PID, syslog.LOG_DAEMON)
     if command == "report":
