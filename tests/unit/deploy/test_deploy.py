@@ -19,6 +19,7 @@ from b2ct.collection.stages import PRECHECK, STAGES, playbook
 from b2ct.errors import B2ctError
 from b2ct.system.process import process
 from tests.unit.deploy.conftest import PASSWORD, SECRET, Run
+from tests.unit.site_texts import BASE
 from tests.waiting import FAR_S, until
 
 pytestmark = pytest.mark.slow
@@ -330,3 +331,17 @@ def test_cloud_images_are_downloaded_before_the_front_end_needs_them(
         # The logs of two runs of one process in the same second would have the same name.
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / words[1]))
         assert b2ct("deploy", *words).exit_code == 0
+
+
+def test_a_site_that_check_rejects_is_still_repaired(b2ct: Run, site: Path, scratch: Path) -> None:
+    (scratch / "flag").touch()
+    assert b2ct("deploy", "--stage", "base").exit_code == 0
+    cloud = "opennebula: {version: '7.0', datastores: {thin: {ds_mad: lvm}}}\n"
+    (site / "site.yml").write_text(BASE + cloud)
+    checked = b2ct("check")
+    assert checked.exit_code == 2
+    assert "datastores.thin" in checked.output
+    (scratch / "node1.conf").unlink()
+    repaired = b2ct("deploy", "--stage", "base")
+    assert repaired.exit_code == 0, repaired.output
+    assert (scratch / "node1.conf").exists()

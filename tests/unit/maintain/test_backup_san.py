@@ -239,3 +239,15 @@ def test_a_site_that_check_rejects_is_still_backed_up_and_drained(nights, gfs2, 
     vm = gfs2.vm(state="running")
     bench.b2ct("node drain", "node1")
     assert bench.stage.places()[vm][0] != "node1"
+
+
+def test_a_site_that_check_rejects_gets_its_lost_san_back(day, gfs2_day, take):
+    datastores = {"default": {"attributes": {"BRIDGE_LIST": "node1 nod2"}}}
+    day.bench.data.setdefault("opennebula", {})["datastores"] = datastores
+    day.bench.save()
+    assert "'nod2' is not a member" in day.bench.b2ct("check", code=2).output
+    gfs2_day.image("base")
+    take()
+    shutil.rmtree(gfs2_day.folder / "1")
+    run(day, "--only", "san")
+    assert gfs2_day.files() == {"1/base": "data of base"}
