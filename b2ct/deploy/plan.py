@@ -197,6 +197,9 @@ def diff_text(diff: Diff) -> str:
 
 def _is_change(result: Result) -> bool:
     """Whether a result is a change, or a command that check mode skipped."""
+    # ansible-core 2.22 gives the same reason for skipping this wait.
+    if result.task.module == "wait_for_connection":
+        return False
     skipped = result.status is Status.SKIPPED and "check mode" in result.message
     return skipped or result.status is Status.CHANGED
 

@@ -39,6 +39,7 @@ _EXPECTED = (
     "is using the discovered Python interpreter",
     "Module remote_tmp ",
     "Removed restricted key from module data: ansible_facts",  # after a delegated task
+    "/ansible/_protomatter' does not have a MANIFEST.json",  # Ansible's own, when Mitogen lists all
 )
 #: How much of a failed program's output is taken for its cause.
 _CAUSE_LINES = 8

@@ -126,3 +126,15 @@ def test_a_wrong_playbook_after_a_good_one_is_reported(b2ct, stages):
     done = b2ct("deploy", *TWO, "--plain-ssh")
     assert done.exit_code == 1, done.output
     assert "no_such_key" in done.output
+
+
+@pytest.mark.ansible_release
+def test_a_plan_names_skipped_commands_but_no_wait_and_no_warning(b2ct, tmp_path):
+    (tmp_path / "roles/writer/tasks/main.yml").write_text(
+        "- {name: Wait, ansible.builtin.wait_for_connection: {}}\n"
+        "- {name: Look, b2ct.cloud.pair_active: {address: 127.0.0.1}}\n"
+        "- {name: Act, ansible.builtin.command: 'true'}\n"
+    )
+    done = b2ct("plan", "--stage", "base", "--limit", "node1")
+    assert re.findall(r"may run: (.*)", done.stdout) == ["act"], done.output
+    assert "note:" not in done.output
