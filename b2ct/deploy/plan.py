@@ -164,6 +164,8 @@ class Planner(Live):
 
 def _items(result: Result) -> Sequence[Item]:
     """Return the items of a loop, or one for each object that a module with entries changes."""
+    if result.status is Status.SKIPPED:
+        return (Item(),)
     diffs = [diff for item in result.items for diff in item.diffs if diff.after_header]
     if diffs and result.task.module in WITH_ENTRIES:
         return [Item(diffs=(diff,)) for diff in diffs]

@@ -60,6 +60,7 @@ class CallbackModule(CallbackBase):
         self.disabled = self._descriptor is None
         self._begun: dict[tuple[str, str], float] = {}
         self._paths: dict[tuple[str, str], list[str]] = {}
+        self._item_messages: dict[tuple[str, str], str] = {}
 
     # -- methods that Ansible calls
 
@@ -101,8 +102,11 @@ class CallbackModule(CallbackBase):
 
     def v2_runner_item_on_ok(self, result: Any) -> None:  # noqa: ANN401
         """Record the files of an item of a loop: later only the task's templates are known."""
-        key = str(_field(result, "host").get_name()), _field(result, "task")._uuid
-        self._paths.setdefault(key, []).extend(_paths(result))
+        self._paths.setdefault(_key(result), []).extend(_paths(result))
+
+    def v2_runner_item_on_failed(self, result: Any) -> None:  # noqa: ANN401
+        """Record a loop's first failure: ansible-core 2.22 does not mark it in the whole result."""
+        self._item_messages.setdefault(_key(result), _message(_field(result, "result")))
 
     def v2_playbook_on_stats(self, stats: Any) -> None:  # noqa: ANN401
         """Write the counts of results by host."""
@@ -116,8 +120,9 @@ class CallbackModule(CallbackBase):
         task = _field(result, "task")
         found = _field(result, "result")
         hidden = bool(found.get("_ansible_no_log") or found.get("censored"))
-        key = host, task._uuid
+        key = _key(result)
         begun = self._begun.pop(key, None)
+        item_message = self._item_messages.pop(key, "")
         event: dict[str, Any] = {
             "event": "result",
             "host": host,
@@ -131,7 +136,9 @@ class CallbackModule(CallbackBase):
             **_described(task),
         }
         if not hidden:
-            event["message"] = _message(found)
+            if status == "skipped":
+                item_message = _check_mode_message(found)
+            event["message"] = item_message or _message(found)
             event["items"] = [
                 {"diff": list(_diffs(part)), **_module_arguments(part)}
                 for part in _parts(found)
@@ -155,6 +162,11 @@ class CallbackModule(CallbackBase):
 def _field(result: Any, name: str) -> Any:  # noqa: ANN401
     """Return the host, task or result. Before ansible-core 2.19, they have no public names."""
     return getattr(result, name if hasattr(result, name) else f"_{name}")
+
+
+def _key(result: Any) -> tuple[str, str]:  # noqa: ANN401
+    """Return what identifies a task on a host."""
+    return str(_field(result, "host").get_name()), _field(result, "task")._uuid
 
 
 def _described(task: Any) -> dict[str, Any]:  # noqa: ANN401
@@ -273,12 +285,17 @@ def _cause(part: Mapping[str, Any]) -> str:
     return "\n".join(lines[-_CAUSE_LINES:]) if is_apt or not part.get("stderr") else ""
 
 
+def _check_mode_message(result: Mapping[str, Any]) -> str:
+    """Return the message of the first item that check mode skipped; the loop's gives no reason."""
+    messages = (str(part.get("msg")) for part in _parts(result))
+    return next((message for message in messages if "check mode" in message), "")
+
+
 def _message(result: Mapping[str, Any]) -> str:
-    """Return the message of a result, or that of the first failed item of a loop."""
-    failed = [part for part in _parts(result) if part.get("failed")]
+    """Return the message of a result, with the output of a failed program."""
     modules = result.get("failed_modules")  # of gathering facts
-    if isinstance(modules, Mapping):
-        failed += [part for part in modules.values() if isinstance(part, Mapping)]
+    parts = modules.values() if isinstance(modules, Mapping) else ()
+    failed = [part for part in parts if isinstance(part, Mapping)]
     for part in (*failed, result):
         for key in ("msg", "stderr", "module_stderr", "exception", "skip_reason", "skipped_reason"):
             value = part.get(key)

@@ -35,6 +35,14 @@ SECRETS = """\
     - {name: open, hider: {name: "ada:{{ 'ses' ~ 'ame' }}", path: "/{{ item }}"}, loop: [a]}
     - {name: hidden, hider: {name: "bob:{{ 'ses' ~ 'ame' }}", path: "/{{ 'b' }}"}, no_log: true}
 """
+FAILING_LOOPS = """\
+- hosts: node1
+  gather_facts: false
+  ignore_errors: true  # so that both tasks run
+  tasks:
+    - {assert: {that: item == 1, fail_msg: "disk {{ item }} is too small"}, loop: [1, 2, 3]}
+    - {shell: "echo no disk {{ item }} >&2; test {{ item }} = 1", loop: [1, 2, 3]}
+"""
 
 
 def play(folder, text, unfinished=None, **options):
@@ -87,3 +95,10 @@ def test_results_have_paths_and_warnings_but_no_secret(tmp_path, monkeypatch, ca
     debug_log = capsys.readouterr().err
     assert " s task node1: hidden (hider) -> ok\n" in debug_log
     assert "sesame" not in f"{events}{log}{debug_log}"
+
+
+def test_a_failed_loop_has_the_message_of_its_first_failed_item(tmp_path):
+    events, _ = play(tmp_path, FAILING_LOOPS, mitogen=False)
+    refused, failed = (event.message for event in events if isinstance(event, Result))
+    assert refused == "disk 2 is too small"
+    assert failed.endswith("\nno disk 2")

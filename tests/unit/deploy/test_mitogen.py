@@ -134,7 +134,9 @@ def test_a_plan_names_skipped_commands_but_no_wait_and_no_warning(b2ct, tmp_path
         "- {name: Wait, ansible.builtin.wait_for_connection: {}}\n"
         "- {name: Look, b2ct.cloud.pair_active: {address: 127.0.0.1}}\n"
         "- {name: Act, ansible.builtin.command: 'true'}\n"
+        "- {name: Wipe, command: 'true', loop: [1, 2, 3], when: item > 1, tags: [risk_data]}\n"
+        "- {name: Never, command: 'true', loop: [1], when: item > 1}\n"
     )
     done = b2ct("plan", "--stage", "base", "--limit", "node1")
-    assert re.findall(r"may run: (.*)", done.stdout) == ["act"], done.output
+    assert re.findall(r"may run: (.*)", done.stdout) == ["act", "wipe  [data]"], done.output
     assert "note:" not in done.output
