@@ -1,6 +1,7 @@
 """Today's code reads the files that each release has written.
 
-tests/unit/maintain/test_released_state.py has the backups and the unfinished operations.
+tests/unit/maintain/test_released_state.py has the backups and the unfinished operations, and
+tests/unit/opennebula/test_released_objects.py has bans, quarantine and EC2.
 """
 
 from __future__ import annotations

@@ -1,0 +1,91 @@
+"""Bans, quarantine and EC2 go on with what each release has stored in OpenNebula.
+
+A file in a release's folder ``calls`` has the calls with which that release changed oned. They were
+made on the ``Site`` of the feature's tests, and name its users and template by their IDs.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+
+from b2ct.node.bans import Bans, Keeper
+from b2ct.node.client import OneError
+from b2ct.node.programs.ec2 import account, launch
+from tests.releases.stored import since, stored  # noqa: F401 - a fixture
+from tests.unit.opennebula import ec2, test_ban_list, test_jail
+from tests.unit.opennebula.client import Client
+
+# ruff: noqa: F811 - the fixture is imported
+
+
+def replay(client, file):
+    for method, *arguments in json.loads(file.read_text()):
+        succeeded, answer, *_ = getattr(client.proxy, method)(client.login, *arguments)
+        assert succeeded, answer
+
+
+@since("0.3.0")
+def test_a_ban_by_hand_holds_until_it_is_lifted(stored, make_oned):
+    with make_oned() as oned:
+        site = test_ban_list.Site(oned)
+        replay(site, stored / "calls/ban.json")
+        assert site.take(test_ban_list.OTHERS) == [] and site.disabled == ["ada"]
+        banned = site.own.info("one.user.info", site.users["ada"])
+        assert Bans.read(site.own.info).note(banned).endswith("UTC spam")
+
+        Keeper(site.own, OneError, print).lift(banned)
+        lifted = site.own.info("one.user.info", site.users["ada"])
+        assert site.disabled == [] and not Bans.read(site.own.info).note(lifted)
+    gate_key = "TEMPLATE/TOKEN_PASSWORD"
+    assert lifted.findtext(gate_key) == banned.findtext(gate_key).partition("-banned-")[2]
+
+
+@since("0.4.0")
+def test_a_ban_from_a_list_is_lifted_only_by_a_newer_list(stored, make_oned):
+    listed_at = test_ban_list.NOW - 9
+    with make_oned() as oned:
+        site = test_ban_list.Site(oned)
+        replay(site, stored / "calls/ban-list.json")
+        (problem,) = site.take(test_ban_list.OTHERS, listed_at)
+        assert "is not newer" in problem and site.disabled == ["bob"]
+        assert site.take(test_ban_list.OTHERS, listed_at + 1) == [] and site.disabled == []
+
+
+@since("0.4.0")
+def test_free_vms_stay_free_and_a_quarantined_one_stays_held(stored, make_oned, monkeypatch):
+    """The first VM is older than the quarantine, and the second has passed the check."""
+    with make_oned() as oned:
+        site = test_jail.Site(oned, monkeypatch)
+        for _ in range(3):
+            site.start()
+        replay(site, stored / "calls/quarantine.json")
+        site.now = 100 * test_jail.DAY  # the time of the release's rounds
+        assert site.rounds() == []
+    assert site.free == ["one-0-0", "one-1-0"]
+    assert site.told["node0"]["held"] == [["one-2-0", "10.0.0.4"]]
+
+
+@since("0.4.0")
+def test_ec2_keeps_key_pairs_tags_user_data_and_client_tokens(stored, make_oned, monkeypatch):
+    for module in (account, launch):
+        monkeypatch.setattr(module, "SETTLE_S", 0)
+    request = ec2.ONE | {"KeyName": "my key", "ClientToken": "first", "UserData": "hello"}
+    tags = [{"Key": "Name", "Value": "old"}, {"Key": "added", "Value": "today"}]
+    with make_oned() as oned, (site := ec2.Site(oned)).serving():
+        replay(Client(oned, f"ada:{ec2.PASSWORD}"), stored / "calls/ec2.json")
+        api = site.boto()
+        (pair,) = api.describe_key_pairs()["KeyPairs"]
+        assert (pair["KeyName"], pair["Tags"]) == ("my key", tags[:1])
+
+        (instance,) = api.run_instances(**request)["Instances"]
+        assert len(site.machines) == 1 and instance["Tags"] == tags[:1]
+        for key in ("ImageId", "InstanceType", "KeyName", "ClientToken"):
+            assert instance[key] == request[key]
+        name = instance["InstanceId"]
+        data = api.describe_instance_attribute(InstanceId=name, Attribute="userData")["UserData"]
+        assert base64.b64decode(data["Value"]) == b"hello"
+
+        api.create_tags(Resources=[name], Tags=tags[1:])
+        (reservation,) = api.describe_instances()["Reservations"]
+    assert reservation["Instances"][0]["Tags"] == tags
