@@ -1,7 +1,7 @@
 """The check that ends work which must not be done twice, such as a restore.
 
 Until it has passed, it has an entry of its own in the record, which blocks nothing. The same
-command then only repeats the check.
+command then only repeats the check. Later it is refused, because it could also ask for new work.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Final
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.work import Step, Work
 from b2ct.remote.old_marks import HARMLESS
-from b2ct.remote.record import CHECKED_NODES, Job
+from b2ct.remote.record import CHECKED_NODES, RERUN_HOURS, Job
 
 _WORK: Final = {"rotate": "the rotation", "restore": "the restore", "node remove": "the removal"}
 
@@ -41,7 +41,7 @@ def final_check(
 
 
 def only_the_check(running: RunningSite, job: Job, limit_s: float = 0) -> Work | None:
-    """Return the rest of a job of which only the final check is left; None for any other."""
+    """Return the rest, or the refusal, of a job of which only the final check is left."""
     entry = _sequel(job).entry
     if job.is_begun or entry is None or entry.words != list(_words(job)):
         return None
@@ -49,15 +49,24 @@ def only_the_check(running: RunningSite, job: Job, limit_s: float = 0) -> Work |
     # A node without the record was installed again, and has lost the result of the work.
     if not nodes or running.record.without_copy.intersection(nodes):
         return None
+    give_up = f"{running.command('give-up')} {entry.name}"
+    completed = f"{_WORK[job.command]} was completed on {entry.local_since}"
+    if entry.is_expired_check:
+        why = f"{completed}, but its check has not passed within {RERUN_HOURS} hours"
+        remedy = (
+            f"check the site with b2ct verify, and run: {give_up};"
+            " after that, this command does all of its work anew"
+        )
+        return Work(obstacles=[why], remedy=remedy)
     needs = entry.facts["needs"].split()
     check = partial(until_none, partial(running.check, nodes, needs), limit_s)
     step = final_check(running, job, entry.step, nodes, needs=needs, check=check)
     note = (
-        f"{_WORK[job.command]} was completed by an earlier run, so only its check is repeated;"
-        " to do it anew, run the command again once the check has passed, or after:"
-        f" {running.command('give-up')} {entry.name}"
+        f"{completed}, so only its check is repeated; to do it anew, run the command again once"
+        f" the check has passed, or after: {give_up}"
     )
-    return Work([step], notes=[note])
+    success = "The check passes. Nothing else was done in this run."
+    return Work([step], notes=[note], success=success)
 
 
 def _words(job: Job) -> Sequence[str]:

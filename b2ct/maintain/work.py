@@ -42,6 +42,7 @@ class Work:
     With ``obstacles`` it is not begun; ``remedy`` says what to do about them. ``notes`` are what
     the admin should know. Work that ``goes_on`` does all of its steps, even after one has failed.
     A job is begun before its first step and ended after its last one, unless the work ``lasts``.
+    ``success`` is the last line once all steps are done.
     """
 
     steps: list[Step] = field(default_factory=list)
@@ -51,6 +52,7 @@ class Work:
     goes_on: bool = False
     job: Job | None = None
     lasts: bool = False
+    success: str = "Done."
     #: How many steps are done, and why the next one has failed.
     done: int = 0
     problems: list[str] = field(default_factory=list)
@@ -128,7 +130,7 @@ class Work:
             lines += [f"  {problem}" for problem in self.problems]
             return "\n".join([*lines, "Remove the cause, and run the command again.\n"])
         if self.done:
-            return f"{self._notes()}Done.\n"
+            return f"{self._notes()}{self.success}\n"
         last = "Nothing was changed." if self.steps or self.obstacles else "There is nothing to do."
         return f"{self._plan()}{last}\n"
 

@@ -11,7 +11,7 @@ import shlex
 import time
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
@@ -25,6 +25,8 @@ FILE: Final = "/var/lib/b2ct/unfinished.json"
 _FORMAT: Final = 1
 #: The fact of an entry that stands for the final check of finished work.
 CHECKED_NODES: Final = "checked_nodes"
+#: For so long, the same command is a rerun of that work. It is less than a daily job's period.
+RERUN_HOURS: Final = 12
 QUESTION: Final = in_sections({"record": f"cat {FILE} 2>/dev/null", "marks": old_marks.QUESTION})
 _WRITE: Final = (
     f"mkdir -p {Path(FILE).parent} && umask 077 && cat >{FILE}.part && sync {FILE}.part"
@@ -55,8 +57,24 @@ class Entry:
         """What the admin calls it."""
         return f"{self.command} {self.subject}".strip()
 
+    @property
+    def local_since(self) -> str:
+        """When it was begun, in this workstation's time zone; empty if that is not known."""
+        return self.since and f"{datetime.fromisoformat(self.since).astimezone():%Y-%m-%d %H:%M}"
+
+    @property
+    def is_expired_check(self) -> bool:
+        """Whether it is a final check of work so old that the same command may mean new work."""
+        if CHECKED_NODES not in self.facts:
+            return False
+        # Another workstation's clock may have been ahead.
+        age = abs(datetime.now(UTC) - datetime.fromisoformat(self.since))
+        return age > timedelta(hours=RERUN_HOURS)
+
     def ending(self, folder: object) -> str:
         """Return the command line that ends it."""
+        if self.is_expired_check:
+            return shlex.join(["b2ct", "give-up", str(folder), *self.name.split()])
         command = "startup" if self.command == "shutdown" else self.command
         return shlex.join(["b2ct", *command.split(), str(folder), *self.words])
 
@@ -69,7 +87,7 @@ class Entry:
         what = f"{self.name} is not finished"
         if self.command == "shutdown" and "stopped" in self.facts:
             what = "the site was shut down"
-        begun = self.since and f"{datetime.fromisoformat(self.since).astimezone():%Y-%m-%d %H:%M}"
+        begun = self.local_since
         details = (begun and f"begun on {begun} by {self.who}: {self.typed}", self.step)
         told = "; last step: ".join(filter(None, details))
         return printable(f"{what} ({told})" if told else what)

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+from datetime import UTC, datetime, timedelta
+from unittest.mock import Mock
 
 import pytest
 
 from b2ct.maintain.access import rotate
-from b2ct.remote.record import FILE
+from b2ct.maintain.final_check import final_check, only_the_check
+from b2ct.remote.record import FILE, Job, Record
 from b2ct.verify import engine
 from b2ct.verify.areas import BUILTIN_CHECKS
 from tests.unit.maintain.conftest import HYPERVISORS
@@ -90,8 +93,53 @@ def test_after_a_failed_final_check_only_the_check_is_repeated(bench, keys, fail
     bench.b2ct("update", "--dry-run")  # it blocks nothing
     bench.b2ct("rotate", "cluster", code=1)
     failing_checks.clear()
-    assert "only its check is repeated" in bench.b2ct("rotate", "cluster").stdout
+    said = bench.b2ct("rotate", "cluster").stdout
+    assert "only its check is repeated" in said and "Done" not in said
     assert keys() == new and not bench.unfinished()
+
+
+def hours_ago(hours):
+    return (datetime.now(UTC) - timedelta(hours=hours)).isoformat(timespec="seconds")
+
+
+@pytest.mark.slow
+def test_a_much_later_rotation_is_neither_faked_nor_repeated(bench, keys, failing_checks):
+    failing_checks.add("node2")
+    bench.b2ct("rotate", "cluster", code=1)
+    failing_checks.clear()
+    rotated = keys()
+    with bench.running() as running:
+        running.job("rotate", "cluster check").entry.since = hours_ago(30 * 24)
+        running.record.write()
+    for _ in range(2):
+        assert "b2ct give-up" in bench.b2ct("rotate", "cluster", code=2).stderr
+    assert keys() == rotated
+    bench.b2ct("give-up", "rotate", "cluster", "check")
+    assert bench.b2ct("rotate", "cluster").stdout.endswith("Done.\n")
+    assert keys().isdisjoint(rotated)
+
+
+@pytest.mark.parametrize(("hours", "is_rerun"), [(11, True), (13, False), (-13, False)])
+@pytest.mark.parametrize("name", ["rotate:batch", "restore:", "node remove:node2"])
+def test_only_a_prompt_rerun_succeeds_without_the_work(name, hours, is_rerun):
+    running, record = Mock(), Record(Mock())
+    running.site.nodes, running.record, record.write = ["node1"], record, Mock()
+    record.write_step, running.check = Mock(), lambda *_: []
+    job = Job(record, *name.split(":"))
+    job.at("the work")
+    job.end(final_check(running, job, "Check", ["node1"]).job, "Check")
+    (entry,) = record.entries.values()
+    entry.since = hours_ago(hours)
+
+    work = only_the_check(running, job)
+    assert work.good == is_rerun
+    if is_rerun:
+        assert entry.ending("site").startswith(f"b2ct {job.command} site")
+        work.perform()
+        assert work.as_text().endswith("The check passes. Nothing else was done in this run.\n")
+    else:
+        assert entry.ending("site") == f"b2ct give-up site {entry.name}"
+        assert entry.name in work.remedy
 
 
 @pytest.mark.slow
