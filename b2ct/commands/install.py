@@ -68,7 +68,7 @@ def command(
     from b2ct.board.isos import check_isos, made_isos
     from b2ct.board.report import Outcome, Plan, ProgressView
     from b2ct.board.run import install
-    from b2ct.deploy.session import locked
+    from b2ct.deploy.session import locked, name_unfinished
     from b2ct.render import choose_nodes
     from b2ct.system.process import contained
 
@@ -79,6 +79,7 @@ def command(
     consents = Consents(consent, consent_to_power_cut)
     with locked(loaded, vault, login, connection_to, check=dry_run), contained():
         check_isos(loaded.site, chosen)
+        name_unfinished(loaded, connection_to, [node.name for node in chosen])
         with admitted(loaded, chosen, secrets, connection_to, consents) as targets:
             if dry_run:
                 show(Plan(targets), as_json=as_json)

@@ -356,6 +356,22 @@ def locked(
         yield
 
 
+def name_unfinished(
+    loaded: LoadedSite, connection_to: site_lock.ConnectionTo, nodes: Collection[str]
+) -> None:
+    """Warn of the unfinished work that these nodes or the control nodes know of; refuse nothing."""
+    asked = {*nodes, *loaded.site.with_role(Role.CONTROL)}
+    with _reachable(loaded.site, connection_to) as hosts:
+        try:
+            record = Record(hosts).read(asked.intersection(hosts.connections))
+            notes = unfinished.at_risk(record, loaded.path.parent)
+        except B2ctError as error:
+            notes = [f"unfinished operations are unknown: {error.message}"]
+    HEARD.clear()  # so that a later error is not taken for the nodes' silence
+    for note in notes:
+        say(f"note: {note}")
+
+
 def _without_lock(
     site: Site, connection_to: site_lock.ConnectionTo, why: str, *, by_ansible: bool
 ) -> None:

@@ -70,6 +70,16 @@ def reminders(record: Record, folder: object) -> list[str]:
     return [f"{entry}; once the site is up, run: {entry.ending(folder)}" for entry in others]
 
 
+def at_risk(record: Record, folder: object) -> list[str]:
+    """Return notes on the unfinished work that an installation can make impossible to finish."""
+    entries = [entry for entry in record.entries.values() if HARMLESS not in entry.facts]
+    return [
+        f"{entry}; an installation erases what that keeps on a node, such as an upgrade's way"
+        f" back; if you can, first run: {entry.ending(folder)}"
+        for entry in in_order(entries)
+    ]
+
+
 def can_give_up(entry: Entry, site: Site) -> bool:
     """Whether the record shows that `b2ct give-up` would accept. In doubt it is not offered."""
     facts = entry.facts

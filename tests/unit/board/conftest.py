@@ -60,7 +60,7 @@ if [ -e "$node/new-key" ]; then
     [ "$strict" = no ] || { echo 'Host key verification failed.' >&2; exit 255; }
     case $command in sudo*) : >"$NODES/sudo-with-unknown-key" ;; esac
 fi
-paths="s| /etc/| $node/etc/|; s| /proc/\[| $node/proc/[|"
+paths="s| /etc/| $node/etc/|; s| /var/| $node/var/|g; s| /proc/\[| $node/proc/[|"
 exec sh -c "$(printf '%s' "${command#sudo -n }" | sed "$paths")"
 """
 

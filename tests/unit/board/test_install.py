@@ -16,6 +16,7 @@ from werkzeug.wrappers import Response
 
 from b2ct.board import run
 from b2ct.cli import main
+from b2ct.remote import record
 from b2ct.vendor.checksums import sha256_of
 from tests.boards import PASSWORD, USER
 from tests.media.bases import make_base
@@ -111,6 +112,17 @@ def test_erasing_needs_site_yml_and_the_option(room: Room) -> None:
     assert "node2: its disks would be erased; if that is right, add --consent" in told
     room.edit("erase: b2ct", "erase: blank")
     assert "site.yml does not allow erasing its disk" in room.refusal("node1", *ALL_CONSENTS)
+
+
+def test_unfinished_work_is_named_before_the_consent_and_blocks_nothing(room: Room) -> None:
+    file = room.running("node1") / record.FILE.lstrip("/")
+    file.parent.mkdir(parents=True)
+    file.write_text(json.dumps({"serial": 1, "work": [{"command": "upgrade"}]}))
+    told = room.refusal("node1")
+    assert "upgrade is not finished" in told and f"first run: b2ct upgrade {room.site}" in told
+    assert "add --consent" in told
+    file.write_text("damaged")
+    assert "is damaged" in room.install("node1", "--consent", "--dry-run").stderr
 
 
 def test_another_machine_at_the_address_is_refused(room: Room) -> None:
