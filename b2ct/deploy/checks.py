@@ -1,7 +1,7 @@
 """The checks of `b2ct verify` in a deployment.
 
-A failed check makes its roles run. They may not mend it, so it is asked again at the end. No role
-can mend the failure of an outside party, or a limit that is reached: these are only noted.
+A failed check makes its roles run. They may not fix it, so it is asked again at the end. No role
+can fix the failure of an outside party, or a limit that is reached: these are only noted.
 """
 
 from __future__ import annotations

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from itertools import product
 from typing import Final
-from urllib.parse import urlsplit
 
 from b2ct.check import el
 from b2ct.check.report import Report
@@ -16,10 +14,18 @@ from b2ct.derived.equipment import equipment, ipv4
 from b2ct.derived.reach import leased_subnets
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role, Site
+from b2ct.model.networks.vpn import Vpn
 
 _VPN: Final = "vpn"
 _NETWORKS: Final[list[YamlPath]] = [("networks",)]
-_NO_HOSTS: Final = ("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3")
+#: No subnet behind a tunnel may overlap these. An endpoint may be in some, such as link-local ones.
+_RESERVED: Final = ("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3")
+
+
+def _endpoints(vpn: Vpn) -> dict[YamlPath, str | None]:
+    """Return the endpoints of this site and its peers, by their place in the section."""
+    own: dict[YamlPath, str | None] = {(): vpn.endpoint, ("workers",): vpn.workers.endpoint}
+    return own | {("sites", name): peer.endpoint for name, peer in vpn.sites.items()}
 
 
 def _in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
@@ -36,12 +42,10 @@ def _in_use(site: Site) -> Iterator[tuple[IPv4Network, str]]:
     hosts += [one.host for one in equipment(site)]
     yield from ((IPv4Network(host), "a server of the site") for host in hosts if ipv4(host))
     if vpn := site.vpn:
-        ends = [vpn.endpoint, vpn.workers.endpoint, *(one.endpoint for one in vpn.sites.values())]
-        for cloud in site.clouds.values():
-            with suppress(ValueError):  # the rule for clouds reports it
-                ends.append(urlsplit(cloud.endpoint).hostname)
+        urls = (cloud.endpoint_parts for cloud in site.clouds.values())
+        ends = [*_endpoints(vpn).values(), *(url.hostname for url in urls if url)]
         yield from ((IPv4Network(one), "an endpoint") for one in ends if one and ipv4(one))
-    yield from ((IPv4Network(one), "reserved addresses") for one in _NO_HOSTS)
+    yield from ((IPv4Network(subnet), "reserved addresses") for subnet in _RESERVED)
 
 
 def subnets(report: Report) -> None:
@@ -110,9 +114,7 @@ def endpoints(report: Report) -> None:
     vpn = report.site.vpn
     if vpn is None:
         return
-    hosts: dict[YamlPath, str | None] = {(): vpn.endpoint, ("workers",): vpn.workers.endpoint}
-    hosts |= {("sites", name): peer.endpoint for name, peer in vpn.sites.items()}
-    for path, host in hosts.items():
+    for path, host in _endpoints(vpn).items():
         if host is not None and _is_local(host):
             report.fault(
                 (_VPN, *path, "endpoint"),

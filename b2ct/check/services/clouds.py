@@ -5,7 +5,7 @@ from __future__ import annotations
 import ssl
 from collections.abc import Iterator
 from typing import Final
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult
 
 from b2ct.check.report import Report
 from b2ct.derived.batch_resolved import batch_workers
@@ -63,7 +63,7 @@ def _of_queue(site: Site, name: str, one: OtherCloud) -> Iterator[tuple[str, str
 
 
 def _of_interface(one: OtherCloud) -> Iterator[tuple[str, str, str]]:
-    if fault := _endpoint_fault(one.endpoint):
+    if fault := _endpoint_fault(one.endpoint_parts):
         yield "endpoint", fault, "write it like https://cloud.example.org/RPC2"
     if one.authority:
         try:
@@ -81,11 +81,16 @@ def _of_interface(one: OtherCloud) -> Iterator[tuple[str, str, str]]:
             yield f"parameters {key}", "b2ct decides that", "remove it"
 
 
-def _endpoint_fault(endpoint: str) -> str:
+def _has_valid_port(parts: SplitResult) -> bool:
     try:
-        parts = urlsplit(endpoint)
         _ = parts.port
     except ValueError:
+        return False
+    return True
+
+
+def _endpoint_fault(parts: SplitResult | None) -> str:
+    if parts is None or not _has_valid_port(parts):
         return "its host or port is not valid"
     if parts.scheme != "https":
         return "the queue's munge key would cross the network in the clear"

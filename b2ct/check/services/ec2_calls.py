@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 from collections.abc import Iterator, Mapping
 from typing import Any
-from urllib.parse import urlsplit
 
 from b2ct.check.report import Report
 from b2ct.model.services.clouds import CloudKind
@@ -15,7 +14,9 @@ from b2ct.text.suggest import did_you_mean
 def endpoints(report: Report) -> None:
     """An endpoint is the cloud's API, in the region that the site names."""
     for name, cloud in report.site.clouds.items():
-        if cloud.kind is CloudKind.OPENNEBULA and _is_web_page(cloud.endpoint):
+        parts = cloud.endpoint_parts
+        is_web_page = parts and parts.path and not parts.path.endswith("/RPC2")
+        if cloud.kind is CloudKind.OPENNEBULA and is_web_page:
             report.note(
                 ("clouds", name, "endpoint"),
                 "this does not look like OpenNebula's XML-RPC API",
@@ -30,14 +31,6 @@ def endpoints(report: Report) -> None:
                 f"the endpoint is in the region {cloud.signing_region}",
                 "remove it, or write the endpoint of this region",
             )
-
-
-def _is_web_page(endpoint: str) -> bool:
-    try:
-        path = urlsplit(endpoint).path
-    except ValueError:  # the rule for accounts reports it
-        return False
-    return bool(path) and not path.endswith("/RPC2")
 
 
 def parameters(report: Report) -> None:

@@ -249,7 +249,8 @@ def finish_writing(running: RunningSite, present: Collection[str]) -> list[str]:
     """
     site, notes = running.site, []
     if site.cluster and running.job("rotate", "cluster").is_begun:
-        notes += _finish_corosync(running, [it for it in site.cluster_nodes if it in present])
+        members = [name for name in site.cluster_nodes if name in present]
+        notes += _finish_corosync(running, members)
     if site.ha and running.job("rotate", "pair").is_begun:
         nodes = [name for name in site.ha_nodes if name in present]
         if site.ha.engine is HaEngine.PACEMAKER:

@@ -39,7 +39,8 @@ def kept(backups: Sequence[Saved], keep: Retention, about: Callable[[Saved], Abo
         if one.name not in names and _ends_an_era(one, backups[place + 1 :], about):
             names.add(one.name)
     lenders = {
-        one.name: {name for _, name in (*one.lenders, *one.emptied.items())} for one in backups
+        backup.name: {name for _, name in (*backup.lenders, *backup.emptied.items())}
+        for backup in backups
     }
     while needed := {lender for name in names for lender in lenders.get(name, ())} - names:
         names |= needed

@@ -45,7 +45,7 @@ class Moving:
 
     def _blocked_by_workers(self, cloud: Cloud, goal: Goal, consents: Consents) -> set[int]:
         """Return the machines that stay only because workers may not be removed."""
-        if self.keeps_workers or not any(one.is_worker for one in cloud.machines.values()):
+        if self.keeps_workers or not any(vm.is_worker for vm in cloud.machines.values()):
             return set()
         ruthless = replace(consents, remove_workers=True, named=None)
         return plan(cloud, goal, consents).stuck.keys() - plan(cloud, goal, ruthless).stuck.keys()
@@ -79,7 +79,7 @@ class Moving:
         with running.oned() as oned:
             witnesses = Witnesses(running.hosts, oned, self.consents.fenced)
             doubts = witnesses.doubts(cloud, wanted)
-        certain = {it: wanted[it] for it in wanted.keys() - doubts}
+        certain = {number: wanted[number] for number in wanted.keys() - doubts}
         consents = self.consents_at(running)
         planned = plan(cloud, certain, consents)
         for number in self._blocked_by_workers(cloud, certain, consents) if planned.stuck else ():

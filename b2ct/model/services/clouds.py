@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from enum import StrEnum
 from typing import Annotated
+from urllib.parse import SplitResult, urlsplit
 
 from pydantic import Field
 
@@ -70,6 +71,14 @@ class OtherCloud(Model):
         description="Your consent: its operator can read the munge key, and so act as any queue"
         " user, and as Slurm on the controller",
     )
+
+    @property
+    def endpoint_parts(self) -> SplitResult | None:
+        """The parts of the endpoint's URL; None if its host is malformed."""
+        try:
+            return urlsplit(self.endpoint)
+        except ValueError:
+            return None
 
     @property
     def amazon_region(self) -> str | None:
