@@ -289,6 +289,7 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     monitoring.mail,
     backup.repository,
     usage.store,
+    usage.prices,
     idle.measurements,
     idle.mail,
     idle.window,

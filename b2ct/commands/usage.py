@@ -64,7 +64,7 @@ def command(
 
     This shows wall time, CPU time, memory and efficiency by month (UTC), organisation and user. An
     organisation is an OpenNebula group. site.yml must have a usage section. The table and the JSON
-    also include the VMs and hours in other clouds.
+    also include the VMs and hours in other clouds. With usage.prices, every format has the costs.
 
     \b
     Example:
@@ -98,6 +98,10 @@ def command(
     if time.time() - report.counted.timestamp() > STALE_S:
         say(f"warning: the counting has stopped; on {frontend.name}, see journalctl -u b2ct-usage")
     report = report.select(tuple(dict.fromkeys(by)) or KEYS, first, last, organisation)
+    if loaded.site.usage.prices:
+        report = report.priced(loaded.site.usage.prices)
+    if report.unpriced:
+        say(f"warning: {report.unpriced}")
     if sheet:
         write_atomically(sheet, report.as_csv())
         say(f"wrote {sheet}")

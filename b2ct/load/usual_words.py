@@ -30,6 +30,8 @@ _WORDS: Final = {
     "rocci": "occi",
     "mariadb": "mysql galera",
     "usage": "accounting",
+    "prices": "showback billing costs",
+    "since": "from valid_from",
     "time_servers": "ntp ntp_servers",
     "nics": "interfaces",
     "address": "vip virtual_ip",

@@ -36,3 +36,12 @@ def store(report: Report) -> None:
             "one file will be the only record of purged VMs, and the site has no backup",
             "add the section backup",
         )
+
+
+def prices(report: Report) -> None:
+    """An empty setting would silently leave the costs out."""
+    usage = report.site.usage
+    if usage and usage.prices is None and "prices" in usage.model_fields_set:
+        report.problem(
+            ("usage", "prices"), "is empty", "write currency and since below it, or remove the line"
+        )

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import re
+from decimal import Decimal
 from typing import Annotated, Final
 
-from pydantic import Field
+from pydantic import BeforeValidator, Field
 
 from b2ct.model.marks import DAYS
 from b2ct.model.opennebula.cloud import CloudName
 from b2ct.model.paths import ONEADMIN_HOME
-from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, matching
+from b2ct.model.types import NOT_A_BOOLEAN, DomainName, Model, decimal_comma, matching
 
 #: The folder of the store, on the active front-end.
 STORE_FOLDER: Final = f"{ONEADMIN_HOME}/b2ct"
@@ -18,6 +20,27 @@ _Name = Annotated[
     str, matching(r"^[A-Za-z0-9][A-Za-z0-9_.-]*$", "a name of letters, digits, _, . and -", 255)
 ]
 _File = Annotated[str, matching(r"^(/[A-Za-z0-9_.+-]+)+$", "a path from /, without blanks")]
+_Month = Annotated[str, matching(MONTH, "a month such as 2027-01")]
+_PRICE: Final = r"^([0-9]{1,9}(\.[0-9]{1,20})?|\.[0-9]{1,20})$"
+_PriceText = Annotated[str, matching(_PRICE, "a decimal number such as 0.025")]
+
+
+def _price(value: object) -> Decimal | None:
+    """Read a price. The loader passes the text of the file, not YAML's float."""
+    if value is None:
+        return None  # reported as empty
+    text = str(value).strip()
+    if comma := decimal_comma(text):
+        raise ValueError("; ".join(comma))
+    if not re.fullmatch(_PRICE, text):
+        raise ValueError(
+            f"{text[:40]!r} is not a price; write it like 0.025, without sign, exponent or"
+            " currency, and with at most 9 digits before the point and 20 after it"
+        )
+    return Decimal(text)
+
+
+_Price = Annotated[Decimal, BeforeValidator(_price, json_schema_input_type=_PriceText)]
 
 
 class Apel(Model):
@@ -25,7 +48,7 @@ class Apel(Model):
 
     site: _Name = Field(description="The site's name in EGI's configuration database")
     server: DomainName = Field(description="EGI's message service")
-    since: Annotated[str, matching(MONTH, "a month such as 2027-01")] = Field(
+    since: _Month = Field(
         description="First month to report; it must not have been reported by another program"
     )
     organisations: dict[CloudName, _Name] = Field(
@@ -43,6 +66,31 @@ class Apel(Model):
     )
 
 
+class Rates(Model):
+    """The prices from one month (UTC) until the next month that has an entry."""
+
+    core_hour: _Price = Field(description="Price of one virtual CPU for an hour; 0 if free")
+    memory_gib_hour: _Price = Field(description="Price of one GiB of memory for an hour; 0 if free")
+
+
+class Prices(Model):
+    """Prices for the costs in ``b2ct usage``."""
+
+    currency: Annotated[str, matching(r"^[A-Z]{3}$", "a currency code such as EUR")] = Field(
+        description="Currency of all prices, such as EUR"
+    )
+    since: dict[_Month, Rates] = Field(
+        min_length=1,
+        description="Prices by their first month, such as"
+        " `2027-01: {core_hour: 0.02, memory_gib_hour: 0.005}`",
+    )
+
+    def rates_in(self, month: str) -> Rates | None:
+        """Return the prices of a month; None before the first entry."""
+        begun = [first for first in self.since if first <= month]
+        return self.since[max(begun)] if begun else None
+
+
 class Usage(Model):
     """Accounting of wall time, CPU time and memory for all VMs, on the front-end."""
 
@@ -52,3 +100,4 @@ class Usage(Model):
         " default: never",
     )
     apel: Apel | None = Field(None, description="APEL reporting to EGI; off by default")
+    prices: Prices | None = Field(None, description="Prices for cost reports; off by default")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final, NamedTuple
 
-from b2ct.opennebula.usage.report import HEADS, UsageReport
+from b2ct.opennebula.usage.report import UsageReport
 from b2ct.show.page import page_template
 
 #: After Okabe and Ito, for colour-blind readers. The last is for all further organisations.
@@ -42,7 +42,7 @@ def html(report: UsageReport) -> str:
         charts=charts,
         organisations=organisations,
         colours=colours,
-        heads=HEADS,
+        heads=report.heads,
     )
 
 

@@ -7,11 +7,13 @@ import io
 import json
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from decimal import ROUND_HALF_UP, Decimal, localcontext
 from typing import Any, Final, NamedTuple
 
 from b2ct.errors import B2ctError
+from b2ct.model.services.usage import Prices, Rates
 from b2ct.node.user_text import printable
 from b2ct.remote.hosts import RemoteHosts
 from b2ct.remote.life import answer_of
@@ -22,6 +24,7 @@ PROGRAM: Final = "runuser -u oneadmin -- /usr/local/sbin/b2ct-usage"
 STALE_S: Final = 900
 KEYS: Final = ("month", "organisation", "user")
 HEADS: Final = ("wall h", "core h", "CPU h", "memory GiB h", "efficiency", "measured")
+_CENT: Final = Decimal("0.01")
 _VALUE: Final = re.compile(
     r"(?i)true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)"
     r"(r?uary|ch|il|e|y|t|ust|t?ember|ober)?[ .-]?\d+"
@@ -36,11 +39,30 @@ class Amount(NamedTuple):
     measured_core_s: float = 0
     cpu_s: float = 0
     memory_mib_s: float = 0
+    #: The part of ``wall_s`` in months that have prices, and its cost.
+    priced_s: float = 0
+    cost: Decimal = Decimal("0.00")
 
     @classmethod
     def total(cls, amounts: Iterable[Amount]) -> Amount:
         """Add amounts."""
         return cls(*map(sum, zip(*amounts, strict=True)))
+
+    def priced(self, rates: Rates | None) -> Amount:
+        """Return the amount with its cost, rounded to cents so that all sums of costs agree."""
+        if rates is None:
+            return self
+        # The seconds are whole numbers, so with these digits only the division is inexact.
+        with localcontext(prec=80):
+            cores = Decimal(self.core_s) * rates.core_hour
+            memory = Decimal(self.memory_mib_s) / 1024 * rates.memory_gib_hour
+            cost = ((cores + memory) / 3600).quantize(_CENT, ROUND_HALF_UP)
+        return self._replace(priced_s=self.wall_s, cost=cost)
+
+    @property
+    def known_cost(self) -> Decimal | None:
+        """The cost; None, not zero, if VMs ran only in months without prices."""
+        return None if self.wall_s and not self.priced_s else self.cost
 
     def figures(self) -> dict[str, float | None]:
         """Return the columns of a report. What was not measured is None, not zero."""
@@ -73,6 +95,7 @@ class UsageReport:
     by: Sequence[str] = KEYS
     #: Started machines and hours in other clouds, by month and cloud.
     abroad: dict[tuple[str, str], tuple[int, float]] = field(default_factory=dict)
+    prices: Prices | None = None
 
     @classmethod
     def of(cls, site: str, answer: str) -> UsageReport:
@@ -101,7 +124,41 @@ class UsageReport:
         }
         # Slurm knows whose jobs ran there; the machines belong to no organisation.
         abroad = {key: use for key, use in self.abroad.items() if first <= key[0] <= last}
-        return UsageReport(self.site, self.counted, amounts, by, {} if organisations else abroad)
+        return replace(self, amounts=amounts, by=by, abroad={} if organisations else abroad)
+
+    def priced(self, prices: Prices) -> UsageReport:
+        """Return the report with costs, each at the prices of its month."""
+        amounts = {
+            key: amount.priced(prices.rates_in(key[0])) for key, amount in self.amounts.items()
+        }
+        return replace(self, amounts=amounts, prices=prices)
+
+    @property
+    def unpriced(self) -> str:
+        """A sentence if the costs leave out some of the usage; otherwise empty."""
+        if self.prices is None or self.total.priced_s == self.total.wall_s:
+            return ""
+        return f"Usage before {min(self.prices.since)} has no price, and is not in the costs."
+
+    @property
+    def heads(self) -> tuple[str, ...]:
+        """The headings of ``cells``."""
+        return (*HEADS, f"cost {self.prices.currency}") if self.prices else HEADS
+
+    def cells(self, amount: Amount) -> list[str]:
+        """Return an amount's figures for people, with its cost if there are prices."""
+        cost = "–" if amount.known_cost is None else f"{amount.cost:,}"
+        return [*amount.cells(), cost] if self.prices else amount.cells()
+
+    def _figures(self, amount: Amount) -> dict[str, Any]:
+        if self.prices is None:
+            return amount.figures()
+        return amount.figures() | {"cost": amount.known_cost, "currency": self.prices.currency}
+
+    def _json_figures(self, amount: Amount) -> dict[str, Any]:
+        """Write the cost as a string: most readers of JSON would make a float of a number."""
+        figures = self._figures(amount).items()
+        return {key: str(value) if isinstance(value, Decimal) else value for key, value in figures}
 
     @property
     def total(self) -> Amount:
@@ -118,10 +175,10 @@ class UsageReport:
     def as_json(self) -> dict[str, Any]:
         """Return the report for programs."""
         rows = [
-            dict(zip(self.by, key, strict=True)) | amount.figures()
+            dict(zip(self.by, key, strict=True)) | self._json_figures(amount)
             for key, amount in self.grouped(*self.by).items()
         ]
-        counted, total = self.counted.isoformat(), self.total.figures()
+        counted, total = self.counted.isoformat(), self._json_figures(self.total)
         own = {"format": 1, "site": self.site, "counted": counted, "rows": rows, "total": total}
         abroad = [
             {"month": month, "cloud": cloud, "started": started, "wall_hours": round(hours, 4)}
@@ -144,7 +201,7 @@ class UsageReport:
         if not self.amounts:
             return f"{title}\nNo VM ran in this period.\n"
         groups = [*self.grouped(*self.by).items(), (("total", "", "")[: len(self.by)], self.total)]
-        cells = [HEADS, *(amount.cells() for _, amount in groups)]
+        cells = [self.heads, *(self.cells(amount) for _, amount in groups)]
         widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
         head, *rows = (
             [*map(printable, key), *map(str.rjust, row, widths)]
@@ -156,11 +213,11 @@ class UsageReport:
         """Return the rows for a spreadsheet, with the mark by which Excel knows UTF-8."""
         output = io.StringIO()
         writer = csv.writer(output, quoting=csv.QUOTE_NONNUMERIC)
-        writer.writerow([*self.by, *Amount().figures()])
+        writer.writerow([*self.by, *self._figures(Amount())])
         for key, amount in self.grouped(*self.by).items():
             named = zip(self.by, key, strict=True)
             names = [name if column == "month" else _as_text(name) for column, name in named]
-            writer.writerow([*names, *amount.figures().values()])
+            writer.writerow([*names, *self._figures(amount).values()])
         return f"\ufeff{output.getvalue()}"
 
 

@@ -1,16 +1,25 @@
-"""A store with the program that fills it."""
+"""A store with the program that fills it, and the command that reports it."""
 
+import contextlib
+import json
 import os
 import sys
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+from click.testing import CliRunner
 
-from b2ct.node.programs import usage
+from b2ct.cli import main
+from b2ct.node.programs import usage as program
+from b2ct.remote.hosts import CommandResult
+from tests.oned.year import HOUR, MONTHS, Machine, Past, Run
+from tests.unit.site_texts import BASE
 
 
 class Store:
     def __init__(self, path):
-        self.path, self.program = path, usage
+        self.path, self.program = path, program
         self.db = self.program.open_store(str(path))
         self.db.execute("PRAGMA synchronous = OFF")
 
@@ -43,3 +52,21 @@ def stand_in(tmp_path, monkeypatch):
         (tmp_path / name).chmod(0o755)
 
     return write
+
+
+@pytest.fixture
+def usage(store, tmp_path, monkeypatch):
+    """Return a function that runs the command. The first machine ended before the first count."""
+    at = MONTHS[2]
+    old = Machine(0, [Run(MONTHS[0], MONTHS[0] + HOUR)])
+    store.count(Past([old, Machine(1, [Run(at - HOUR, at + 2 * HOUR)])]), at + 3 * HOUR)
+
+    def open_cloud(loaded, *_):
+        answer = CommandResult(0, json.dumps(store.program.sums(store.db)))
+        hosts = SimpleNamespace(site=loaded.site, run=lambda *_, **__: answer)
+        return contextlib.nullcontext((hosts, SimpleNamespace(name="control1")))
+
+    monkeypatch.setattr("b2ct.opennebula.frontend.open_cloud", open_cloud)
+    monkeypatch.chdir(tmp_path)
+    Path("site.yml").write_text(BASE + "usage: {}\n")
+    return lambda *words: CliRunner().invoke(main, ["usage", "site.yml", *words])

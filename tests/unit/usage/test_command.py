@@ -1,46 +1,22 @@
 """The section, and `b2ct usage` from the store to its files."""
 
-import contextlib
 import csv
 import json
 import re
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
-from click.testing import CliRunner
 
-from b2ct.cli import main
 from b2ct.errors import B2ctError
 from b2ct.lab.site import lab_site
 from b2ct.load import read_site
-from b2ct.remote.hosts import CommandResult
 from tests import abroad
-from tests.oned.year import HOUR, MONTHS, Machine, Past, Run
 from tests.unit.site_texts import BASE, told
 
 ROOT = Path(__file__).parents[3]
 APEL = """usage:
   apel: {site: EXAMPLE, server: ams.example.net, since: 2027-01, organisations: {belle: belle}}
 """
-
-
-@pytest.fixture
-def usage(store, tmp_path, monkeypatch):
-    """Return a function that runs the command. The first machine ended before the first count."""
-    at = MONTHS[2]
-    old = Machine(0, [Run(MONTHS[0], MONTHS[0] + HOUR)])
-    store.count(Past([old, Machine(1, [Run(at - HOUR, at + 2 * HOUR)])]), at + 3 * HOUR)
-
-    def open_cloud(loaded, *_):
-        answer = CommandResult(0, json.dumps(store.program.sums(store.db)))
-        hosts = SimpleNamespace(site=loaded.site, run=lambda *_, **__: answer)
-        return contextlib.nullcontext((hosts, SimpleNamespace(name="control1")))
-
-    monkeypatch.setattr("b2ct.opennebula.frontend.open_cloud", open_cloud)
-    monkeypatch.chdir(tmp_path)
-    Path("site.yml").write_text(BASE + "usage: {}\n")
-    return lambda *words: CliRunner().invoke(main, ["usage", "site.yml", *words])
 
 
 def test_time_without_samples_does_not_lower_the_efficiency(usage):
