@@ -59,7 +59,7 @@ QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[he
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 REAL_CLOUD := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(QUICK_PYTHON) $(BIN)/python -m tests.lab.cloud
 
-.PHONY: help system setup setup-test update demo demo-server check workflow-test fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-growth-test real-sites-test real-starts-test real-filter-test real-san-test real-datastore-test real-networks-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-growth-test real-sites-test real-starts-test real-filter-test real-showback-test real-san-test real-datastore-test real-networks-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -228,6 +228,9 @@ real-starts-test: setup-test ## Let workers give way, and fill a cache of images
 
 real-filter-test: setup-test ## Send generated calls through the guard's filter to the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_filter
+
+real-showback-test: setup-test ## Compare the costs of b2ct usage with the real oned's showback; as root
+	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_showback
 
 real-san-test: setup-test ## Run VMs on a SAN with the same packages, as root: DRIVER=gfs2, lvm, fs_lvm or fs_lvm_ssh; default all
 	for driver in $(or $(DRIVER),gfs2 lvm fs_lvm fs_lvm_ssh); do $(REAL_CLOUD) $$driver; done

@@ -46,7 +46,7 @@ class Amount(NamedTuple):
     @classmethod
     def total(cls, amounts: Iterable[Amount]) -> Amount:
         """Add amounts."""
-        return cls(*map(sum, zip(*amounts, strict=True)))
+        return cls._make(map(sum, zip(cls(), *amounts, strict=True)))
 
     def priced(self, rates: Rates | None) -> Amount:
         """Return the amount with its cost, rounded to cents so that all sums of costs agree."""
