@@ -262,7 +262,7 @@ def test_no_old_data(cloud: Cloud, vm: Vm) -> None:
 
 def test_no_leftovers(cloud: Cloud, vm: Vm) -> None:
     vm.act("undeploy-hard", UNDEPLOYED)
-    omitted = [line for line in cloud.b2ct("backup").splitlines() if "not saved" in line]
+    omitted = [line for line in cloud.backup().splitlines() if "not saved" in line]
     assert omitted == []
     # Stages that have failed leave further VMs and images.
     for remaining in Vm.all(cloud):
