@@ -79,7 +79,7 @@ def command(
     consents = Consents(consent, consent_to_power_cut)
     with locked(loaded, vault, login, connection_to, check=dry_run), contained():
         check_isos(loaded.site, chosen)
-        name_unfinished(loaded, connection_to, [node.name for node in chosen])
+        name_unfinished(loaded, connection_to)
         with admitted(loaded, chosen, secrets, connection_to, consents) as targets:
             if dry_run:
                 show(Plan(targets), as_json=as_json)

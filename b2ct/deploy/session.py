@@ -356,14 +356,11 @@ def locked(
         yield
 
 
-def name_unfinished(
-    loaded: LoadedSite, connection_to: site_lock.ConnectionTo, nodes: Collection[str]
-) -> None:
-    """Warn of the unfinished work that these nodes or the control nodes know of; refuse nothing."""
-    asked = {*nodes, *loaded.site.with_role(Role.CONTROL)}
+def name_unfinished(loaded: LoadedSite, connection_to: site_lock.ConnectionTo) -> None:
+    """Warn of the unfinished work that any node knows of; refuse nothing."""
     with _reachable(loaded.site, connection_to) as hosts:
         try:
-            record = Record(hosts).read(asked.intersection(hosts.connections))
+            record = Record(hosts).read()
             notes = unfinished.at_risk(record, loaded.path.parent)
         except B2ctError as error:
             notes = [f"unfinished operations are unknown: {error.message}"]

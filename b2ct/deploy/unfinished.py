@@ -18,6 +18,8 @@ ALWAYS: Final = frozenset(
 )
 _RESTORES: Final = frozenset({"restore", "database restore"})
 _HOSTS: Final = frozenset({"node drain", "node resume", "node remove", "evacuate", "user unban"})
+#: These keep nothing on a node's disk that they need to finish.
+_KEEP_NOTHING: Final = frozenset({"shutdown", "startup", "node drain", "node resume", "evacuate"})
 #: All that takes no redundancy away, and needs none.
 _DAILY: Final = _RESTORES | _HOSTS | {"backup", "deploy", "prune", "san"}
 _EVERY: Final = _DAILY | {"update", "upgrade", "rotate", "ha drill", "fence test"}
@@ -72,7 +74,11 @@ def reminders(record: Record, folder: object) -> list[str]:
 
 def at_risk(record: Record, folder: object) -> list[str]:
     """Return notes on the unfinished work that an installation can make impossible to finish."""
-    entries = [entry for entry in record.entries.values() if HARMLESS not in entry.facts]
+    entries = [
+        entry
+        for entry in record.entries.values()
+        if HARMLESS not in entry.facts and entry.command not in _KEEP_NOTHING
+    ]
     return [
         f"{entry}; an installation erases what that keeps on a node, such as an upgrade's way"
         f" back; if you can, first run: {entry.ending(folder)}"

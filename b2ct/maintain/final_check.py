@@ -54,7 +54,7 @@ def only_the_check(running: RunningSite, job: Job, limit_s: float = 0) -> Work |
     if entry.is_expired_check:
         why = f"{completed}, but its check has not passed within {RERUN_HOURS} hours"
         remedy = (
-            f"check the site with b2ct verify, and run: {give_up};"
+            f"run: {give_up}; then check the site with b2ct verify;"
             " after that, this command does all of its work anew"
         )
         return Work(obstacles=[why], remedy=remedy)
@@ -78,5 +78,6 @@ def _sequel(job: Job) -> Job:
 
 
 def _conclude(check: Callable[[], list[str]], job: Job) -> list[str]:
-    complete = f"{_WORK[job.command]} is complete; the same command only repeats this check"
+    rerun = f"for {RERUN_HOURS} hours, the same command only repeats this check"
+    complete = f"{_WORK[job.command]} is complete; {rerun}"
     return [*problems, complete] if (problems := check()) else []

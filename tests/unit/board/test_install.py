@@ -125,6 +125,16 @@ def test_unfinished_work_is_named_before_the_consent_and_blocks_nothing(room: Ro
     assert "is damaged" in room.install("node1", "--consent", "--dry-run").stderr
 
 
+def test_other_nodes_tell_the_unfinished_work_of_a_front_end_that_is_off(room: Room) -> None:
+    file = room.running("node2") / record.FILE.lstrip("/")
+    file.parent.mkdir(parents=True)
+    work = [{"command": "upgrade"}, {"command": "node drain", "subject": "node2"}]
+    file.write_text(json.dumps({"serial": 1, "work": work}))
+    notes = room.install("node1", "--consent", "--dry-run").stderr
+    assert "upgrade is not finished" in notes
+    assert "node drain" not in notes
+
+
 def test_another_machine_at_the_address_is_refused(room: Room) -> None:
     room.system("node1", "node1")
     assert "its server is off, but another host answers" in room.refusal("node1", *ALL_CONSENTS)
