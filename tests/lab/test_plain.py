@@ -20,7 +20,9 @@ def deploy(lab: Lab, name: str, folder: Path) -> None:
     shutil.copytree(Path(__file__).with_name("plain") / name, folder)
     # These hold the SSH settings that lead to the VMs.
     shutil.copytree(write_inventory(lab.folder, lab.running) / "host_vars", folder / "host_vars")
-    played(folder / "hosts.ini", folder / "playbook.yml")
+    # With the default, emulated members on a busy host drop out of the cluster.
+    long_token = '--extra-vars={"cluster_token": 30000}'
+    played(folder / "hosts.ini", folder / "playbook.yml", long_token)
 
 
 def test_drbd_and_heartbeat_fail_over(tmp_path: Path) -> None:

@@ -1,6 +1,5 @@
 ---
 cluster_name: san3
-cluster_token: 30000  # emulated members on a busy host would be fenced
 cluster_members:
   node1: {id: 21, addresses: [10.77.0.21, 10.78.0.21]}
   node2: {id: 22, addresses: [10.77.0.22, 10.78.0.22]}
