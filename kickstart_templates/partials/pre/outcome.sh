@@ -89,13 +89,13 @@ save_logs() {
     sync
 }
 
-# Print the message of Anaconda's last exception: the lines of its log entry that are not indented. Without an
-# exception, print its last errors.
+# Print the messages of Anaconda's exceptions: the lines of their log entries that are not indented. Each thread logs
+# the same exception again. Without an exception, print the last errors.
 anaconda_error() {
     entry='^[0-9:]\{8\},[0-9]* '
     sed -n "/${entry}CRT /,/${entry}[^C]/p" "$R/tmp/anaconda.log" |
         sed "/$entry/d; /^ /d; /^\$/d; /(most recent call last):/d; s/^[a-z][a-z_.]*\.\([A-Z]\)/\1/" |
-        tail -n 8 | grep . ||
+        awk '!/[Tt]he above exception/ && !seen[$0]++' | tail -n 8 | grep . ||
         sed -n "s/${entry}ERR //p" "$R/tmp/anaconda.log" | tail -n 3
 }
 

@@ -112,6 +112,21 @@ def test_a_repository_that_does_not_answer_is_named(prepared, consoles, mirror):
     assert "threading" not in prepared.log()
 
 
+def test_an_exception_that_several_threads_log_is_shown_once(prepared, consoles):
+    chained = EXCEPTION.format(
+        "DBusError: no mpathconf\n\n"
+        "During handling of the above exception, another exception occurred:\n\n"
+        "pyanaconda.errors.NonInteractiveError: the installation failed"
+    )
+    prepared.write("tmp/anaconda.log", chained * 3)
+    prepared.start(script(KICKSTART, "%onerror"))
+    failed(prepared, consoles)
+    assert prepared.written("cause").splitlines()[:-1] == [
+        "DBusError: no mpathconf",
+        "NonInteractiveError: the installation failed",
+    ]
+
+
 def test_a_broken_download_is_saved_without_secrets(prepared, consoles, tmp_path):
     run(prepared, "%pre-install")
     secrets = (SomeHashes().hashed("root"), SomeHashes().bootloader_hash(), "hunter2")
