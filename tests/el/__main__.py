@@ -33,6 +33,7 @@ from tests.boot.qemu import Machine, MachineError
 from tests.boot.ssh import Ssh
 from tests.el import medium
 from tests.el.cases import CASES, Case, Run
+from tests.el.installed import check_installed
 from tests.el.machines import Server, Status
 from tests.el.medium import Product
 from tests.el.site import MEMORY_MIB, NODES, password_file, write_site
@@ -156,13 +157,13 @@ def run(product: Product, base: VerifiedBase, folder: Path, options: Options) ->
     try:
         installed = case.install(Run(site, secrets, base, folder), servers)
         rhel_mirror = options.mirror if product.is_rhel else ""
-        return check(installed, site_file, rhel_mirror, deploys=options.deploys)
+        return check(installed, site_file, rhel_mirror, options)
     except MachineError as error:
         click.echo(f"error: {error}\n  consoles and Anaconda's logs: {folder}", err=True)
         return False
 
 
-def check(servers: list[Server], site_file: Path, rhel_mirror: str, *, deploys: bool) -> bool:
+def check(servers: list[Server], site_file: Path, rhel_mirror: str, options: Options) -> bool:
     """Start the installed servers, log in, then deploy and verify; return whether all is well."""
     with ExitStack() as stack:
         machines = [stack.enter_context(Machine(one.spec(), one.folder)) for one in servers]
@@ -174,9 +175,13 @@ def check(servers: list[Server], site_file: Path, rhel_mirror: str, *, deploys: 
             ssh = Ssh(site_file.parent / "id", server.port, server.user)
             ssh.wait(machine, _SSH_LIMIT_S)
             status.end(f"{server.node.name} lets {server.user} in over ssh")
+            if options.case.deployable:
+                check_installed(ssh, server.node)
+                status.end(f"{server.node.name} matches site.yml")
             if rhel_mirror:
                 add_repositories(ssh, server.node.release.major, rhel_mirror)
-        return not deploys or deploy_and_verify(site_file, [server.node.name for server in servers])
+        names = [server.node.name for server in servers]
+        return not options.deploys or deploy_and_verify(site_file, names)
 
 
 def deploy_and_verify(site_file: Path, nodes: Sequence[str] = NODES) -> bool:

@@ -94,7 +94,7 @@ class Server:
             drives=tuple(drives),
             networks=self._networks(),
             memory_mib=INSTALLER_MIB if key else MEMORY_MIB,
-            cpus=min(4, os.cpu_count() or 1),
+            cpus=min(4, len(os.sched_getaffinity(0))),
             cpu=_CPU,
             efi_variables=self.folder / f"{name}-efi-variables.fd",
             extra=tuple(extra),

@@ -26,6 +26,11 @@ NODES = ("control1", "node1")
 NAME_SERVER = "10.20.0.3"
 #: Cards that the example knows by their names only, which QEMU's cards do not have.
 _MACS = {"ens1f0": "52:54:00:20:01:12", "ens1f1": "52:54:00:20:01:13"}
+#: Anaconda would merge the repeated argument, replace crashkernel, and add the installer's console.
+_KERNEL = {
+    "kernel_arguments": "hugepagesz=2M hugepages=0 hugepagesz=1G hugepages=0 crashkernel=128M",
+    "serial_console": "ttyS0,57600n8",
+}
 #: Memory of an installed machine: enough for its base, less than the precheck asks for all roles.
 MEMORY_MIB = 2560
 
@@ -48,6 +53,7 @@ def derive(
     for side in ("ipv4", "ipv6"):
         del site["networks"]["public"][side]["gateway"]
     site["nodes"]["node1"]["macs"] |= _MACS
+    site["nodes"]["node1"] |= _KERNEL
     if RELEASES[release].major == 8:
         site["opennebula"]["version"] = "6.10"  # the last that its vendor publishes there
         site["nodes"]["node3"]["release"] = "debian-12"

@@ -71,6 +71,8 @@ def test_little_of_the_example_is_changed() -> None:
     site = derive(example, ReleaseId.ALMALINUX_9, "ssh-ed25519 AAAA", "time.example.org", "")
     changed = {place for place, _ in set(entries(example)) ^ set(entries(site))}
     assert changed == {
+        "nodes.node1.kernel_arguments",
+        "nodes.node1.serial_console",
         "site.admins",
         "site.dns.servers",
         "site.time_servers",
