@@ -257,7 +257,7 @@ real-rocci-test: setup-test ## Build the real rOCCI-server from its sources, and
 install-test: setup-test ## Run the long tests in QEMU: all media, Debian's own installer, images, rehearsals
 	$(PYTEST) -s -m install
 
-# docs/developers/el-test.md describes its variables ISO, SHA256, MIRROR, MIRROR_CA, CASE, UNTIL and TIME_SERVER.
+# docs/developers/el-test.md describes its variables.
 el-test: setup-test ## Install and check two servers from your ISO of Enterprise Linux: ISO=FILE
 	@$(BIN)/python -m tests.el
 

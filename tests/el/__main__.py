@@ -11,7 +11,7 @@ import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from importlib.metadata import version
@@ -56,6 +56,7 @@ class Options:
     mirror: str
     authority: str
     time_server: str
+    cvmfs: Mapping[str, str]
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
@@ -66,8 +67,19 @@ class Options:
 @click.option("--case", envvar="CASE", type=click.Choice(list(CASES)), default="example")
 @click.option("--until", envvar="UNTIL", type=click.Choice(["ssh", "verify"]), default="verify")
 @click.option("--time-server", envvar="TIME_SERVER", default="pool.ntp.org", show_default=True)
+@click.option("--cvmfs-mirror", "package_repository", envvar="CVMFS_MIRROR", help="For `worker`.")
+@click.option("--cvmfs-key", "gpg_key", envvar="CVMFS_KEY", help="URL of its signing key.")
+@click.option("--cvmfs-fingerprint", "gpg_fingerprint", envvar="CVMFS_FINGERPRINT")
 def command(
-    *, iso: str, sha256: str, mirror: str, mirror_ca: str, case: str, until: str, time_server: str
+    *,
+    iso: str,
+    sha256: str,
+    mirror: str,
+    mirror_ca: str,
+    case: str,
+    until: str,
+    time_server: str,
+    **cvmfs: str | None,
 ) -> None:
     """Install servers of the example site from a vendor's ISO, and check them."""
     try:
@@ -81,7 +93,8 @@ def command(
             base = medium.verify_iso(file, product, sha256, progress)
         medium.demand_packages(product, mirror, mirror_ca)
         deploys = until == "verify" and CASES[case].deployable
-        options = Options(CASES[case], deploys, mirror, authority, time_server)
+        cvmfs_settings = {name: value for name, value in cvmfs.items() if value}
+        options = Options(CASES[case], deploys, mirror, authority, time_server, cvmfs_settings)
         demand_host(product, file, deploys=deploys)
         with contained(), run_folder(product) as folder:
             good = run(product, base, folder, options)
@@ -141,6 +154,7 @@ def run(product: Product, base: VerifiedBase, folder: Path, options: Options) ->
         mirror=options.mirror,
         authority=options.authority,
         disks=case.disks,
+        cvmfs=options.cvmfs,
     )
     site = load_site(site_file)
     vault = VaultOptions(password_files=(str(password_file(site_file.parent)),))

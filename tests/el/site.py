@@ -71,12 +71,14 @@ def write_site(
     mirror: str,
     authority: str = "",
     disks: Mapping[str, Mapping[str, str]] | None = None,
+    cvmfs: Mapping[str, str] | None = None,
 ) -> Path:
     """Write the site with keys and passwords of its own, and the way to its nodes; return its file.
 
     :param ports: on the loopback, each leading to the ssh of a node.
     :param authority: the mirror's CA in PEM form, if it is not a public one.
     :param disks: for nodes that get another ``disk`` than that of their hardware.
+    :param cvmfs: the section ``cvmfs``, for a mirror of its packages.
     """
     folder.mkdir(mode=0o700, parents=True)
     key = new_key("b2ct-el-test")
@@ -86,6 +88,8 @@ def write_site(
     site = derive(example, release, key.public.strip(), time_server, mirror)
     if authority:
         site["site"]["trust"] = [authority]
+    if cvmfs:
+        site["cvmfs"] = dict(cvmfs)
     for name, disk in (disks or {}).items():
         site["nodes"][name]["disk"] = dict(disk)
     site_file.write_text(yaml.safe_dump(site, sort_keys=False))
