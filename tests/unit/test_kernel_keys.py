@@ -128,6 +128,12 @@ def test_each_node_s_kickstart_has_its_own_arguments() -> None:
     assert '--append="console=tty0 console=ttyS1 a=1"' in node
 
 
+def test_the_bios_menu_cuts_no_entry():
+    among = [RELEASES[ReleaseId("almalinux-9")]]
+    entries = menu(select_nodes(site(), MediumRequest(everything=True), among=among), "/ks")
+    assert max(len(entry.title) for entry in entries) <= 56  # the width of syslinux's menu
+
+
 def test_the_menu_starts_each_node_s_installer_on_its_console() -> None:
     own = site(node1="serial_console: ttyS1", install="serial_console: ttyS0")
     among = [RELEASES[ReleaseId("almalinux-9")]]

@@ -25,11 +25,8 @@ read_lvm() {
 device = open(sys.argv[1], "rb")
 device.seek(4096 + 40)
 device.seek(4096 + struct.unpack("<Q", device.read(8))[0])
-os.write(1, device.read(8192))' "$1" 2>/dev/null | sed '/physical_volumes/,$d' >"$W/lvm"
-    lvm_group=$(sed -n '1s/^\([A-Za-z0-9_.+-]*\) {.*/\1/p' "$W/lvm")
-    lvm_group=${lvm_group:-unreadable}
-    lvm_id=$(sed -n '/^id *=/{s/[^"]*"\([^"]*\)".*/\1/p;q;}' "$W/lvm")
-    lvm_tags=$(sed -n 's/^tags *= *\[\(.*\)\]/\1/p' "$W/lvm" | sed 's/[",]//g')
+os.write(1, device.read(8192))' "$1" 2>/dev/null >"$W/sector"
+    parse_lvm_metadata
 }
 
 # Anaconda's name for the chosen disk, in $disk_name. If multipath has joined several paths, Anaconda

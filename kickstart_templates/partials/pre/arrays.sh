@@ -130,6 +130,11 @@ read_array_lvm() {
     for text_sector in 0 1 2 3 4 5 6 7; do
         array_sector $((9 + (value / 512 - 1 + text_sector) % ring_sectors)) || return 1
     done >"$W/sector"
+    parse_lvm_metadata
+}
+
+# Set $lvm_group, $lvm_id, $lvm_tags and $lvm_disks from the metadata text in $W/sector.
+parse_lvm_metadata() {
     sed '/^logical_volumes/,$d; /^contents/,$d' "$W/sector" >"$W/lvm"
     lvm_group=$(sed -n '1s/^\([A-Za-z0-9_.+-]*\) {.*/\1/p' "$W/lvm")
     lvm_group=${lvm_group:-unreadable}

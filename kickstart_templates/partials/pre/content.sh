@@ -36,7 +36,10 @@ examine_disk() {
         part_bytes=$((${value:-0} * 512))
         size_text "$part_bytes"
         examine_volume "$R/dev/$part"
-        [ "$part_own" = yes ] || [ "$part_bytes" -le 4294967296 ] || foreign=1
+        # Only boot partitions may lie beside our volume group.
+        if [ "$part_own" = no ] && { [ -n "$lvm_group" ] || [ "$part_bytes" -gt 4294967296 ]; }; then
+            foreign=1
+        fi
         content_text="$content_text${content_text:+; }$part $part_text, $readable_size"
         content=other
     done
@@ -75,6 +78,7 @@ examine_volume() {
             # shellcheck disable=SC2034 # for groups.sh, which the kickstart of workers lacks
             own_array=${array_uuid:+$array_level,$array_disks,$array_uuid}
             own_groups=$((own_groups + 1))
+            own_group_disks=${lvm_disks-}
             if has_word "$lvm_tags" b2ct-unfinished; then
                 own_unfinished=yes
                 part_text="$part_text, unfinished"
@@ -179,6 +183,13 @@ refuse_spanning_group() {
     done
 }
 
+# Stop if somebody has extended our volume group to a disk that the installer may not see, such as an iSCSI LUN.
+refuse_extended_group() {
+    [ "$DISK_ERASE" != anything ] || return 0
+    lvm_disks=$own_group_disks
+    refuse_several_disks
+}
+
 # The UUIDs of the software RAIDs of which the disk NAME has a part, in $arrays.
 find_arrays() {
     arrays=''
@@ -229,12 +240,14 @@ guard_disk() {
     # The consent of an interrupted installation still holds: the disk has nothing but what that one wrote.
     if [ "$content/$own_unfinished" = own/yes ]; then
         refuse_spanning_group
+        refuse_extended_group
         announce "the installation on $chosen_disk was interrupted, and begins again"
         return 0
     fi
     case $DISK_ERASE/$content in
     b2ct/own | anything/*)
         refuse_spanning_group
+        refuse_extended_group
         guard_against_repetition
         warn_of_old_mirror announce "$chosen_disk"
         return 0
@@ -244,7 +257,7 @@ guard_disk() {
     [ "$same_medium" = no ] || [ "$value" = 1 ] ||
         stop "This installer has already installed $NODE on disk $chosen_disk." 'Remove the USB key or ISO and restart the server.' \
             "(To install it again, you need an installer that may erase the disk: this one has  erase: $DISK_ERASE.)"
-    advice='Change erase: and rebuild the USB key or ISO, or empty the disk yourself.'
+    advice='Change erase: and rebuild the USB key or ISO, or empty the disk yourself (zeros in its first and last MiB).'
     [ -z "${to_keep-}" ] ||
         advice="Change erase: and rebuild the USB key or ISO. No value erases volumes with keep: true: $to_keep."
     stop "Disk $chosen_disk of $NODE is not blank, and site.yml does not allow erasing it." \

@@ -173,7 +173,7 @@ group_stays() {
         "They are:$state_lines" \
         "To be kept, they must be the complete volume group $GROUP of site $SITE, with the same RAID level." \
         'A degraded RAID must be repaired first. b2ct deploy marks the volumes that have got keep: true since.' \
-        'If nobody needs the data, erase these disks (wipefs --all) in a rescue system.'
+        'If nobody needs the data, fill the first and last MiB of these disks with zeros in a rescue system.'
 }
 
 # Give the placeholders of Anaconda's disks their values: @{disk:GROUP-NUMBER}, and @{disk:erased} for the list.

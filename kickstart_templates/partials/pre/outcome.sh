@@ -15,7 +15,7 @@ begin_installation() {
     [ -f "$W/created" ] || echo "$GROUP" >"$W/created"
     : >"$W/unfinished"
     while read -r group keeps; do
-        [ -n "$keeps" ] || echo "$group" >>"$W/unfinished"
+        [ -n "$keeps" ] || printf ' %s' "$group" >>"$W/unfinished"
     done <"$W/created"
     unmark_at_first_start || fail_installation 'The new system cannot be written to.'
     while read -r group keeps; do
@@ -35,10 +35,9 @@ unmark_at_first_start() (
     mkdir -p "${FINISH_DROP_IN%/*}" || exit 1
     {
         printf '%s\n' '[Unit]' 'Description=End the mark of an unfinished installation' 'DefaultDependencies=no' \
-            'After=local-fs.target' 'Before=sysinit.target' '[Service]' 'Type=oneshot' \
-            "ExecStart=/usr/sbin/lvm vgchange --deltag $UNFINISHED $GROUP"
-        # A further disk may be missing.
-        sed "1d; s|^|ExecStart=-/usr/sbin/lvm vgchange --deltag $UNFINISHED |" "$W/unfinished"
+            'After=local-fs.target' 'Before=sysinit.target' '[Service]' 'Type=oneshot'
+        # If a disk is missing, LVM changes the other groups and fails, so the unit runs again at the next boot.
+        echo "ExecStart=/usr/sbin/lvm vgchange --deltag $UNFINISHED$(cat "$W/unfinished")"
         echo "ExecStartPost=/usr/bin/rm ${FINISH_DROP_IN#"$T"}"
     } >"$FINISH_UNIT" && printf '%s\n' '[Unit]' 'Wants=b2ct-finish.service' >"$FINISH_DROP_IN" && sync
 )
@@ -99,6 +98,13 @@ anaconda_error() {
         sed -n "s/${entry}ERR //p" "$R/tmp/anaconda.log" | tail -n 3
 }
 
+# For a storage or dependency error, Anaconda's exception names only the spoke. Print the reason from its log.
+spoke_error() {
+    grep 'mandatory spokes' "$R/tmp/anaconda.log" >/dev/null || return 0
+    sed -n -e 's/.*error_messages=\[\(..*\)\], warning_messages.*/\1/p' -e 's/.*\(Transaction error\)/\1/p' \
+        "$R/tmp/anaconda.log" | tail -n 2
+}
+
 # Print why a repository does not answer. Anaconda says only that "mandatory spokes are not completed", or that
 # packages are missing.
 check_repositories() {
@@ -116,15 +122,18 @@ check_repositories() {
 fail_installation() {
     if [ $# -gt 0 ]; then
         printf '%s\n' "$1"
+        [ ! -f "$W/post-errors" ] || tail -n 5 "$W/post-errors"
     else
         check_repositories
         anaconda_error
+        spoke_error
     fi | without_secrets | sed 's/[^ -~]/?/g' | cut -c1-400 >"$W/cause"
-    # Anaconda reads the repositories and resolves the packages before its first task; the disks come later.
+    # Anaconda reads the repositories before its first task; the disks come later.
     if [ -f "$W/begun" ]; then
         echo 'Remove the cause, and boot the same USB key or ISO: it installs again, and needs no new consent.'
+        echo "Select it in the firmware's boot menu: once the disk has booted, installing needs  erase: b2ct."
     elif grep 'Task started: ' "$R/tmp/anaconda.log" >/dev/null 2>&1 || [ ! -s "$R/tmp/anaconda.log" ]; then
-        echo 'The disk may be partitioned already. If the next attempt refuses it, erase it (wipefs --all).'
+        echo 'The disk may be partitioned already. If the next attempt refuses it, allow  erase: anything  once.'
     else
         echo 'No disk has been changed. Remove the cause, and boot the same USB key or ISO.'
     fi >>"$W/cause"
@@ -135,6 +144,8 @@ fail_installation() {
     while IFS= read -r cause_line; do
         say "    $cause_line"
     done <"$W/cause"
+    # Not saved on the USB key: install.script may print any secret.
+    [ ! -s "$W/script-errors" ] || say "$(sed 's/[^ -~]/?/g; s/^/    /' "$W/script-errors")"
     if [ "$on_key" = yes ]; then
         say "    The logs are on the USB key, in b2ct/logs/$NODE; b2ct usb inspect shows this message."
     else

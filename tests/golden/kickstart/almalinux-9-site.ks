@@ -952,14 +952,22 @@ sh "${B2CT_ROOT-}/tmp/b2ct/script" fail
 
 %post --nochroot --erroronfail
 failure='the files of this node could not be written'
-trap '[ $? -eq 0 ] || sh "${B2CT_ROOT-}/tmp/b2ct/script" fail "%post: $failure"' EXIT
+errors=${B2CT_ROOT-}/tmp/b2ct/post-errors
+if [ -f "${errors%/*}/script" ]; then
+    exec 2>"$errors"
+    trap '[ $? -eq 0 ] || sh "${errors%/*}/script" fail "%post: $failure"; cat "$errors"' EXIT
+fi
 SITE=example GROUP=b2ct
 [place.sh]
 %end
 
 %post --erroronfail
 failure='the new system could not be set up'
-trap '[ $? -eq 0 ] || [ ! -f /proc/1/root/tmp/b2ct/script ] || chroot /proc/1/root sh /tmp/b2ct/script fail "%post: $failure"' EXIT
+errors=/proc/1/root/tmp/b2ct/post-errors
+if [ -f "${errors%/*}/script" ]; then
+    exec 2>"$errors"
+    trap '[ $? -eq 0 ] || chroot /proc/1/root sh /tmp/b2ct/script fail "%post: $failure"; cat "$errors"' EXIT
+fi
 write() {
     write_mode=$1
     write_path=$2
@@ -1013,7 +1021,11 @@ echo 'b2ct: the system is set up'
 
 %post --nochroot --erroronfail
 failure='the kickstart could not be removed from the installer'
-trap '[ $? -eq 0 ] || sh "${B2CT_ROOT-}/tmp/b2ct/script" fail "%post: $failure"' EXIT
+errors=${B2CT_ROOT-}/tmp/b2ct/post-errors
+if [ -f "${errors%/*}/script" ]; then
+    exec 2>"$errors"
+    trap '[ $? -eq 0 ] || sh "${errors%/*}/script" fail "%post: $failure"; cat "$errors"' EXIT
+fi
 [scrub-installer.sh]
 %end
 

@@ -117,7 +117,7 @@ def test_what_pre_writes_is_what_was_judged(release, whole_site, machine):
     assert "tcpdump" in handler.packages.packageList
 
 
-@pytest.mark.parametrize("major", [8, 9, 10])
+@pytest.mark.parametrize("major", [8, 9])  # EL 10 stops at the repository itself
 @pytest.mark.parametrize("kind", Kind)
 def test_without_appstream_anaconda_stops_before_it_erases(major, kind):
     """It goes on without a further repository that does not answer, but not without a package."""

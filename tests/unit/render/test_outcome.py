@@ -165,10 +165,34 @@ def test_an_error_while_partitioning_on_a_read_only_medium(prepared, consoles):
 def test_a_failed_post_is_reported_too(prepared, consoles):
     """Anaconda runs no %onerror for it."""
     run(prepared, "%pre-install")
-    prepared.program("lvm", '[ "$1" != lvcreate ]')
+    prepared.program("lvm", '[ "$1" != lvcreate ] || { echo no free space >&2; exit 5; }')
     prepared.start(script(KICKSTART, "%post"))
     failed(prepared, consoles, "%post: volume database could not be created", "no new consent")
     assert on_key(prepared)["/b2ct/results/control1.txt"].startswith(b"failed\n")
+    assert b"\nno free space\n" in on_key(prepared)["/b2ct/results/control1.txt"]
+
+
+def test_the_output_of_the_sites_script_is_shown_but_not_saved(prepared, consoles):
+    prepared.write("tmp/b2ct/script-errors", "TOKEN=hunter2 was refused\n")
+    prepared.write("tmp/anaconda.log", TASK)
+    prepared.start(script(KICKSTART, "%onerror"))
+    failed(prepared, consoles, "TOKEN=hunter2 was refused", "The logs are on the USB key")
+    assert b"hunter2" not in b"".join(on_key(prepared).values())
+
+
+def test_the_reason_of_an_incomplete_spoke_is_shown(prepared, consoles):
+    report = "10:00:01,000 DBG storage: ValidationReport(error_messages={}, warning_messages=[])\n"
+    reports = report.format(["Unable to allocate"]) + report.format([]) * 2
+    prepared.write("tmp/anaconda.log", reports + NO_SOURCE)
+    prepared.start(script(KICKSTART, "%onerror"))
+    failed(prepared, consoles, "Unable to allocate")
+
+
+def test_the_first_start_must_unmark_every_group(prepared):
+    prepared.write("tmp/b2ct/created", "b2ct\nb2ct_data\nb2ct_kept images\n")
+    run(prepared, "%pre-install")
+    unit = prepared.root / "mnt/sysimage/etc/systemd/system/b2ct-finish.service"
+    assert "=/usr/sbin/lvm vgchange --deltag b2ct-unfinished b2ct b2ct_data\n" in unit.read_text()
 
 
 def test_a_post_in_the_new_system_reports_through_the_installer(tmp_path):
@@ -257,6 +281,16 @@ class TestRetry:
     def test_not_with_kept_volumes(self, machine, consoles):
         self.start(machine, volume("b2ct", "b2ct-unfinished", "b2ct-keep-images"))
         stopped(machine, consoles[0], "has data to keep on: images")
+
+    def test_not_beside_a_small_volume_group(self, machine, consoles):
+        machine.partition("sda", 3, 4000, content=volume("thesis"))
+        self.start(machine, volume("b2ct", "b2ct-unfinished"))
+        stopped(machine, consoles[0], "is not blank")
+
+    def test_not_with_a_disk_that_the_installer_cannot_see(self, machine, consoles):
+        head, member, tail = volume("b2ct", "b2ct-unfinished").rpartition(b"pv0 {")
+        self.start(machine, head + b'pv1 {\nid = "x"\n}\n' + member + tail)
+        stopped(machine, consoles[0], "lies on 2 disks")
 
     def test_not_beside_other_data(self, machine, consoles):
         machine.partition("sda", 3, 40000, content=b"added later")
