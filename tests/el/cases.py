@@ -164,9 +164,10 @@ def beside_vendors_iso(run: Run, server: Server, oemdrv: Path) -> MachineSpec:
     iso = run.base.path
     spec = server.spec(iso)
     label = medium.read_label(iso).replace(" ", r"\x20")
+    drives = [replace(drive, boot=False) for drive in spec.drives]  # the kernel comes first
     return replace(
         spec,
-        drives=(*spec.drives, Drive(oemdrv, "ahci-cd")),
+        drives=(*drives, Drive(oemdrv, "ahci-cd")),
         kernel=medium.write_kernel(iso, run.folder / "kernel.img"),
         initrd=medium.write_kernel(iso, run.folder / "initrd.img", "initrd.img"),
         append=f"inst.stage2=hd:LABEL={label} inst.ks=hd:LABEL=OEMDRV:/ks.cfg console=ttyS0,115200",
