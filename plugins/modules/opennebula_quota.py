@@ -138,6 +138,10 @@ class Quota(Kind):
         number = self.directory.number(self.whose, self.params[self.whose])
         if number < 0:
             return None
+        listed = self.directory.quotas(self.whose, number)
+        if listed is not None and not self.plan(listed).steps:
+            return listed
+        # A change sends the other limits, too, so it needs their latest values.
         return self.client.info(f"one.{self.whose}.info", number)
 
     def find_again(self, element: Element | None, answer: Any) -> Element | None:  # noqa: ANN401

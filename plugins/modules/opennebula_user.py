@@ -111,6 +111,12 @@ class User(Numerous):
 
     noun = "user"
 
+    def read_listed(self, listed: Element) -> Element | None:
+        # The pool has all that is compared, except the values of encrypted attributes.
+        if self.params["state"] == "present" and not self.params["template"]:
+            return listed
+        return super().read_listed(listed)
+
     def _password(self, driver: str) -> str | None:
         """Return the password as oned takes it."""
         password: str | None = self.params["password"]

@@ -42,6 +42,7 @@ class Directory:
         self._owners = owners or {}
         self._pools: dict[str, list[Element]] = {}
         self._by_name: dict[str, dict[str, list[Element]]] = {}
+        self._quotas: dict[str, dict[int, Element]] = {}
         self._rules: Element | None = None
 
     def forget(self) -> None:
@@ -64,8 +65,15 @@ class Directory:
         if kind not in self._pools:
             tag, prefix, _ = KINDS[kind]
             pool = read_pool(self.client.info, f"{prefix}pool.info", lambda _, why: self.warn(why))
-            self._pools[kind] = [one for one in pool if one.tag == tag]
+            listed = list(pool)
+            self._pools[kind] = [one for one in listed if one.tag == tag]
+            self._quotas[kind] = {number_of(it, "ID"): it for it in listed if it.tag == "QUOTAS"}
         return self._pools[kind]
+
+    def quotas(self, kind: str, number: int) -> Element | None:
+        """Return the limits of a user or a group, if their pool lists them."""
+        self.every(kind)
+        return self._quotas[kind].get(number)
 
     def find(self, kind: str, name: str, owner: str = "") -> Element | None:
         """Return the site's object of a name, as its pool lists it."""

@@ -74,6 +74,22 @@ def test_pools_are_read_once_and_each_entry_costs_a_few_calls(cloud: Cloud) -> N
     assert len(cloud.oned.calls) == 1
 
 
+@pytest.mark.parametrize("count", [1, 20])
+def test_unchanged_users_and_quotas_cost_no_calls(cloud: Cloud, count: int) -> None:
+    cloud.done("group", entries=entries("group", count + 1))
+    for kind in ("user", "quota"):
+        cloud.done(kind, entries=entries(kind, count))
+        cloud.oned.calls.clear()
+        assert len(cloud.done(kind, entries=entries(kind, count + 1))["changes"]) == 1
+        assert len(cloud.oned.calls) == 4
+
+
+def test_a_repeated_quota_is_not_compared_with_the_outdated_pool(cloud: Cloud) -> None:
+    cloud.done("quota", group="users", vm={"VMS": 3})
+    cloud.done("quota", entries=[{"group": "users", "vm": {"VMS": limit}} for limit in (4, 3)])
+    assert cloud.one("group", "users")["quotas"]["VM"][""]["VMS"] == "3"
+
+
 def as_callbacks_see(answer: dict[str, Any]) -> str:
     """Since 2.22, the controller masks the secrets that a module has registered."""
     try:
