@@ -329,8 +329,10 @@ class _NeedsAnsibleError(Exception):
 
 def _without_ansible(value: Any, references: Mapping[str, Any]) -> Any:  # noqa: ANN401
     """Expand plain data and references. Ansible would copy the shared values for each host."""
-    if value is None or type(value) in {bool, int, float}:
+    if value is None or isinstance(value, bool):
         return value
+    if isinstance(value, int | float):  # since 2.19, Ansible marks numbers, too
+        return int(value) if isinstance(value, int) else float(value)
     if isinstance(value, str) and value in references:
         return references[value]
     if isinstance(value, dict) and all(isinstance(key, str) for key in value):

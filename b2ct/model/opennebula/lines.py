@@ -9,6 +9,7 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, Final
 
 from b2ct.data import collection_folder
@@ -81,6 +82,7 @@ def line_name(version: str) -> str:
     return ".".join(map(str, numbers(version)))
 
 
+@cache
 def line_of(version: str) -> Line:
     """Return the line of a version: its own, else the next newer one, else the newest."""
     return next((LINES[name] for name in LINES if numbers(name) >= numbers(version)), NEWEST)

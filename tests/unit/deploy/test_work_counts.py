@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -99,6 +100,20 @@ def test_adding_a_user_runs_no_task_on_a_hypervisor(
     assert runner.whole_roles() == {"precheck", "opennebula_objects"}
     hosts = {name for play in runner.plays for name in one_more_user.matching(play["hosts"])}
     assert hosts == CONTROL
+
+
+def test_ansible_does_not_expand_the_quotas_for_each_host(tmp_path: Path) -> None:
+    from ansible.template import Templar
+
+    users = "\nopennebula:\n  users: {grace: {quota: {vm: {CPU: 4711.5}}}}\n"
+    users += "  settings: {MAX_CONN: 100}\n"
+    with patch.object(Templar, "template", autospec=True, side_effect=Templar.template) as expand:
+        site = read(tmp_path, ("\nopennebula:\n", users))
+    assert expand.called
+    assert not [call for call in expand.call_args_list if "4711" in str(call.args[1:])]
+    cloud = site.targets[0].variables["b2ct_opennebula"]
+    numbers = cloud["users"]["grace"]["quota"]["vm"]["CPU"], cloud["settings"]["MAX_CONN"]
+    assert [(type(number), number) for number in numbers] == [(float, 4711.5), (int, 100)]
 
 
 def test_adding_a_user_still_checks_every_host_and_repairs_a_stopped_service(
