@@ -150,7 +150,7 @@ class Oned:
         part = self._state.with_name(self._state.name + ".part")
         with part.open("w") as file:
             part.chmod(0o600)
-            json.dump(self.world.data, file)
+            file.write(json.dumps(self.world.data))  # json.dump is five times slower
             file.flush()
             os.fsync(file.fileno())
         part.replace(self._state)
