@@ -32,6 +32,17 @@ def test_the_reference_of_the_site_file_is_up_to_date() -> None:
     assert generator["PAGE"].read_text() == generator["Reference"]().text(), "run: make docs"
 
 
+def test_no_page_offers_glideinwms() -> None:
+    """Its workers would boot and stay idle."""
+    offers = [
+        f"{page.name}: {line}"
+        for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
+        for line in page.read_text().splitlines()
+        if "glideinwms" in line.lower() and "not-supported.md" not in f"{page.name} {line}"
+    ]
+    assert offers == []
+
+
 def test_the_pictures_are_up_to_date() -> None:
     generator = runpy.run_path(str(ROOT / "tools" / "pictures"))
     for name, draw in (("site.svg", "site"), ("deploy.svg", "deployment")):

@@ -25,7 +25,7 @@ from b2ct.inventory import inventory
 from b2ct.load import load_site
 from b2ct.node.client import LostError
 from b2ct.node.machines import ACTIVE, DONE, MOST_PENDING, POWEROFF
-from b2ct.node.programs.ec2 import account, gateway, launch, signature
+from b2ct.node.programs.ec2 import account, gateway, launch, signature, wire
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.node.programs.ec2.client import signed_query
 from tests import role_settings
@@ -264,6 +264,20 @@ def test_data_without_a_format_is_read_and_a_newer_one_is_not_overwritten(site):
     site("one.document.update", int(pair[4:], 16), f'B2CT_EC2="{newer}"', 1)
     with refused("UnsupportedOperation"):
         ec2.describe_key_pairs()
+
+
+def test_an_old_botocore_only_omits_what_its_model_lacks(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """OpenTofu needs disableApiStop, which came with botocore 1.26.7."""
+    ec2 = site.boto()
+    request = {"InstanceId": run(ec2), "Attribute": "disableApiStop"}
+    assert ec2.describe_instance_attribute(**request)["DisableApiStop"] == {"Value": False}
+    model = wire.load_model()
+    del model.operation_model("DescribeInstanceAttribute").output_shape.members["DisableApiStop"]
+    monkeypatch.setattr(wire, "load_model", lambda: model)
+    site.server.gateway = gateway.Gateway(site.settings)
+    assert set(ec2.describe_instance_attribute(**request)) == {"InstanceId", "ResponseMetadata"}
 
 
 def test_wrong_and_old_signatures(site, monkeypatch):

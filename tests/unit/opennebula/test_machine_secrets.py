@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import io
 import json
+import re
+import shlex
 import socket
 import subprocess
 import tarfile
 import time
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -157,46 +161,85 @@ def test_a_silent_agent_is_a_problem_unless_the_guest_may_be_booting(site, monke
     assert (len(problems_after(21)), len(problems_after(31))) == (0, 1)
 
 
-@pytest.mark.slow
-def test_the_real_agent_takes_the_files_into_a_ramfs(tmp_path):
-    root = unpack_with_needs(tmp_path, "qemu-guest-agent")
-    path = "agent"
-    start = f"mount -t tmpfs none /run; exec usr/sbin/qemu-ga -m unix-listen -p {path} -t /run"
-    variables = {"LD_LIBRARY_PATH": f"{root}/usr/lib/x86_64-linux-gnu", "PATH": "/usr/bin:/bin"}
+@pytest.fixture(scope="module")
+def agent_package(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return unpack_with_needs(tmp_path_factory.mktemp("agent"), "qemu-guest-agent")
+
+
+@contextlib.contextmanager
+def real_agent(
+    package: Path, sysconfig: Path = Path("/dev/null"), option: str = ""
+) -> Iterator[tuple[Callable[[str, dict], bool], Path]]:
+    """Run QEMU's agent. Yield a function that delivers a grant, and the agent's folder in /proc."""
+    start = f"mount -t tmpfs none /run; . {sysconfig}"
+    start += f"; exec usr/sbin/qemu-ga -m unix-listen -p /run/b2ct-agent -t /run {option}"
+    variables = {"LD_LIBRARY_PATH": f"{package}/usr/lib/x86_64-linux-gnu", "PATH": "/usr/bin:/bin"}
     argv = ["unshare", "--map-root-user", "--mount", "sh", "-ec", start]
     with (
-        subprocess.Popen(argv, cwd=tmp_path, env=variables) as guest,
+        subprocess.Popen(argv, cwd=package, env=variables) as guest,
         socket.socket(socket.AF_UNIX) as line,
     ):
         try:
-            until(
-                "it listens",
-                lambda: guest.poll() or not line.connect_ex(f"/proc/{guest.pid}/cwd/{path}"),
-            )
+            path = f"/proc/{guest.pid}/root/run/b2ct-agent"
+            until("it listens", lambda: guest.poll() or not line.connect_ex(path))
             stream = line.makefile("rw")
 
-            def agent(command, arguments):
-                print(
-                    json.dumps({"execute": command, "arguments": arguments}),
-                    file=stream,
-                    flush=True,
-                )
-                return json.loads(stream.readline())["return"]
+            def agent(command: str, arguments: dict) -> object:
+                request = json.dumps({"execute": command, "arguments": arguments})
+                print(request, file=stream, flush=True)
+                answer = json.loads(stream.readline())
+                if "error" in answer:
+                    raise RuntimeError(answer["error"]["desc"])
+                return answer["return"]
 
-            def deliver(version, grant):
+            def deliver(version: str, grant: dict) -> bool:
                 return on_host.deliver(agent, version, base64.b64encode(archive(grant)).decode())
 
-            folder = Path(f"/proc/{guest.pid}/root/run/secrets")
-            assert [deliver("1", GRANT), deliver("1", GRANT)] == [True, False]
-            assert (folder / "keytab").read_bytes() == BINARY
-            assert {one.stat().st_mode & 0o77 for one in (folder, *folder.iterdir())} == {0}
-            (folder / "keytab").unlink()
-            assert deliver("1", GRANT) and (folder / "keytab").exists()
-            assert deliver("2", GRANT | {"base64_files": {}})
-            assert sorted(one.name for one in folder.iterdir()) == [".ready", "key.pem"]
-            assert Path(f"/proc/{guest.pid}/mounts").read_text().count(" /run/secrets ramfs ") == 1
+            yield deliver, Path(f"/proc/{guest.pid}")
         finally:
             guest.kill()
+
+
+@pytest.mark.slow
+def test_the_real_agent_takes_the_files_into_a_ramfs(agent_package: Path) -> None:
+    with real_agent(agent_package) as (deliver, process):
+        folder = process / "root/run/secrets"
+        assert [deliver("1", GRANT), deliver("1", GRANT)] == [True, False]
+        assert (folder / "keytab").read_bytes() == BINARY
+        assert {one.stat().st_mode & 0o77 for one in (folder, *folder.iterdir())} == {0}
+        (folder / "keytab").unlink()
+        assert deliver("1", GRANT) and (folder / "keytab").exists()
+        assert deliver("2", GRANT | {"base64_files": {}})
+        assert sorted(one.name for one in folder.iterdir()) == [".ready", "key.pem"]
+        assert (process / "mounts").read_text().count(" /run/secrets ramfs ") == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("setting", "option"),
+    [
+        ("BLACKLIST_RPC=guest-exec,guest-exec-status", '-b "$BLACKLIST_RPC"'),
+        ("BLOCK_RPCS=guest-exec,guest-exec-status", '--block-rpcs="$BLOCK_RPCS"'),
+        # EL has --allow-rpcs here, which Debian 12's agent lacks.
+        ('FILTER_RPC_ARGS="--block-rpcs=guest-exec"', '"$FILTER_RPC_ARGS"'),
+    ],
+    ids=["EL 8", "EL 9.3", "later EL"],
+)
+def test_the_how_to_unblocks_the_agent_of_an_el_guest(
+    agent_package: Path, tmp_path: Path, setting: str, option: str
+) -> None:
+    sysconfig = tmp_path / "qemu-ga"
+    sysconfig.write_text(f"{setting}\n")
+    with (
+        real_agent(agent_package, sysconfig, option) as (deliver, _),
+        pytest.raises(RuntimeError, match="guest-exec has been disabled"),
+    ):
+        deliver("1", GRANT)
+    page = Path(__file__).parents[3] / "docs/how-to/give-a-secret-to-a-machine.md"
+    (command,) = re.findall(r"(?m)^(sed .*) /etc/sysconfig/qemu-ga$", page.read_text())
+    subprocess.run([*shlex.split(command), sysconfig], check=True)
+    with real_agent(agent_package, sysconfig, option) as (deliver, _):
+        assert deliver("1", GRANT)
 
 
 def test_a_file_that_ansible_has_parsed_is_reported(site):
