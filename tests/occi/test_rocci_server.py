@@ -1,4 +1,7 @@
-"""A client logs in, lists, starts a machine from a template, sees it run, stops and deletes it."""
+"""A client logs in, lists, starts a machine from a template, sees it run, stops and deletes it.
+
+As on a site, rOCCI-server reaches oned only through the guard's filter.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,9 @@ import testinfra
 from jinja2 import Template
 
 from b2ct.image import rocci
+from b2ct.node.programs.guard.relay import SIGNATURE
 from b2ct.verify import clients
+from tests.filter_calls import filter_before
 from tests.occi.cloud import Cloud
 from tests.oned import Oned
 
@@ -27,6 +32,7 @@ SOURCES = Path(os.environ["B2CT_TEST_ROCCI_SOURCES"])
 LIBRARIES = sorted(SOURCES.glob("ruby*"))
 ONED = os.environ.get("B2CT_TEST_ROCCI_ONED")
 SCHEMA = "http://schemas.ogf.org/occi/infrastructure"
+USER_DATA = base64.b64encode(b"#!/bin/sh\n[[ -e /etc/motd ]]>/dev/null\n").decode()
 Ask = Callable[..., tuple[int, str]]
 
 pytestmark = pytest.mark.slow
@@ -51,6 +57,13 @@ def cloud(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cloud]:
     auth.write_text("oneadmin:opennebula")
     with Oned(auth) as oned:
         yield Cloud(oned.endpoint, "oneadmin:opennebula")
+
+
+@pytest.fixture(scope="module")
+def guard(cloud: Cloud) -> Iterator[str]:
+    """Run the guard's filter in front of oned, and yield its endpoint."""
+    with filter_before(cloud.endpoint) as port:
+        yield f"http://127.0.0.1:{port}/RPC2"
 
 
 def unit_environment(endpoint: str) -> dict[str, str]:
@@ -109,8 +122,8 @@ def running(root: Path, library: Path, endpoint: str, folder: Path) -> Iterator[
 
 
 @pytest.fixture(scope="module", params=LIBRARIES, ids=lambda library: library.name)
-def socket(request, root, cloud, tmp_path_factory):
-    with running(root, request.param, cloud.endpoint, tmp_path_factory.mktemp("rocci")) as path:
+def socket(request, root, guard, tmp_path_factory):
+    with running(root, request.param, guard, tmp_path_factory.mktemp("rocci")) as path:
         yield path
 
 
@@ -135,11 +148,11 @@ def ask(socket: Path, cloud: Cloud) -> Ask:
     return function
 
 
-def verify(socket: Path, cloud: Cloud, home: Path) -> None:
+def verify(socket: Path, cloud: Cloud, guard: str, home: Path) -> None:
     """Run the client of ``b2ct verify``."""
     (home / ".one").mkdir()
     (home / ".one/one_auth").write_text(cloud.login)
-    arguments = ("https://localhost", "", str(home), str(socket), cloud.endpoint)
+    arguments = ("https://localhost", "", str(home), str(socket), guard)
     try:
         clients.run(testinfra.get_host("local://"), clients.OCCI, *arguments)
     finally:
@@ -168,11 +181,13 @@ def test_users_who_see_several_groups_are_refused(ask: Ask, cloud: Cloud) -> Non
     assert ask("/-/", user=name, secret=password)[0] == 401
 
 
-def test_verify_passes(socket: Path, cloud: Cloud, tmp_path: Path) -> None:
-    verify(socket, cloud, tmp_path)
+def test_verify_passes(socket: Path, cloud: Cloud, guard: str, tmp_path: Path) -> None:
+    verify(socket, cloud, guard, tmp_path)
 
 
-def test_verify_fails_if_it_cannot_reach_oned(root: Path, cloud: Cloud, tmp_path: Path) -> None:
+def test_verify_fails_if_it_cannot_reach_oned(
+    root: Path, cloud: Cloud, guard: str, tmp_path: Path
+) -> None:
     with Socket() as closed:
         closed.bind(("127.0.0.1", 0))
         endpoint = f"http://127.0.0.1:{closed.getsockname()[1]}/RPC2"
@@ -180,7 +195,21 @@ def test_verify_fails_if_it_cannot_reach_oned(root: Path, cloud: Cloud, tmp_path
             running(root, LIBRARIES[-1], endpoint, tmp_path) as socket,
             pytest.raises(AssertionError, match="GET /-/ answers 500"),
         ):
-            verify(socket, cloud, tmp_path)
+            verify(socket, cloud, guard, tmp_path)
+
+
+def request_of_the_how_to(cloud: Cloud) -> str:
+    page = (ROOT / "docs/how-to/set-up-rocci-server.md").read_text()
+    request = page.split("```text\n")[1].partition("```")[0]
+    return request.replace("Category: 6;", f"Category: {cloud.template};")
+
+
+def test_the_filter_refuses_an_unsafe_value(ask: Ask, cloud: Cloud) -> None:
+    unsafe = request_of_the_how_to(cloud).replace("alice@example.org", "alice]]")
+    status, answer = ask("/compute/", "--data-binary", unsafe)
+    assert status >= 400
+    assert SIGNATURE in answer and "SSH_PUBLIC_KEY" in answer, (status, answer)
+    assert ask("/compute/")[0] == 204
 
 
 def test_the_vm_of_the_how_to(ask: Ask, cloud: Cloud) -> None:
@@ -189,9 +218,9 @@ def test_the_vm_of_the_how_to(ask: Ask, cloud: Cloud) -> None:
     assert f'title="{cloud.user}"' in offered
     assert 'title="CRTP/1.1 Resource Template - Small"' in offered
     assert ask("/compute/")[0] == 204
-    page = (ROOT / "docs/how-to/set-up-rocci-server.md").read_text()
-    wanted = page.split("```text\n")[1].partition("```")[0]
-    wanted = wanted.replace("Category: 6;", f"Category: {cloud.template};")
+    wanted = request_of_the_how_to(cloud)
+    wanted += f'Category: user_data; scheme="{SCHEMA}/compute#"; class="mixin"\n'
+    wanted += f'X-OCCI-Attribute: occi.compute.userdata="{USER_DATA}"\n'
     status, place = ask("/compute/", "--data-binary", wanted)
     assert status == 201, place
     path = "/" + place.partition("11443/")[2]
@@ -199,6 +228,8 @@ def test_the_vm_of_the_how_to(ask: Ask, cloud: Cloud) -> None:
     assert 'occi.networkinterface.address="10.1.0.' in ask(path)[1]
     vm = ElementTree.fromstring(cloud.call("vm.info", int(path.rpartition("/")[2])))
     assert vm.findtext("TEMPLATE/CONTEXT/SSH_PUBLIC_KEY") == "ssh-ed25519 AAAA… alice@example.org"
+    assert vm.findtext("TEMPLATE/CONTEXT/USER_DATA") == USER_DATA
+    assert vm.findtext("UNAME") == cloud.user
     stop = f'Category: stop; scheme="{SCHEMA}/compute/action#"; class="action"'
     assert ask(f"{path}?action=stop", "--data-binary", stop)[0] == 204
     wait(ask, path, "inactive")
