@@ -25,7 +25,8 @@ from tests.browser import Browser, chromium
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
 from tests.waiting import until
 
-PASSWORD = secrets.token_hex(12)
+#: The same in every run, so that a run can resume after the user has been created.
+PASSWORD = "not-a-real-password-of-ada"
 AUTHORITY = FOLDER / "ca.pem"
 #: The tokens that the browser has had.
 TOKENS: list[str] = []
