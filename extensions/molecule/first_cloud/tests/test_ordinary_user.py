@@ -26,7 +26,8 @@ from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, 
 from tests.waiting import until
 
 #: The same in every run, so that a run can resume after the user has been created.
-PASSWORD = "not-a-real-password-of-ada"
+#: OneFlow looks for a login token only if the password has nothing but a-z and digits.
+PASSWORD = "notarealpasswordofada"
 AUTHORITY = FOLDER / "ca.pem"
 #: The tokens that the browser has had.
 TOKENS: list[str] = []
