@@ -66,8 +66,9 @@ class Directory:
             tag, prefix, _ = KINDS[kind]
             pool = read_pool(self.client.info, f"{prefix}pool.info", lambda _, why: self.warn(why))
             listed = list(pool)
-            self._pools[kind] = [one for one in listed if one.tag == tag]
-            self._quotas[kind] = {number_of(it, "ID"): it for it in listed if it.tag == "QUOTAS"}
+            self._pools[kind] = [entry for entry in listed if entry.tag == tag]
+            quotas = (entry for entry in listed if entry.tag == "QUOTAS")
+            self._quotas[kind] = {number_of(limits, "ID"): limits for limits in quotas}
         return self._pools[kind]
 
     def quotas(self, kind: str, number: int) -> Element | None:
