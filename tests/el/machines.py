@@ -35,6 +35,7 @@ _FAILURES = re.compile(
     r"b2ct has stopped the installation|installation was stopped due to|exact error message is"
     r"|error running the kickstart|unknown error has occur|Entering emergency mode|Kernel panic"
     r"|b2ct: the installation (?:of \S+ )?has failed|Media check failed"
+    r"|Pane is dead \(status [1-9]"
 )
 #: What moves a terminal's cursor begins another line of the screen.
 _MOVE = re.compile(r"\x1b\[[\d;]*[ABEFHdf]|[\r\n]")
