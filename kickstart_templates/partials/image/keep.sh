@@ -100,7 +100,7 @@ refuse_other_content() {
     fi
     stop "site.yml keeps $to_keep on $host_name, but b2ct can keep volumes only in its volume group $GROUP." \
         "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size." "On it: $content_text" \
-        'Save the data that you need, and erase the disk (wipefs --all) in a rescue system.' \
+        'Save the data that you need, and zero the first and last MiB of the disk in a rescue system.' \
         'Or, if nobody needs them, install once without keep: true.'
 }
 
@@ -272,7 +272,7 @@ check_members() {
     [ "$group_layout" = "$layout" ] ||
         refuse_volume "The volumes $kept lie on $group_layout, but this installer would install $layout." \
             'Their data are kept. Describe the disks in site.yml as they are, and rebuild the USB key or ISO.' \
-            'Or save the data elsewhere, and erase the disks (wipefs --all) in a rescue system.'
+            'Or save the data elsewhere, and zero the first and last MiB of each disk in a rescue system.'
     [ "$RAID" != none ] || return 0
     find_array "$GROUP"
     members=''
@@ -308,7 +308,7 @@ check_partitions() {
                 { [ "$RAID" = none ] || mdadm --detail --export "$md_device" | grep -qx "MD_NAME=b2ct:$GROUP"; }
         } || refuse_volume "The partitions of the disk do not fit, so that $kept cannot be kept. This server starts with $firmware." \
             'If it was installed with the other firmware mode (UEFI or BIOS), choose that one in its setup.' \
-            'Otherwise save the data, and erase the disk (wipefs --all) in a rescue system.'
+            'Otherwise save the data, and zero the first and last MiB of the disk in a rescue system.'
     done
 }
 
