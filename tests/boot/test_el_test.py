@@ -133,6 +133,20 @@ def test_a_failed_installer_is_noticed(server: Server, monkeypatch: pytest.Monke
     assert "No disk fits." in told.getvalue()
 
 
+def test_a_failure_ends_the_wait_for_a_prompt(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for limit in ("_LAST_WORDS_S", "_REPORT_S", "SILENCE_S"):
+        monkeypatch.setattr(machines, limit, 0)
+    with Machine(STOPPED, tmp_path) as machine:
+        machine.console_log.write_text("Which role?\r\nKernel panic - not syncing\r\n")
+        machines.wait_for_installer(machine, "Which role")
+        with pytest.raises(MachineError, match="the installer failed: Kernel panic - not syncing"):
+            machines.wait_for_installer(machine, "Host name")
+        with pytest.raises(MachineError, match="did not print 'Press Enter to leave"):
+            machines.wait_for_failure_report(machine)
+
+
 def test_a_silent_installer_is_given_up(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(machines, "SILENCE_S", 0)
     monkeypatch.setattr(machines, "_LOOK_EVERY_S", 0.1)

@@ -20,7 +20,14 @@ from iso_builder.oemdrv import build_oemdrv
 from iso_builder.programs import run_program
 from tests.boot.qemu import Drive, Firmware, Machine, MachineError, MachineSpec
 from tests.el import medium
-from tests.el.machines import FIRMWARE, SILENCE_S, Server, Status, follow_installer
+from tests.el.machines import (
+    FIRMWARE,
+    Server,
+    Status,
+    follow_installer,
+    wait_for_failure_report,
+    wait_for_installer,
+)
 from tests.el.site import NAME_SERVER
 
 #: The address that is typed on the server that site.yml does not know.
@@ -71,7 +78,7 @@ def install(server: Server, spec: MachineSpec, answers: tuple[tuple[str, str], .
     with Machine(spec, server.folder) as machine:
         try:
             for prompt, answer in answers:
-                machine.wait_for(prompt, limit_s=SILENCE_S)
+                wait_for_installer(machine, prompt)
                 machine.send(f"{answer}\r")
             follow_installer(machine, server, status)
         except MachineError:
@@ -126,10 +133,11 @@ def retry(run: Run, servers: list[Server]) -> list[Server]:
     spec = replace(server.spec(key), name=f"{name}-broken")
     click.echo(f"{name}: breaking the download; its console: {server.folder / spec.name}")
     with Machine(spec, server.folder) as machine:
-        machine.wait_for("Downloading", limit_s=SILENCE_S)
+        # Not "Downloading package metadata", which comes before the disk is erased.
+        wait_for_installer(machine, "Downloading packages")
         for number in range(len(spec.networks)):
             machine.qmp("set_link", name=f"net{number}", up=False)
-        machine.wait_for("Press Enter to leave the installer and restart", limit_s=SILENCE_S)
+        wait_for_failure_report(machine)
     server.installer_log.rename(server.folder / f"{spec.name}-anaconda.log")
     demand_result(key, name, "failed")
     install(server, server.spec(key))

@@ -27,6 +27,8 @@ _LOG_PORT = "org.fedoraproject.anaconda.log.0"
 SILENCE_S = 3600
 #: After a failure the last words are still on their way.
 _LAST_WORDS_S = 10
+#: For %onerror, which probes the repositories and saves the logs.
+_REPORT_S = 600
 _LOOK_EVERY_S = 2
 #: So many letters of a console are more than it writes between two looks.
 _RECENT = 100_000
@@ -181,9 +183,7 @@ def follow_installer(machine: Machine, server: Server, status: Status) -> None:
         status(last_line(console[-_RECENT:]))
         failure = _FAILURES.search(_CONTROL.sub("", console[-_RECENT:]))
         if failure:
-            machine.rest(_LAST_WORDS_S)
-            told = _around(machine.console[-_RECENT:], failure[0])
-            raise MachineError(f"the installer failed: {told}")
+            raise _installer_error(machine, failure[0])
         if ended:
             break
         log = server.installer_log
@@ -197,6 +197,28 @@ def follow_installer(machine: Machine, server: Server, status: Status) -> None:
     with server.disk.open("rb") as disk:
         if disk.read(512)[-2:] != b"\x55\xaa":
             raise MachineError("the installer ended and has installed nothing: the disk is empty")
+
+
+def wait_for_installer(machine: Machine, pattern: str) -> None:
+    """Wait until the installer prints ``pattern``.
+
+    :raises MachineError: it failed or ended first.
+    """
+    match = machine.wait_for(f"{pattern}|(?P<failure>{_FAILURES.pattern})", limit_s=SILENCE_S)
+    if match["failure"]:
+        raise _installer_error(machine, match["failure"])
+
+
+def wait_for_failure_report(machine: Machine) -> None:
+    """Wait until the installer fails, and b2ct has reported that."""
+    machine.wait_for(_FAILURES.pattern, limit_s=SILENCE_S)
+    machine.wait_for("Press Enter to leave the installer and restart", limit_s=_REPORT_S)
+
+
+def _installer_error(machine: Machine, words: str) -> MachineError:
+    """Return an error that quotes the console from these words on."""
+    machine.rest(_LAST_WORDS_S)
+    return MachineError(f"the installer failed: {_around(machine.console[-_RECENT:], words)}")
 
 
 def _around(console: str, words: str) -> str:
