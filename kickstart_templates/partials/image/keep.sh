@@ -60,6 +60,35 @@ is_unfinished() {
         grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$chosen_disk/$chosen_disk"*/uevent
 }
 
+# The consent of an interrupted installation covers only what that one wrote. Call this after is_unfinished.
+guard_unfinished() {
+    if has_foreign_partition; then
+        guard_disk
+        return 0
+    fi
+    refuse_second_group
+    examine_disk "$chosen_disk"
+    refuse_misplaced
+    [ -n "$group_part" ] || return 0
+    read_lvm "$R/dev/${group_part##*/}"
+    own_group_disks=${lvm_disks-}
+    refuse_extended_group
+}
+
+# Whether the chosen disk has more than boot partitions beside the partition of the current group.
+has_foreign_partition() {
+    find_partitions "$chosen_disk"
+    for part_path in $partitions; do
+        [ "$part_path" != "$group_part" ] || continue
+        ! grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$part_path/uevent" || continue
+        read_lvm "$R/dev/${part_path##*/}"
+        [ -z "$lvm_group" ] || return 0
+        read_value "$R/sys/block/$part_path/size"
+        [ "${value:-0}" -le 8388608 ] || return 0
+    done
+    return 1
+}
+
 # The server may start from its disk although the last step did not run. From then on it can have data, and no key
 # may take it for unfinished.
 finish_at_first_start() {
@@ -74,13 +103,10 @@ Before=sysinit.target
 
 [Service]
 Type=oneshot
-ExecStart=/usr/sbin/vgchange --deltag $UNFINISHED $GROUP
-ExecStartPost=/usr/bin/rm /etc/systemd/system/sysinit.target.wants/b2ct-finish.service
+# If a disk is missing, LVM changes the other groups and fails, so the unit runs again at the next boot.
+ExecCondition=/usr/sbin/vgchange --deltag $UNFINISHED $VOLUME_GROUPS
+ExecStart=/usr/bin/rm /etc/systemd/system/sysinit.target.wants/b2ct-finish.service
 UNIT
-    # A further disk may be missing.
-    for group in ${VOLUME_GROUPS#"$SYSTEM_GROUP"}; do
-        echo "ExecStart=-/usr/sbin/vgchange --deltag $UNFINISHED $group" >>"$units/b2ct-finish.service"
-    done
     ln -sf ../b2ct-finish.service "$units/sysinit.target.wants/" || fail 'the first start could not be prepared'
 }
 
@@ -89,15 +115,8 @@ refuse_other_content() {
     [ -n "$to_keep" ] && ! is_unfinished && [ -z "$unreadable" ] || return 0
     examine_disk "$chosen_disk"
     [ "$content" = other ] || return 0
-    if [ -n "$group_part" ]; then
-        # Beside the group of another site, there may be only its partitions for starting.
-        beside=''
-        for part_path in $partitions; do
-            read_value "$R/sys/block/$part_path/size"
-            [ "$part_path" = "$group_part" ] || [ "${value:-0}" -le 8388608 ] || beside=yes
-        done
-        [ -n "$beside" ] || return 0
-    fi
+    # Beside the group of another site, there may be only its partitions for starting.
+    if [ -n "$group_part" ] && ! has_foreign_partition; then return 0; fi
     stop "site.yml keeps $to_keep on $host_name, but b2ct can keep volumes only in its volume group $GROUP." \
         "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size." "On it: $content_text" \
         'Save the data that you need, and zero the first and last MiB of the disk in a rescue system.' \

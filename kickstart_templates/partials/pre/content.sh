@@ -118,14 +118,14 @@ refuse_misplaced() {
         "vgchange --deltag b2ct-keep-VOLUME $other_group"
 }
 
-# Stop if the volume group that read_lvm has found lies on several disks.
+# refuse_several_disks [ADVICE]: stop if the volume group that read_lvm has found lies on several disks.
 refuse_several_disks() {
     case ${lvm_disks-} in
     '' | 1 | *[!0-9]*) ;;
     *)
         stop "The volume group $GROUP lies on $lvm_disks disks, and b2ct installs on one only." \
             'If its data are needed, do not erase any of them. Move the data to one disk (pvmove, vgreduce), or' \
-            'save them elsewhere, on the running server or in a rescue system.'
+            'save them elsewhere, on the running server or in a rescue system.' "$@"
         ;;
     esac
 }
@@ -187,7 +187,7 @@ refuse_spanning_group() {
 refuse_extended_group() {
     [ "$DISK_ERASE" != anything ] || return 0
     lvm_disks=$own_group_disks
-    refuse_several_disks
+    refuse_several_disks 'If nobody needs the data, allow  erase: anything  once, and rebuild the USB key or ISO.'
 }
 
 # The UUIDs of the software RAIDs of which the disk NAME has a part, in $arrays.

@@ -124,9 +124,7 @@ guard_disks() {
         for guarded_disk in $group_disks; do
             use_disk "$guarded_disk"
             if is_unfinished; then
-                refuse_second_group
-                examine_disk "$chosen_disk"
-                refuse_misplaced
+                guard_unfinished
             else
                 guard_disk
             fi
@@ -135,7 +133,7 @@ guard_disks() {
     use_group "$SYSTEM_GROUP"
 }
 
-# Only a key with a system image marks its unfinished installations, and replaces this function.
+# Only a key with a system image marks its unfinished installations, and replaces this function (keep.sh).
 is_unfinished() {
     return 1
 }

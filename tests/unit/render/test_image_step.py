@@ -122,6 +122,33 @@ def test_an_interrupted_installation_begins_again(machine, installer):
 
 
 @pytest.mark.parametrize(
+    ("disk_count", "mib", "content", "message"),
+    [
+        (1, 4000, volume("thesis"), "is not blank"),
+        (1, 40000, b"added later", "is not blank"),
+        (2, 1024, b"boot files", "lies on 2 disks"),
+    ],
+    ids=["another volume group", "another partition", "an unseen disk"],
+)
+def test_a_retry_erases_nothing_that_was_added_since(
+    machine, installer, disk_count, mib, content, message
+):
+    machine.program(
+        "pvs",
+        'case "$*" in *vg_name*p1) echo b2ct ;; *vg_name*) echo thesis ;;'
+        f" *vg_tags*p1) echo b2ct-unfinished ;; *pv_count*) echo {disk_count} ;; esac",
+    )
+    machine.disk("nvme0n1", 894, content=b"half of a system")
+    machine.partition("nvme0n1", 1, 400000, content=volume("b2ct"))
+    machine.partition("nvme0n1", 2, mib, content=content)
+    console = machine.console("tty1")
+    machine.cmdline("console=tty0 b2ct.node=node1")
+    installer.start("image")
+    assert console.expect.expect_exact([message, "installing on"]) == 0
+    assert "sfdisk" not in machine.calls()
+
+
+@pytest.mark.parametrize(
     ("gib", "content", "message"),
     [(894, b"precious", "is not blank"), (20, b"", "was not found: type nvme, at least")],
 )
@@ -220,7 +247,7 @@ def test_a_server_is_not_called_ready_while_it_counts_as_unfinished(machine, ins
     assert machine.finish() == 1
     assert "could not be unmounted" in machine.log() and "is ready" not in machine.log()
     unit = machine.root / "target/etc/systemd/system/sysinit.target.wants/b2ct-finish.service"
-    assert "ExecStart=/usr/sbin/vgchange --deltag b2ct-unfinished b2ct\n" in unit.read_text()
+    assert "ExecCondition=/usr/sbin/vgchange --deltag b2ct-unfinished b2ct\n" in unit.read_text()
 
 
 #: A mirror, a RAID 5, and a single disk.
@@ -289,6 +316,8 @@ def test_a_mirror_and_further_disks(machine, several, firmware):
     assert "--addtag b2ct-keep-images b2ct_data" in calls
     assert re.search("--addtag b2ct-site-example .* b2ct b2ct_data b2ct_work", calls)
     assert "--deltag b2ct-unfinished b2ct b2ct_data b2ct_work" in calls
+    unit = (machine.root / "target/etc/systemd/system/b2ct-finish.service").read_text()
+    assert re.search("ExecCondition=.* b2ct-unfinished b2ct b2ct_data b2ct_work\n", unit)
     fstab = (machine.root / "target/etc/fstab").read_text()
     assert fstab.index("work /srv/a ext4 defaults,noexec 0 2") < fstab.index("images /srv/a/b")
     arrays = (machine.root / "target/etc/mdadm/mdadm.conf").read_text()
