@@ -133,15 +133,18 @@ def test_a_failed_installer_is_noticed(server: Server, monkeypatch: pytest.Monke
     assert "No disk fits." in told.getvalue()
 
 
+@pytest.mark.parametrize(
+    "failure", ["Kernel panic - not syncing", 'File "/sbin/anaconda", line 98, in exitHandler']
+)
 def test_a_failure_ends_the_wait_for_a_prompt(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failure: str
 ) -> None:
     for limit in ("_LAST_WORDS_S", "_REPORT_S", "SILENCE_S"):
         monkeypatch.setattr(machines, limit, 0)
     with Machine(STOPPED, tmp_path) as machine:
-        machine.console_log.write_text("Which role?\r\nKernel panic - not syncing\r\n")
+        machine.console_log.write_text(f"Which role?\r\n{failure}\r\n")
         machines.wait_for_installer(machine, "Which role")
-        with pytest.raises(MachineError, match="the installer failed: Kernel panic - not syncing"):
+        with pytest.raises(MachineError, match=f"the installer failed: {failure}"):
             machines.wait_for_installer(machine, "Host name")
         with pytest.raises(MachineError, match="did not print 'Press Enter to leave"):
             machines.wait_for_failure_report(machine)

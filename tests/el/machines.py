@@ -38,6 +38,8 @@ _FAILURES = re.compile(
     r"|error running the kickstart|unknown error has occur|Entering emergency mode|Kernel panic"
     r"|b2ct: the installation (?:of \S+ )?has failed|Media check failed"
     r"|Pane is dead \(status [1-9]"
+    # After a crash in its exit handler, Anaconda ends with status 0 and does not reboot.
+    r"|, in exitHandler"
 )
 #: What moves a terminal's cursor begins another line of the screen.
 _MOVE = re.compile(r"\x1b\[[\d;]*[ABEFHdf]|[\r\n]")
