@@ -87,8 +87,9 @@ def test_it_is_deployed() -> None:
 
 def test_it_is_accepted() -> None:
     lines = attempt("b2ct", "verify", "torino").stdout.splitlines()
-    assert "torino: accepted" in lines[-1], [line for line in lines if "  ok  " not in line]
-    print(lines[-1])
+    findings = "\n".join(line for line in lines if "  ok  " not in line)
+    print(findings)
+    assert "torino: accepted" in lines[-1], findings
     # Skipped checks would be accepted, too.
     assert len([line for line in lines if line.split()[:2] == ["ok", "vm:"]]) == 2
 
