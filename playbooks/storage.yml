@@ -59,6 +59,18 @@
       when: cluster_silent | default([]) | length == 0
       tags: [san]
 
+# Last, because a cluster with all its members has quorum without the arbitrator.
+- name: Give the cluster the vote of its arbitrator
+  hosts: all:&qdevice
+  become: true
+  gather_facts: false
+  module_defaults: {ansible.builtin.apt: {install_recommends: false}}
+  tags: [storage]
+  roles:
+    - role: b2ct.cloud.qdevice
+      when: cluster_silent | default([]) | length == 0
+      tags: [cluster, qdevice]
+
 - name: Mount the folders of NFS servers
   hosts: nfs_client
   become: true

@@ -88,6 +88,7 @@ jobs:
           - opennebula_cloud
           - plain
           - precheck
+          - qdevice
           - released
           - rocci
           - site

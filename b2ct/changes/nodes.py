@@ -138,6 +138,8 @@ def _wanted(site: Site, target: Target) -> dict[str, Any]:
         if group in target.groups and target.unknown.isdisjoint(keys.values()):
             wanted[option] = {key: variables.get(name) for key, name in keys.items()}
     wanted["without_sbd"] = "cluster" in target.groups and "sbd" not in target.groups
+    if "cluster" in target.groups and "cluster_arbitrator_address" not in target.unknown:
+        wanted["cluster_arbitrator_address"] = variables.get("cluster_arbitrator_address", "")
     if variables.get("mariadb_galera"):
         wanted["galera_name"] = variables.get("mariadb_galera_name")
     settings = variables.get("opennebula_frontend_settings")

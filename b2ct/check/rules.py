@@ -6,7 +6,16 @@ from collections.abc import Callable
 from typing import Final
 
 from b2ct.check import namesakes
-from b2ct.check.clusters import cluster, database, ha, san, sbd, storage_clients, storage_reach
+from b2ct.check.clusters import (
+    arbitrator,
+    cluster,
+    database,
+    ha,
+    san,
+    sbd,
+    storage_clients,
+    storage_reach,
+)
 from b2ct.check.machines import (
     boards,
     buildings,
@@ -138,6 +147,9 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     cluster.links,
     cluster.fenced,
     cluster.use,
+    arbitrator.node,
+    arbitrator.addresses,
+    arbitrator.watchdog,
     sbd.agents,
     sbd.members,
     sbd.disks,
@@ -200,6 +212,8 @@ RULES: Final[tuple[Callable[[Report], None], ...]] = (
     namesakes.letter_case,
     buildings.names,
     buildings.majorities,
+    buildings.san,
+    buildings.pair,
     cloud.clusters,
     cloud.hosts,
     datastores.types,

@@ -25,6 +25,7 @@ _WORDS: Final = {
     "ha": "high_availability failover drbd heartbeat",
     "san": "gfs2 clvm",
     "cluster": "corosync",
+    "arbitrator": "qdevice qnetd quorum_device witness",
     "fence": "stonith fencing",
     "batch": "slurm",
     "rocci": "occi",

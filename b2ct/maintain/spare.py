@@ -13,13 +13,14 @@ from b2ct.model import DatabaseMode
 
 def can_spare(running: RunningSite, name: str) -> list[str]:
     """Return the reasons against it. What the node itself still does, or lacks, is none."""
-    asks = (_cluster, _galera, _pair)
+    asks = (_cluster, _arbitrator, _galera, _pair)
     return [f"{name} is needed: {why}" for ask in asks for why in ask(running, name)]
 
 
 def _cluster(running: RunningSite, name: str) -> Iterator[str]:
     members = running.site.cluster_nodes if running.site.cluster else ()
-    if name not in members or not (others := [one for one in members if one != name]):
+    voters = (*members, running.site.cluster_arbitrator)
+    if name not in voters or not (others := [one for one in members if one != name]):
         return
     answer = running.hosts.run(others[0], CRM_MON)
     try:
@@ -29,6 +30,17 @@ def _cluster(running: RunningSite, name: str) -> Iterator[str]:
         return
     # A member that has just left site.yml still counts for the quorum.
     yield from state.missing({}, sorted({*others, *state.offline} - {name}))
+
+
+def _arbitrator(running: RunningSite, name: str) -> Iterator[str]:
+    site = running.site
+    if not site.cluster_arbitrator or name not in site.cluster_nodes:
+        return
+    others = (member for member in site.cluster_nodes if member != name)
+    scripts = dict.fromkeys(others, step_of("qdevice", "member.sh", "has-vote"))
+    for member, answer in running.hosts.run_each(scripts).items():
+        if answer.code != 0:
+            yield f"{member} lacks the vote of the arbitrator {site.cluster_arbitrator}"
 
 
 def _galera(running: RunningSite, name: str) -> Iterator[str]:

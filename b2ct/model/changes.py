@@ -92,7 +92,7 @@ DECLARED: Final[dict[OnChange, list[str]]] = {
     _fixed("Releases"): ["opennebula.version", "install.release", "nodes.NAME.release"],
     _fixed("The site name and domain"): ["site.name", "site.domain"],
     _fixed("The HA pair"): _in("ha", "engine nodes links services volumes.*"),
-    _fixed("The hypervisor cluster"): _in("cluster", "name nodes links"),
+    _fixed("The hypervisor cluster"): _in("cluster", "name nodes links arbitrator"),
     _fixed("The SAN"): _in("san", "driver volume_group filesystem.name filesystem.mount"),
     _fixed("NFS mounts"): _in("nfs.NAME", "source mount"),
     _fixed("The datastore directory"): ["opennebula.settings.DATASTORE_LOCATION"],

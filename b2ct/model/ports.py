@@ -48,6 +48,8 @@ DRBD_PORT: Final = 7788
 HEARTBEAT_PORT: Final = 694
 #: Corosync's first link (UDP); each further one has the next port.
 COROSYNC_PORT: Final = 5405
+#: The cluster's arbitrator, corosync-qnetd.
+QNETD_PORT: Final = 5403
 #: The lock manager of the kernel; SCTP if it began with several links.
 DLM_PORT: Final = 21064
 #: The active LVS director sends its connections to the other one (UDP, multicast).

@@ -97,6 +97,11 @@ class Site(Sections):
         return (shared,) if shared else ()
 
     @property
+    def cluster_arbitrator(self) -> str | None:
+        """Name of the node that serves the cluster's quorum device, if it has one."""
+        return self.cluster.arbitrator if self.cluster is not None else None
+
+    @property
     def sbd(self) -> Sbd | None:
         """Fencing of the cluster through shared disks, where there is some."""
         return self.cluster.sbd if self.cluster is not None else None
@@ -123,7 +128,9 @@ class Site(Sections):
     def sbd_times(self) -> SbdTimes:
         """The times of SBD; only for a site that has it."""
         assert self.sbd is not None
-        return sbd_times(self.sbd, paths=self.sbd_has_paths)
+        return sbd_times(
+            self.sbd, paths=self.sbd_has_paths, arbitrator=bool(self.cluster_arbitrator)
+        )
 
     @cached_property
     def journals(self) -> int:

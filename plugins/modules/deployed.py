@@ -24,6 +24,7 @@ options:
   drbd_resources: {description: As in the role C(drbd)., type: list, elements: dict}
   cluster_name: {description: As in the role C(cluster)., type: str}
   cluster_members: {description: As in the role C(cluster)., type: dict}
+  cluster_arbitrator_address: {description: As in the role C(cluster)., type: str}
   san:
     description: The SAN's C(driver) and C(volume_group), and C(name) and C(mount) of its GFS2.
     type: dict
@@ -82,6 +83,7 @@ _OPTIONS: dict[str, Any] = {
     "drbd_resources": {"type": "list", "elements": "dict"},
     "cluster_name": {"type": "str"},
     "cluster_members": {"type": "dict"},
+    "cluster_arbitrator_address": {"type": "str"},
     "san": {"type": "dict"},
     "ceph": {"type": "dict"},
     "galera_name": {"type": "str"},

@@ -116,6 +116,9 @@ READINGS = {
     "how-to/run-a-failover-pair.md": Reading(f"{PAIR} {EL}", notes={ONE_LINK: "With one link,"}),
     "how-to/set-bond-options.md": Reading(notes={"(LACP)": "groups these ports with LACP"}),
     "how-to/share-images-of-virtual-machines.md": Reading(given=CACHE),
+    "how-to/survive-the-loss-of-a-building.md": Reading(
+        notes={"GFS2 survives the loss of hall-a or hall-b": "which losses GFS2 survives"}
+    ),
     "how-to/use-a-second-subnet.md": Reading(
         notes={"is missing on node9": "lacks the bridge of the first subnet"}
     ),

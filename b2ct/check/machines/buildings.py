@@ -5,8 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from b2ct.check.report import Report, short_list
+from b2ct.derived.pair import pair as pair_of_site
+from b2ct.inventory.roles.cluster import member_id
 from b2ct.inventory.roles.mariadb import database_members
-from b2ct.model import DatabaseMode, Site
+from b2ct.model import SBD_AGENT, DatabaseMode, HaEngine, SanDriver, Site
+
+_HOW_TO = "docs/how-to/survive-the-loss-of-a-building.md"
 
 
 def names(report: Report) -> None:
@@ -42,13 +46,86 @@ def lost_with(site: Site, nodes: Sequence[str]) -> Iterator[tuple[str, str, str]
         if members and set(members) <= set(nodes):
             yield section, service, "put one of them into another building"
     galera = database_members(site) if site.mariadb.mode is DatabaseMode.GALERA else ()
-    cluster = site.cluster_nodes
-    for section, service, members in (
-        ("mariadb", "the database's majority", galera),
-        ("cluster" if site.cluster else "san", "the cluster's quorum", cluster),
-    ):
-        left = len(set(members) - set(nodes))
-        # Corosync goes on with one of two members, and with the half that has the first member.
-        tie = members is cluster and (len(members) == 2 or {*members[:1]}.isdisjoint(nodes))
-        if members and (2 * left < len(members) or (2 * left == len(members) and not tie)):
-            yield section, service, "spread its members so that each building has less than half"
+    if galera and 2 * len(set(galera) - set(nodes)) <= len(galera):
+        spread = "spread its members so that each building has less than half"
+        yield "mariadb", "the database's majority", spread
+    if site.cluster and site.cluster_nodes and not _keeps_quorum(site, nodes):
+        spread = "put at most half of its members there, and cluster.arbitrator in a third location"
+        yield "cluster", "the cluster's quorum", spread
+
+
+def _keeps_quorum(site: Site, lost: Sequence[str]) -> bool:
+    """Count the votes as Corosync does with the role's corosync.conf."""
+    members = [name for name in site.cluster_nodes if name in site.resolved]
+    voters = [*members, site.cluster_arbitrator] if site.cluster_arbitrator else members
+    left = len(set(voters) - set(lost))
+    if site.cluster_arbitrator or not left or 2 * left != len(voters):
+        return 2 * left > len(voters)
+    lowest = min(members, key=lambda name: member_id(site, site.cluster_links, site.resolved[name]))
+    return len(members) == 2 or lowest not in lost  # two_node, auto_tie_breaker
+
+
+def san(report: Report) -> None:
+    """Say for each building whether GFS2 continues without it, or which commands it waits for."""
+    site = report.site
+    if not (site.cluster and site.san and site.san.driver is SanDriver.GFS2):
+        return
+    # A node without a building may be in any of them.
+    if not all(node.building for node in site.nodes.values()):
+        return
+    depends = [("cluster",), ("nodes",), ("hardware",)]
+    survived = []
+    for building, nodes in site.buildings.items():
+        if set(site.cluster_nodes) <= set(nodes):
+            continue
+        if commands := list(_commands_after_loss(site, nodes)):
+            report.note(
+                ("san",),
+                f"after the loss of {building} with its BMCs, GFS2 is frozen until an admin runs"
+                f" {' and '.join(commands)} on a remaining member",
+                f"to continue unattended, it needs quorum and SBD: see {_HOW_TO}",
+                depends_on=depends,
+            )
+        elif not set(nodes).isdisjoint(site.cluster_nodes):
+            survived.append(building)
+    if survived and site.sbd:
+        disks = "the SBD disk" if len(site.sbd.disks) == 1 else "two of the three SBD disks"
+        report.note(
+            ("san",),
+            f"GFS2 survives the loss of {' or '.join(survived)} unattended, if its LUNs and"
+            f" {disks} stay reachable",
+            f"b2ct cannot see where the arrays are, so test it: see {_HOW_TO}",
+            depends_on=depends,
+        )
+
+
+def _commands_after_loss(site: Site, nodes: Sequence[str]) -> Iterator[str]:
+    lost = [site.resolved[name] for name in site.cluster_nodes if name in nodes]
+    if not _keeps_quorum(site, nodes):
+        yield restore_quorum(site, len(site.cluster_nodes) - len(lost))
+    if any(SBD_AGENT not in {device.agent for device in node.fence} for node in lost):
+        yield "stonith_admin --confirm NODE"
+
+
+def restore_quorum(site: Site, survivors: int) -> str:
+    """Return the command that gives quorum to the remaining members."""
+    command = f"corosync-quorumtool -e {survivors}"
+    if survivors == 1 and site.cluster_arbitrator:  # Corosync would still expect two votes
+        return f"corosync-cmapctl -s quorum.device.votes u32 0 && {command}"
+    return command
+
+
+def pair(report: Report) -> None:
+    """An HA pair in two buildings cannot fence a node whose BMC is lost with it."""
+    site = report.site
+    buildings = [name for name, nodes in site.buildings.items() if set(nodes) & set(site.ha_nodes)]
+    if len(buildings) != 2 or (resolved := pair_of_site(site)) is None:
+        return
+    is_heartbeat = resolved.engine is HaEngine.HEARTBEAT
+    command = "b2ct-ha-alone --peer-is-off" if is_heartbeat else "stonith_admin --confirm NODE"
+    report.note(
+        ("ha",),
+        f"after the loss of {' or '.join(buildings)} with its BMCs, the HA pair stops until an"
+        f" admin runs {command} on the remaining node",
+        f"the pair uses neither SBD nor an arbitrator: see {_HOW_TO}",
+    )

@@ -39,6 +39,7 @@ from b2ct.inventory.roles import (
     opennebula_objects,
     pair,
     precheck,
+    qdevice,
     rocci,
     san,
     storage_clients,
@@ -105,6 +106,9 @@ PARTS: Final = (
         workers_vpn.ports,
         group="overflow",
         group_members=workers_vpn.group_members,
+    ),
+    Part(
+        qdevice.host_variables, qdevice.ports, group="qdevice", group_members=qdevice.group_members
     ),
     Part(san.host_variables, group="san", group_members=san.group_members),
 )

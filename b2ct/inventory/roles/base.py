@@ -9,6 +9,7 @@ from b2ct.derived.once import once
 from b2ct.derived.reach import guest_bridges, guest_links
 from b2ct.derived.sources import PINNED, needs_opennebula, own_packages, own_sources, package_access
 from b2ct.derived.vlans import guest_trunks
+from b2ct.inventory.roles import qdevice
 from b2ct.inventory.roles.mariadb import database_members
 from b2ct.inventory.shared import shared_list, shared_mapping
 from b2ct.model import Family, ResolvedNode, Role, Site
@@ -97,7 +98,8 @@ def _repositories(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 def _redundant_groups(site: Site) -> list[tuple[str, ...]]:
     directors = site.lvs.directors if site.lvs is not None else ()
-    return [site.ha_nodes, directors, database_members(site), site.cluster_nodes]
+    voters = qdevice.group_members(site) or site.cluster_nodes
+    return [site.ha_nodes, directors, database_members(site), voters]
 
 
 def _update_groups(site: Site) -> list[dict[str, int]]:

@@ -86,7 +86,7 @@ def _variables(site: Site, cluster: _Cluster) -> dict[str, Any]:
     nodes = [site.resolved[name] for name in cluster.members]
     fencing = {one.name: fence_levels(one) for one in nodes if one.fence}
     members = {
-        one.name: {"id": _number(site, cluster, one), "addresses": _addresses(cluster, one)}
+        one.name: {"id": member_id(site, cluster.links, one), "addresses": _addresses(cluster, one)}
         for one in nodes
     }
     return {
@@ -95,9 +95,14 @@ def _variables(site: Site, cluster: _Cluster) -> dict[str, Any]:
         "cluster_token": cluster.token,
         "cluster_locks": cluster.locks,
         "cluster_fencing": shared_mapping("cluster_fencing", fencing),
-        **({"cluster_fence_delay": 0} if cluster.priority else _sbd(site)),
+        **({"cluster_fence_delay": 0} if cluster.priority else _sbd(site) | _arbitrator(site)),
         "cluster_fence_passwords": passwords(nodes),
     }
+
+
+def _arbitrator(site: Site) -> dict[str, str]:
+    name = site.cluster_arbitrator
+    return {"cluster_arbitrator_address": site.resolved[name].address} if name else {}
 
 
 def sbd_members(site: Site) -> tuple[str, ...]:
@@ -128,9 +133,9 @@ def _addresses(cluster: _Cluster, node: ResolvedNode) -> list[str]:
     return [link.fixed[0] for link in links if link is not None and link.fixed]
 
 
-def _number(site: Site, cluster: _Cluster, node: ResolvedNode) -> int:
+def member_id(site: Site, links: tuple[str, ...], node: ResolvedNode) -> int:
     """Return a number for a member that does not depend on the others: its host address."""
-    for network in cluster.links:
+    for network in links:
         link = node.link_on(network)
         side = link.ipv4 if link is not None else None
         if isinstance(side, IPv4Interface):

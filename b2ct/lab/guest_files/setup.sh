@@ -70,13 +70,15 @@ printf '[Unit]\nConditionPathExists=/etc/ssh/ssh_host_ed25519_key\n' \
 # IDs that the packages created in the image must differ between machines.
 printf 'GenerateName=yes\n' >"$root/etc/iscsi/initiatorname.iscsi"
 printf 'host_uuid_source = "machine-id"\n' >>"$root/etc/libvirt/libvirtd.conf"
+rm -rf "$root/etc/corosync/qnetd/nssdb"
 
 # --- services ----------------------------------------------------------------------------
 # Disable them: Ansible's roles enable those that the site uses. Units that do not exist are skipped.
 for unit in corosync pacemaker pacemaker_remote sbd heartbeat dlm lvmlockd lvmlocks drbd keepalived \
     ipvsadm mariadb nginx squid tgt iscsid open-iscsi multipathd multipath-tools logd \
     libvirtd libvirt-guests virtlogd virtlockd libvirtd-tls libvirtd-tcp corosync-notifyd crm_mon \
-    openipmi getty@tty1 serial-getty@ttyS0 e2scrub_reap systemd-timesyncd ha_logd; do
+    openipmi getty@tty1 serial-getty@ttyS0 e2scrub_reap systemd-timesyncd ha_logd \
+    corosync-qdevice corosync-qnetd; do
     chroot "$root" systemctl disable "$unit.service" >/dev/null 2>&1 || true
 done
 for unit in libvirtd.socket libvirtd-ro.socket libvirtd-admin.socket virtlogd.socket \

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial
 
-from b2ct.check.machines.buildings import lost_with
+from b2ct.check.machines.buildings import lost_with, restore_quorum
 from b2ct.check.report import short_list
 from b2ct.clusters import pair, switch
 from b2ct.clusters.pair_nodes import PairNodes
@@ -143,5 +143,5 @@ def confirm(running: RunningSite, names: Sequence[str], survivors: Sequence[str]
         return []
     return [
         f"the remaining members have no quorum, so GFS2 stays frozen; on {member}, run"
-        f" corosync-quorumtool -e {len(survivors)}, and then run this again"
+        f" {restore_quorum(running.site, len(survivors))}, and then run this again"
     ]

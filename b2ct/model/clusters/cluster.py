@@ -21,6 +21,9 @@ SBD_AGENT: Final = "fence_sbd"
 #: earlier. iSCSI checks every 5 s, waits 5 s for the answer, and 15 s for a new session.
 _WATCHDOG_S: Final = 15
 WATCHDOG_PATHS_S: Final = 30
+#: Seconds for which Corosync waits for an arbitrator's vote: sync_timeout in corosync-qdevice(8).
+#: SBD distrusts the quorum if its watchdog timeout is shorter.
+QDEVICE_SYNC_S: Final = 30
 #: Seconds that Pacemaker gives a fencing device, at least.
 FENCE_TIMEOUT_S: Final = 120
 
@@ -50,7 +53,7 @@ class Sbd(Model):
     watchdog_timeout: _Seconds | None = Field(
         None,
         description="Seconds without disk access before a member resets; default: 15, or 30 with"
-        " multipath or iSCSI",
+        " multipath, iSCSI or an arbitrator",
     )
     msgwait: _Seconds | None = Field(
         None,
@@ -78,12 +81,13 @@ class SbdTimes:
     fence: int
 
 
-def sbd_times(sbd: Sbd, *, paths: bool) -> SbdTimes:
+def sbd_times(sbd: Sbd, *, paths: bool, arbitrator: bool = False) -> SbdTimes:
     """Return the times of SBD with defaults filled in.
 
     :param paths: whether a path can fail while the disk is still reachable.
     """
-    watchdog = sbd.watchdog_timeout or (WATCHDOG_PATHS_S if paths else _WATCHDOG_S)
+    default = max(WATCHDOG_PATHS_S if paths else _WATCHDOG_S, QDEVICE_SYNC_S if arbitrator else 0)
+    watchdog = sbd.watchdog_timeout or default
     msgwait = sbd.msgwait or 2 * watchdog
     fence = sbd.fence_timeout or max(FENCE_TIMEOUT_S, msgwait * 3 // 2)
     return SbdTimes(watchdog, msgwait, fence)
@@ -111,4 +115,9 @@ class Cluster(Model):
     )
     sbd: Sbd | None = Field(
         None, description="Fencing through shared disks (fence_sbd); off by default"
+    )
+    arbitrator: HostName | None = Field(
+        None,
+        description="Node in a third location whose vote decides between two halves of the"
+        " cluster (corosync-qnetd); none by default",
     )

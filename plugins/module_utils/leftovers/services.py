@@ -248,6 +248,16 @@ SERVICES = {
         files=("/etc/corosync/authkey",), data="/var/lib/pacemaker/cib",
         busy=((_PROCESSES, "^corosync$", "the other members count on it; move what runs here,"
                " then run systemctl stop pacemaker corosync"),)),
+    "qdevice": Service(
+        "qdevice", "/etc/corosync/qdevice/net/nssdb/b2ct-enrolled", within="cluster",
+        units=("corosync-qdevice.service",), files=("/etc/corosync/qdevice/net/nssdb",),
+        doors=(f"{_UNITS}/pacemaker.service.d/b2ct-qdevice.conf",),
+        reload=("systemctl", "daemon-reload"),
+        busy=((_PROCESSES, "^corosync-qdevic", "Corosync counts its vote; stop the cluster"),)),
+    "qnetd": Service(
+        "qdevice", f"{_UNITS}/corosync-qnetd.service.d/b2ct.conf",
+        units=("corosync-qnetd.service",), files=("/etc/corosync/qnetd/nssdb",),
+        busy=(("/proc/net/tcp*", r":151B \S+ 01 ", "a cluster counts its vote; stop that first"),)),
     "failover-pair": Service(
         "ha", "/etc/sysctl.d/65-b2ct-drbd.conf", by_prune=True, busy=(_DRBD,),
         units=("b2ct-drbd-verify.timer",), files=("/etc/modules-load.d/b2ct-drbd.conf",)),

@@ -3,6 +3,7 @@
 cluster_name: ""
 cluster_members: {}
 cluster_token: 10000
+cluster_arbitrator_address: ""
 cluster_locks: true
 cluster_quorum_lost: freeze
 cluster_fencing: {}

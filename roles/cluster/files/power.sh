@@ -13,12 +13,12 @@ stop-resources)
     fi
     ;;
 stop-pacemaker)
-    hold corosync sbd
+    hold corosync sbd corosync-qdevice
     stop pacemaker
     ;;
 stop-corosync) stop corosync ;;
 start-corosync)
-    release sbd
+    release sbd corosync-qdevice
     start corosync
     ;;
 # Of two members, the first one waits for the other (wait_for_all). Now Pacemaker fences the other one before it starts anything.

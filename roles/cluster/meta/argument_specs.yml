@@ -46,6 +46,11 @@ argument_specs:
       cluster_token:
         type: int
         description: Corosync token timeout, the milliseconds after which an unresponsive member counts as lost.
+      cluster_arbitrator_address:
+        type: str
+        description: >-
+          Address of the host with corosync-qnetd; empty for no quorum device. Run the role C(qdevice) after this one.
+          It can be set, changed or removed only while Corosync is stopped on all members.
       cluster_locks:
         type: bool
         description: Whether to run dlm and lvmlockd on all members.

@@ -3,6 +3,7 @@
   b2ct.cloud.deployed:
     cluster_name: "{{ cluster_name }}"
     cluster_members: "{{ cluster_members }}"
+    cluster_arbitrator_address: "{{ cluster_arbitrator_address }}"
   register: __cluster_deployed
   any_errors_fatal: true
 

@@ -24,3 +24,10 @@
     fail_msg: >-
       SBD needs one disk or three, an msgwait of at least twice the watchdog's timeout, and a fence timeout of more than 1.2 times msgwait; there are
       {{ cluster_sbd_disks | length }} disks, and the times are {{ cluster_sbd_watchdog_timeout }}, {{ cluster_sbd_msgwait }} and {{ cluster_fence_timeout }} s
+
+- name: Refuse a watchdog timeout with which SBD distrusts the arbitrator
+  ansible.builtin.assert:
+    that: cluster_sbd_watchdog_timeout >= __cluster_vote_timeout | int
+    quiet: true
+    fail_msg: The arbitrator's vote can take {{ __cluster_vote_timeout }} s; set cluster_sbd_watchdog_timeout to at least that
+  when: cluster_sbd_disks | length > 0

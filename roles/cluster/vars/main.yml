@@ -13,8 +13,10 @@ __cluster_sbd_all: >-
 __cluster_sbd_runs: >-
   {{ ansible_play_hosts | map('extract', hostvars) | selectattr('__cluster_sbd_seen.running', 'defined')
      | selectattr('__cluster_sbd_seen.running') | map(attribute='inventory_hostname') | list }}
-# Seconds until a member surely counts as off: Corosync's token timeout and a new membership, the fence delay, and SBD's msgwait.
-__cluster_sbd_delay: "{{ (cluster_token * 22 / 10000) | round(0, 'ceil') | int + cluster_fence_delay + cluster_sbd_msgwait }}"
+# Seconds for which Corosync waits for the arbitrator's vote: sync_timeout, which corosync-qdevice(8) advises not to change.
+__cluster_vote_timeout: "{{ 30 if cluster_arbitrator_address else 0 }}"
+# Seconds until a member surely counts as off: Corosync's token timeout and a new membership, the vote, the fence delay, and SBD's msgwait.
+__cluster_sbd_delay: "{{ (cluster_token * 22 / 10000) | round(0, 'ceil') | int + __cluster_vote_timeout | int + cluster_fence_delay + cluster_sbd_msgwait }}"
 __cluster_watchdog_file: /etc/modules-load.d/b2ct-watchdog.conf
 # The agent waits a little longer than SBD's msgwait.
 __cluster_sbd_options: >-

@@ -103,6 +103,20 @@ def test_an_edit_is_refused_while_the_cluster_runs(site, refusal, engine, settin
     assert not refusal(deployed)
 
 
+@pytest.mark.parametrize(
+    ("old", "new"), [(None, "control1"), ("control1", "control2"), ("control1", None)]
+)
+def test_the_arbitrator_changes_only_in_a_stopped_cluster(site, refusal, old, new):
+    deployed = DeployedSite(site, pair_site())
+    cluster = deployed.data["cluster"]
+    deployed.edit("cluster", cluster | ({"arbitrator": old} if old else {}))
+    assert not refusal(deployed.deploy())
+    deployed.edit("cluster", cluster | ({"arbitrator": new} if new else {}))
+    assert "cluster.arbitrator changes from" in refusal(deployed)
+    deployed.stop_clusters()
+    assert not refusal(deployed)
+
+
 def test_removed_sections_are_refused_with_only_one_hypervisor_selected(site, refusal):
     deployed = DeployedSite(site, pair_site()).deploy()
     deployed.data = small_site()

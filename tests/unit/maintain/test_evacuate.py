@@ -153,6 +153,8 @@ def test_majorities(members, gone, galera, cluster, monkeypatch):
     site = SimpleNamespace(
         lvs=None, ha_nodes=(), mariadb=mariadb, cluster=True, cluster_nodes=tuple(members)
     )
+    site.cluster_arbitrator, site.cluster_links = None, ()
+    site.nodes = site.resolved = {name: SimpleNamespace(name=name) for name in members}
     found = [section for section, *_ in lost_with(site, [*gone])]
     assert found == ["mariadb"] * galera + ["cluster"] * cluster
 

@@ -156,6 +156,14 @@ def _cluster_name(new: str) -> "Iterator[Edit]":
         yield Edit((section, "name"), old, new, _CLUSTER)
 
 
+def _cluster_arbitrator(new: str) -> "Iterator[Edit]":
+    """Members that count votes differently, or ask different arbitrators, could both go on."""
+    settings = state.corosync_conf()
+    old = state.first_match(r"^\s+host: (\S+)", settings)
+    if settings and old != new:
+        yield Edit(("cluster", "arbitrator"), old or "none", new or "none", _CLUSTER)
+
+
 def _cluster_members(members: "dict[str, Any]") -> "Iterator[Edit]":
     """A running Corosync can add and remove links, but cannot give one another address."""
     name = state.hostname().partition(".")[0]
@@ -260,6 +268,7 @@ BY_OPTION: "dict[str, Callable[[Any], Iterator[Edit]]]" = {
     "drbd_resources": _drbd_resources,
     "cluster_name": _cluster_name,
     "cluster_members": _cluster_members,
+    "cluster_arbitrator_address": _cluster_arbitrator,
     "san": _san,
     "galera_name": _galera_name,
     "db_backend": _db_backend,

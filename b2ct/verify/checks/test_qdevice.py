@@ -1,0 +1,56 @@
+"""Checks of the role ``qdevice``: each member has the arbitrator's vote, over TLS."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+from testinfra.host import Host
+
+from b2ct.verify.job import Job
+
+GROUPS = ("qdevice",)
+UNITS = ("corosync-qdevice", "corosync-qnetd")
+OF_OTHERS = ("test_vote",)
+OF_HYPERVISORS = ("test_vote",)
+
+_DEPLOY = "run the stage storage again"
+
+
+@pytest.fixture
+def is_arbitrator(job: Job, variables: Mapping[str, Any]) -> bool:
+    """Return whether this node is the arbitrator."""
+    return bool(job.target.name == variables["qdevice_arbitrator"])
+
+
+def test_starts_at_boot(host: Host, is_arbitrator: bool) -> None:
+    """The quorum device starts at boot."""
+    if is_arbitrator:
+        assert host.service("corosync-qnetd").is_enabled, f"corosync-qnetd is disabled: {_DEPLOY}"
+    else:
+        wanted = host.check_output("systemctl show --value --property Wants pacemaker")
+        assert "corosync-qdevice.service" in wanted, f"Pacemaker does not start it: {_DEPLOY}"
+
+
+def test_arbitrator(host: Host, is_arbitrator: bool) -> None:
+    """The arbitrator runs, and serves only clients with a certificate."""
+    if not is_arbitrator:
+        pytest.skip("this node is a member")
+    status = host.run("corosync-qnetd-tool -s")
+    assert status.rc == 0, "start it: systemctl start corosync-qnetd"
+    is_required = "Required (client certificate required)" in status.stdout
+    assert is_required, f"it does not require TLS: {_DEPLOY}, and restart corosync-qnetd"
+
+
+def test_vote(host: Host, variables: Mapping[str, Any], is_arbitrator: bool) -> None:
+    """This member has the arbitrator's vote."""
+    if is_arbitrator:
+        pytest.skip("this node is the arbitrator")
+    status = host.run("corosync-qdevice-tool -sv")
+    assert status.rc == 0, f"corosync-qdevice does not run: {_DEPLOY}"
+    assert re.search(r"Poll timer running:.*\(cast vote\)", status.stdout), (
+        f"no vote from {variables['qdevice_arbitrator']}, so half of the members would have no"
+        f" quorum: check that it is reachable, and {_DEPLOY}"
+    )

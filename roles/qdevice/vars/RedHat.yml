@@ -1,0 +1,4 @@
+---
+__qdevice_member_packages: [corosync-qdevice]
+__qdevice_arbitrator_packages: [corosync-qnetd]
+__qdevice_repositories: [highavailability, ha]

@@ -1,0 +1,173 @@
+"""GFS2 survives the loss of each building, on a site from ``b2ct new`` and the how-to.
+
+This tests quorum and fencing, not an array's mirror: one LUN stands for both copies. A member that
+is cut off keeps that LUN and its power, so only its watchdog keeps it from writing.
+
+With ``B2CT_TEST_KEEP``, the lab stays up, and ``pytest --stepwise`` resumes at the failed test.
+To end it, run in that directory: ``XDG_STATE_HOME=$PWD/state b2ct lab down ./buildings``.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+import yaml
+
+from b2ct.lab.open import up
+from tests.contract.test_page_sites import DOCS, blocks, merged
+from tests.lab.runs import BOOT_ID, b2ct, told, unplugged
+from tests.lab.sans import MOUNT, San, Writer, lost, until, writers
+from tests.unit.site_texts import SSH_KEY
+
+pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-buildings")]
+
+HOW_TO = DOCS / "how-to/survive-the-loss-of-a-building.md"
+MEMBERS = ("node1", "node2")
+#: The SBD disk in the building of each node.
+DISKS = {"node1": "sbd_a", "node2": "sbd_b", "control1": "sbd_c"}
+NEW = (
+    "--yes --release debian-12 --domain lab.example.org --admin ada --disk only --card lan0"
+    " --hypervisors 2 --dns 10.0.2.3 --ntp 10.0.2.2 --vm-range none"
+)
+SMALL = "san: {filesystem: {journal_size: 32MiB}}"
+
+
+def write_site(folder: Path) -> None:
+    succeed("new", str(folder), *NEW.split(), "--ssh-key", SSH_KEY)
+    site = yaml.compose((folder / "site.yml").read_text())
+    for block in (*blocks(HOW_TO), SMALL):
+        site = merged(site, yaml.compose(block))
+    (folder / "site.yml").write_text(yaml.serialize(site))
+    sizes = dict.fromkeys(DISKS.values(), "8MiB") | {"disk1": "1GiB"}
+    luns = {name: {"size": size, "nodes": [*MEMBERS]} for name, size in sizes.items()}
+    (folder / "lab.yml").write_text(yaml.safe_dump({"watchdogs": [*MEMBERS], "luns": luns}))
+
+
+def succeed(*arguments: str) -> str:
+    done = b2ct(*arguments)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+@pytest.fixture(scope="module")
+def san(tmp_path_factory: pytest.TempPathFactory) -> Iterator[San]:
+    kept = os.environ.get("B2CT_TEST_KEEP")
+    folder = Path(kept or tmp_path_factory.mktemp("site")) / "buildings"
+    if not folder.exists():
+        write_site(folder)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_STATE_HOME", str(folder.with_name("state")))
+        lab = up(folder, told, lambda *_: None).lab
+        yield San(lab)
+        if not kept:
+            lab.down()
+
+
+@contextmanager
+def without_disks(san: San, node: str, disks: Sequence[str]) -> Iterator[None]:
+    with ExitStack() as repairs:
+        for path in (f"{disk}-path{number}" for disk in disks for number in (0, 1)):
+            san.lab.break_disk(node, path)
+            repairs.callback(san.lab.mend_disk, node, path)
+        yield
+
+
+@contextmanager
+def without_bmc(san: San, node: str) -> Iterator[None]:
+    """Drop a member's packets to the lab's power switch, which is the other member's BMC."""
+    switch = json.loads(san.said(node, "cat /etc/b2ctlab/power.json"))
+    rule = f"ip daddr {switch['ip']} tcp dport {switch['ipport']} drop"
+    chain = f"chain out {{ type filter hook output priority 0; {rule}; }}"
+    san.said(node, f"nft 'table ip bmc {{ {chain}; }}'")
+    try:
+        yield
+    finally:
+        san.answer(node, "nft delete table ip bmc")  # it is gone after a reset
+
+
+@contextmanager
+def writing(san: San, folder: Path) -> Iterator[dict[str, Writer]]:
+    """Let both members write. Their numbers differ from those of any earlier test or run."""
+    for node in MEMBERS:
+        san.await_mounted(node)
+        until(f"{node} has the vote", lambda node=node: votes(san, node) == 3)
+    with writers(san, MEMBERS, folder, first=time.time_ns()) as running:
+        for writer in running.values():
+            await_records(writer)
+        yield running
+
+
+def votes(san: San, node: str) -> int:
+    return int(san.said(node, "corosync-quorumtool -s | sed -n 's/^Total votes://p'"))
+
+
+def await_records(writer: Writer) -> None:
+    wanted = len(writer.numbers()) + 20
+    until(f"{writer.name} writes", lambda: len(writer.numbers()) >= wanted)
+
+
+def assert_no_loss(san: San, reader: str, finished: dict[str, Writer]) -> None:
+    assert lost(san.said(reader, f"cat {MOUNT}/all").split("\n"), finished) == []
+    told(f"{reader} has all {sum(len(writer.numbers()) for writer in finished.values())} records")
+
+
+def test_deploy(san: San) -> None:
+    assert "survives the loss of hall-a or hall-b unattended" in succeed("check", str(san.site))
+    code, output = san.play()
+    assert code == 0, output
+
+
+@pytest.mark.parametrize(("victim", "survivor"), [MEMBERS, MEMBERS[::-1]], ids=["hall-a", "hall-b"])
+def test_the_other_building_writes_on(san: San, tmp_path: Path, victim: str, survivor: str) -> None:
+    with writing(san, tmp_path) as running:
+        boots = {node: san.boot(node) for node in MEMBERS}
+        with (
+            without_bmc(san, survivor),
+            without_bmc(san, victim),
+            unplugged(san.lab, victim, "lan0"),
+            without_disks(san, victim, [DISKS[survivor], DISKS["control1"]]),
+            without_disks(san, survivor, [DISKS[victim]]),
+        ):
+            begun = time.monotonic()
+            until(f"{survivor} is alone", lambda: votes(san, survivor) < 3)
+            await_records(running[survivor])
+            told(f"{survivor} writes again {time.monotonic() - begun:.0f} s after the cut")
+            assert san.answer(victim, BOOT_ID) != boots[victim], "it could still write"
+            until(
+                f"{victim} has reset itself",
+                lambda: san.answer(victim, BOOT_ID) not in {None, boots[victim]},
+            )
+            await_records(running[survivor])
+    assert_no_loss(san, survivor, running)
+    assert "by a fence agent" not in (san.lab.folder / "keeper.log").read_text()
+    san.lab.power(victim, "reboot")
+    san.await_mounted(victim)
+    san.said(survivor, "crm_resource --cleanup")
+    assert_no_loss(san, victim, running)
+    assert san.boot(survivor) == boots[survivor]
+
+
+def test_both_write_on_without_the_third_location(san: San, tmp_path: Path) -> None:
+    with (
+        writing(san, tmp_path) as running,
+        unplugged(san.lab, "control1", "lan0"),
+        without_disks(san, "node1", [DISKS["control1"]]),
+        without_disks(san, "node2", [DISKS["control1"]]),
+    ):
+        until("the vote is gone", lambda: all(votes(san, node) == 2 for node in MEMBERS))
+        for writer in running.values():
+            await_records(writer)
+    assert_no_loss(san, "node1", running)
+
+
+def test_verify(san: San) -> None:
+    san.said("node1", "crm_resource --cleanup")
+    until("every device answers", lambda: b2ct("fence", "status", str(san.site)).returncode == 0)
+    areas = (f"--only={area}" for area in ("cluster", "sbd", "san", "qdevice"))
+    succeed("verify", str(san.site), *areas)
