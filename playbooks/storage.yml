@@ -68,7 +68,6 @@
   tags: [storage]
   roles:
     - role: b2ct.cloud.qdevice
-      when: cluster_silent | default([]) | length == 0
       tags: [cluster, qdevice]
 
 - name: Mount the folders of NFS servers

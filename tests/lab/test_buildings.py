@@ -127,6 +127,8 @@ def test_deploy(san: San) -> None:
 def test_the_other_building_writes_on(san: San, tmp_path: Path, victim: str, survivor: str) -> None:
     with writing(san, tmp_path) as running:
         boots = {node: san.boot(node) for node in MEMBERS}
+        # The victim takes a lock that Pacemaker's monitor needs on the survivor.
+        san.said(victim, f"systemd-run sh -c 'while touch {MOUNT}; do sleep 1; done'")
         with (
             without_bmc(san, survivor),
             without_bmc(san, victim),
@@ -146,6 +148,7 @@ def test_the_other_building_writes_on(san: San, tmp_path: Path, victim: str, sur
             await_records(running[survivor])
     assert_no_loss(san, survivor, running)
     assert "by a fence agent" not in (san.lab.folder / "keeper.log").read_text()
+    assert "fail-count-shared" not in san.said(survivor, "cibadmin --query --scope status")
     san.lab.power(victim, "reboot")
     san.await_mounted(victim)
     san.said(survivor, "crm_resource --cleanup")

@@ -28,6 +28,13 @@ def node(report: Report) -> None:
             "name another node, in a third location",
             depends_on=_MEMBERS,
         )
+    elif set(site.buildings.get(site.nodes[name].building or "", ())) & set(site.cluster_nodes):
+        report.note(
+            _PATH,
+            f"{name} shares its building with members, so their votes would be lost together",
+            "name a node in a third location",
+            depends_on=_MEMBERS,
+        )
     elif len(site.cluster_nodes) % 2:
         report.note(
             _PATH,

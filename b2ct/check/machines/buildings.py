@@ -8,9 +8,12 @@ from b2ct.check.report import Report, short_list
 from b2ct.derived.pair import pair as pair_of_site
 from b2ct.inventory.roles.cluster import member_id
 from b2ct.inventory.roles.mariadb import database_members
-from b2ct.model import SBD_AGENT, DatabaseMode, HaEngine, SanDriver, Site
+from b2ct.model import SBD_AGENT, DatabaseMode, HaEngine, ResolvedNode, SanDriver, Site
 
 _HOW_TO = "docs/how-to/survive-the-loss-of-a-building.md"
+#: These fence through the surviving array, and need nothing in the lost building.
+_STORAGE_AGENTS = frozenset({SBD_AGENT, "fence_mpath", "fence_scsi"})
+_UNTIL = "until an admin has seen that its nodes are off, and runs"
 
 
 def names(report: Report) -> None:
@@ -62,7 +65,9 @@ def _keeps_quorum(site: Site, lost: Sequence[str]) -> bool:
     if site.cluster_arbitrator or not left or 2 * left != len(voters):
         return 2 * left > len(voters)
     lowest = min(members, key=lambda name: member_id(site, site.cluster_links, site.resolved[name]))
-    return len(members) == 2 or lowest not in lost  # two_node, auto_tie_breaker
+    # Without IPv4, members keep the IDs of their first deployment, which site.yml does not show.
+    has_ipv4 = any(site.networks[name].ipv4 for name in site.cluster_links if name in site.networks)
+    return len(members) == 2 or (has_ipv4 and lowest not in lost)  # two_node, auto_tie_breaker
 
 
 def san(report: Report) -> None:
@@ -81,19 +86,23 @@ def san(report: Report) -> None:
         if commands := list(_commands_after_loss(site, nodes)):
             report.note(
                 ("san",),
-                f"after the loss of {building} with its BMCs, GFS2 is frozen until an admin runs"
+                f"after the loss of {building} with its BMCs, GFS2 is frozen {_UNTIL}"
                 f" {' and '.join(commands)} on a remaining member",
-                f"to continue unattended, it needs quorum and SBD: see {_HOW_TO}",
+                f"to continue unattended, see {_HOW_TO}",
                 depends_on=depends,
             )
         elif not set(nodes).isdisjoint(site.cluster_nodes):
             survived.append(building)
-    if survived and site.sbd:
-        disks = "the SBD disk" if len(site.sbd.disks) == 1 else "two of the three SBD disks"
+    if survived:
+        placements = {
+            1: " and the SBD disk is in a third location",
+            3: " and the SBD disks are in three locations",
+        }
+        placement = placements.get(len(site.sbd.disks), "") if site.sbd else ""
         report.note(
             ("san",),
-            f"GFS2 survives the loss of {' or '.join(survived)} unattended, if its LUNs and"
-            f" {disks} stay reachable",
+            f"GFS2 survives the loss of {' or '.join(survived)} unattended, if its LUNs stay"
+            f" reachable{placement}",
             f"b2ct cannot see where the arrays are, so test it: see {_HOW_TO}",
             depends_on=depends,
         )
@@ -103,8 +112,13 @@ def _commands_after_loss(site: Site, nodes: Sequence[str]) -> Iterator[str]:
     lost = [site.resolved[name] for name in site.cluster_nodes if name in nodes]
     if not _keeps_quorum(site, nodes):
         yield restore_quorum(site, len(site.cluster_nodes) - len(lost))
-    if any(SBD_AGENT not in {device.agent for device in node.fence} for node in lost):
+    if not all(map(_is_fenced_by_storage, lost)):
         yield "stonith_admin --confirm NODE"
+
+
+def _is_fenced_by_storage(node: ResolvedNode) -> bool:
+    lost_levels = {device.level for device in node.fence if device.agent not in _STORAGE_AGENTS}
+    return any(device.level not in lost_levels for device in node.fence)
 
 
 def restore_quorum(site: Site, survivors: int) -> str:
@@ -125,7 +139,7 @@ def pair(report: Report) -> None:
     command = "b2ct-ha-alone --peer-is-off" if is_heartbeat else "stonith_admin --confirm NODE"
     report.note(
         ("ha",),
-        f"after the loss of {' or '.join(buildings)} with its BMCs, the HA pair stops until an"
-        f" admin runs {command} on the remaining node",
+        f"after the loss of {' or '.join(buildings)} with its BMCs, the HA pair stops {_UNTIL}"
+        f" {command} on the remaining node",
         f"the pair uses neither SBD nor an arbitrator: see {_HOW_TO}",
     )

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from b2ct.derived.once import once
 from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, SanDriver, Site
+from b2ct.model.clusters.cluster import QDEVICE_SYNC_S
 from b2ct.model.service import Secret
 
 
@@ -47,4 +49,14 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             "journal_size": files.journal_size,
             "mount": files.mount,
         }
+        if site.sbd and (site.cluster_arbitrator or len(site.buildings) > 1):
+            variables["recovery_time"] = _recovery_time(site, site.cluster.token)
     return {f"san_{name}": value for name, value in variables.items()}
+
+
+@once
+def _recovery_time(site: Site, token_ms: int) -> int:
+    """Return the most seconds to notice the loss of half of the members, and fence them in turn."""
+    devices = max(len(site.resolved[name].fence) for name in site.cluster_nodes)
+    fencing = len(site.cluster_nodes) // 2 * devices * site.sbd_times.fence
+    return token_ms * 22 // 10000 + QDEVICE_SYNC_S + fencing

@@ -24,6 +24,8 @@ WATCHDOG_PATHS_S: Final = 30
 #: Seconds for which Corosync waits for an arbitrator's vote: sync_timeout in corosync-qdevice(8).
 #: SBD distrusts the quorum if its watchdog timeout is shorter.
 QDEVICE_SYNC_S: Final = 30
+#: With the margin that crmsh leaves.
+_WATCHDOG_QDEVICE_S: Final = QDEVICE_SYNC_S + 5
 #: Seconds that Pacemaker gives a fencing device, at least.
 FENCE_TIMEOUT_S: Final = 120
 
@@ -53,7 +55,7 @@ class Sbd(Model):
     watchdog_timeout: _Seconds | None = Field(
         None,
         description="Seconds without disk access before a member resets; default: 15, or 30 with"
-        " multipath, iSCSI or an arbitrator",
+        " multipath or iSCSI, or 35 with an arbitrator",
     )
     msgwait: _Seconds | None = Field(
         None,
@@ -86,8 +88,8 @@ def sbd_times(sbd: Sbd, *, paths: bool, arbitrator: bool = False) -> SbdTimes:
 
     :param paths: whether a path can fail while the disk is still reachable.
     """
-    default = max(WATCHDOG_PATHS_S if paths else _WATCHDOG_S, QDEVICE_SYNC_S if arbitrator else 0)
-    watchdog = sbd.watchdog_timeout or default
+    default = WATCHDOG_PATHS_S if paths else _WATCHDOG_S
+    watchdog = sbd.watchdog_timeout or (_WATCHDOG_QDEVICE_S if arbitrator else default)
     msgwait = sbd.msgwait or 2 * watchdog
     fence = sbd.fence_timeout or max(FENCE_TIMEOUT_S, msgwait * 3 // 2)
     return SbdTimes(watchdog, msgwait, fence)

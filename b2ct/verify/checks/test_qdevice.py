@@ -41,13 +41,16 @@ def test_arbitrator(host: Host, is_arbitrator: bool) -> None:
     status = host.run("corosync-qnetd-tool -s")
     assert status.rc == 0, "start it: systemctl start corosync-qnetd"
     is_required = "Required (client certificate required)" in status.stdout
-    assert is_required, f"it does not require TLS: {_DEPLOY}, and restart corosync-qnetd"
+    assert is_required, f"it does not require TLS: {_DEPLOY}"
 
 
 def test_vote(host: Host, variables: Mapping[str, Any], is_arbitrator: bool) -> None:
     """This member has the arbitrator's vote."""
     if is_arbitrator:
         pytest.skip("this node is the arbitrator")
+    assert "= 0" not in host.run("corosync-cmapctl -g quorum.device.votes").stdout, (
+        "the vote was set to 0: run corosync-cfgtool -R && systemctl restart corosync-qdevice"
+    )
     status = host.run("corosync-qdevice-tool -sv")
     assert status.rc == 0, f"corosync-qdevice does not run: {_DEPLOY}"
     assert re.search(r"Poll timer running:.*\(cast vote\)", status.stdout), (

@@ -22,7 +22,14 @@ start-corosync)
     start corosync
     ;;
 # Of two members, the first one waits for the other (wait_for_all). Now Pacemaker fences the other one before it starts anything.
-start-alone) corosync-cmapctl -s quorum.cancel_wait_for_all u8 1 ;;
+start-alone)
+    grep -qs 'model: net' /etc/corosync/corosync.conf || exec corosync-cmapctl -s quorum.cancel_wait_for_all u8 1
+    # With an arbitrator, it waits for that vote instead.
+    start corosync-qdevice || :
+    corosync-quorumtool -s | grep -q '^Quorate: *Yes' && exit
+    echo 'no quorum: start the arbitrator, or see "After a loss" in docs/how-to/survive-the-loss-of-a-building.md'
+    exit 1
+    ;;
 start-pacemaker) start pacemaker ;;
 start-resources)
     # Until the members have chosen a controller, its configuration may replace this one's.

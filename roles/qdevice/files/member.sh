@@ -23,6 +23,10 @@ import)
     sync -f $database
     ;;
 has-vote)
+    if corosync-cmapctl -g quorum.device.votes | grep -q '= 0$'; then
+        echo "the vote was set to 0: run corosync-cfgtool -R && systemctl restart corosync-qdevice" >&2
+        exit 1
+    fi
     corosync-qdevice-tool -sv | grep 'Poll timer running:.*(cast vote)' && exit
     echo "no vote from the arbitrator: check its TCP port 5403, and journalctl -u corosync-qdevice" >&2
     exit 1

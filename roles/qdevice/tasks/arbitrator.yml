@@ -15,12 +15,20 @@
   changed_when: true  # it runs only without a CA
   when: __qdevice_has_ca.rc != 0
 
-# A restart after the members have connected would take their vote away again.
-- name: Apply the drop-in now
-  ansible.builtin.meta: flush_handlers
+- name: Check whether corosync-qnetd runs and requires TLS
+  ansible.builtin.command:
+    argv: [corosync-qnetd-tool, -s]
+  register: __qdevice_status
+  changed_when: false  # it only reads
+  failed_when: false
+  check_mode: false
 
-- name: Start corosync-qnetd and enable it at boot
+# Nothing else restarts it: half of a cluster would lose its quorum meanwhile.
+- name: Start corosync-qnetd with TLS, and enable it at boot
   ansible.builtin.systemd_service:
     name: corosync-qnetd
     enabled: true
-    state: started
+    daemon_reload: "{{ not __qdevice_is_ready }}"
+    state: "{{ 'started' if __qdevice_is_ready else 'restarted' }}"
+  vars:
+    __qdevice_is_ready: "{{ 'Required (client certificate required)' in __qdevice_status.stdout }}"

@@ -38,7 +38,7 @@
     owner: root
     group: root
     mode: "0644"
-  notify: Apply the drop-in of the quorum device
+  notify: Reload systemd for the quorum device
 
 - name: Install corosync-qnetd or corosync-qdevice
   b2ct.cloud.package:

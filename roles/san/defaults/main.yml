@@ -20,5 +20,6 @@ san_journals: 2
 san_journal_size: 134217728
 san_mount: /var/lib/one/datastores
 san_owner: "9869"
+san_recovery_time: 0
 san_start_timeout: 900
 san_secure_logging: true

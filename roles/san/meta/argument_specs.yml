@@ -92,6 +92,11 @@ argument_specs:
         type: str
         description: >-
           Numeric owner and group of the file system's root directory; numeric because OpenNebula is installed later.
+      san_recovery_time:
+        type: int
+        description: >-
+          Seconds for which GFS2 may block while lost members are fenced. They are added to the 120 s after which
+          Pacemaker fences a member whose GFS2 does not respond.
       san_start_timeout:
         type: int
         description: Seconds within which the file system must be mounted on all members.

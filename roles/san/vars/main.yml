@@ -47,6 +47,6 @@ __san_resources:
         operations:
           start: {timeout: 180s}
           stop: {timeout: 180s}
-          monitor: {interval: 30s, timeout: 120s, on-fail: fence}
+          monitor: {interval: 30s, timeout: "{{ 120 + san_recovery_time }}s", on-fail: fence}
     # A new member has no disk and no journal yet. It mounts the file system after a run with all members has added both.
     clone: {interleave: true, clone-max: "{{ san_members | length }}"}

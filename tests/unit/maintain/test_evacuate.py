@@ -153,8 +153,11 @@ def test_majorities(members, gone, galera, cluster, monkeypatch):
     site = SimpleNamespace(
         lvs=None, ha_nodes=(), mariadb=mariadb, cluster=True, cluster_nodes=tuple(members)
     )
-    site.cluster_arbitrator, site.cluster_links = None, ()
-    site.nodes = site.resolved = {name: SimpleNamespace(name=name) for name in members}
+    site.cluster_arbitrator, site.cluster_links = None, ("lan",)
+    site.networks = {"lan": SimpleNamespace(ipv4=True)}
+    site.nodes = site.resolved = {
+        name: SimpleNamespace(name=name, link_on={}.get) for name in members
+    }
     found = [section for section, *_ in lost_with(site, [*gone])]
     assert found == ["mariadb"] * galera + ["cluster"] * cluster
 

@@ -27,6 +27,13 @@ def play(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(argv, capture_output=True, text=True, check=False)
 
 
+def failed_checks() -> str:
+    argv = ["b2ct", "verify", SCENARIO / "inventory", "node1", "--only", "qdevice"]
+    report = subprocess.run(argv, capture_output=True, text=True, check=False)
+    assert report.returncode == 1, report.stdout + report.stderr
+    return report.stdout
+
+
 def await_votes(node: str, *, members: int, votes: int, quorate: str = "Yes") -> None:
     def has_them() -> bool:
         status = " ".join(run(node, "corosync-quorumtool -s || :").split())
@@ -73,14 +80,13 @@ def test_either_member_keeps_quorum(victim: str, survivor: str) -> None:
 def test_without_the_arbitrator_a_single_member_needs_the_admin() -> None:
     with stopped("control1", "corosync-qnetd"):
         await_votes("node1", members=2, votes=2)
-        verify = ["b2ct", "verify", SCENARIO / "inventory", "node1", "--only", "qdevice"]
-        report = subprocess.run(verify, capture_output=True, text=True, check=False)
-        assert report.returncode == 1 and "no vote from control1" in report.stdout
+        assert "no vote from control1" in failed_checks()
         with hanging("node2"):
             await_votes("node1", members=1, votes=1, quorate="No")
             run("node1", restore_quorum(load_site(SCENARIO / "inventory"), 1))
             await_votes("node1", members=1, votes=1)
     await_votes("node2", members=2, votes=3)
+    assert "the vote was set to 0" in failed_checks()
     run("node1", "corosync-cfgtool -R && systemctl restart corosync-qdevice")
 
 

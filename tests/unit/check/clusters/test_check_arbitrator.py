@@ -78,8 +78,8 @@ def test_the_pair_needs_a_command(load, engine, command):
     data = pair_site(engine)
     for name, node in data["nodes"].items():
         node["building"] = f"hall{name[-1]}"
-    expected = f"hall1 or hall2 with its BMCs, the HA pair stops until an admin runs {command}"
-    assert any(expected in note.message for note in load(data).notes)
+    expected = "hall1 or hall2 with its BMCs, the HA pair stops until an admin has seen"
+    assert any(expected in note.message and command in note.message for note in load(data).notes)
 
 
 @pytest.mark.parametrize(
@@ -104,11 +104,25 @@ def test_bad_settings(load, setting, value, expected):
     assert problem.line > 1 and problem.hint
 
 
+def test_scsi_fencing_needs_no_bmc(load):
+    data = halls(arbitrator="", sbd=False)
+    data["hardware"]["machine"]["fence"] = [{"agent": "fence_scsi"}]
+    assert any("a or b unattended" in note.message for note in load(data).notes)
+
+
+@pytest.mark.parametrize(
+    ("members", "expected"), [("ac", "shares its building"), ("aab", "cannot split into halves")]
+)
+def test_an_arbitrator_that_does_not_help(load, members, expected):
+    assert any(expected in note.message for note in load(halls(members)).notes)
+
+
 def test_port_and_timeouts(load):
     hosts = inventory(load(halls()).site).host_variables
     (rule,) = (rule for rule in hosts["node0"]["base_firewall_rules"] if "5403" in rule["ports"])
     assert rule["sources"] == ["10.77.0.29", "10.77.0.28"]
-    assert hosts["node1"]["cluster_sbd_watchdog_timeout"] == 30
+    assert hosts["node1"]["cluster_sbd_watchdog_timeout"] == 35
+    assert hosts["node1"]["san_recovery_time"] == 22 + 30 + 2 * 120
     assert load(halls(arbitrator="")).site.sbd_times.watchdog == 15
 
 
