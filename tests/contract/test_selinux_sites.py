@@ -14,6 +14,7 @@ ROLES = Path(__file__).parents[2] / "roles"
 LEFT_OUT = {
     "batch": "b2ct check refuses a controller with Enterprise Linux",
     "workers_vpn": "it runs on the controller of batch",
+    "qdevice": "not tried with the policy, as its how-to says",
     "pair_heartbeat": "b2ct check refuses Heartbeat on Enterprise Linux",
     **dict.fromkeys(
         ("companion", "ec2", "machine_secrets", "jail", "ban_list", "vpn"),

@@ -219,6 +219,7 @@ def test_a_former_database_stays_while_it_is_used(
         ("failover-pair", "/etc/sysctl.d/65-b2ct-drbd.conf", "/sys/block/drbd0/dev", "147:0\n"),
         ("san", f"{UNITS}/pacemaker.service.d/b2ct-san.conf", "/proc/mounts", "a /b gfs2 rw\n"),
         ("arbitrator", f"{UNITS}/garb.service.d/b2ct-galera.conf", "/proc/7/comm", "garbd\n"),
+        ("qnetd", f"{UNITS}/corosync-qnetd.service.d/b2ct.conf", "/proc/net/tcp6", ":151B 0:1 01 "),
     ],
 )
 def test_a_former_member_is_left_alone_until_it_has_left_its_cluster(
