@@ -21,6 +21,11 @@ SBD_AGENT: Final = "fence_sbd"
 #: earlier. iSCSI checks every 5 s, waits 5 s for the answer, and 15 s for a new session.
 _WATCHDOG_S: Final = 15
 WATCHDOG_PATHS_S: Final = 30
+#: Seconds for which Corosync waits for an arbitrator's vote: sync_timeout in corosync-qdevice(8).
+#: SBD distrusts the quorum if its watchdog timeout is shorter.
+QDEVICE_SYNC_S: Final = 30
+#: With the margin that crmsh leaves.
+_WATCHDOG_QDEVICE_S: Final = QDEVICE_SYNC_S + 5
 #: Seconds that Pacemaker gives a fencing device, at least.
 FENCE_TIMEOUT_S: Final = 120
 
@@ -50,7 +55,7 @@ class Sbd(Model):
     watchdog_timeout: _Seconds | None = Field(
         None,
         description="Seconds without disk access before a member resets; default: 15, or 30 with"
-        " multipath or iSCSI",
+        " multipath or iSCSI, or 35 with an arbitrator",
     )
     msgwait: _Seconds | None = Field(
         None,
@@ -78,12 +83,13 @@ class SbdTimes:
     fence: int
 
 
-def sbd_times(sbd: Sbd, *, paths: bool) -> SbdTimes:
+def sbd_times(sbd: Sbd, *, paths: bool, arbitrator: bool = False) -> SbdTimes:
     """Return the times of SBD with defaults filled in.
 
     :param paths: whether a path can fail while the disk is still reachable.
     """
-    watchdog = sbd.watchdog_timeout or (WATCHDOG_PATHS_S if paths else _WATCHDOG_S)
+    default = WATCHDOG_PATHS_S if paths else _WATCHDOG_S
+    watchdog = sbd.watchdog_timeout or (_WATCHDOG_QDEVICE_S if arbitrator else default)
     msgwait = sbd.msgwait or 2 * watchdog
     fence = sbd.fence_timeout or max(FENCE_TIMEOUT_S, msgwait * 3 // 2)
     return SbdTimes(watchdog, msgwait, fence)
@@ -111,4 +117,9 @@ class Cluster(Model):
     )
     sbd: Sbd | None = Field(
         None, description="Fencing through shared disks (fence_sbd); off by default"
+    )
+    arbitrator: HostName | None = Field(
+        None,
+        description="Node in a third location whose vote decides between two halves of the"
+        " cluster (corosync-qnetd); none by default",
     )

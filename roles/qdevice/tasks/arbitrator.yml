@@ -1,0 +1,34 @@
+---
+- name: Look for the arbitrator's CA
+  ansible.builtin.command:
+    argv: [sh, -c, "{{ __qdevice_arbitrator_script }}", arbitrator.sh, has-ca]
+    expand_argument_vars: false
+  register: __qdevice_has_ca
+  changed_when: false  # it only reads
+  failed_when: false
+  check_mode: false
+
+- name: Create the arbitrator's CA
+  ansible.builtin.command:
+    argv: [sh, -c, "{{ __qdevice_arbitrator_script }}", arbitrator.sh, create-ca]
+    expand_argument_vars: false
+  changed_when: true  # it runs only without a CA
+  when: __qdevice_has_ca.rc != 0
+
+- name: Check whether corosync-qnetd runs and requires TLS
+  ansible.builtin.command:
+    argv: [corosync-qnetd-tool, -s]
+  register: __qdevice_status
+  changed_when: false  # it only reads
+  failed_when: false
+  check_mode: false
+
+# Nothing else restarts it: half of a cluster would lose its quorum meanwhile.
+- name: Start corosync-qnetd with TLS, and enable it at boot
+  ansible.builtin.systemd_service:
+    name: corosync-qnetd
+    enabled: true
+    daemon_reload: "{{ not __qdevice_is_ready }}"
+    state: "{{ 'started' if __qdevice_is_ready else 'restarted' }}"
+  vars:
+    __qdevice_is_ready: "{{ 'Required (client certificate required)' in __qdevice_status.stdout }}"
