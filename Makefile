@@ -217,6 +217,10 @@ real-year-test: setup-test ## Follow "Your first year", and restore across its u
 real-services-test: setup-test ## Try EC2 with HTCondor, secrets, the jail and the list of bans, with the same packages
 	$(MOLECULE) first_services
 
+.PHONY: real-appliances-test
+real-appliances-test: setup-test ## Publish, endorse and withdraw an appliance, and move a volume, with the same packages
+	$(MOLECULE) appliances
+
 real-growth-test: setup-test ## Move the front-end and convert its database to Galera under a VM, with the same packages
 	$(MOLECULE) growth
 

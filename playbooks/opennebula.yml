@@ -196,3 +196,12 @@
   roles:
     - role: b2ct.cloud.ban_list
       tags: [ban_list]
+
+- name: Let users publish appliances
+  hosts: all:&marketplace
+  become: true
+  gather_subset: [min]
+  tags: [opennebula]
+  roles:
+    - role: b2ct.cloud.marketplace
+      tags: [marketplace]

@@ -28,6 +28,7 @@ WRITERS = {
     "jail": ("jail", "main"),
     "jail-gate": ("jail", "gate"),
     "machine-secrets": ("machine_secrets", "main"),
+    "marketplace": ("marketplace", "main"),
     "metrics": ("monitoring", "node"),
     "overflow": ("batch", "overflow"),
     "tls/{{ item.name }}/service": ("tls", "authority_certificates"),

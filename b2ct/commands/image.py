@@ -12,6 +12,7 @@ from pathlib import Path
 
 import click
 
+from b2ct.commands._duration import timeout_option
 from b2ct.commands._image import build_rocci_system, build_worker_image, contents, report
 from b2ct.commands._options import (
     Command,
@@ -283,6 +284,59 @@ def publish_command(
         click.echo(json.dumps({"name": name, "folder": str(target)}, indent=2))
     else:
         click.echo(f"{target}: {name} is published")
+
+
+@command.command("endorse")
+@site_options
+@click.argument("appliance", type=click.IntRange(0))
+@click.argument("folder", type=click.Path(path_type=Path))
+@_key_option
+@click.option("--name", metavar="NAME", required=True, help="Name of the new image.")
+@click.option(
+    "--datastore",
+    metavar="NAME",
+    default="default",
+    show_default=True,
+    help="Datastore for the image.",
+)
+@timeout_option(7200, "Give up if OpenNebula takes longer than this to copy the disk.", "seconds")
+def endorse_command(
+    site: Path,
+    *,
+    appliance: int,
+    folder: Path,
+    key: Path,
+    name: str,
+    datastore: str,
+    limit_s: float,
+    as_json: bool,
+    login: Login,
+    vault: VaultOptions,
+) -> None:
+    """Sign a user's appliance, and import it as an image for all users.
+
+    APPLIANCE is an ID from onemarketapp list. Its disk is added to the signed list in FOLDER, as by
+    b2ct image publish. The appliance's attributes and templates are ignored. If the command is
+    interrupted, run it again.
+
+    \b
+    Example:
+      b2ct image endorse torino 42 /srv/www/images --key torino.key --name analysis
+    """
+    from b2ct.opennebula.desktop.transfer import open_transfer
+    from b2ct.opennebula.endorse import Endorsement, endorse
+    from b2ct.opennebula.frontend import open_cloud
+
+    loaded = read_site(site)
+    request = Endorsement(appliance, name, folder, key, datastore)
+    request.check()
+    with (
+        open_cloud(loaded, vault, login) as (hosts, front),
+        ProgressPrinter(as_json=as_json) as progress,
+        open_transfer(hosts, front, f"import-{name}", limit_s, progress) as transfer,
+    ):
+        endorsed = endorse(transfer, request, loaded.site.site.name)
+    show(endorsed, as_json=as_json)
 
 
 @command.command("revoke")

@@ -21,6 +21,7 @@ _WORDS: Final = {
     "jail": "quarantine",
     "check_minutes": "timeout",
     "ban_list": "blocklist blacklist denylist",
+    "marketplace": "appliances market",
     "machine_secrets": "secrets vm_secrets",
     "ha": "high_availability failover drbd heartbeat",
     "san": "gfs2 clvm",

@@ -32,6 +32,7 @@ from b2ct.model.services.identity import Identity
 from b2ct.model.services.idle import Idle
 from b2ct.model.services.jail import Jail
 from b2ct.model.services.machine_secrets import MachineSecrets
+from b2ct.model.services.marketplace import Marketplace
 from b2ct.model.services.monitoring import Monitoring
 from b2ct.model.services.rocci import Rocci
 from b2ct.model.services.tls import Tls
@@ -91,6 +92,9 @@ class Sections(Model):
     )
     ban_list: BanList | None = Field(
         None, description="Bans from a downloaded list; off by default"
+    )
+    marketplace: Marketplace | None = Field(
+        None, description="A marketplace for users' appliances; off by default"
     )
     rocci: Rocci = section(Rocci, "rOCCI-server, for OCCI-only clients")
     cluster: Cluster | None = Field(

@@ -31,6 +31,13 @@ def follows_oned(host: Host, variables: Mapping[str, Any], name: str) -> None:
         assert unit.is_running, f"b2ct-{name} does not run"
 
 
+def drivers_are_guarded(host: Host) -> None:
+    """Assert that oned's drivers start their scripts through the program storage_step."""
+    number = host.check_output("systemctl show --value --property=MainPID opennebula")
+    loaded = host.run("grep -qzF /route_steps.rb /proc/%s/environ", number)
+    assert loaded.rc == 0, "oned runs without the guard; run b2ct deploy, which restarts it"
+
+
 def has_no_problems(host: Host, variables: Mapping[str, Any], name: str) -> None:
     """Assert that the last round of a program has gone well."""
     on_active_front_end(host, variables)

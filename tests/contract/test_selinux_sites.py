@@ -19,6 +19,7 @@ LEFT_OUT = {
         ("companion", "ec2", "machine_secrets", "jail", "ban_list", "vpn"),
         "not tried with the policy, as docs/evidence/index.md says",
     ),
+    "marketplace": "not tried with the policy, as its how-to says",
     "heartbeat": "the old name of pair_heartbeat",
     "control_ha": "the old name of pair_pacemaker",
 }

@@ -43,6 +43,7 @@ NEEDS = {
     "vm import": "site.yml",
     "vm export": "1 -o a.ova",
     "image capture": "node1",
+    "image endorse": "1 images --key site.key --name analysis",
     "image stage": "worker",
     "fence test": "--consent",
 }
@@ -68,6 +69,8 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         text = text.replace(f"\n{old}", f"\n{more}{old}", 1)
     (tmp_path / "site.yml").write_text(text)
     shutil.copy(EXAMPLE / "vault.yml", tmp_path)
+    (tmp_path / "site.key").touch()
+    (tmp_path / "site.pub").write_text(f"RW{'Q' * 54}\n")
     (tmp_path / "ssh").write_text(SSH)
     (tmp_path / "ssh").chmod(0o755)
     monkeypatch.chdir(tmp_path)

@@ -67,7 +67,7 @@ def publish(
                 f"{name} was revoked in {target}", "build a new image: b2ct image build SITE"
             )
         today = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        md5 = _md5(image.folder / DISK) if DISK in manifest.files else ""
+        md5 = md5_of(image.folder / DISK) if DISK in manifest.files else ""
         described = manifest_text(replace(manifest, publisher=publisher, published=today, md5=md5))
         if not draft.has(f"{name}.json"):
             draft.files[f"{name}.json"] = hashlib.sha256(described).hexdigest()
@@ -198,6 +198,7 @@ def _replaces(new: Manifest, old: Manifest) -> bool:
     )
 
 
-def _md5(path: Path) -> str:
+def md5_of(path: Path) -> str:
+    """Return the checksum that OpenNebula's marketplaces use."""
     with path.open("rb") as file:
         return hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).hexdigest()

@@ -33,6 +33,7 @@ from b2ct.inventory.roles import (
     lvs,
     machine_secrets,
     mariadb,
+    marketplace,
     monitoring,
     network,
     opennebula,
@@ -99,6 +100,7 @@ PARTS: Final = (
     ),
     Part(jail.host_variables, group="jail", group_members=jail.group_members),
     Part(ban_list.host_variables, group="ban_list", group_members=ban_list.group_members),
+    Part(marketplace.host_variables, group="marketplace", group_members=marketplace.group_members),
     Part(vpn.host_variables, vpn.ports, group="vpn", group_members=sites_nodes),
     Part(
         workers_vpn.host_variables,

@@ -48,6 +48,7 @@ _OWNED = {"owner", "group", "mode", "attributes"}
 def site_variables(site: Site) -> dict[str, Any]:
     """Return the objects of each kind, in the order of site.yml."""
     cloud = with_workers(site)
+    acls = cloud.acls + (site.marketplace.acls() if site.marketplace else ())
     variables: dict[str, Any] = {
         "opennebula_objects_clusters": _named(cloud.clusters.items()),
         _HOSTS: _hosts(site),
@@ -69,7 +70,7 @@ def site_variables(site: Site) -> dict[str, Any]:
         ],
         "opennebula_objects_users": [_user(site, *named) for named in cloud.users.items()],
         "opennebula_objects_quotas": _quotas(cloud) + _default_quotas(site),
-        "opennebula_objects_acls": [rule.model_dump(mode="json") for rule in cloud.acls],
+        "opennebula_objects_acls": [rule.model_dump(mode="json") for rule in acls],
         "opennebula_objects_hooks": _named(cloud.hooks.items()) + _host_failure_hook(site),
         "opennebula_objects_backup_jobs": _named(cloud.backup_jobs.items()),
     }

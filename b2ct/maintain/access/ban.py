@@ -99,6 +99,11 @@ def ban(
         for name, grant in running.site.machine_secrets.items()
         if grant.owner in names
     ]
+    if running.site.marketplace:
+        work.notes.append(
+            "the front-end withdraws their appliances; if you have endorsed one, also revoke its"
+            " signature: b2ct image revoke"
+        )
     return work
 
 

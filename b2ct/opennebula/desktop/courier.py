@@ -50,7 +50,7 @@ def receive_file(stream: IO[bytes]) -> "Iterator[bytes]":
 
 
 def _image(source: str, driver: str, number: str, description: str) -> "Iterator[bytes]":
-    if os.path.isfile(source):  # noqa: PTH113 - pathlib raises if a folder is closed
+    if not driver or os.path.isfile(source):  # noqa: PTH113 - pathlib raises if a folder is closed
         with Path(source).open("rb") as file:
             yield from iter(lambda: file.read(_BLOCK), b"")
         return

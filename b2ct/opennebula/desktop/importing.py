@@ -74,7 +74,7 @@ def import_machine(transfer: Transfer, request: Request) -> Imported:
         machine = read_machine(request.files, scratch, transfer.progress)
         images = [
             CopiedDisk(
-                _upload(transfer, disk, number, id_of(store), request),
+                upload(transfer, disk, number, id_of(store), request),
                 name if number == 1 else f"{name}-disk{number}",
                 disk.size(),
             )
@@ -147,7 +147,8 @@ def _refuse_taken(oned: Oned, name: str, users: Collection[int]) -> None:
                 )
 
 
-def _upload(transfer: Transfer, disk: Disk, position: int, store: int, request: Request) -> int:
+def upload(transfer: Transfer, disk: Disk, position: int, store: int, request: Request) -> int:
+    """Import a disk as a temporary image, and return its ID."""
     attributes = {
         "NAME": transfer.image_name(position),
         "TYPE": "OS" if position == 1 else "DATABLOCK",

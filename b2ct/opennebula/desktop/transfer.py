@@ -72,7 +72,13 @@ class Transfer:
         both = Element("DS_DRIVER_ACTION_DATA")
         both.extend([image, store])
         where = [image.findtext("SOURCE"), f"{DRIVERS}/{store.findtext('DS_MAD')}"]
-        request = ["get", *where, image.findtext("ID"), write_xml(both)]
+        return self._receive(["get", *where, image.findtext("ID"), write_xml(both)], what)
+
+    def read(self, path: str, what: str) -> Iterator[bytes]:
+        """Yield the content of a file on the front-end."""
+        return self._receive(["get", path, "", "", ""], what)
+
+    def _receive(self, request: list[str | None], what: str) -> Iterator[bytes]:
         done = 0
         with self._talking():
             courier.send(self._requests, request)

@@ -16,6 +16,7 @@ from b2ct.opennebula.oned import Oned
 from b2ct.opennebula.storage_contents import Storage
 from b2ct.opennebula.vms_at_risk import vms_at_risk
 from b2ct.remote.hosts import RemoteHosts
+from b2ct.verify.companions import drivers_are_guarded
 from b2ct.verify.job import Job
 
 GROUPS = ("control",)
@@ -56,9 +57,7 @@ def hosts(storages: list[Storage], job: Job) -> Iterator[RemoteHosts]:
 @pytest.mark.usefixtures("shared_storage")
 def test_drivers_are_guarded(host: Host) -> None:
     """The storage drivers run through b2ct's guard, which refuses unsafe migrations"""
-    number = host.check_output("systemctl show --value --property=MainPID opennebula")
-    loaded = host.run("grep -qzF /route_steps.rb /proc/%s/environ", number)
-    assert loaded.rc == 0, "oned runs without the guard; run b2ct deploy, which restarts it"
+    drivers_are_guarded(host)
 
 
 def test_capacities(storages: list[Storage], hosts: RemoteHosts, oned: Oned) -> None:

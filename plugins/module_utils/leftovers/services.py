@@ -55,6 +55,8 @@ class Service(NamedTuple):
     within: str = "all"
     #: One of the ``switches`` is enough.
     any_switch: bool = False
+    #: A command that makes oned forget ``data``, if it runs on this node.
+    unregister: tuple[str, ...] = ()
 
 
 class Named(NamedTuple):
@@ -208,6 +210,13 @@ SERVICES = {
                      units=(f"b2ct-{name}.service",), doors=(f"/etc/b2ct/{name}.json",),
                      files=(f"/usr/local/sbin/b2ct-{name}",) * (name != "jail"), within="control")
        for name in ("ec2", "machine-secrets", "jail", "ban-list")},
+    "marketplace": Service(
+        "marketplace", f"{_UNITS}/b2ct-marketplace.service", units=("b2ct-marketplace.service",),
+        doors=("/etc/b2ct/marketplace.json",), files=("/usr/local/sbin/b2ct-marketplace",),
+        data="/var/lib/one/marketplace",
+        # Its entry point is gone by then, but the archive of the node programs stays.
+        unregister=("env", "--chdir=/", "PYTHONPATH=/usr/lib/b2ct/b2ct_node.zip", "python3", "-c",
+                    "from b2ct_node.programs.marketplace import unregister; unregister()")),
     "jail-gate": Service(
         "jail", "/etc/sudoers.d/b2ct_jail", doors=("/etc/b2ct/jail-gate.json",),
         reload=("nft", "add table bridge b2ct_jail; delete table bridge b2ct_jail")),
@@ -403,6 +412,8 @@ def _remove_data(name: str) -> None:
     for unit in one.units:
         if _is("active", unit):
             raise RefusedError(f"{unit} is running, and uses these files")
+    if one.unregister and _is("active", "opennebula.service"):
+        run(*one.unregister)
     empty(one.data)
     if not one.stays:
         at(f"{FORMER}/{name}").unlink(missing_ok=True)

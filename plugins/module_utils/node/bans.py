@@ -59,6 +59,10 @@ class Bans:
         """Take them from the answer of ``read_pools``."""
         return cls(root.findall("BANS/DOCUMENT"))
 
+    def names(self) -> "set[str]":
+        """Return the names of the banned users."""
+        return {text_of(document, "TEMPLATE/USER") for document in self.all}
+
     def documents(self, user: Element) -> "list[Element]":
         """Return those about a user, the latest last."""
         name = text_of(user, "NAME")

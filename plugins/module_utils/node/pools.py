@@ -19,6 +19,7 @@ FORMAT = 1
 _RANGED = {
     "vn": "network", "image": "image", "template": "template", "secgroup": "security group",
     "backupjob": "backup job", "hook": "hook", "vm": "machine", "vmgroup": "VM group",
+    "marketapp": "appliance",
 }  # fmt: skip
 _KEPT = re.compile(
     "(ERROR|DISK|NIC|TM_MAD_SYSTEM|SECURITY_GROUPS|CLONE_TARGET_.*|SHARED|COMMAND|RULE"

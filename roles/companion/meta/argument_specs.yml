@@ -5,7 +5,7 @@ argument_specs:
     description:
       - >-
         Installs the service with its settings and systemd unit, and waits for its first cycle. Used by the C(ec2),
-        C(machine_secrets), C(jail) and C(ban_list) roles.
+        C(machine_secrets), C(jail), C(marketplace) and C(ban_list) roles.
     examples: |
       # Run the role opennebula_frontend first.
       - name: Run a helper service beside oned, as the role ban_list does

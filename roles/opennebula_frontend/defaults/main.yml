@@ -34,6 +34,7 @@ opennebula_frontend_db_password: ""
 opennebula_frontend_db_name: opennebula
 
 opennebula_frontend_ec2: false
+opennebula_frontend_marketplace: false
 opennebula_frontend_proxy: ""
 opennebula_frontend_proxy_direct: []
 opennebula_frontend_settings: {}

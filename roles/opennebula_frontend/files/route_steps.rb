@@ -2,7 +2,7 @@
 #
 # It starts some scripts of the storage drivers through the program storage_step. OpenNebula has no
 # setting for that: a driver with another name would not cover the VMs that exist.
-if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb].include?(File.basename($PROGRAM_NAME))
+if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb one_market.rb].include?(File.basename($PROGRAM_NAME))
     module B2ctRouteSteps
 
         PROGRAM = File.join(__dir__, 'storage_step')
@@ -16,6 +16,7 @@ if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb].include?(File.basename($PROGRA
               | tm/fs_lvm_ssh/(clone|ln)
               | tm/(shared|qcow2|lvm|fs_lvm|fs_lvm_ssh)/(delete|mvds|cpds|monitor)
               | tm/(fs_lvm|fs_lvm_ssh)/resize
+              | market/http/import
             )(\.\w+)?\s
         }x.freeze
 

@@ -169,6 +169,9 @@ argument_specs:
       opennebula_frontend_ec2:
         type: bool
         description: Whether nginx serves the C(ec2) role's gateway at C(/ec2/).
+      opennebula_frontend_marketplace:
+        type: bool
+        description: Whether nginx serves the C(marketplace) role's appliances at C(/marketplace/), without a login.
       opennebula_frontend_proxy:
         type: str
         description: HTTP proxy URL for image downloads and marketplaces; empty for none. A change restarts oned.

@@ -55,6 +55,7 @@ NOT_LOCKING = {
         verify, vm try, workers check
     """,
     "it only makes images and templates, as any user of the cloud may": "vm import, vm export",
+    "it only makes an image that site.yml does not name": "image endorse",
     "it only fills caches, as the start of a machine does": "image stage",
     "it is urgent, and no deployment undoes it": "user ban",
     "it works on the lab's machines; what it deploys there takes their lock": """

@@ -189,6 +189,7 @@ def test_each_role_has_a_line(example: Fleet) -> None:
     # has addresses for its virtual machines. It asks for nothing about users and usage.
     absent = {"batch", "ceph_client", "nfs_client", "pair_heartbeat", "rocci", "vm_network"}
     absent |= {"ec2", "machine_secrets", "jail", "ban_list", "vpn", "workers_vpn"}
+    absent |= {"marketplace"}
     assert played - set(LINES) == {PRECHECK, *absent, "identity", "usage", "idle"}
 
 

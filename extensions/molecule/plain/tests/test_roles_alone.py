@@ -12,6 +12,7 @@ from tests.plain import ROLES, Workstation, example
 #: What a role names when it has no variables.
 WITHOUT_VARIABLES = {
     "ban_list": "ban_list_url",
+    "marketplace": "marketplace_url",
     "base": "base_admins",
     "batch": "batch_pools",
     "ceph_client": "ceph_client_monitors",
@@ -40,6 +41,7 @@ WITHOUT_VARIABLES = {
 #: What a role names when it has the variables of its example, but no other role has run.
 WITH_EXAMPLE = {
     "ban_list": "package opennebula",
+    "marketplace": "package opennebula",
     "ceph_client": "package opennebula-node-kvm",
     "ec2": "package opennebula",
     "jail": "package opennebula",

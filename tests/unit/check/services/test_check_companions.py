@@ -118,7 +118,8 @@ def test_the_alert_counts_problems_and_a_program_that_is_stopped_or_stuck(tmp_pa
         (tmp_path / f"{name}.state").write_text(json.dumps(state))
     counts = {labels["name"]: count for _, labels, count in system.companions({})}
     assert counts == {"ec2": 0, "jail": 2, "ban-list": 1, "machine-secrets": 1, "vpn": 1} | {
-        "overflow": 1
+        "overflow": 1,
+        "marketplace": 1,
     }
     causes = {labels["name"]: labels["cause"] for _, labels, _ in system.companions({})}
     assert (causes["jail"], causes["ban-list"], causes["vpn"]) == ("site", "site", "site")

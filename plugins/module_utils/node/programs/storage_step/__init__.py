@@ -9,11 +9,11 @@ that would lose data, and gives a step that needs the shared storage a host that
 import sys
 
 from ...client import OneError
-from . import bridges, imports, migration, stored_vms, volumes
+from . import bridges, imports, market, migration, stored_vms, volumes
 from .step import Step, StepError
 
-#: What runs each script of a transfer driver. route_steps.rb says for which drivers.
-_TRANSFER_ACTIONS = {
+#: What runs each script of a transfer or marketplace driver. route_steps.rb says for which drivers.
+_ACTIONS = {
     "monitor": bridges.run_on_live_bridge,
     "premigrate": migration.live,
     "failmigrate": migration.live,
@@ -24,6 +24,7 @@ _TRANSFER_ACTIONS = {
     "delete": stored_vms.run,
     "mvds": stored_vms.run,
     "cpds": stored_vms.run,
+    "import": market.publish,
 }
 _CEPH_ACTIONS = {
     "cp": imports.staged,
@@ -35,7 +36,7 @@ _CEPH_ACTIONS = {
 def main() -> int:
     """Run the program, and return the exit code."""
     step = Step(sys.argv[1], sys.argv[2:])
-    run = bridges.run_on_live_bridge if step.is_of_datastore else _TRANSFER_ACTIONS[step.action]
+    run = bridges.run_on_live_bridge if step.is_of_datastore else _ACTIONS[step.action]
     if step.driver == "ceph":
         run = _CEPH_ACTIONS.get(step.action, run)
     elif (step.driver, step.action) == ("lvm", "cp"):

@@ -1,0 +1,57 @@
+"""Rules for the section ``marketplace``."""
+
+from __future__ import annotations
+
+from b2ct.check.report import Report
+from b2ct.derived.workers_resolved import with_workers
+from b2ct.model import HaService, Role
+from b2ct.model.opennebula.cloud import OWN_GROUPS
+from b2ct.node.appliances import FOLDER
+from b2ct.text.suggest import did_you_mean
+
+
+def publishers(report: Report) -> None:
+    """The groups exist, and no ACL rule of site.yml competes with theirs."""
+    site = report.site
+    if site.marketplace is None:
+        return
+    known = (*OWN_GROUPS, *with_workers(site).groups)
+    for position, group in enumerate(site.marketplace.groups):
+        if group not in known:
+            report.problem(
+                ("marketplace", "groups", position),
+                f"unknown group {group!r}",
+                did_you_mean(group, known) or "add the group to opennebula.groups",
+                depends_on=[("opennebula", "groups")],
+            )
+    derived = {(rule.users, rule.resources, rule.which) for rule in site.marketplace.acls()}
+    for position, rule in enumerate(site.opennebula.acls):
+        if (rule.users, rule.resources, rule.which) in derived:
+            report.problem(
+                ("opennebula", "acls", position),
+                f"marketplace.groups already sets the rights of {rule.users} to all appliances",
+                "remove this rule, or limit it with which",
+            )
+
+
+def storage(report: Report) -> None:
+    """The appliances are wherever OpenNebula runs."""
+    site = report.site
+    if site.marketplace is None:
+        return
+    if not site.with_role(Role.CONTROL):
+        report.problem(
+            ("marketplace",),
+            "the site has no control node to serve it",
+            "give a node the role control, or remove the section",
+            depends_on=[("nodes",)],
+        )
+    if site.ha and HaService.OPENNEBULA in site.ha.services:
+        mounts = tuple(f"{volume.mount}/" for volume in site.ha.volumes.values())
+        if not f"{FOLDER}/".startswith(mounts):
+            report.problem(
+                ("marketplace",),
+                f"{FOLDER} is not on a replicated volume: a failover would lose the appliances",
+                f"add a volume with mount: {FOLDER} to ha.volumes",
+                depends_on=[("ha",)],
+            )

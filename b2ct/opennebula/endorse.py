@@ -1,0 +1,149 @@
+"""Sign the disk of a user's appliance, and import it as an image for all users.
+
+Only the disk is taken. `onemarketapp export` would apply the owner's attributes as an admin.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import tempfile
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import IO, Any, Final
+from xml.etree.ElementTree import Element
+
+from b2ct.errors import B2ctError
+from b2ct.image.desktop.disks import Disk, require_qemu_img
+from b2ct.image.desktop.scratch import fill, scratch_files
+from b2ct.image.sharing.minisign import public_key
+from b2ct.image.sharing.publish import md5_of, publish
+from b2ct.image.sharing.qcow2 import prepared_disk
+from b2ct.node import appliances
+from b2ct.node.bans import Bans
+from b2ct.node.machines import MINE
+from b2ct.node.user_text import number_of, printable, text_of, write_template
+from b2ct.opennebula.desktop.importing import Request, upload
+from b2ct.opennebula.desktop.lookup import find, id_of
+from b2ct.opennebula.desktop.transfer import Transfer
+from b2ct.opennebula.oned import Oned
+
+#: `b2ct verify` recognises a revoked image by this attribute.
+_SHA256: Final = "B2CT_SHA256"
+_MERGE: Final = 1
+_MODE_644: Final = (1, 1, 0, 1, 0, 0, 1, 0, 0)
+
+
+@dataclass(frozen=True)
+class Endorsement:
+    """What the admin asks for."""
+
+    appliance_id: int
+    name: str
+    folder: Path
+    key: Path
+    datastore: str
+
+    def check(self) -> None:
+        """Refuse what would fail only after the download."""
+        if not re.fullmatch(r"(?!b2ct-)(?=[a-z].{,59}$)[a-z0-9]+(-[a-z0-9]+)*", self.name):
+            raise B2ctError(
+                f"{self.name!r} cannot be the name of the image",
+                "use up to 60 lowercase letters, digits and -, such as alma-belle; begin with a"
+                " letter, and not with b2ct-",
+            )
+        public_key(self.key)
+        require_qemu_img()
+
+
+@dataclass(frozen=True)
+class Endorsed:
+    """The image in OpenNebula, and its name in the signed list."""
+
+    id: int
+    name: str
+    author: str
+    published_as: str
+    sha256: str
+
+    def as_json(self) -> dict[str, Any]:
+        """Return it for programs."""
+        return asdict(self)
+
+    def as_text(self) -> str:
+        """Return what was made."""
+        return (
+            f"Signed the appliance of {self.author} as {self.published_as}.\n"
+            f"All users can now use image {self.id}, {self.name}.\n"
+        )
+
+
+def endorse(transfer: Transfer, request: Endorsement, site_name: str) -> Endorsed:
+    """Sign and import an appliance. A second run does only what is missing."""
+    oned = transfer.oned
+    appliance = _offered_appliance(oned, request.appliance_id)
+    author = text_of(appliance, "UNAME")
+    stores = oned.info("one.datastorepool.info").findall("DATASTORE[TYPE='0']")
+    store = find(stores, request.datastore, "datastore for images")
+    with scratch_files() as scratch, tempfile.TemporaryDirectory(prefix="b2ct-") as folder:
+        link = Path(folder, f"{request.name}.qcow2")
+        original = _download(transfer, appliance, scratch())
+        disk = original.convert(scratch(), link.name, transfer.progress)
+        link.symlink_to(f"/proc/self/fd/{disk.file.fileno()}")
+        created = number_of(appliance, "REGTIME")
+        os.utime(link, (created, created))  # the date is part of the published name
+        with prepared_disk(link, transfer.progress) as image:
+            sha256 = image.manifest.sha256
+            image_id = _imported_before(oned, request.name, sha256)
+            publisher = f"{printable(author)}, endorsed by {site_name}"
+            published_as = publish(
+                image, request.folder, request.key, publisher=publisher, progress=transfer.progress
+            )
+        if image_id is None:
+            options = Request(request.name, files=(), virtio=True)
+            image_id = upload(transfer, disk, 1, id_of(store), options)
+    marks = write_template({_SHA256: sha256, appliances.AUTHOR: author})
+    oned.call("one.image.update", image_id, marks, _MERGE)
+    oned.call("one.image.rename", image_id, request.name)
+    oned.call("one.image.chmod", image_id, *_MODE_644)
+    return Endorsed(image_id, request.name, printable(author), published_as, sha256)
+
+
+def _offered_appliance(oned: Oned, appliance_id: int) -> Element:
+    market = appliances.find_market(oned.info)
+    if market is None:
+        raise B2ctError("the site has no marketplace", "add marketplace to site.yml, and deploy")
+    by_id = {id_of(app): app for app in appliances.read_appliances(oned.info, market)}
+    appliance = by_id.get(appliance_id)
+    if appliance is None:
+        raise B2ctError(
+            f"the site's marketplace has no appliance {appliance_id}", "see: onemarketapp list"
+        )
+    if text_of(appliance, "UNAME") in Bans.read(oned.info).names():
+        raise B2ctError(f"the owner of appliance {appliance_id} is banned", "see: b2ct user list")
+    if text_of(appliance, "STATE") != appliances.READY or not appliances.file_name(appliance):
+        raise B2ctError(
+            f"appliance {appliance_id} is not a disk in the state READY",
+            f"see: onemarketapp show {appliance_id}",
+        )
+    return appliance
+
+
+def _download(transfer: Transfer, appliance: Element, file: IO[bytes]) -> Disk:
+    what = f"appliance {id_of(appliance)}"
+    fill(file, transfer.read(f"{appliances.FOLDER}/{appliances.file_name(appliance)}", what))
+    if md5_of(Path(f"/proc/self/fd/{file.fileno()}")) != text_of(appliance, "MD5"):
+        raise B2ctError(f"{what} does not match its checksum", "ask its owner to publish it again")
+    if text_of(appliance, "FORMAT") == "raw":
+        return Disk(file, "raw", what)
+    return Disk.checked(file, what)
+
+
+def _imported_before(oned: Oned, name: str, sha256: str) -> int | None:
+    for image in oned.pool("one.imagepool.info", owner=MINE):
+        if text_of(image, "NAME") != name:
+            continue
+        if text_of(image, f"TEMPLATE/{_SHA256}") != sha256:
+            raise B2ctError(f"oneadmin has another image named {name!r}", "choose another --name")
+        return id_of(image)
+    return None

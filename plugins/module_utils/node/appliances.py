@@ -1,0 +1,40 @@
+"""The site's marketplace and its appliances.
+
+Only fields that oned or its driver sets are read. An appliance's attributes belong to its owner.
+"""
+
+import re
+from collections.abc import Callable
+from xml.etree.ElementTree import Element
+
+from .pools import read_pool
+from .user_text import text_of
+
+MARKET_NAME = "community"
+FOLDER = "/var/lib/one/marketplace"
+#: Attributes of the marketplace, in bytes. The driver gets them with each appliance.
+SIZE, KEEP_FREE = "B2CT_SIZE", "B2CT_KEEP_FREE"
+#: The attribute of an endorsed image that names the appliance's owner.
+AUTHOR = "B2CT_AUTHOR"
+#: ``STATE`` of an appliance (include/MarketPlaceApp.h).
+READY = "1"
+#: From generate_image_hash in libfs.sh.
+FILE_NAME = re.compile("[0-9a-f]{32}")
+
+
+def find_market(ask: "Callable[..., Element]") -> "Element | None":
+    """Return the marketplace, even if an admin has renamed it."""
+    markets = ask("one.marketpool.info")
+    return markets.find(f"MARKETPLACE[UID='0']/TEMPLATE[PUBLIC_DIR='{FOLDER}']/..")
+
+
+def read_appliances(ask: "Callable[..., Element]", market: Element) -> "list[Element]":
+    """Return the appliances of a marketplace, except those that are too large to read."""
+    pool = read_pool(ask, "one.marketapppool.info", lambda *_: None)
+    return [app for app in pool if text_of(app, "MARKETPLACE_ID") == text_of(market, "ID")]
+
+
+def file_name(appliance: Element) -> str:
+    """Return the name of an appliance's disk in the folder; empty if it has no disk."""
+    name = text_of(appliance, "SOURCE").rpartition("/")[2]
+    return name if FILE_NAME.fullmatch(name) else ""

@@ -1,0 +1,99 @@
+"""Register the site's marketplace, and offer only the appliances of users who are not banned.
+
+nginx serves a folder of links, because it cannot see whether an appliance is disabled.
+"""
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from xml.etree.ElementTree import Element
+
+from .. import appliances, rounds
+from ..bans import Bans
+from ..client import Client
+from ..machines import MINE
+from ..pools import read_pool
+from ..user_text import number_of, text_of, write_template
+
+NAME = "marketplace"
+PAUSE_S = 15
+#: In the unit's RuntimeDirectory, so nothing is served while this program is stopped.
+LINKS = "/run/b2ct-marketplace/public"
+_MERGE = 1
+#: For chmod: -1 keeps the owner's three rights.
+_OWNER_ONLY = (-1, -1, -1, 0, 0, 0, 0, 0, 0)
+
+
+def register(oned: Client, settings: "dict[str, Any]") -> Element:
+    """Create or update the marketplace, and return it."""
+    attributes = {
+        "MARKET_MAD": "http",
+        "PUBLIC_DIR": appliances.FOLDER,
+        "BASE_URL": settings["url"].rstrip("/") + "/marketplace/",
+        appliances.SIZE: str(settings["size"]),
+        appliances.KEEP_FREE: str(settings["keep_free"]),
+    }
+    market = appliances.find_market(oned.info)
+    if market is None:
+        template = write_template({"NAME": appliances.MARKET_NAME, **attributes})
+        market_id = oned.call("one.market.allocate", template)
+        return oned.info("one.market.info", market_id)
+    if any(text_of(market, f"TEMPLATE/{key}") != value for key, value in attributes.items()):
+        oned.call("one.market.update", number_of(market, "ID"), write_template(attributes), _MERGE)
+    return market
+
+
+def unregister() -> None:
+    """Remove the marketplace and its appliances from oned, for `b2ct prune`."""
+    oned = Client()
+    market = appliances.find_market(oned.info)
+    if market is not None:
+        oned.call("one.market.enable", number_of(market, "ID"), False)  # drops the appliances
+        oned.call("one.market.delete", number_of(market, "ID"))
+
+
+def run_round(oned: Client, settings: "dict[str, Any]") -> "Iterator[str]":
+    """Update the downloads, withdraw what banned users have published, and yield the problems."""
+    market = register(oned, settings)
+    banned = Bans.read(oned.info).names()
+    listed = appliances.read_appliances(oned.info, market)
+    ready = [app for app in listed if text_of(app, "STATE") == appliances.READY]
+    offered = {appliances.file_name(app) for app in ready if text_of(app, "UNAME") not in banned}
+    # In this order: a user's appliance can make only the last step fail.
+    _link(offered - {""})
+    if banned:
+        _unshare_images(oned, banned)
+    for app in ready:
+        app_id = number_of(app, "ID")
+        if text_of(app, "UNAME") in banned:
+            oned.call("one.marketapp.unlock", app_id)  # an owner's lock holds back oneadmin, too
+            oned.call("one.marketapp.enable", app_id, False)
+            print(f"appliance {app_id} is withdrawn: its owner is banned")
+        elif not Path(appliances.FOLDER, appliances.file_name(app)).exists():
+            yield f"appliance {app_id} has no file; restore it, or: onemarketapp delete {app_id}"
+
+
+def _link(names: "set[str]") -> None:
+    links = Path(LINKS)
+    links.mkdir(0o711, exist_ok=True)
+    present = {link.name for link in links.iterdir()}
+    for name in present - names:
+        (links / name).unlink()
+    for name in names - present:
+        (links / name).symlink_to(Path(appliances.FOLDER, name))
+
+
+def _unshare_images(oned: Client, banned: "set[str]") -> None:
+    """Make endorsed images private. oned cannot disable an image that a VM uses."""
+    for image in read_pool(oned.info, "one.imagepool.info", lambda *_: None, MINE):
+        is_shared = any(text_of(image, f"PERMISSIONS/{who}_U") == "1" for who in ("GROUP", "OTHER"))
+        if is_shared and text_of(image, f"TEMPLATE/{appliances.AUTHOR}") in banned:
+            image_id = number_of(image, "ID")
+            oned.call("one.image.chmod", image_id, *_OWNER_ONLY)
+            print(f"image {image_id} is withdrawn: its author is banned")
+
+
+def main() -> int:
+    """Run the program until it is stopped."""
+    settings = rounds.settings_of(NAME)
+    rounds.repeat(NAME, lambda: run_round(Client(), settings), PAUSE_S)

@@ -1,0 +1,3 @@
+---
+__marketplace_packages: [acl, curl]
+__marketplace_nginx_user: www-data

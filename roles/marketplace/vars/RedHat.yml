@@ -1,0 +1,3 @@
+---
+__marketplace_packages: [acl, policycoreutils-python-utils]
+__marketplace_nginx_user: nginx

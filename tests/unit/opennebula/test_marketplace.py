@@ -1,0 +1,205 @@
+"""The marketplace's refusals and limits. The scenario ``appliances`` has the real OpenNebula."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import os
+import subprocess
+from pathlib import Path
+from types import SimpleNamespace
+from xml.etree import ElementTree
+
+import pytest
+
+from b2ct.errors import B2ctError
+from b2ct.inventory import inventory
+from b2ct.load import load_site
+from b2ct.node import appliances
+from b2ct.node.client import Client, RefusedError
+from b2ct.node.programs import marketplace
+from b2ct.opennebula.endorse import Endorsement, endorse
+from tests import role_settings
+from tests.desktops import qemu_img
+from tests.node_programs import at_oned, installed
+from tests.oned.methods import METHODS
+from tests.unit.opennebula.test_guard import started
+from tests.unit.site_texts import BASE, told
+
+MIB = 1 << 20
+FIRST, SECOND = "a" * 32, "b" * 32
+RULE = "{users: '@users', resources: [MARKETPLACEAPP], rights: [MANAGE]}"
+
+
+def app(number=1, owner="ada", file=FIRST, state=1, market=100, more=""):
+    return (
+        f"<MARKETPLACEAPP><ID>{number}</ID><UNAME>{owner}</UNAME><STATE>{state}</STATE>"
+        f"<SOURCE>https://cloud.example.org/marketplace/{file}</SOURCE>"
+        f"<MARKETPLACE_ID>{market}</MARKETPLACE_ID>{more}</MARKETPLACEAPP>"
+    )
+
+
+def market_xml(folder, size=4 * MIB, keep_free=0):
+    return (
+        f"<MARKETPLACE><ID>100</ID><UID>0</UID><TEMPLATE><PUBLIC_DIR>{folder}</PUBLIC_DIR>"
+        f"<B2CT_SIZE>{size}</B2CT_SIZE><B2CT_KEEP_FREE>{keep_free}</B2CT_KEEP_FREE>"
+        "</TEMPLATE></MARKETPLACE>"
+    )
+
+
+def oned_with(*apps, images=""):
+    """Return a stand-in that records its calls, in which mallory is banned."""
+    pools = {
+        "one.marketpool.info": market_xml(appliances.FOLDER),
+        "one.marketapppool.info": "".join(apps),
+        "one.imagepool.info": images,
+        "one.documentpool.info": "<DOCUMENT><TEMPLATE><USER>mallory</USER></TEMPLATE></DOCUMENT>",
+        "one.datastorepool.info": "<DATASTORE><ID>1</ID><TYPE>0</TYPE></DATASTORE>",
+    }
+    calls = []
+    return SimpleNamespace(
+        info=lambda method, *_: ElementTree.fromstring(f"<POOL>{pools[method]}</POOL>"),
+        call=lambda *call: calls.append(call),
+        calls=calls,
+    )
+
+
+@pytest.fixture(scope="module")
+def front(tmp_path_factory):
+    with started(tmp_path_factory.mktemp("guard")) as front:
+        front.deploy()
+        yield front
+
+
+@pytest.mark.parametrize(
+    ("section", "words"),
+    [
+        ("marketplace: {groups: [user]}", "did you mean 'users'"),
+        ("marketplace: {groups: []}", "marketplace.groups"),
+        ("marketplace: {groups: [users], size: 1KiB}", "marketplace.size"),
+        (f"marketplace: {{groups: [users]}}\nopennebula: {{acls: [{RULE}]}}", "already sets"),
+    ],
+)
+def test_a_bad_setting_is_reported(tmp_path, section, words):
+    (problem,) = told(tmp_path, f"{BASE}{section}\n")
+    assert words in problem
+
+
+def test_the_section_reaches_the_program_and_the_acl(tmp_path):
+    (tmp_path / "site.yml").write_text(BASE + "marketplace: {groups: [users, users], size: 1GiB}\n")
+    found = inventory(load_site(tmp_path))
+    (rule,) = found.site_variables["opennebula_objects_acls"]
+    assert (rule["users"], rule["rights"]) == ("@users", ["CREATE"])
+    variables = found.host_variables["control1"].items()
+    of_role = {name: value for name, value in variables if name.startswith("marketplace_")}
+    assert role_settings.settings("marketplace", **of_role)["size"] == 1 << 30
+
+
+def test_only_an_image_that_the_caller_may_use_is_published(front, monkeypatch):
+    monkeypatch.setitem(METHODS, "one.marketapp.allocate", ("si", lambda *_: 7))
+    own, foreign = (
+        front.admin("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=1", 1)
+        for name in ("own", "foreign")
+    )
+    front.admin("one.image.chown", own, front.ada, -1)
+    token = f"serveradmin:ada:{front.token('ada')}"
+    for ada in (Client(front.filter, login="ada:ada-s-own"), Client(front.guard, login=token)):
+        for origin in (own, -1):
+            assert ada.call("one.marketapp.allocate", f"ORIGIN_ID={origin}", 100) == 7
+        for template in (
+            f"origin_id={foreign}",
+            f"ORIGIN_ID=+{foreign}x",
+            f"ORIGIN_ID={own}\nORIGIN_ID={foreign}",
+            f"<T><origin_id>-1</origin_id><ORIGIN_ID>{foreign}</ORIGIN_ID></T>",
+        ):
+            with pytest.raises(RefusedError, match="one image that you may use"):
+                ada.call("one.marketapp.allocate", template, 100)
+
+
+@pytest.fixture
+def publisher(front, tmp_path, monkeypatch):
+    """Start copies into the folder ``files``, of which oned knows only the file FIRST."""
+    monkeypatch.setitem(METHODS, "one.marketapppool.info", ("iii", lambda *_: f"<P>{app()}</P>"))
+    replace = at_oned(front.oned.endpoint, front.folder / "one_auth")
+    program = installed("storage_step", tmp_path / "storage_step", replace)
+    folder, script = tmp_path / "files", tmp_path / "market/http/import"
+    folder.mkdir()
+    script.parent.mkdir(parents=True)
+    script.write_text(f'#!/bin/sh\nhead -c "$2" /dev/zero >{folder}/$(printf %032d $$) && exit $3')
+    script.chmod(0o755)
+
+    def start(size, code=0, **limits):
+        action = base64.b64encode(f"<DATA>{market_xml(folder, **limits)}</DATA>".encode())
+        return subprocess.Popen([program, script, action, str(size), str(code)])
+
+    return SimpleNamespace(start=start, folder=folder, disks=lambda: list(folder.glob("[!.]*")))
+
+
+def test_simultaneous_copies_share_the_limit(publisher, capfd):
+    copies = [publisher.start(3 * MIB) for _ in range(2)]
+    assert sorted(copy.wait() for copy in copies) == [0, 1]
+    assert [disk.stat().st_size for disk in publisher.disks()] == [3 * MIB]
+    assert "the marketplace has only 1 MiB left" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize("options", [{"keep_free": 1 << 60}, {"code": 1}])
+def test_a_full_volume_or_a_failed_copy_leaves_no_file(publisher, options):
+    assert publisher.start(MIB, **options).wait() == 1
+    assert publisher.disks() == []
+
+
+def test_only_old_disks_without_an_appliance_are_removed(publisher):
+    for name in (FIRST, SECOND, "notes"):
+        (publisher.folder / name).touch()
+        os.utime(publisher.folder / name, (0, 0))
+    (publisher.folder / ("c" * 32)).touch()
+    assert publisher.start(1).wait() == 0
+    assert {disk.name[0] for disk in publisher.disks()} == set("0acn")
+
+
+def test_a_ban_withdraws_downloads_appliances_and_endorsed_images(tmp_path, monkeypatch):
+    monkeypatch.setattr(marketplace, "LINKS", str(tmp_path))
+    (tmp_path / SECOND).symlink_to("disk")
+    images = "".join(
+        f"<IMAGE><ID>{number}</ID><PERMISSIONS><OTHER_U>1</OTHER_U></PERMISSIONS>"
+        f"<TEMPLATE><B2CT_AUTHOR>{author}</B2CT_AUTHOR></TEMPLATE></IMAGE>"
+        for number, author in ((8, "ada"), (9, "mallory"))
+    )
+    disguised = app(2, "mallory", SECOND, more="<TEMPLATE><UNAME>ada</UNAME></TEMPLATE>")
+    disabled, elsewhere = app(3, file="c" * 32, state=4), app(4, file="d" * 32, market=0)
+    oned = oned_with(app(), disguised, disabled, elsewhere, images=images)
+    (problem,) = marketplace.run_round(oned, role_settings.settings("marketplace"))
+    assert "appliance 1 has no file" in problem
+    assert [link.name for link in tmp_path.iterdir()] == [FIRST]
+    assert [call[:2] for call in oned.calls] == [
+        *(("one.market.update", 100), ("one.image.chmod", 9)),
+        *(("one.marketapp.unlock", 2), ("one.marketapp.enable", 2)),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("fields", "words"),
+    [
+        ({}, "refers to other files"),
+        ({"more": "<MD5>0</MD5>"}, "does not match its checksum"),
+        ({"owner": "mallory"}, "is banned"),
+        ({"state": 2}, "not a disk in the state READY"),
+        ({"file": ".."}, "not a disk in the state READY"),
+        ({"market": 0}, "has no appliance 1"),
+    ],
+)
+def test_an_unfit_appliance_is_neither_signed_nor_imported(tmp_path, fields, words):
+    qemu_img("create", "-f", "qcow2", "-u", "-b", "parent", "-F", "raw", tmp_path / "disk", "1M")
+    content = (tmp_path / "disk").read_bytes()
+    md5 = hashlib.md5(content, usedforsecurity=False).hexdigest()
+    oned = oned_with(app(**{"more": f"<MD5>{md5}</MD5>"} | fields))
+    transfer = SimpleNamespace(oned=oned, read=lambda *_: [content])
+    with pytest.raises(B2ctError, match=words):
+        endorse(transfer, Endorsement(1, "analysis", tmp_path / "signed", Path("key"), "1"), "lab")
+    assert oned.calls == [] and not (tmp_path / "signed").exists()
+
+
+@pytest.mark.parametrize("name", ["../a", "42", "b2ct-import", "Analysis", "a" * 61, "a\n"])
+def test_a_bad_name_is_refused(name):
+    with pytest.raises(B2ctError, match="cannot be the name"):
+        Endorsement(1, name, Path(), Path("key"), "default").check()
