@@ -213,6 +213,7 @@ def test_roles_ask_selinux_for_what_they_need_and_by_known_names() -> None:
         "drbd policies",
         "lvs booleans",
         "mariadb policies",
+        "marketplace folders",
         "monitoring ports folders",
         "monitoring ports policies paths",
         "opennebula_frontend booleans",

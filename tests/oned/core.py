@@ -24,6 +24,7 @@ KINDS = {
     "hook": ("hook", "HOOK", "Hook", 0),
     "host": ("host", "HOST", "HOST", 0),
     "image": ("image", "IMAGE", "IMAGE", 0),
+    "market": ("marketplace", "MARKETPLACE", "MarketPlace", 100),
     "secgroup": ("security group", "SECGROUP", "SecurityGroup", 100),
     "template": ("virtual machine template", "TEMPLATE", "TEMPLATE", 0),
     "user": ("user", "USER", "USER", 2),

@@ -95,6 +95,14 @@ def test_the_section_reaches_the_program_and_the_acl(tmp_path):
     assert role_settings.settings("marketplace", **of_role)["size"] == 1 << 30
 
 
+def test_the_marketplace_is_registered_once_and_follows_its_settings(front):
+    oned = Client(front.oned.endpoint, str(front.folder / "one_auth"))
+    for size in (1, 2):
+        marketplace.register(oned, {"url": "https://example.org", "size": size, "keep_free": 0})
+    (market,) = oned.info("one.marketpool.info")
+    assert market.findtext("TEMPLATE/B2CT_SIZE") == "2"
+
+
 def test_only_an_image_that_the_caller_may_use_is_published(front, monkeypatch):
     monkeypatch.setitem(METHODS, "one.marketapp.allocate", ("si", lambda *_: 7))
     own, foreign = (

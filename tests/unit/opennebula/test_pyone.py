@@ -31,9 +31,10 @@ OPTIONAL = {
 }
 #: Elements in which every child is optional.
 FREE = {"MONITORING", "BACKUP_CONFIG"}
-#: The vendor has no schema for the default quota.
+#: The vendor has no schema for the default quota, and the double has no appliances.
 READING = sorted(
-    {name for name in METHODS if name.endswith((".info", ".infoextended"))} - {"one.userquota.info"}
+    {name for name in METHODS if name.endswith((".info", ".infoextended"))}
+    - {"one.userquota.info", "one.marketapppool.info"}
 )
 
 
@@ -62,6 +63,7 @@ def filled(cloud: Cloud) -> Any:
     addresses = 'AR=[TYPE="IP4",IP="10.0.0.10",SIZE="3"]'
     one.vn.allocate(f'NAME="net"\nVN_MAD="fw"\nBRIDGE="br0"\n{addresses}', -1)
     one.hook.allocate('NAME="log"\nTYPE="api"\nCALL="one.vm.allocate"\nCOMMAND="log"')
+    one.market.allocate('NAME="community"\nMARKET_MAD="http"')
     job = one.backupjob.allocate('NAME="nightly"')
     one.backupjob.schedadd(job, 'SCHED_ACTION=[TIME="2000000000",REPEAT="0",DAYS="0"]')
     one.document.allocate('NAME="record"\nRECORD="text"', -1)

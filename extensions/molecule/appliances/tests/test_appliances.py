@@ -85,6 +85,8 @@ def describe_site(site: dict) -> None:
     for kind in ("images", "templates"):
         cloud[kind]["debian-13"]["mode"] = "644"
     cloud["templates"]["debian-13"]["attributes"] |= {"MEMORY": 256, "CPU": 0.1}
+    # Without their drivers, oned does not contact the public marketplaces.
+    cloud["settings"] = {"MARKET_MAD": {"ARGUMENTS": "-t 15 -m http"}}
     del cloud["test_template"]  # the small guest cannot be measured
     site["backup"] = {"repository": str(FOLDER / "backups")}
 

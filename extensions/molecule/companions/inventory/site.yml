@@ -36,6 +36,7 @@ machine_secrets:
   se01: {owner: ada, files: {key.pem: vault_se01_key}}
 jail: {networks: [lan], check: "false", scanners: [10.90.0.1]}
 ban_list: {url: "https://packages.scenario.example.org/repo/bans.txt"}
+marketplace: {groups: [users]}
 
 hardware:
   machine:

@@ -6,7 +6,7 @@ from b2ct.verify.checks import test_opennebula_frontend as checks
 from tests.waiting import until
 
 testinfra_hosts = ["ssh://control1"]
-NAMES = ("ec2", "machine-secrets", "jail", "ban-list")
+NAMES = ("ec2", "machine-secrets", "jail", "ban-list", "marketplace")
 UNITS = " ".join(f"b2ct-{name}" for name in NAMES)
 #: Prints status and body for an address and a body of the given sizes.
 ASK = r"""
