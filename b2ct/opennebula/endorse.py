@@ -95,6 +95,7 @@ def endorse(transfer: Transfer, request: Endorsement, site_name: str) -> Endorse
         with prepared_disk(link, transfer.progress) as image:
             sha256 = image.manifest.sha256
             image_id = _imported_before(oned, request.name, sha256)
+            _offered_appliance(oned, request.appliance_id)  # a ban may have come meanwhile
             publisher = f"{printable(author)}, endorsed by {site_name}"
             published_as = publish(
                 image, request.folder, request.key, publisher=publisher, progress=transfer.progress

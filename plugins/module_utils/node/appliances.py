@@ -5,6 +5,8 @@ Only fields that oned or its driver sets are read. An appliance's attributes bel
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from .pools import read_pool
@@ -38,3 +40,13 @@ def file_name(appliance: Element) -> str:
     """Return the name of an appliance's disk in the folder; empty if it has no disk."""
     name = text_of(appliance, "SOURCE").rpartition("/")[2]
     return name if FILE_NAME.fullmatch(name) else ""
+
+
+def disks_in(folder: Path) -> "dict[str, int]":
+    """Return the size of each disk in a folder, by its name."""
+    sizes = {}
+    for path in folder.glob("*"):
+        with suppress(FileNotFoundError):  # its owner has just deleted it
+            if FILE_NAME.fullmatch(path.name):
+                sizes[path.name] = path.stat().st_size
+    return sizes

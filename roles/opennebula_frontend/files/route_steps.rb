@@ -16,7 +16,8 @@ if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb one_market.rb].include?(File.ba
               | tm/fs_lvm_ssh/(clone|ln)
               | tm/(shared|qcow2|lvm|fs_lvm|fs_lvm_ssh)/(delete|mvds|cpds|monitor)
               | tm/(fs_lvm|fs_lvm_ssh)/resize
-              | market/http/import
+              | datastore/(fs|ceph)/export
+              | market/http/(import|delete)
             )(\.\w+)?\s
         }x.freeze
 

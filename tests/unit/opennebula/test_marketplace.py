@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
-import os
+import shutil
 import subprocess
 from pathlib import Path
 from types import SimpleNamespace
@@ -18,10 +18,13 @@ from b2ct.load import load_site
 from b2ct.node import appliances
 from b2ct.node.client import Client, RefusedError
 from b2ct.node.programs import marketplace
+from b2ct.node.programs.guard.calls import Call
+from b2ct.node.programs.guard.publishing import check_appliance
+from b2ct.node.programs.guard.values import ObjectionError
 from b2ct.opennebula.endorse import Endorsement, endorse
 from tests import role_settings
 from tests.desktops import qemu_img
-from tests.node_programs import at_oned, installed
+from tests.node_programs import installed
 from tests.oned.methods import METHODS
 from tests.unit.opennebula.test_guard import started
 from tests.unit.site_texts import BASE, told
@@ -103,13 +106,14 @@ def test_the_marketplace_is_registered_once_and_follows_its_settings(front):
     assert market.findtext("TEMPLATE/B2CT_SIZE") == "2"
 
 
-def test_only_an_image_that_the_caller_may_use_is_published(front, monkeypatch):
+def test_only_an_image_of_the_caller_is_published(front, monkeypatch):
     monkeypatch.setitem(METHODS, "one.marketapp.allocate", ("si", lambda *_: 7))
     own, foreign = (
         front.admin("one.image.allocate", f"NAME={name}\nTYPE=DATABLOCK\nSIZE=1", 1)
         for name in ("own", "foreign")
     )
     front.admin("one.image.chown", own, front.ada, -1)
+    front.admin("one.image.chmod", foreign, 1, 1, 0, 1, 0, 0, 1, 0, 0)
     token = f"serveradmin:ada:{front.token('ada')}"
     for ada in (Client(front.filter, login="ada:ada-s-own"), Client(front.guard, login=token)):
         for origin in (own, -1):
@@ -120,27 +124,40 @@ def test_only_an_image_that_the_caller_may_use_is_published(front, monkeypatch):
             f"ORIGIN_ID={own}\nORIGIN_ID={foreign}",
             f"<T><origin_id>-1</origin_id><ORIGIN_ID>{foreign}</ORIGIN_ID></T>",
         ):
-            with pytest.raises(RefusedError, match="one image that you may use"):
+            with pytest.raises(RefusedError, match="one image that you own"):
                 ada.call("one.marketapp.allocate", template, 100)
 
 
+@pytest.mark.parametrize(
+    ("template", "image", "words"),
+    [
+        ("TYPE=OS", "<TYPE>0</TYPE>", "TYPE of an appliance"),
+        ("", "<TYPE>0</TYPE><LOCK/>", "is locked"),
+        ("", "<TYPE>5</TYPE>", "must have the type"),
+        ("TYPE=image", "<TYPE>0</TYPE><SNAPSHOTS><SNAPSHOT/></SNAPSHOTS>", "has snapshots"),
+    ],
+)
+def test_an_unfit_image_is_not_published(template, image, words):
+    user_and_image = ElementTree.fromstring(f"<BOTH><ID>2</ID><UID>2</UID>{image}</BOTH>")
+    call = Call("one.marketapp.allocate", "ada:password", (f"ORIGIN_ID=2\n{template}", 100))
+    with pytest.raises(ObjectionError, match=words):
+        check_appliance(call, lambda _: SimpleNamespace(info=lambda *_: user_and_image))
+
+
 @pytest.fixture
-def publisher(front, tmp_path, monkeypatch):
-    """Start copies into the folder ``files``, of which oned knows only the file FIRST."""
-    monkeypatch.setitem(METHODS, "one.marketapppool.info", ("iii", lambda *_: f"<P>{app()}</P>"))
-    replace = at_oned(front.oned.endpoint, front.folder / "one_auth")
-    program = installed("storage_step", tmp_path / "storage_step", replace)
+def publisher(tmp_path):
+    """Start the driver's scripts. Its ``import`` writes so many bytes, and exits with a code."""
+    program = installed("storage_step", tmp_path / "storage_step")
     folder, script = tmp_path / "files", tmp_path / "market/http/import"
     folder.mkdir()
     script.parent.mkdir(parents=True)
-    script.write_text(f'#!/bin/sh\nhead -c "$2" /dev/zero >{folder}/$(printf %032d $$) && exit $3')
-    script.chmod(0o755)
+    shutil.copy(Path(__file__).with_name("storage_hosts") / "market-import", script)
 
-    def start(size, code=0, **limits):
-        action = base64.b64encode(f"<DATA>{market_xml(folder, **limits)}</DATA>".encode())
-        return subprocess.Popen([program, script, action, str(size), str(code)])
+    def start(size, code=0, action="import", **limits):
+        message = base64.b64encode(f"<DATA>{app()}{market_xml(folder, **limits)}</DATA>".encode())
+        return subprocess.Popen([program, script.with_name(action), message, str(size), str(code)])
 
-    return SimpleNamespace(start=start, folder=folder, disks=lambda: list(folder.glob("[!.]*")))
+    return SimpleNamespace(start=start, folder=folder, disks=lambda: list(folder.rglob("[!.]*")))
 
 
 def test_simultaneous_copies_share_the_limit(publisher, capfd):
@@ -156,13 +173,21 @@ def test_a_full_volume_or_a_failed_copy_leaves_no_file(publisher, options):
     assert publisher.disks() == []
 
 
-def test_only_old_disks_without_an_appliance_are_removed(publisher):
-    for name in (FIRST, SECOND, "notes"):
+def test_only_an_interrupted_copy_and_a_deleted_appliance_are_removed(publisher):
+    (publisher.folder / ".incoming").mkdir()
+    for name in (FIRST, SECOND, f".incoming/{'c' * 32}"):
         (publisher.folder / name).touch()
-        os.utime(publisher.folder / name, (0, 0))
-    (publisher.folder / ("c" * 32)).touch()
-    assert publisher.start(1).wait() == 0
-    assert {disk.name[0] for disk in publisher.disks()} == set("0acn")
+    assert publisher.start(1).wait() == publisher.start(0, action="delete").wait() == 0
+    assert sorted(disk.name[0] for disk in publisher.disks()) == ["0", "b"]
+
+
+def test_a_file_without_an_appliance_is_reported(tmp_path, monkeypatch):
+    monkeypatch.setattr(marketplace, "LINKS", str(tmp_path / "links"))
+    monkeypatch.setattr(appliances, "FOLDER", str(tmp_path))
+    for name in (FIRST, SECOND):
+        (tmp_path / name).touch()
+    (problem,) = marketplace.run_round(oned_with(app()), role_settings.settings("marketplace"))
+    assert SECOND in problem and problem.cause == "limit"
 
 
 def test_a_ban_withdraws_downloads_appliances_and_endorsed_images(tmp_path, monkeypatch):

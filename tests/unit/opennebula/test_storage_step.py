@@ -312,7 +312,8 @@ def test_an_import_fails_while_all_bridges_are_drained(site):
         ("one_datastore.rb", "datastore/ceph/cp", True),
         ("one_tm.rb", "tm/ceph/delete", True),
         ("one_market.rb", "market/http/import", True),
-        ("one_market.rb", "market/http/delete", False),
+        ("one_market.rb", "market/http/monitor", False),
+        ("one_market.rb", "datastore/fs/export", True),
         ("onevm", "tm/qcow2/delete", False),
     ],
 )

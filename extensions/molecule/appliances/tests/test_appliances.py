@@ -23,7 +23,7 @@ from tests.opennebula.reader import accept_host_key, enter, use_ssh
 from tests.waiting import until
 
 MARKET, VOLUMES = "publish-appliances.md", "use-persistent-volumes.md"
-PUBLISH, ENDORSE, BOOT = (block(MARKET, "sh", number) for number in range(3))
+PUBLISH, ENDORSE, BOOT, TRY = (block(MARKET, "sh", number) for number in range(4))
 FILES = "/var/lib/one/marketplace"
 GROUPS = {"anna": "physics", "bob": "users"}
 SOFTWARE, RESULTS = "installed by anna", "the results of a year"
@@ -149,14 +149,14 @@ def refuse_other_groups_and_images() -> None:
     created = as_user("bob", "oneimage create --name private -d 1 --type DATABLOCK --size 1")
     create = f"! onemarketapp create --name private --image {created.split()[-1]} -m community"
     assert "Not authorized" in as_user("bob", create)
-    assert "one image that you may use" in as_user("anna", create)
+    assert "one image that you own" in as_user("anna", create)
 
 
 def keep_attributes_restricted() -> None:
     assert "restricted attribute" in as_user("bob", "onemarketapp export analysis copy -d 1 || :")
     url = shown("marketapp", "analysis", "SOURCE")
-    as_user("bob", f"oneimage create --name unendorsed --datastore default --path {url}")
-    wait_for("image", "unendorsed", READY)
+    as_user("bob", TRY.replace("SOURCE", url))
+    wait_for("image", "candidate", READY)
 
 
 def refuse_when_full() -> None:
@@ -166,6 +166,14 @@ def refuse_when_full() -> None:
     assert "the marketplace has only" in shown("marketapp", "large", "TEMPLATE/ERROR")
     assert on("control1", f"ls {FILES}") == before
     as_user("anna", "onemarketapp delete large")
+
+
+def delete_appliance() -> None:
+    before = on("control1", f"ls {FILES}")
+    as_user("anna", "onemarketapp create --name spare --image my-analysis --marketplace community")
+    wait_for("marketapp", "spare", READY)
+    as_user("anna", "onemarketapp delete spare")
+    until("its file is gone", lambda: on("control1", f"ls {FILES}") == before, pause_s=3)
 
 
 def endorse() -> None:
@@ -263,6 +271,7 @@ def prune() -> None:
 STEPS = (
     *(write_site, deploy, prepare_disk, write_to_volume, publish, download_without_login),
     *(refuse_other_groups_and_images, keep_attributes_restricted, refuse_when_full),
+    delete_appliance,
     *(endorse, boot_as_another_user, read_volume_in_another_vm, ban, lift_ban, follow_oned),
     *(back_up, lose_files, restore, verify, revoke, remove_section, prune),
 )

@@ -10,6 +10,7 @@ from xml.etree.ElementTree import Element
 
 from .. import appliances, rounds
 from ..bans import Bans
+from ..causes import Cause, Problem
 from ..client import Client
 from ..machines import MINE
 from ..pools import read_pool
@@ -56,6 +57,7 @@ def run_round(oned: Client, settings: "dict[str, Any]") -> "Iterator[str]":
     """Update the downloads, withdraw what banned users have published, and yield the problems."""
     market = register(oned, settings)
     banned = Bans.read(oned.info).names()
+    stored = appliances.disks_in(Path(appliances.FOLDER))
     listed = appliances.read_appliances(oned.info, market)
     ready = [app for app in listed if text_of(app, "STATE") == appliances.READY]
     offered = {appliances.file_name(app) for app in ready if text_of(app, "UNAME") not in banned}
@@ -71,6 +73,10 @@ def run_round(oned: Client, settings: "dict[str, Any]") -> "Iterator[str]":
             print(f"appliance {app_id} is withdrawn: its owner is banned")
         elif not Path(appliances.FOLDER, appliances.file_name(app)).exists():
             yield f"appliance {app_id} has no file; restore it, or: onemarketapp delete {app_id}"
+    # It may be the only copy, as after the restore of an older database.
+    for name in sorted(stored.keys() - {appliances.file_name(app) for app in listed}):
+        advice = f"{appliances.FOLDER}/{name} takes space but has no appliance; move or delete it"
+        yield Problem(advice, Cause.LIMIT)
 
 
 def _link(names: "set[str]") -> None:

@@ -17,7 +17,7 @@ from ...user_text import printable, text_of
 from .calls import Call, read_call, write_call
 from .filtering import filtered
 from .methods import FOR_ADMINS
-from .publishing import check_origin
+from .publishing import check_appliance
 from .tokens import Tokens
 from .values import ObjectionError
 from .voucher import Voucher, objection_to
@@ -66,7 +66,7 @@ class Relay(Workers):
     def passed(self, call: Call) -> Call:
         """Return what oned gets of a call, or refuse it."""
         try:
-            check_origin(call, lambda image_id: self._may_use_image(call, image_id))
+            check_appliance(call, self._as_caller)
             return filtered(call, lambda account: self._driver_of(call, account))
         except ObjectionError:
             if self._is_of_admin(call):
@@ -84,15 +84,6 @@ class Relay(Workers):
             return text_of(self._as_caller(call).info("one.user.info", account), "AUTH_DRIVER")
         except OneError:
             return ""
-
-    def _may_use_image(self, call: Call, image_id: int) -> bool:
-        if not call.login:
-            return False
-        try:
-            self._as_caller(call).call("one.image.info", image_id)
-        except OneError:
-            return False
-        return True
 
     def _is_of_admin(self, call: Call) -> bool:
         # Without a login, the client would read oneadmin's.

@@ -7,13 +7,14 @@ that would lose data, and gives a step that needs the shared storage a host that
 """
 
 import sys
+from collections.abc import Callable
 
 from ...client import OneError
 from . import bridges, imports, market, migration, stored_vms, volumes
 from .step import Step, StepError
 
-#: What runs each script of a transfer or marketplace driver. route_steps.rb says for which drivers.
-_ACTIONS = {
+#: What runs each script of a transfer driver. route_steps.rb says for which drivers.
+_TRANSFER_ACTIONS = {
     "monitor": bridges.run_on_live_bridge,
     "premigrate": migration.live,
     "failmigrate": migration.live,
@@ -24,7 +25,6 @@ _ACTIONS = {
     "delete": stored_vms.run,
     "mvds": stored_vms.run,
     "cpds": stored_vms.run,
-    "import": market.publish,
 }
 _CEPH_ACTIONS = {
     "cp": imports.staged,
@@ -33,16 +33,21 @@ _CEPH_ACTIONS = {
 }
 
 
+def _runner(step: Step) -> "Callable[[Step], int]":
+    if step.driver == "http":
+        return market.run
+    if step.driver == "ceph" and step.action in _CEPH_ACTIONS:
+        return _CEPH_ACTIONS[step.action]
+    if (step.driver, step.action) == ("lvm", "cp"):
+        return imports.staged
+    return bridges.run_on_live_bridge if step.is_of_datastore else _TRANSFER_ACTIONS[step.action]
+
+
 def main() -> int:
     """Run the program, and return the exit code."""
     step = Step(sys.argv[1], sys.argv[2:])
-    run = bridges.run_on_live_bridge if step.is_of_datastore else _ACTIONS[step.action]
-    if step.driver == "ceph":
-        run = _CEPH_ACTIONS.get(step.action, run)
-    elif (step.driver, step.action) == ("lvm", "cp"):
-        run = imports.staged
     try:
-        return run(step)
+        return _runner(step)(step)
     except (StepError, OneError) as error:
         # Oned shows a line without a prefix such as ERROR: as the error of the VM or image.
         print(f"b2ct: {error}", file=sys.stderr)

@@ -4,36 +4,58 @@ import fcntl
 import os
 import resource
 import shutil
-import time
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
-from ...appliances import FILE_NAME, KEEP_FREE, SIZE, file_name, read_appliances
+from ...appliances import KEEP_FREE, SIZE, disks_in, file_name
 from ...user_text import number_of, text_of
-from .bridges import read_action
-from .step import Step, StepError, oned
+from .bridges import encoded, read_action
+from .step import Step, StepError
 
-#: oned learns the name of a file only after the copy has ended.
-_ORPHAN_AFTER_S = 3600
+_SETTINGS = "MARKETPLACE/TEMPLATE"
 _SMALLEST_ROOM = 1 << 20
 
 
-def publish(step: Step) -> int:
-    """Run the http driver's ``import``, one at a time, with a limit on the size of its file."""
-    market = read_action(step.arguments[0].encode()).find("MARKETPLACE")
-    if market is None or market.find(f"TEMPLATE/{SIZE}") is None:
+def run(step: Step) -> int:
+    """Run the http driver's ``import`` or ``delete``."""
+    action = read_action(step.arguments[0].encode())
+    if action.find(f"{_SETTINGS}/{SIZE}") is None:
         return step.run()
-    folder = Path(text_of(market, "TEMPLATE/PUBLIC_DIR"))
+    folder = Path(text_of(action, f"{_SETTINGS}/PUBLIC_DIR"))
+    if step.action == "import":
+        return _publish(step, action, folder)
+    # The driver's own script misses the file once BASE_URL has changed.
+    (appliance,) = action.findall("MARKETPLACEAPP")
+    disk = folder / file_name(appliance)
+    if disk.is_file():
+        disk.unlink()
+    return 0
+
+
+def _publish(step: Step, action: Element, folder: Path) -> int:
+    """Copy one disk at a time, by way of a folder that holds nothing else."""
+    incoming = folder / ".incoming"
+    (public_dir,) = action.findall(f"{_SETTINGS}/PUBLIC_DIR")
+    public_dir.text = str(incoming)
+    step.arguments[0] = encoded(action).decode()
     with (folder / ".lock").open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        _remove_orphans(folder, market)
-        used = sum(disk.stat().st_size for disk in _disks(folder))
-        within_size = number_of(market, f"TEMPLATE/{SIZE}") - used
-        within_volume = shutil.disk_usage(folder).free - number_of(market, f"TEMPLATE/{KEEP_FREE}")
-        return _copy(step, folder, max(min(within_size, within_volume), 0))
+        shutil.rmtree(incoming, ignore_errors=True)  # left by a crash
+        incoming.mkdir(0o700)
+        try:
+            return _copy(step, incoming, _room(action, folder))
+        finally:
+            shutil.rmtree(incoming)
 
 
-def _copy(step: Step, folder: Path, room: int) -> int:
+def _room(action: Element, folder: Path) -> int:
+    used = sum(disks_in(folder).values())
+    within_size = number_of(action, f"{_SETTINGS}/{SIZE}") - used
+    within_volume = shutil.disk_usage(folder).free - number_of(action, f"{_SETTINGS}/{KEEP_FREE}")
+    return max(min(within_size, within_volume), 0)
+
+
+def _copy(step: Step, incoming: Path, room: int) -> int:
     full = StepError(
         f"the marketplace has only {room >> 20} MiB left. Delete an appliance, or ask an admin"
     )
@@ -42,25 +64,17 @@ def _copy(step: Step, folder: Path, room: int) -> int:
     # An image's SIZE is not the size of its file, so the kernel enforces the limit.
     resource.setrlimit(resource.RLIMIT_FSIZE, (room, room))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    os.umask(0o022)  # nginx reads the file
-    earlier = _disks(folder)
     code = step.run()
-    for disk in _disks(folder) - earlier:
-        if disk.stat().st_size >= room:
-            disk.unlink()
+    for name, size in disks_in(incoming).items():
+        if size >= room:
             raise full
-        if code:
-            disk.unlink()
+        if code == 0:
+            _keep(incoming / name)
     return code
 
 
-def _remove_orphans(folder: Path, market: Element) -> None:
-    """Remove what a crash has left, or an appliance that was deleted during its copy."""
-    needed = {file_name(app) for app in read_appliances(oned().info, market)}
-    for disk in _disks(folder):
-        if disk.name not in needed and time.time() - disk.stat().st_mtime > _ORPHAN_AFTER_S:
-            disk.unlink()
-
-
-def _disks(folder: Path) -> "set[Path]":
-    return {path for path in folder.iterdir() if FILE_NAME.fullmatch(path.name)}
+def _keep(disk: Path) -> None:
+    disk.chmod(0o644)  # for nginx
+    with disk.open("rb") as file:
+        os.fsync(file.fileno())  # or a failover could lose the data of a ready appliance
+    disk.rename(disk.parent.with_name(disk.name))
