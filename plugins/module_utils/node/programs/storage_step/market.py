@@ -4,6 +4,7 @@ import fcntl
 import os
 import resource
 import shutil
+import sys
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
@@ -67,6 +68,7 @@ def _copy(step: Step, incoming: Path, room: int) -> int:
     code = step.run()
     for name, size in disks_in(incoming).items():
         if size >= room:
+            sys.stderr.write(" - ")  # oned joins the script's last line to this one
             raise full
         if code == 0:
             _keep(incoming / name)
