@@ -299,7 +299,7 @@ def publish_command(
     show_default=True,
     help="Datastore for the image.",
 )
-@timeout_option(7200, "Give up if OpenNebula takes longer than this to copy the disk.", "seconds")
+@timeout_option(120, "Give up if OpenNebula takes longer than this to copy the disk.")
 def endorse_command(
     site: Path,
     *,
