@@ -25,7 +25,7 @@ from tests.waiting import until
 MARKET, VOLUMES = "publish-appliances.md", "use-persistent-volumes.md"
 PUBLISH, ENDORSE, BOOT, TRY = (block(MARKET, "sh", number) for number in range(4))
 FILES = "/var/lib/one/marketplace"
-GROUPS = {"anna": "physics", "bob": "users"}
+GROUPS = {"anna": ["physics", "users"], "bob": ["users"]}
 SOFTWARE, RESULTS = "installed by anna", "the results of a year"
 #: In MiB, beyond the small guest's system.
 OFFSET = 200
@@ -79,9 +79,9 @@ def describe_site(site: dict) -> None:
     cloud = site["opennebula"]
     site["marketplace"] = yaml.safe_load(block(MARKET, "yaml"))["marketplace"] | {"size": "100MiB"}
     cloud |= yaml.safe_load(block(VOLUMES, "yaml"))["opennebula"]
-    for name, group in GROUPS.items():
+    for name, groups in GROUPS.items():
         attributes = {"SSH_PUBLIC_KEY": first_site.admin_public_key()}
-        cloud["users"][name] = {"groups": [group], "attributes": attributes}
+        cloud["users"][name] = {"groups": groups, "attributes": attributes}
     for kind in ("images", "templates"):
         cloud[kind]["debian-13"]["mode"] = "644"
     cloud["templates"]["debian-13"]["attributes"] |= {"MEMORY": 256, "CPU": 0.1}
