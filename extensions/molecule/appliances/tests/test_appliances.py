@@ -27,8 +27,8 @@ PUBLISH, ENDORSE, BOOT, TRY = (block(MARKET, "sh", number) for number in range(4
 FILES = "/var/lib/one/marketplace"
 GROUPS = {"anna": ["physics", "users"], "bob": ["users"]}
 SOFTWARE, RESULTS = "installed by anna", "the results of a year"
-#: In MiB, beyond the small guest's system.
-OFFSET = 200
+#: In MiB. The offset is beyond the small guest's system; two such disks fit into the marketplace.
+OFFSET, DISK_SIZE = 44, 45
 READY, ERROR, DISABLED = "1", "3", "4"
 
 
@@ -85,6 +85,7 @@ def describe_site(site: dict) -> None:
     for kind in ("images", "templates"):
         cloud[kind]["debian-13"]["mode"] = "644"
     cloud["templates"]["debian-13"]["attributes"] |= {"MEMORY": 256, "CPU": 0.1}
+    cloud["templates"]["debian-13"]["attributes"]["DISK"][0]["SIZE"] = DISK_SIZE
     # Without their drivers, oned does not contact the public marketplaces.
     cloud["settings"] = {"MARKET_MAD": {"ARGUMENTS": "-t 15 -m http"}}
     del cloud["test_template"]  # the small guest cannot be measured
