@@ -190,6 +190,7 @@ def test_each_role_has_a_line(example: Fleet) -> None:
     played.remove("qdevice")  # nor has its cluster an arbitrator
     absent = {"batch", "ceph_client", "nfs_client", "pair_heartbeat", "rocci", "vm_network"}
     absent |= {"ec2", "machine_secrets", "jail", "ban_list", "vpn", "workers_vpn"}
+    absent |= {"marketplace"}
     assert played - set(LINES) == {PRECHECK, *absent, "identity", "usage", "idle"}
 
 

@@ -17,6 +17,7 @@ from ...user_text import printable, text_of
 from .calls import Call, read_call, write_call
 from .filtering import filtered
 from .methods import FOR_ADMINS
+from .publishing import check_appliance
 from .tokens import Tokens
 from .values import ObjectionError
 from .voucher import Voucher, objection_to
@@ -65,6 +66,7 @@ class Relay(Workers):
     def passed(self, call: Call) -> Call:
         """Return what oned gets of a call, or refuse it."""
         try:
+            check_appliance(call, self._as_caller)
             return filtered(call, lambda account: self._driver_of(call, account))
         except ObjectionError:
             if self._is_of_admin(call):
