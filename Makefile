@@ -59,7 +59,7 @@ QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[he
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 REAL_CLOUD := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(QUICK_PYTHON) $(BIN)/python -m tests.lab.cloud
 
-.PHONY: help system setup setup-test update demo demo-server check workflow-test fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-growth-test real-sites-test real-starts-test real-filter-test real-showback-test real-san-test real-datastore-test real-networks-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-growth-test real-grid-test real-sites-test real-starts-test real-filter-test real-showback-test real-san-test real-datastore-test real-networks-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -223,6 +223,9 @@ real-appliances-test: setup-test ## Publish, endorse and withdraw an appliance, 
 
 real-growth-test: setup-test ## Move the front-end and convert its database to Galera under a VM, with the same packages
 	$(MOLECULE) growth
+
+real-grid-test: setup-test ## Let a grid job start a worker VM through ARC and Slurm, with the same packages
+	$(MOLECULE) grid_cloud
 
 real-sites-test: setup-test ## Join two sites, and let the queue of one overflow into the other, with the same packages
 	$(MOLECULE) two_sites

@@ -19,3 +19,13 @@
   tags: [batch]
   roles:
     - role: b2ct.cloud.batch
+
+- name: Set up the compute element for grid jobs
+  hosts: all:&grid
+  become: true
+  force_handlers: true
+  gather_subset: [min]
+  module_defaults: {ansible.builtin.apt: {install_recommends: false}}
+  tags: [batch, grid]
+  roles:
+    - role: b2ct.cloud.grid

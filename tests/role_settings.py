@@ -21,6 +21,8 @@ WRITERS = {
     "batch/shares": ("batch", "shares"),
     "ec2": ("ec2", "main"),
     "fence/{{ item.key }}": ("fence", "devices"),
+    "grid-bans": ("grid", "ban_list"),
+    "grid/gate": ("grid", "gate"),
     "host-failure": ("opennebula_frontend", "host_failure"),
     "identity/x509": ("identity", "x509"),
     "idle": ("idle", "main"),

@@ -79,6 +79,7 @@ jobs:
           - cvmfs_client
           - galera
           - galera_conversion
+          - grid
           - kills
           - mariadb
           - monitoring

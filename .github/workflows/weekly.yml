@@ -38,7 +38,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [real-test, real-year-test, real-services-test, real-growth-test, real-sites-test]
+        target:
+          - real-appliances-test
+          - real-test
+          - real-year-test
+          - real-services-test
+          - real-grid-test
+          - real-growth-test
+          - real-sites-test
     container:
       image: debian:12
       options: --privileged --init

@@ -48,7 +48,8 @@ def handover(
 
     The output has OpenNebula's endpoint, the site's CA certificate, the user, the template, the
     limits, and the configuration for DIRAC, or for HTCondor and boto3. It omits the password: send
-    that separately. Without NAME, it covers all of the site's workers.
+    that separately. Without NAME, it covers all of the site's workers. For a partition that takes
+    grid jobs, it has the URL of the compute element and the required token claims instead.
 
     \b
     Example:

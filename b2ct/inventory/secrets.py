@@ -94,13 +94,16 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
         "is not a Ceph key",
         "give what 'ceph auth get-key client.USER' prints",
     ),
-    "vault_tls_key_opennebula": SecretRule(
-        "the certificate of the web interface",
-        1,
-        r"\A(?!\s*-----BEGIN )",
-        "is not a key in PEM form",
-        "give it as a YAML block: |",
-    ),
+    **{
+        f"vault_tls_key_{name}": SecretRule(
+            f"the certificate of {service}",
+            1,
+            r"\A(?!\s*-----BEGIN )",
+            "is not a key in PEM form",
+            "give it as a YAML block: |",
+        )
+        for name, service in (("opennebula", "the web interface"), ("grid", "the grid CE"))
+    },
 }
 #: Words that make up placeholders, such as ``change-me`` and ``<your password here>``.
 _PLACEHOLDER: Final = re.compile(

@@ -29,6 +29,7 @@ _WORDS: Final = {
     "arbitrator": "qdevice qnetd quorum_device witness",
     "fence": "stonith fencing",
     "batch": "slurm",
+    "grid": "arc arc_ce",
     "rocci": "occi",
     "mariadb": "mysql galera",
     "usage": "accounting",

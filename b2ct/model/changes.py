@@ -68,7 +68,7 @@ DECLARED: Final[dict[OnChange, list[str]]] = {
         *_in(_DATASTORE, "attributes.* owner group mode clusters"),
         *_in(_NETWORK, "attributes.* owner group mode clusters security_groups"),
         *_in(_IMAGE, "attributes.* owner group mode type cloud_image size existing"),
-        *_in("batch", "users.* shares idle_minutes settings"),
+        *_in("batch", "users.* shares idle_minutes settings"), "grid.*",
         *_in("mariadb", "arbitrator buffer_pool backup.*"),
         *_in("cluster", "token sbd.watchdog sbd.watchdog_module sbd.fence_timeout sbd.erase"),
         *_in("san", "transport iscsi.* multipath.* erase"),

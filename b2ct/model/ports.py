@@ -63,6 +63,8 @@ SLURMD_PORT: Final = 6818
 #: On which srun and salloc wait for what their jobs print.
 SRUN_PORTS: Final = "60001-61000"
 NFS_PORT: Final = 2049
+#: ARC's REST interface; nginx has its default, 443.
+GRID_PORT: Final = 9443
 
 NODE_EXPORTER_PORT: Final = 9100
 STATUS_PAGE_PORT: Final = 8443

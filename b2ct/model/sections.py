@@ -28,6 +28,7 @@ from b2ct.model.services.batch import Batch
 from b2ct.model.services.cache import Belle2, Cvmfs, Squid
 from b2ct.model.services.clouds import OtherCloud
 from b2ct.model.services.ec2 import Ec2
+from b2ct.model.services.grid import Grid
 from b2ct.model.services.identity import Identity
 from b2ct.model.services.idle import Idle
 from b2ct.model.services.jail import Jail
@@ -62,6 +63,7 @@ class Sections(Model):
         description="Worker VMs that an organisation starts for its jobs, by name",
     )
     batch: Batch = section(Batch, "The Slurm batch queue")
+    grid: Grid | None = Field(None, description="Grid jobs through an ARC-CE; off by default")
     clouds: dict[SectionName, OtherCloud] = Field(
         default_factory=dict, description="Remote clouds for cloud bursting, by name"
     )

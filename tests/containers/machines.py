@@ -65,6 +65,7 @@ def start(name: str, context: dict[str, str], folder: Path) -> None:
         "run", "--detach", f"--name={name}", f"--hostname={context['SET_HOSTNAME']}",
         "--systemd=always", "--pull=never", f"--network=service:ip={context['ETH0_IP']}",
         "--no-hosts", "--volume=homes:/srv/batch",
+        "--cap-add=SYS_ADMIN",  # for sbatch --get-user-env, slurmd creates namespaces
         f"--label=b2ct.session={os.environ['B2CT_SESSION']}",
         f"--volume={folder}:/var/lib/cloud/seed/opennebula:ro", IMAGE, "/sbin/init",
     )  # fmt: skip

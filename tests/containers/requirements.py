@@ -25,6 +25,8 @@ RUNNER_ONLY = {
     "first_cloud": _TUTORIAL,
     "first_services": _TUTORIAL,
     "first_year": _TUTORIAL,
+    "grid": "runs a simulated oned on the host, which starts more containers",
+    "grid_cloud": _TUTORIAL,
     "growth": _TUTORIAL,
     "network": "tests which of the nodes' changing addresses the host can reach",
     "opennebula_cloud": "adds a name to the host's /etc/hosts",

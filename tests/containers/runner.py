@@ -34,6 +34,7 @@ REAL = {
     "first_cloud": "real-test",
     "first_year": "real-year-test",
     "first_services": "real-services-test",
+    "grid_cloud": "real-grid-test",
     "growth": "real-growth-test",
     "two_sites": "real-sites-test",
 }

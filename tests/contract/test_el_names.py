@@ -23,11 +23,11 @@ from tests.unit.render.cases import rendered
 
 ROOT = Path(__file__).parents[2]
 #: Roles that nodes of EL never have: `b2ct check` refuses Heartbeat and Slurm's controller there.
-DEBIAN_ROLES = {"batch", "heartbeat", "pair_heartbeat", "workers_vpn"}
+DEBIAN_ROLES = {"batch", "grid", "heartbeat", "pair_heartbeat", "workers_vpn"}
 #: Units that only Debian has, or that only Debian's roles use.
 DEBIAN_UNITS = {
     "chrony", "garb", "heartbeat", "munge", "nfs-server", "open-iscsi", "slurmctld", "slurmdbd",
-    "ssh",
+    "arc-arex", "arc-arex-ws", "ssh",
     "systemd-networkd",
 }  # fmt: skip
 #: What the site of the golden kickstarts asks for itself.

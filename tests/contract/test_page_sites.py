@@ -60,6 +60,18 @@ networks: {replica: {purpose: private, ipv4: {subnet: 10.99.0.0/24}}}
 hardware: {server: {nics: [eno1, eno2]}}
 ha: {links: [replica, service]}
 """
+QUEUE = """
+networks:
+  service: {ipv4: {vm_ranges: [10.20.0.150-10.20.0.169]}}
+opennebula: {images: {worker: {cloud_image: worker}}}
+hardware:
+  server:
+    attach: {service: {bridge: br0}}
+    volumes: {homes: {purpose: data, size: 9GiB, mount: /srv/batch}}
+workers:
+  jobs: {organisation: belle, image: worker, size: {cpu: 4, memory: 16GiB, disk: 80GiB},
+         number: 20, network: service, own_network: true, started_by: slurm}
+"""
 PAIR = "--controls 2"
 NAT = "--vm-range none"
 EL = "--release almalinux-9"
@@ -71,6 +83,7 @@ READINGS = {
             "its volumes are thin": "The VM has thin LVM volumes",
         }
     ),
+    "how-to/accept-grid-jobs.md": Reading(NAT, QUEUE),
     "how-to/back-up-and-restore.md": Reading(
         notes={"does not set up ssh logins": "b2ct does not manage that server"}
     ),
@@ -81,21 +94,7 @@ READINGS = {
         EL, notes={"erased without a question": "erases its disks at every boot, without a check"}
     ),
     "how-to/join-two-sites.md": Reading(NAT),
-    "how-to/overflow-into-other-clouds.md": Reading(
-        NAT,
-        """
-        networks:
-          service: {ipv4: {vm_ranges: [10.20.0.150-10.20.0.169]}}
-        opennebula: {images: {worker: {cloud_image: worker}}}
-        hardware:
-          server:
-            attach: {service: {bridge: br0}}
-            volumes: {homes: {purpose: data, size: 9GiB, mount: /srv/batch}}
-        workers:
-          jobs: {organisation: belle, image: worker, size: {cpu: 4, memory: 16GiB, disk: 80GiB},
-                 number: 20, network: service, own_network: true, started_by: slurm}
-        """,
-    ),
+    "how-to/overflow-into-other-clouds.md": Reading(NAT, QUEUE),
     "how-to/repair-shared-storage.md": Reading(
         given="""
         cluster: {name: torino}

@@ -13,6 +13,7 @@ from tests.selinux.sites import FOLDER, SITES
 ROLES = Path(__file__).parents[2] / "roles"
 LEFT_OUT = {
     "batch": "b2ct check refuses a controller with Enterprise Linux",
+    "grid": "it runs on the controller of batch",
     "workers_vpn": "it runs on the controller of batch",
     "qdevice": "not tried with the policy, as its how-to says",
     "pair_heartbeat": "b2ct check refuses Heartbeat on Enterprise Linux",

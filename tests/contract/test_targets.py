@@ -55,12 +55,23 @@ def scenario_files(script):
     }
 
 
+def inherited_files(files):
+    """Return the modules from which test classes in these files inherit their tests."""
+    modules = []
+    for file in files:
+        text = (ROOT / file).read_text()
+        for base in re.findall(r"^class Test\w+\((\w+)\)", text, re.M):
+            modules += re.findall(rf"^from (\S+) import .*\b{base}\b", text, re.M)
+    return {module.replace(".", "/") + ".py" for module in modules}
+
+
 @pytest.mark.slow
 def test_every_test_file_is_in_test_all_or_a_real_target():
     real_targets = re.findall(r"^(real-[\w-]+):", MAKEFILE, re.M)
     # The check of the workflows has its own target, because Debian lacks actionlint.
     script = commands("test-all", "workflow-test", *real_targets)
     reached = collected_files(script) | named_files(script) | scenario_files(script)
+    reached |= inherited_files(scenario_files(script))
     search = ["git", "grep", "--untracked", "-lE", "^ *def test_", "tests/*.py", "extensions/*.py"]
     files = subprocess.check_output(search, cwd=ROOT, text=True).splitlines()
     assert str(Path(__file__).relative_to(ROOT)) in files

@@ -55,13 +55,13 @@ def controller(report: Report) -> None:
             f"to confirm the node, write batch: {{node: {name}}}",
             depends_on=[("ha",), ("nodes",)],
         )
-    if site.batch.users and not any(
+    if (site.batch.users or site.grid) and not any(
         volume.mount == BATCH_HOMES for volume in site.resolved[name].volumes.values()
     ):
+        files = "the users' home directories" if site.batch.users else "the files of grid jobs"
         report.note(
-            (_SECTION, "users"),
-            f"the users' home directories are in {BATCH_HOMES} on {name}, which has no "
-            "volume for them:"
+            (_SECTION, "users") if site.batch.users else ("grid",),
+            f"{files} are in {BATCH_HOMES} on {name}, which has no volume for them:"
             " they could fill the system disk",
             f"add a volume with mount: {BATCH_HOMES}",
             depends_on=[("hardware",), ("nodes",)],

@@ -9,7 +9,7 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.text.suggest import did_you_mean
 
 #: Services that may have a certificate of the admin's.
-CERTIFIED: Final = ("opennebula",)
+CERTIFIED: Final = ("opennebula", "grid")
 
 
 def certificates(report: Report) -> None:

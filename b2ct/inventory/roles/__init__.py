@@ -26,6 +26,7 @@ from b2ct.inventory.roles import (
     cluster,
     ec2,
     fence,
+    grid,
     hardware,
     identity,
     idle,
@@ -102,6 +103,7 @@ PARTS: Final = (
     Part(jail.host_variables, group="jail", group_members=jail.group_members),
     Part(ban_list.host_variables, group="ban_list", group_members=ban_list.group_members),
     Part(marketplace.host_variables, group="marketplace", group_members=marketplace.group_members),
+    Part(grid.host_variables, grid.ports, group="grid", group_members=grid.group_members),
     Part(vpn.host_variables, vpn.ports, group="vpn", group_members=sites_nodes),
     Part(
         workers_vpn.host_variables,

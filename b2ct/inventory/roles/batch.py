@@ -59,10 +59,16 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
             for one in site.batch.users
         ],
         "batch_shares": dict(site.batch.shares),
-        "batch_user_groups": {one.name: one.group for one in site.batch.users if one.group},
+        "batch_user_groups": _user_groups(site),
         "batch_idle_minutes": site.batch.idle_minutes,
         "batch_settings": dict(site.batch.settings),
     } | _overflow(site)
+
+
+def _user_groups(site: Site) -> dict[str, str]:
+    groups = {user.name: user.group for user in site.batch.users if user.group}
+    accounts = site.grid.accounts if site.grid else ()
+    return groups | {account.login: account.share for account in accounts if account.share}
 
 
 def _overflow(site: Site) -> dict[str, Any]:

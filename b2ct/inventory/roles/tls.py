@@ -5,12 +5,14 @@ from __future__ import annotations
 from ipaddress import ip_address, ip_network
 from typing import Any
 
+from b2ct.inventory.roles import grid
 from b2ct.inventory.roles.mariadb import galera_certificate
 from b2ct.inventory.roles.monitoring import nrpe_certificate
 from b2ct.inventory.roles.opennebula import CERTIFICATE, control_nodes, front_names
 from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.ports import CERTIFICATE_PORT
 from b2ct.model.service import Ports, Secret
+from b2ct.model.services.grid import GRID_CERTIFICATE
 
 
 def ports(site: Site, node: ResolvedNode) -> tuple[Ports, ...]:
@@ -70,8 +72,10 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 
 
 def certificates(site: Site, node: ResolvedNode) -> list[dict[str, Any]]:
-    """Return a node's certificates: for the web front-end, for Galera, and for NRPE."""
+    """Return a node's certificates: for the web front-end, the grid CE, Galera and NRPE."""
     found = [_front(site, node)] if Role.CONTROL in node.roles else []
+    if found and node.name in grid.group_members(site):
+        found.append(_grid(site))
     others = (galera_certificate(site, node), nrpe_certificate(site, node))
     return [*found, *(one for one in others if one)]
 
@@ -82,9 +86,22 @@ def _front(site: Site, node: ResolvedNode) -> dict[str, Any]:
         "hosts": front_names(site, node),
         "reload": ["nginx.service"],
     }
-    given = site.tls.certificates.get(CERTIFICATE)
-    if given is not None:
+    if given := _given(site, CERTIFICATE):
         certificate["hosts"] = list(site.opennebula.names) or [node.fqdn]
-        certificate["certificate"] = given.certificate + "\n"
-        certificate["key"] = Secret(f"vault_tls_key_{CERTIFICATE}")
-    return certificate
+    return certificate | given
+
+
+def _grid(site: Site) -> dict[str, Any]:
+    return {
+        "name": GRID_CERTIFICATE,
+        "hosts": [grid.host_name(site)],
+        "reload": ["nginx.service", "arc-arex-ws.service"],
+    } | _given(site, GRID_CERTIFICATE)
+
+
+def _given(site: Site, name: str) -> dict[str, Any]:
+    """Return the admin's own certificate and key for a service, if site.yml has one."""
+    given = site.tls.certificates.get(name)
+    if given is None:
+        return {}
+    return {"certificate": given.certificate + "\n", "key": Secret(f"vault_tls_key_{name}")}

@@ -31,6 +31,7 @@ from b2ct.text.suggest import did_you_mean
 #: ``STATE`` of a machine that becomes pending (include/VirtualMachine.h).
 _INIT, _CLONING = 0, 10
 _OFF = "poweroff-hard"
+_GRID_BANS = "to refuse grid jobs, add the token's subject to grid.banned in site.yml, and deploy"
 
 
 def ban(
@@ -104,6 +105,8 @@ def ban(
             "the front-end withdraws their appliances; if you have endorsed one, also revoke its"
             " signature: b2ct image revoke"
         )
+    if running.site.grid:
+        work.notes.append(_GRID_BANS)
     return work
 
 
@@ -145,10 +148,12 @@ def _refuse(running: RunningSite, name: str, users: Collection[str], *, in_advan
         raise B2ctError(f"OpenNebula needs {name} itself", "see docs/how-to/rotate-secrets.md")
     if name in users:
         return
+    for_grid = f" ({_GRID_BANS})" if running.site.grid else ""
     if not (running.site.identity and running.site.identity.ldap):
-        raise _unknown(running, name, users)
+        raise _unknown(running, name, users, for_grid)
     if not in_advance:
-        raise _unknown(running, name, users, " (before a person's first login, add --in-advance)")
+        for_ldap = " (before a person's first login, add --in-advance)"
+        raise _unknown(running, name, users, for_ldap + for_grid)
     # The driver would give the person an account with another spelling.
     if not re.fullmatch(r"[a-z0-9_.@+-]+", name):
         raise B2ctError(

@@ -17,6 +17,7 @@ from typing import IO, Final, NamedTuple, NoReturn
 
 from b2ct.errors import B2ctError
 from b2ct.maintain.backups.restic import CHUNK
+from b2ct.model.services.grid import GRID_JOBS
 from b2ct.node.user_text import printable
 from b2ct.remote.connection import NodeBackend
 from b2ct.remote.hosts import RemoteHosts
@@ -28,7 +29,9 @@ _BLOCK: Final = 512
 END: Final = bytes(2 * _BLOCK)
 #: Writes the files whose names come on standard input. A file that changes meanwhile gives code 1.
 _TAR: Final = (
-    "LC_ALL=C tar --create --format=gnu --quoting-style=literal --directory=/ --null --files-from=-"
+    "LC_ALL=C tar --create --format=gnu --quoting-style=literal --directory=/"
+    # Grid jobs hold other people's credentials, and are useless without Slurm's queue.
+    f" --anchored --exclude={GRID_JOBS[1:]} --null --files-from=-"
 )
 #: sudo leaves a password on standard input if it needs none; the names follow this line.
 _NAMES: Final = "b2ct: names"

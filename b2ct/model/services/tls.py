@@ -47,5 +47,5 @@ class Tls(Model):
     )
     certificates: dict[SectionName, GivenCertificate] = Field(
         default_factory=dict,
-        description="Your own certificates by service (opennebula); the rest are generated",
+        description="Your own certificates by service (opennebula, grid); the rest are generated",
     )

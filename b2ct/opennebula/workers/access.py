@@ -14,6 +14,7 @@ from b2ct.load import LoadedSite, VaultOptions
 from b2ct.model import LvsKind, Role, Site
 from b2ct.model.paths import TLS_FOLDER
 from b2ct.model.ports import HTTPS_PORT
+from b2ct.model.services.grid import GRID_CERTIFICATE
 from b2ct.model.services.workers import Workers
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Login, fleet
@@ -38,6 +39,8 @@ class Access:
     authority: str
     passwords: dict[str, str] = field(repr=False)
     ec2_secrets: dict[str, str] = field(default_factory=dict, repr=False)
+    #: Like ``authority``, for the grid CE.
+    grid_authority: str = ""
 
     @property
     def endpoint(self) -> str:
@@ -101,7 +104,9 @@ def read_access(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Access
         raise B2ctError("the site has no control node", "give a node the role control")
     (control,) = fleet(loaded.path, site.with_role(Role.CONTROL)[:1], vault, login).targets
     authority = ""
-    if "opennebula" not in site.tls.certificates:
+    signs_front_end = "opennebula" not in site.tls.certificates
+    signs_grid = site.grid is not None and GRID_CERTIFICATE not in site.tls.certificates
+    if signs_front_end or signs_grid:
         with socket_folder() as sockets:
             hosts = RemoteHosts(site, {control.name: control.connection}, sockets)
             done = answer_of(hosts, control.name, f"cat {shlex.quote(_AUTHORITY)}")
@@ -113,4 +118,11 @@ def read_access(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Access
         authority = f"{done.text}\n"
     passwords = control.variables.get("opennebula_objects_user_passwords") or {}
     secrets = control.variables.get("ec2_secrets") or {}
-    return Access(public_name(site), HTTPS_PORT, authority, dict(passwords), dict(secrets))
+    return Access(
+        public_name(site),
+        HTTPS_PORT,
+        authority if signs_front_end else "",
+        dict(passwords),
+        dict(secrets),
+        authority if signs_grid else "",
+    )

@@ -9,6 +9,7 @@ from b2ct.model import Site, format_size
 from b2ct.model.services.workers import StartedBy, Workers
 from b2ct.node.programs.ec2.catalogue import image_id
 from b2ct.opennebula.workers.access import Access
+from b2ct.opennebula.workers.grid_handover import grid_facts, grid_text
 
 #: The driver of DIRAC's CloudComputingElement for OpenNebula.
 _DRIVER: Final = "DIRAC.Resources.Computing.CloudProviders.OpenNebula.OpenNebula_6_0_NodeDriver"
@@ -68,6 +69,10 @@ class Handover:
     def _by_ec2(self) -> bool:
         return self.workers.started_by is StartedBy.EC2
 
+    @property
+    def _grid(self) -> dict[str, Any] | None:
+        return grid_facts(self.site, self.name, self.access.grid_authority)
+
     def as_json(self) -> dict[str, Any]:
         """Return it as JSON's types."""
         one = self.workers
@@ -93,10 +98,13 @@ class Handover:
             "dirac": self.configuration() if one.started_by is StartedBy.DIRAC else None,
             "element": self.element if one.started_by is StartedBy.DIRAC else None,
             **({"ec2": self._ec2_facts()} if self._by_ec2 else {}),
+            **({"grid": self._grid} if self._grid else {}),
         }
 
     def as_text(self) -> str:
         """Return the text for the administrators."""
+        if self._grid:
+            return grid_text(self.site, self._grid)
         one, general = self.workers, self.site.site
         size = one.size
         login = {

@@ -15,7 +15,7 @@
       rm /etc/munge/munge.key
       printf 'datasource_list: [OpenNebula, None]\nnetwork: {config: disabled}\nlocale: false\n' >/etc/cloud/cloud.cfg.d/90_b2ct.cfg
       mkdir -p /etc/systemd/system/slurmd.service.d
-      printf '[Service]\nExecStart=\nExecStart=/usr/sbin/slurmd -D -s -b $SLURMD_OPTIONS\n' >/etc/systemd/system/slurmd.service.d/container.conf
+      printf '[Service]\nType=simple\nExecStart=\nExecStart=/usr/sbin/slurmd -D -s -b $SLURMD_OPTIONS\n' >/etc/systemd/system/slurmd.service.d/container.conf
   tasks:
     - name: Install the packages in a container
       ansible.builtin.command:

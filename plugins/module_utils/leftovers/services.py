@@ -85,6 +85,19 @@ SERVICES = {
     "batch-export": Service(
         "batch", "/etc/exports.d/b2ct-batch.exports",
         doors=("/etc/exports.d/b2ct-batch.exports",), reload=("exportfs", "-r")),
+    "grid": Service(
+        "grid", f"{_UNITS}/arc-arex-ws.service.d/b2ct.conf",
+        units=("b2ct-grid-gate.service", "b2ct-grid-relay.socket", "arc-arex-ws.service"),
+        doors=("/etc/nginx/conf.d/b2ct-grid.conf",), reload=_NGINX,
+        files=("/etc/arc.conf", "/etc/b2ct/grid", "/usr/local/sbin/b2ct-grid-gate"),
+        data="/var/spool/arc/jobstatus"),
+    "grid-jobs": Service(
+        "grid", f"{_UNITS}/arc-arex.service.d/b2ct.conf", units=("arc-arex.service",),
+        data="/srv/batch/.grid"),
+    "grid-bans": Service(
+        "grid", "/usr/local/sbin/b2ct-grid-bans", within="ban_list",
+        units=("b2ct-grid-bans.service",), doors=("/etc/b2ct/grid-bans.json",),
+        data="/var/lib/b2ct-grid-bans"),
     "overflow": Service(
         "overflow", f"{_UNITS}/b2ct-overflow.service", units=("b2ct-overflow.service",),
         doors=("/etc/b2ct/overflow.json",), data="/var/lib/b2ct-overflow",

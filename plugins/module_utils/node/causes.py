@@ -13,7 +13,7 @@ class Cause(str, enum.Enum):
 
 
 #: Helper services that mainly talk to others. Their problems are those others' unless marked.
-_OUTSIDE_PROGRAMS = ("vpn", "overflow", "ban-list")
+_OUTSIDE_PROGRAMS = ("vpn", "overflow", "ban-list", "grid-bans")
 #: Units that fail whenever somebody else's server is down.
 _OUTSIDE_UNITS = ("b2ct-apel.service", "b2ct-x509.service", "dnf-makecache.service")
 

@@ -17,7 +17,7 @@ from .user_text import printable
 
 #: Those of the active front-end, and those of a node with the settings, whichever is active.
 NAMES = ("ec2", "machine-secrets", "jail", "ban-list", "vpn", "marketplace")
-STATIONARY = ("overflow",)
+STATIONARY = ("overflow", "grid-bans")
 SETTINGS = "/etc/b2ct/{}.json"
 #: The unit's RuntimeDirectory: it goes when the program is stopped.
 STATE = "/run/b2ct-{}/state.json"

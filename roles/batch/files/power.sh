@@ -3,6 +3,8 @@
 # Usage: power.sh stop | start
 case $1 in
 stop)
+    # Without Slurm, the CE would fail each new job.
+    if systemctl --quiet is-enabled b2ct-grid-gate 2>/dev/null; then stop arc-arex-ws arc-arex; fi
     systemctl stop b2ct-batch.timer
     stop slurmctld b2ct-batch
     if systemctl --quiet is-enabled b2ct-overflow 2>/dev/null; then
@@ -22,6 +24,7 @@ start)
     fi
     start slurmctld b2ct-batch.timer
     if is_held b2ct-overflow; then start b2ct-overflow; fi
+    if is_held arc-arex; then start arc-arex arc-arex-ws; fi
     ;;
 *) exit 64 ;;
 esac

@@ -11,8 +11,8 @@ backup:
     files: echo /srv/batch
     busy: true
     restore: last
-    found: find /srv/batch/ ! -type d | grep -q .
-    keep: test ! -e /srv/batch || find /srv/batch/ ! -type d -print0
+    found: find /srv/batch/ -path /srv/batch/.grid -prune -o ! -type d -print | grep -q .
+    keep: test ! -e /srv/batch || find /srv/batch/ -path /srv/batch/.grid -prune -o ! -type d -print0
     room: /srv/batch
   overflow:
     what: the hours in other clouds

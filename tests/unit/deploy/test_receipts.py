@@ -187,10 +187,9 @@ def test_each_role_has_a_line(example: Fleet) -> None:
     played = {role.name for stage in STAGES for role in stage_roles(stage)}
     # The pair of the example site is on Pacemaker. It has no rOCCI-server, Slurm, NFS or Ceph, and
     # has addresses for its virtual machines. It asks for nothing about users and usage.
-    played.remove("qdevice")  # nor has its cluster an arbitrator
     absent = {"batch", "ceph_client", "nfs_client", "pair_heartbeat", "rocci", "vm_network"}
     absent |= {"ec2", "machine_secrets", "jail", "ban_list", "vpn", "workers_vpn"}
-    absent |= {"marketplace"}
+    absent |= {"grid", "marketplace", "qdevice"}
     assert played - set(LINES) == {PRECHECK, *absent, "identity", "usage", "idle"}
 
 

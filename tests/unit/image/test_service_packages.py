@@ -55,13 +55,15 @@ def test_nodes_of_another_release_do_not_count(tmp_path: Path) -> None:
 
 
 #: What roles install that no image carries: it is from other repositories, computed while the role
-#: runs, or in every image.
+#: runs, in every image, or it creates a CA key when it is installed.
 NOT_CARRIED = {
     "cluster": {"__cluster_sctp_packages"},
     "cvmfs_client": {"__cvmfs_client_packages", "__cvmfs_client_tools"},
     "fence": {"__fence_packages", "__fence_tools"},
+    "grid": {"nordugrid-arc-arex"},
     "opennebula_frontend": {"__opennebula_frontend_packages", "__opennebula_frontend_ping"},
     "opennebula_node": {"__opennebula_node_packages"},
+    "qdevice": {"__qdevice_arbitrator_packages", "__qdevice_member_packages"},
 }
 #: The lists behind the variables that a role computes.
 BEHIND = {"__squid_chosen.packages": "__squid_flavours.distribution.packages"}

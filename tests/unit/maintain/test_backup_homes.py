@@ -85,6 +85,17 @@ def test_a_sparse_file_that_shrinks_costs_no_other_file(nights, bench):
     assert has_homes(nights)
 
 
+def test_grid_jobs_are_not_saved_and_do_not_hold_up_a_restore(nights, bench):
+    job_file = f"{HOMES}/.grid/job/proxy"
+    bench.put("control1", job_file, "a credential")
+    nights.backup()
+    assert job_file not in nights.files("batch")
+    lose_homes(nights)
+    bench.put("control1", job_file, "a credential")
+    bench.b2ct("restore", "--only", "batch")
+    assert has_homes(nights)
+
+
 def test_a_damaged_archive_is_no_backup(nights, bench):
     script = '#!/bin/sh\n/usr/bin/tar "$@"; printf "%512s" surplus\n'
     bench.program(bench.nodes / "bin/tar", script)

@@ -16,6 +16,7 @@ import boto3
 import yaml
 
 from tests.opennebula import first_site, small_guest
+from tests.opennebula.batch_queue import SLOW_S, SMALL, add_queue, serve_homes
 from tests.opennebula.first_site import (
     FOLDER,
     FRONT,
@@ -33,20 +34,6 @@ from tests.waiting import until
 PARTNER, PAGE = "10.89.0.31", "overflow-into-other-clouds.md"
 PASSWORD, SECRET = "not-a-real-password", "not-a-real-key-for-ec2"
 ORIGIN = "packages.scenario.example.org"
-SMALL = {
-    "size": {"cpu": 1, "memory": "768MiB", "disk": "4GiB"},
-    "repositories": [],
-    "attributes": {"CPU_MODEL": {"MODEL": "qemu64"}, "CPU": 0.5, "OS": {"MACHINE": "pc"}},
-}
-#: What emulated workers may take to start, in seconds.
-SLOW_S = 1800
-GANESHA = """
-NFS_CORE_PARAM { Protocols = 4; Enable_NLM = false; Enable_RQUOTA = false;
-    Allow_Set_Io_Flusher_Fail = true; }
-NFSv4 { Graceless = true; Only_Numeric_Owners = true; }
-EXPORT { Export_Id = 1; Path = /srv/batch; Pseudo = /srv/batch; FSAL { Name = VFS; }
-    CLIENT { Clients = 10.89.0.0/24, 10.99.0.0/22; Access_Type = RW; } }
-"""
 JOB = f"""#!/bin/sh
 curl -sS --proxy {FRONT}:3128 http://{ORIGIN}/software
 grep -rlsa '[P]rivateKey =\\|[U]SERDATA=' /etc /run /var/lib /var/log /dev/sr0
@@ -91,18 +78,7 @@ def describe_padova(site: dict) -> None:
 
 def describe_torino(site: dict) -> None:
     one_server(site, "control1", FRONT, "cache")
-    site["networks"]["service"]["ipv4"]["vm_ranges"] = ["10.89.0.200-10.89.0.209"]
-    site["hardware"]["server"]["attach"]["service"]["bridge"] = "br-service"
-    queue = yaml.safe_load(block("run-a-batch-queue.md", "yaml"))
-    site["opennebula"] |= {"images": queue["opennebula"]["images"], "templates": {}}
-    site["workers"] = {
-        "jobs": queue["workers"]["jobs"] | SMALL | {"number": 1, "network": "service"}
-    }
-    site["batch"] = {
-        "users": [{"name": "phys", "ssh_keys": [first_site.admin_public_key()]}],
-        "idle_minutes": 1,
-        "settings": {"ResumeTimeout": SLOW_S, "MessageTimeout": 60},
-    }
+    add_queue(site)
     site |= {"usage": {}, "backup": {"repository": str(FOLDER / "backups")}}
     site["squid"] = {"destinations": [ORIGIN]}
     there = {"authority": (FOLDER / "ca.pem").read_text(), "user": "torino", "type": "torino"}
@@ -162,8 +138,7 @@ def test_the_site_is_deployed_and_both_are_accepted() -> None:
     (SITE / "group_vars").mkdir(exist_ok=True)
     (SITE / "group_vars/batch.yml").write_text("batch_serve_homes: false\nbatch_lost_minutes: 4\n")
     run("b2ct", "deploy", "torino")
-    on("control1", "cat >/etc/ganesha/ganesha.conf; systemctl restart nfs-ganesha", GANESHA)
-    on("control1", "systemctl reset-failed '*nfsd*' '*rpc*'")  # they need the kernel's NFS
+    serve_homes()
     serve = "systemd-run python3 -m http.server --directory /srv/packages 80"
     on("packages", f"echo from-the-cache >/srv/packages/software; {serve}")
     first_site.backup("--init")

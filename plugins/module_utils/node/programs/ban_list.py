@@ -29,8 +29,8 @@ _MERGE = 1
 #: A line is read in at most so many ways.
 _READINGS = 5
 #: A date further ahead of this clock is wrong, and must not keep a ban for ever.
-_SKEW_S = 3600
-_LOGIN = re.compile(r"[\w.@+-]{1,128}")
+SKEW_S = 3600
+LOGIN = re.compile(r"[\w.@+-]{1,128}")
 #: OpenSSL can print a subject with one indented line for each attribute.
 _HEADING, _INDENTED = re.compile(r"(?i)\s*subject\s*[=:]\s*"), re.compile(r"\s+[\w.]+\s*=")
 #: Of a ban: whether the account was enabled before, and whether site.yml had it.
@@ -47,7 +47,9 @@ class BanList(NamedTuple):
     doubt: str = ""
 
 
-class _OnlyHttps(urllib.request.HTTPRedirectHandler):
+class OnlyHttps(urllib.request.HTTPRedirectHandler):
+    """Follows no redirect to plain HTTP."""
+
     def redirect_request(self, *words: Any) -> Any:  # noqa: ANN401
         words[1].close()  # urllib would read the whole body into memory
         return super().redirect_request(*words) if words[-1].startswith("https://") else None
@@ -60,7 +62,7 @@ def download(url: str, proxy: str) -> BanList:
     def read() -> bytes:
         proxies = urllib.request.ProxyHandler({"https": proxy} if proxy else {})
         request = urllib.request.Request(url, headers={"Cache-Control": "no-cache"})  # noqa: S310
-        with urllib.request.build_opener(proxies, _OnlyHttps).open(request, None, ANSWER_S) as got:
+        with urllib.request.build_opener(proxies, OnlyHttps).open(request, None, ANSWER_S) as got:
             data = bytes(got.read(LARGEST + 1))
             if got.status != http.client.OK or got.length or len(data) > LARGEST:
                 raise OSError("the answer is cut off, or too large")
@@ -112,7 +114,7 @@ def _lines(text: str) -> "list[tuple[int, str]]":
 def _entry(text: str) -> str:
     """Return a login or a subject as it is compared; nothing for any other text."""
     entry = re.sub(r'^"(.*)"$', r"\1", text.strip())
-    if _LOGIN.fullmatch(entry):
+    if LOGIN.fullmatch(entry):
         return entry.casefold()
     try:
         subject = read_subject(entry)
@@ -147,7 +149,7 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
             yield Problem(f"the subject DN of {name} cannot be read, so no list can ban it")
     users = list(serveradmin.accounts(oned))
     unknown = listed.entries - {text_of(one, "NAME").casefold() for one in users}
-    if len(listed.entries) == 1 and any(map(_LOGIN.fullmatch, unknown)):
+    if len(listed.entries) == 1 and any(map(LOGIN.fullmatch, unknown)):
         listed = listed._replace(doubt="has one word, which may be a message of its server")
     for user in users:
         name = text_of(user, "NAME")
@@ -158,12 +160,13 @@ def apply(oned: Client, settings: "dict[str, Any]", listed: BanList, now: float)
             elif bans.is_by_hand(user) and not (is_listed and is_enabled(user)):
                 continue
             elif is_listed:
-                date = int(min(listed.date or now, now + _SKEW_S))
+                date = int(min(listed.date or now, now + SKEW_S))
                 yield from _ban(keeper, bans, user, settings, date)
                 _note_date(oned, bans.documents(user), date)
             elif bans.documents(user):
                 ban = bans.documents(user)[-1]
-                doubt = _doubt(listed, ban, settings["max_age_days"], now)
+                banned_at = number_of(ban, f"TEMPLATE/{LISTED}")
+                doubt = why_not_lifted(listed, banned_at, settings["max_age_days"], now)
                 if not doubt:
                     keeper.lift(user, enable=_may_return(ban, name, settings["users"]))
                     print(f"{name} has left the list, and is no longer banned")
@@ -198,7 +201,7 @@ def _note_date(oned: Client, documents: "list[Element]", date: int) -> None:
             oned.call("one.document.update", number_of(one, "ID"), f"{LISTED}={date}", _MERGE)
 
 
-def _doubt(listed: BanList, ban: Element, max_age_days: int, now: float) -> str:
+def why_not_lifted(listed: BanList, banned_at: int, max_age_days: int, now: float) -> str:
     """Return why a list cannot lift a ban."""
     if listed.fault or not listed.entries:
         return listed.fault or "is empty"
@@ -206,7 +209,7 @@ def _doubt(listed: BanList, ban: Element, max_age_days: int, now: float) -> str:
         return listed.doubt
     if not listed.date:
         return "has no date (Last-Modified)"
-    if listed.date <= number_of(ban, f"TEMPLATE/{LISTED}"):
+    if listed.date <= banned_at:
         return "is not newer than the one that named the user"
     return f"is older than {max_age_days} days" if now - listed.date > max_age_days * 86400 else ""
 

@@ -170,7 +170,7 @@ def exports_homes() -> bool:
 
 def used_homes() -> "list[str]":
     """Return the users of the batch queue who have stored something in their homes here."""
-    return [home.name for home in at("/srv/batch").glob("*") if any(home.glob("[!.]*"))]
+    return [home.name for home in at("/srv/batch").glob("[!.]*") if any(home.glob("[!.]*"))]
 
 
 def database_server() -> str:

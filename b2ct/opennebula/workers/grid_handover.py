@@ -1,0 +1,66 @@
+"""What an organisation needs to send grid jobs to a partition of the batch queue."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from b2ct.inventory.roles import grid
+from b2ct.model import Site, format_size
+
+_CLAIMS: Final = {"issuer": "iss", "audience": "aud", "group": "wlcg.groups", "scope": "scope"}
+_TEXT: Final = """\
+Grid jobs for {workers.organisation} at the site {site.name} ({site.domain})
+
+  ARC-CE 7:    {endpoint} (REST, tokens only)
+  queue:       {queue}
+  one worker:  {workers.size.cpu} processors, {memory} of memory
+  limit:       {workers.number} workers at a time
+  wall time:   at most {wall_minutes} minutes
+  CVMFS:       {repositories}
+  data:        upload input files with the job; the CE does not transfer URLs
+
+A token needs all claims of one of these lines:
+
+{claims}
+
+With a token in BEARER_TOKEN:
+
+  arcsub -C {endpoint} -Q NONE -T arcrest job.xrsl
+"""
+
+
+def grid_facts(site: Site, partition: str, authority: str) -> dict[str, Any] | None:
+    """Return the facts as JSON's types; None if the partition takes no grid jobs."""
+    tokens = [
+        {claim: account[setting] for setting, claim in _CLAIMS.items() if setting in account}
+        for account in grid.accounts(site)
+        if account["partition"] == partition
+    ]
+    if not tokens:
+        return None
+    return {
+        "endpoint": f"{grid.origin(site)}/arex",
+        "queue": partition,
+        "wall_minutes": site.workers[partition].lifetime_hours * 60 // 2,
+        "tokens": tokens,
+        "authority": authority,
+    }
+
+
+def grid_text(site: Site, facts: dict[str, Any]) -> str:
+    """Return the text for the organisation's administrators."""
+    workers = site.workers[facts["queue"]]
+    claims = [
+        "".join(f"  {claim}={value}" for claim, value in token.items()) for token in facts["tokens"]
+    ]
+    text = _TEXT.format(
+        site=site.site,
+        workers=workers,
+        memory=format_size(workers.size.memory),
+        repositories=", ".join(workers.needed_repositories) or "no repositories",
+        claims="\n".join(claims),
+        **facts,
+    )
+    if facts["authority"]:
+        text += f"\nThe CE's certificate is signed by the site's own CA:\n\n{facts['authority']}"
+    return text

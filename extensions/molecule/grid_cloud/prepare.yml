@@ -1,0 +1,6 @@
+---
+- name: Prepare a hypervisor with an NFS server
+  ansible.builtin.import_playbook: ../two_sites/prepare.yml
+
+- name: Set up the organisation
+  ansible.builtin.import_playbook: ../grid/organisation.yml
