@@ -95,14 +95,17 @@ SECRET_RULES: Final[Mapping[str, SecretRule]] = {
         "give what 'ceph auth get-key client.USER' prints",
     ),
     **{
-        f"vault_tls_key_{name}": SecretRule(
+        variable: SecretRule(
             f"the certificate of {service}",
             1,
             r"\A(?!\s*-----BEGIN )",
             "is not a key in PEM form",
             "give it as a YAML block: |",
         )
-        for name, service in (("opennebula", "the web interface"), ("grid", "the grid CE"))
+        for variable, service in (
+            ("vault_tls_key_opennebula", "the web interface"),
+            ("vault_tls_key_grid", "the grid CE"),
+        )
     },
 }
 #: Words that make up placeholders, such as ``change-me`` and ``<your password here>``.
