@@ -34,7 +34,9 @@ def follows_oned(host: Host, variables: Mapping[str, Any], name: str) -> None:
 def drivers_are_guarded(host: Host) -> None:
     """Assert that oned's drivers start their scripts through the program storage_step."""
     number = host.check_output("systemctl show --value --property=MainPID opennebula")
-    loaded = host.run("grep -qzF /route_steps.rb /proc/%s/environ", number)
+    search = f"grep -qzF /route_steps.rb /proc/{int(number)}/environ"
+    # In a container without CAP_SYS_PTRACE, only the owner of a process can read that file.
+    loaded = host.run(f"{search} || runuser -u oneadmin -- {search}")
     assert loaded.rc == 0, "oned runs without the guard; run b2ct deploy, which restarts it"
 
 
