@@ -51,18 +51,31 @@ find_group() {
 }
 
 # Whether an installation on the chosen disk was interrupted, for example by a power cut. The key may install
-# again, whatever erase: in site.yml says: it has been allowed before. While the partition has this name, there
-# is no volume on the disk yet.
+# again, whatever erase: in site.yml says: it has been allowed before. Its partition is in $marked_part.
 is_unfinished() {
     read_to_keep
     find_group
-    has_word "$group_tags" "$UNFINISHED" ||
-        grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$chosen_disk/$chosen_disk"*/uevent
+    marked_part=$group_part
+    ! has_word "$group_tags" "$UNFINISHED" || return 0
+    find_partitions "$chosen_disk"
+    for marked_part in $partitions; do
+        ! is_unused_partition "$marked_part" || return 0
+    done
+    return 1
 }
+
+# While a partition has this name, the installer has put no volume on it. Somebody else may have used it since.
+is_unused_partition() (
+    grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$1/uevent" || exit 1
+    read_lvm "$R/dev/${1##*/}"
+    has_word "$GROUP unreadable" "${lvm_group:-unreadable}" || exit 1
+    file_system_text "$R/dev/${1##*/}"
+    has_word 'unknown linux_raid_member LVM2_member' "${fs_text%% *}"
+)
 
 # The consent of an interrupted installation covers only what that one wrote. Call this after is_unfinished.
 guard_unfinished() {
-    if has_foreign_partition; then
+    if has_foreign_partition "$chosen_disk" "$marked_part"; then
         guard_disk
         return 0
     fi
@@ -73,20 +86,6 @@ guard_unfinished() {
     read_lvm "$R/dev/${group_part##*/}"
     own_group_disks=${lvm_disks-}
     refuse_extended_group
-}
-
-# Whether the chosen disk has more than boot partitions beside the partition of the current group.
-has_foreign_partition() {
-    find_partitions "$chosen_disk"
-    for part_path in $partitions; do
-        [ "$part_path" != "$group_part" ] || continue
-        ! grep -qsx "PARTNAME=$UNFINISHED" "$R/sys/block/$part_path/uevent" || continue
-        read_lvm "$R/dev/${part_path##*/}"
-        [ -z "$lvm_group" ] || return 0
-        read_value "$R/sys/block/$part_path/size"
-        [ "${value:-0}" -le 8388608 ] || return 0
-    done
-    return 1
 }
 
 # The server may start from its disk although the last step did not run. From then on it can have data, and no key
@@ -116,7 +115,7 @@ refuse_other_content() {
     examine_disk "$chosen_disk"
     [ "$content" = other ] || return 0
     # Beside the group of another site, there may be only its partitions for starting.
-    if [ -n "$group_part" ] && ! has_foreign_partition; then return 0; fi
+    if [ -n "$group_part" ] && ! has_foreign_partition "$chosen_disk" "$group_part"; then return 0; fi
     stop "site.yml keeps $to_keep on $host_name, but b2ct can keep volumes only in its volume group $GROUP." \
         "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size." "On it: $content_text" \
         'Save the data that you need, and zero the first and last MiB of the disk in a rescue system.' \

@@ -26,20 +26,15 @@ examine_disk() {
     disk_keeps=''
     other_keeps=''
     own_array=''
-    own_groups=0
+    own_part=''
     own_unfinished=no
-    foreign=0
     find_partitions "$1"
     for part_path in $partitions; do
         part=${part_path##*/}
         read_value "$R/sys/block/$part_path/size"
-        part_bytes=$((${value:-0} * 512))
-        size_text "$part_bytes"
+        size_text $((${value:-0} * 512))
         examine_volume "$R/dev/$part"
-        # Only boot partitions may lie beside our volume group.
-        if [ "$part_own" = no ] && { [ -n "$lvm_group" ] || [ "$part_bytes" -gt 4294967296 ]; }; then
-            foreign=1
-        fi
+        [ "$part_own" = no ] || own_part=$part_path
         content_text="$content_text${content_text:+; }$part $part_text, $readable_size"
         content=other
     done
@@ -49,14 +44,47 @@ examine_disk() {
             content=other
             examine_volume "$R/dev/$1"
             content_text="no partition, but $part_text"
-            foreign=1
         fi
     fi
-    if [ "$own_groups" -eq 1 ] && [ "$foreign" -eq 0 ]; then
+    if [ -n "$own_part" ] && ! has_foreign_partition "$1" "$own_part"; then
         content=own
         content_text="an installation of site $SITE: $content_text"
     fi
     [ "$content" != blank ] || content_text='nothing: it is blank'
+}
+
+# has_foreign_partition DISK PARTITION: whether the disk has more than boot partitions beside this one, which is for
+# the current group. It runs in a subshell, so that the caller keeps what it has read.
+has_foreign_partition() (
+    read_partition_number "$2"
+    own_number=$value
+    find_partitions "$1"
+    for part_path in $partitions; do
+        [ "$part_path" = "$2" ] || is_boot_partition "$part_path" || exit 0
+    done
+    exit 1
+)
+
+# Boot partitions are on the system's disks, have at most 4 GiB and no LVM, and precede partition $own_number. Only
+# Anaconda's arrays can follow it, because Anaconda sorts their members by size.
+is_boot_partition() {
+    [ "$GROUP" = "$SYSTEM_GROUP" ] || return 1
+    read_value "$R/sys/block/$1/size"
+    [ "${value:-0}" -le 8388608 ] || return 1
+    read_lvm "$R/dev/${1##*/}"
+    [ -z "$lvm_group" ] || return 1
+    read_partition_number "$1"
+    [ "$value" -lt "$own_number" ] && return 0
+    file_system_text "$R/dev/${1##*/}"
+    has_word "boot_$GROUP efi_$GROUP" "${fs_label##*:}"
+}
+
+# The number of a partition, in $value. On a multipath disk, it is in the UUID: part3-mpath-...
+read_partition_number() {
+    read_value "$R/sys/block/$1/partition"
+    [ -n "$value" ] || read_value "$R/sys/block/$1/dm/uuid"
+    value=${value#part}
+    value=${value%%-*}
 }
 
 examine_volume() {
@@ -77,7 +105,6 @@ examine_volume() {
             part_own=yes
             # shellcheck disable=SC2034 # for groups.sh, which the kickstart of workers lacks
             own_array=${array_uuid:+$array_level,$array_disks,$array_uuid}
-            own_groups=$((own_groups + 1))
             own_group_disks=${lvm_disks-}
             if has_word "$lvm_tags" b2ct-unfinished; then
                 own_unfinished=yes

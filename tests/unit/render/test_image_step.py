@@ -122,29 +122,50 @@ def test_an_interrupted_installation_begins_again(machine, installer):
 
 
 @pytest.mark.parametrize(
-    ("disk_count", "mib", "content", "message"),
+    ("disk_count", "number", "mib", "content", "message"),
     [
-        (1, 4000, volume("thesis"), "is not blank"),
-        (1, 40000, b"added later", "is not blank"),
-        (2, 1024, b"boot files", "lies on 2 disks"),
+        (1, 1, 4000, volume("thesis"), "is not blank"),
+        (1, 1, 40000, b"added later", "is not blank"),
+        (1, 3, 500, b"added later", "is not blank"),
+        (2, 1, 1024, b"boot files", "lies on 2 disks"),
     ],
-    ids=["another volume group", "another partition", "an unseen disk"],
+    ids=["another volume group", "a large partition", "a later partition", "an unseen disk"],
 )
 def test_a_retry_erases_nothing_that_was_added_since(
-    machine, installer, disk_count, mib, content, message
+    machine, installer, disk_count, number, mib, content, message
 ):
     machine.program(
         "pvs",
-        'case "$*" in *vg_name*p1) echo b2ct ;; *vg_name*) echo thesis ;;'
-        f" *vg_tags*p1) echo b2ct-unfinished ;; *pv_count*) echo {disk_count} ;; esac",
+        'case "$*" in *vg_name*p2) echo b2ct ;; *vg_name*) echo thesis ;;'
+        f" *vg_tags*p2) echo b2ct-unfinished ;; *pv_count*) echo {disk_count} ;; esac",
     )
     machine.disk("nvme0n1", 894, content=b"half of a system")
-    machine.partition("nvme0n1", 1, 400000, content=volume("b2ct"))
-    machine.partition("nvme0n1", 2, mib, content=content)
+    machine.partition("nvme0n1", 2, 400000, content=volume("b2ct"))
+    machine.partition("nvme0n1", number, mib, content=content)
+    assert_refused(machine, installer, message)
+
+
+@pytest.mark.parametrize(
+    ("signature", "content"),
+    [("ext4", b"files"), ("crypto_LUKS", b"LUKS"), ("LVM2_member", volume("thesis"))],
+    ids=["a file system", "encrypted", "a volume group"],
+)
+def test_a_marked_partition_that_was_used_since_is_not_erased(
+    machine, installer, signature, content
+):
+    machine.program("blkid", f"""case $1 in *p1) echo 'p1: TYPE="{signature}"' ;; esac""")
+    machine.program("pvs", 'case "$*" in *vg_name*) echo thesis ;; esac')
+    machine.disk("nvme0n1", 894)
+    machine.partition("nvme0n1", 1, 500, content=content)
+    machine.write("sys/block/nvme0n1/nvme0n1p1/uevent", "PARTNAME=b2ct-unfinished\n")
+    assert_refused(machine, installer, "is not blank")
+
+
+def assert_refused(machine, installer, message):
     console = machine.console("tty1")
     machine.cmdline("console=tty0 b2ct.node=node1")
     installer.start("image")
-    assert console.expect.expect_exact([message, "installing on"]) == 0
+    assert console.expect.expect_exact([message, "% done"]) == 0
     assert "sfdisk" not in machine.calls()
 
 

@@ -292,10 +292,11 @@ class TestRetry:
         self.start(machine, head + b'pv1 {\nid = "x"\n}\n' + member + tail)
         stopped(machine, consoles[0], "lies on 2 disks")
 
-    def test_not_beside_other_data(self, machine, consoles):
-        machine.partition("sda", 3, 40000, content=b"added later")
+    @pytest.mark.parametrize(("number", "mib"), [(3, 40000), (3, 500), (10, 1)])
+    def test_not_beside_other_data(self, machine, consoles, number, mib):
+        machine.partition("sda", number, mib, content=b"added later")
         self.start(machine, volume("b2ct", "b2ct-unfinished"))
-        stopped(machine, consoles[0], "is not blank")
+        assert consoles[0].expect.expect_exact(["is not blank", "installing on"]) == 0
 
 
 def test_without_pre_the_installer_waits_after_an_error(tmp_path):
