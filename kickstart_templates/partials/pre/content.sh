@@ -60,13 +60,13 @@ has_foreign_partition() (
     own_number=$value
     find_partitions "$1"
     for part_path in $partitions; do
-        [ "$part_path" = "$2" ] || is_boot_partition "$part_path" || exit 0
+        [ "$part_path" = "$2" ] || is_boot_partition "$part_path" "$own_number" || exit 0
     done
     exit 1
 )
 
-# Boot partitions are on the system's disks, have at most 4 GiB and no LVM, and precede partition $own_number. Only
-# Anaconda's arrays can follow it, because Anaconda sorts their members by size.
+# is_boot_partition PARTITION NUMBER: these are on system disks, have at most 4 GiB and no LVM, and precede partition
+# NUMBER. Only Anaconda's arrays can follow it, because Anaconda sorts their members by size.
 is_boot_partition() {
     [ "$GROUP" = "$SYSTEM_GROUP" ] || return 1
     read_value "$R/sys/block/$1/size"
@@ -74,7 +74,7 @@ is_boot_partition() {
     read_lvm "$R/dev/${1##*/}"
     [ -z "$lvm_group" ] || return 1
     read_partition_number "$1"
-    [ "$value" -lt "$own_number" ] && return 0
+    [ "$value" -lt "$2" ] && return 0
     file_system_text "$R/dev/${1##*/}"
     has_word "boot_$GROUP efi_$GROUP" "${fs_label##*:}"
 }
