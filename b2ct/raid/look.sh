@@ -67,15 +67,19 @@ look() {
     done
 }
 
+# is_still_empty DISK PARTITION: whether a marked disk has no data. A run that was cut right after it had added the
+# disk has left the mark on a member with data, and somebody may have used the disk since.
+is_still_empty() {
+    read_lvm "$R/dev/$2"
+    [ -z "$array_uuid$lvm_group" ] && ! has_signature "$R/dev/$2" && ! has_foreign_partition "$1" "$1/$2"
+}
+
 # examine GROUP DISK: what is on a disk that could join the group.
 examine() {
     GROUP=$1
     list_disks
     examine_disk "$2"
     marked=$(sfdisk --dump "$R/dev/$2" 2>/dev/null | sed -n "s/ .*name=\"$REPLACING\".*//p")
-    # A run that was cut right after it had added the disk has left the mark on a member with data.
-    if [ -n "$marked" ] && ! array_of "$R/dev/${marked##*/}" >/dev/null; then
-        case $content_text in *'LVM volume group'*) ;; *) content=begun ;; esac
-    fi
+    if [ -n "$marked" ] && is_still_empty "$2" "${marked##*/}"; then content=begun; fi
     row "$content" "$disk_keeps${other_keeps:+ $other_keeps}" "$content_text"
 }

@@ -70,7 +70,11 @@ is_unused_partition() (
     read_lvm "$R/dev/${1##*/}"
     has_word "$GROUP unreadable" "${lvm_group:-unreadable}" || exit 1
     file_system_text "$R/dev/${1##*/}"
-    has_word 'unknown linux_raid_member LVM2_member' "${fs_text%% *}"
+    case $fs_text in
+    LVM2_member) ;;
+    linux_raid_member*) [ "${fs_label##*:}" = "$GROUP" ] ;;
+    *) ! has_signature "$R/dev/${1##*/}" ;;
+    esac
 )
 
 # The consent of an interrupted installation covers only what that one wrote. Call this after is_unfinished.
@@ -118,6 +122,7 @@ refuse_other_content() {
     if [ -n "$group_part" ] && ! has_foreign_partition "$chosen_disk" "$group_part"; then return 0; fi
     stop "site.yml keeps $to_keep on $host_name, but b2ct can keep volumes only in its volume group $GROUP." \
         "The disk is $chosen_disk: $d_model, serial $d_serial, $d_size." "On it: $content_text" \
+        'If a partition was added beside that group, move its data elsewhere and delete only that partition. Otherwise:' \
         'Save the data that you need, and zero the first and last MiB of the disk in a rescue system.' \
         'Or, if nobody needs them, install once without keep: true.'
 }

@@ -16,6 +16,11 @@ file_system_text() {
     fs_text="${fs_text:-unknown content}${fs_label:+ labelled $fs_label}"
 }
 
+# Whether blkid finds a file system, an array or a partition table on a device.
+has_signature() {
+    blkid "$1" 2>/dev/null | grep 'TYPE="' >/dev/null
+}
+
 # examine_disk NAME: $content is blank, own (an installation of this site) or other;
 # $content_text describes it; $same_medium is yes if this same kickstart or preseed installed it.
 # $own_unfinished is yes if that installation was interrupted.
@@ -65,8 +70,7 @@ has_foreign_partition() (
     exit 1
 )
 
-# is_boot_partition PARTITION NUMBER: these are on system disks, have at most 4 GiB and no LVM, and precede partition
-# NUMBER. Only Anaconda's arrays can follow it, because Anaconda sorts their members by size.
+# is_boot_partition PARTITION NUMBER: it is on a system disk, before partition NUMBER, and has up to 4 GiB and no LVM.
 is_boot_partition() {
     [ "$GROUP" = "$SYSTEM_GROUP" ] || return 1
     read_value "$R/sys/block/$1/size"
@@ -74,9 +78,7 @@ is_boot_partition() {
     read_lvm "$R/dev/${1##*/}"
     [ -z "$lvm_group" ] || return 1
     read_partition_number "$1"
-    [ "$value" -lt "$2" ] && return 0
-    file_system_text "$R/dev/${1##*/}"
-    has_word "boot_$GROUP efi_$GROUP" "${fs_label##*:}"
+    [ "$value" -lt "$2" ]
 }
 
 # The number of a partition, in $value. On a multipath disk, it is in the UUID: part3-mpath-...

@@ -170,6 +170,7 @@ group_stays() {
     stop "site.yml keeps the volumes of $disk_key, but its disks are neither blank nor what site.yml describes." \
         "They are:$state_lines" \
         "To be kept, they must be the complete volume group $GROUP of site $SITE, with the same RAID level." \
+        'If a partition was added beside that group, move its data elsewhere and delete only that partition.' \
         'A degraded RAID must be repaired first. b2ct deploy marks the volumes that have got keep: true since.' \
         'If nobody needs the data, fill the first and last MiB of these disks with zeros in a rescue system.'
 }

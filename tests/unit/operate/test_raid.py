@@ -277,6 +277,16 @@ def test_data_outweigh_the_mark(server, content, words):
     server.refused(words)
 
 
+@pytest.mark.parametrize("number", [4, 5], ids=["on the marked partition", "on an added one"])
+def test_a_file_system_outweighs_the_mark(server, number):
+    server.new()
+    for partition in {4, number}:
+        server.partition("sdb", partition, 500)
+    server.program("blkid", f"""case $1 in *sdb{number}) echo ': TYPE="ext4"' ;; esac""")
+    server.write("table.sdb", MARKED)
+    server.refused("is not blank")
+
+
 @pytest.mark.parametrize("installer", ["debian", "anaconda"])
 def test_with_uefi_the_firmware_learns_of_the_new_disk(server, installer):
     server.new()

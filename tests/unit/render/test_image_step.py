@@ -112,11 +112,19 @@ def test_the_node_s_kernel_arguments_are_there_when_grub_s_menu_is_written(machi
     assert '"a=1"' in (machine.root / "seen").read_text()
 
 
-def test_an_interrupted_installation_begins_again(machine, installer):
-    """Its disk is not blank, and erase: allows nothing; but nothing of value can be on it."""
+def add_marked_partition(machine, signature, content):
+    machine.program("blkid", f"case $* in *UUID*) echo 12 ;; *p1) echo ': {signature}' ;; esac")
     machine.disk("nvme0n1", 894, content=b"half of a system")
-    machine.partition("nvme0n1", 1, 500, content=b"half a file system")
+    machine.partition("nvme0n1", 1, 500, content=content)
     machine.write("sys/block/nvme0n1/nvme0n1p1/uevent", "PARTN=1\nPARTNAME=b2ct-unfinished\n")
+
+
+@pytest.mark.parametrize(
+    "signature", ["", 'TYPE="LVM2_member"', 'LABEL="b2ct:b2ct" TYPE="linux_raid_member"']
+)
+def test_an_interrupted_installation_begins_again(machine, installer, signature):
+    """Its disk is not blank, and erase: allows nothing; but nothing of value can be on it."""
+    add_marked_partition(machine, signature, b"old bytes")
     installer.act("image")
     assert "--deltag b2ct-unfinished" in machine.calls()
 
@@ -147,25 +155,28 @@ def test_a_retry_erases_nothing_that_was_added_since(
 
 @pytest.mark.parametrize(
     ("signature", "content"),
-    [("ext4", b"files"), ("crypto_LUKS", b"LUKS"), ("LVM2_member", volume("thesis"))],
-    ids=["a file system", "encrypted", "a volume group"],
+    [
+        ('TYPE="ext4"', b"files"),
+        ('PTTYPE="gpt"', b"a VM's disk"),
+        ('LABEL="node1:thesis" TYPE="linux_raid_member"', b"files"),
+        ('TYPE="LVM2_member"', volume("thesis")),
+    ],
+    ids=["a file system", "a partition table", "an array", "a volume group"],
 )
 def test_a_marked_partition_that_was_used_since_is_not_erased(
     machine, installer, signature, content
 ):
-    machine.program("blkid", f"""case $1 in *p1) echo 'p1: TYPE="{signature}"' ;; esac""")
     machine.program("pvs", 'case "$*" in *vg_name*) echo thesis ;; esac')
-    machine.disk("nvme0n1", 894)
-    machine.partition("nvme0n1", 1, 500, content=content)
-    machine.write("sys/block/nvme0n1/nvme0n1p1/uevent", "PARTNAME=b2ct-unfinished\n")
+    add_marked_partition(machine, signature, content)
     assert_refused(machine, installer, "is not blank")
 
 
 def assert_refused(machine, installer, message):
+    machine.program("sfdisk", "exit 1")
     console = machine.console("tty1")
     machine.cmdline("console=tty0 b2ct.node=node1")
     installer.start("image")
-    assert console.expect.expect_exact([message, "% done"]) == 0
+    assert console.expect.expect_exact([message, "could not be partitioned"]) == 0
     assert "sfdisk" not in machine.calls()
 
 

@@ -216,26 +216,12 @@ def test_interrupted_arrays_are_installed_again(machine, begin):
     assert erased(machine) == "sda,sdb,sdc,sdd,sde,sdf"
 
 
-@pytest.mark.parametrize(
-    ("disk", "array", "outcome"),
-    [
-        ("sda", "control1:efi_b2ct", "installing on"),
-        ("sda", "boot_b2ct", "installing on"),
-        ("sda", "control1:thesis", "is not blank"),
-        ("sdc", "control1:efi_b2ct", "is not blank"),
-    ],
-)
-def test_only_anaconda_s_boot_arrays_may_follow_the_volume_group(
-    machine, console, begin, disk, array, outcome
-):
-    add(machine, SYSTEM_DISKS, members("pv_b2ct", 1, volume("b2ct", "b2ct-unfinished")))
-    add(machine, DATA_DISKS, members("b2ct_data", 5, volume("b2ct_data", "b2ct-unfinished")))
-    machine.partition(disk, 2, 600)
-    found = f'{disk}2: LABEL="{array}" TYPE="linux_raid_member"'
-    machine.program("blkid", f"case $1 in */{disk}2) echo '{found}' ;; esac")
-    begin()
-    outcomes = ["installing on", "is not blank"]
-    assert outcomes[console.expect.expect_exact(outcomes)] == outcome
+def test_a_data_disk_has_no_boot_partitions(machine, console, begin):
+    add(machine, (*SYSTEM_DISKS, "sdc"))
+    machine.partition("sdc", 1, 600)
+    machine.partition("sdc", 2, 300000, content=volume("b2ct_data", "b2ct-unfinished"))
+    begin(data={"serial": "SDC"})
+    assert console.expect.expect_exact(["is not blank", "installing on"]) == 0
 
 
 def post(machine, rendered):

@@ -76,6 +76,16 @@ def test_what_is_on_it_is_found(machine, console, raw):
     assert "an installation of site example: dm-11 LVM volume group b2ct" in machine.log()
 
 
+@pytest.mark.parametrize(("small", "outcome"), [(1, "installing on"), (2, "is not blank")])
+def test_only_a_partition_before_the_group_is_for_booting(machine, console, raw, small, outcome):
+    volumes = [b"" if number == small else real_pv() for number in (1, 2)]
+    machine.two_paths("sda", "sdb", volumes=volumes, content=b"a partition table")
+    machine.write(f"sys/block/dm-1{small}/size", "2048\n")
+    machine.start(script(with_disk(raw, {**BY_ID, "erase": "b2ct"}), "%pre"))
+    console.expect.expect_exact(["installing on", "is not blank"])
+    assert console.expect.after == outcome
+
+
 def test_it_is_not_erased_without_consent(machine, console, raw):
     machine.two_paths("sda", "sdb", volumes=[b"data"], content=b"a partition table")
     machine.start(script(with_disk(raw, {**BY_ID, "erase": "b2ct"}), "%pre"))
