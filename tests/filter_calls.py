@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import random
 import socket
+import ssl
 from collections.abc import Iterator
 from xml.sax.saxutils import escape
 
@@ -37,9 +38,12 @@ _MARKUP = ("]]><MARK/><![CDATA[", "@^_^@MARK=1")
 
 
 @contextlib.contextmanager
-def filter_before(oned: str) -> Iterator[int]:
+def filter_before(oned: str, tls: ssl.SSLContext | None = None) -> Iterator[int]:
     """Run the guard's socket for users, and yield its port."""
-    with socket.create_server(("127.0.0.1", 0)) as listening:
+    listening = socket.create_server(("127.0.0.1", 0))
+    if tls:
+        listening = tls.wrap_socket(listening, server_side=True)
+    with listening:
         Relay(listening, oned, None).start()
         try:
             yield listening.getsockname()[1]

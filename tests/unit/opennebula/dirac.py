@@ -91,6 +91,7 @@ class Dirac:
         for line in self._running.stdout:
             if line.startswith("@@"):
                 return json.loads(line[2:])
+            print(line, end="")
         self._log.seek(0)
         raise AssertionError(f"DIRAC's client has ended: {self._log.read()[-3000:]}")
 

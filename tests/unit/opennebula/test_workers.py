@@ -7,7 +7,6 @@ import json
 import shutil
 import ssl
 import subprocess
-import threading
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -25,9 +24,9 @@ from b2ct.opennebula.workers import access as access_module
 from b2ct.opennebula.workers.access import Access
 from b2ct.opennebula.workers.handover import Handover
 from b2ct.opennebula.workers.probe import probe
+from tests.filter_calls import filter_before
 from tests.node_programs import at_oned, installed
 from tests.oned import Fault, Oned
-from tests.oned.server import _Server
 from tests.unit.opennebula.client import Client
 from tests.unit.opennebula.conftest import Cloud
 from tests.unit.opennebula.dirac import Dirac
@@ -37,21 +36,13 @@ from tests.waiting import until
 
 @contextlib.contextmanager
 def over_tls(oned: Oned, host: str = "localhost") -> Iterator[Access]:
-    """Let oned answer over TLS, too, as the front-end's nginx does."""
+    """Let oned answer over TLS and through the filter, as on a front-end."""
     authority = trustme.CA()
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert("localhost").configure_cert(context)
-    front = _Server(("127.0.0.1", 0), oned)
-    front.socket = context.wrap_socket(front.socket, server_side=True)
-    thread = threading.Thread(target=front.serve_forever, kwargs={"poll_interval": 0.05})
-    thread.start()
     pem = authority.cert_pem.bytes().decode()
-    try:
-        yield Access(host, int(front.server_address[1]), pem, {"belle": BELLE})
-    finally:
-        front.shutdown()
-        front.server_close()
-        thread.join()
+    with filter_before(oned.endpoint, context) as port:
+        yield Access(host, port, pem, {"belle": BELLE})
 
 
 @pytest.fixture
