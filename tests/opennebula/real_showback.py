@@ -14,6 +14,7 @@ from decimal import Decimal
 from types import SimpleNamespace
 
 import pytest
+import yaml
 from click.testing import CliRunner
 
 from b2ct.cli import main
@@ -21,8 +22,10 @@ from b2ct.node.client import Client
 from b2ct.node.machines import ALL
 from b2ct.node.programs.usage import Count, open_store, sums
 from b2ct.remote.hosts import CommandResult
+from tests.containers.places import ROOT
+from tests.contract.test_page_sites import blocks
 from tests.opennebula.alone import RealCloud, isolate
-from tests.unit.site_texts import BASE
+from tests.unit.site_texts import SSH_KEY
 from tests.waiting import until
 
 CORE_HOUR, GIB_HOUR = Decimal("0.0235"), Decimal("0.00512")
@@ -119,6 +122,16 @@ def counted(tmp_path_factory):
 @pytest.fixture
 def costs(counted, tmp_path, monkeypatch):
     """Return a function that runs `b2ct usage` with some prices. Only SSH is replaced."""
+    options = (
+        "--yes --release debian-13 --domain example.org --admin ada --disk only --dns 192.0.2.53"
+    )
+    site = tmp_path / "torino/site.yml"
+    new = CliRunner().invoke(
+        main, ["new", str(site.parent), *options.split(), "--ssh-key", SSH_KEY]
+    )
+    assert new.exit_code == 0, new.output
+    written = site.read_text()
+    how_to = yaml.safe_load(next(iter(blocks(ROOT / "docs/how-to/report-costs.md"))))
 
     def open_cloud(loaded, *_):
         answer = CommandResult(0, counted.sums)
@@ -126,8 +139,8 @@ def costs(counted, tmp_path, monkeypatch):
         return contextlib.nullcontext((hosts, SimpleNamespace(name="control1")))
 
     def run(prices):
-        site = tmp_path / "site.yml"
-        site.write_text(f"{BASE}usage: {{prices: {{currency: EUR, since: {{{prices}}}}}}}\n")
+        how_to["usage"]["prices"]["since"] = yaml.safe_load(f"{{{prices}}}")
+        site.write_text(written + yaml.safe_dump(how_to))
         rows = json.loads(CliRunner().invoke(main, ["usage", str(site), "--json"]).stdout)["rows"]
         return {(row["month"], row["organisation"], row["user"]): row["cost"] for row in rows}
 
