@@ -32,7 +32,9 @@
 
 - name: Write the accounts and bans
   ansible.builtin.copy:
-    content: "{{ {'accounts': grid_accounts, 'banned': grid_banned | map('string') | list, 'proxies': grid_proxies} | to_nice_json }}\n"
+    content: |
+      {{ {'accounts': grid_accounts, 'banned': grid_banned | map('string') | list,
+          'needs_ban_list': grid_ban_list | length > 0, 'proxies': grid_proxies} | to_nice_json }}
     dest: /etc/b2ct/grid/gate.json
     owner: root
     group: root

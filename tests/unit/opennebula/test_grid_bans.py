@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from b2ct.node.programs import grid_bans
+from b2ct.node.programs import grid_bans, grid_gate
 from b2ct.node.programs.ban_list import BanList, parse
 from tests import role_settings
 
@@ -51,3 +51,18 @@ def test_a_newer_format_is_left_alone(copy):
     copy.write_text(newer)
     (problem,) = apply(copy, parse(b"trudy\nmallory\n", NOW))
     assert "unknown format" in problem and copy.read_text() == newer
+
+
+def test_a_new_ce_admits_nobody_until_it_has_the_list(monkeypatch, tmp_path):
+    copy = tmp_path / "listed"
+    settings = role_settings.settings("grid/gate", grid_ban_list={"url": "https://example.org/"})
+    gate = grid_gate.Gate(settings, None)
+    monkeypatch.setattr(gate, "_verified", lambda subject: {"sub": subject})
+    monkeypatch.setattr(grid_gate, "COPY", copy)
+    (problem,) = apply(copy, BanList(frozenset(), 0, "cannot be fetched"))
+    assert "admits nobody" in problem
+    with pytest.raises(ConnectionError, match="no ban list yet"):
+        gate.exchange("eve")
+    assert apply(copy, parse(b"", NOW)) == []
+    with pytest.raises(ValueError, match="no account matches"):
+        gate.exchange("eve")

@@ -21,6 +21,9 @@ HEADING = "# b2ct grid bans, format 1, date"
 
 def apply(copy: Path, settings: "dict[str, Any]", listed: BanList, now: float) -> "Iterator[str]":
     """Make the copy agree with a list, and yield the problems."""
+    if listed.fault and not listed.entries and not copy.exists():
+        yield f"the list {settings['url']} {listed.fault}; without a copy, the CE admits nobody"
+        return
     text = copy.read_text(encoding="utf-8") if copy.exists() else f"{HEADING} 0"
     first_line, _, body = text.partition("\n")
     heading, _, date = first_line.rpartition(" ")

@@ -123,6 +123,8 @@ class Gate:
         subject = claims["sub"]
         if not _SUBJECT.fullmatch(subject):
             raise ValueError("the subject has unsupported characters")
+        if self._settings["needs_ban_list"] and not COPY.exists():
+            raise ConnectionError("there is no ban list yet; see journalctl -u b2ct-grid-bans")
         listed = COPY.read_text(encoding="utf-8").splitlines() if COPY.exists() else []
         if subject.casefold() in map(str.casefold, self._settings["banned"] + listed):
             raise ValueError(f"{subject} is banned")
