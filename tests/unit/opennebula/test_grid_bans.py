@@ -53,16 +53,26 @@ def test_a_newer_format_is_left_alone(copy):
     assert "unknown format" in problem and copy.read_text() == newer
 
 
-def test_a_new_ce_admits_nobody_until_it_has_the_list(monkeypatch, tmp_path):
+@pytest.mark.parametrize(
+    "answer", [b"", b"<html>\n", b"Maintenance\n", b"eve\ntru", b"No\nno no\n"]
+)
+def test_a_new_ce_admits_nobody_until_it_has_the_list(monkeypatch, tmp_path, answer):
     copy = tmp_path / "listed"
     settings = role_settings.settings("grid/gate", grid_ban_list={"url": "https://example.org/"})
     gate = grid_gate.Gate(settings, None)
     monkeypatch.setattr(gate, "_verified", lambda subject: {"sub": subject})
     monkeypatch.setattr(grid_gate, "COPY", copy)
-    (problem,) = apply(copy, BanList(frozenset(), 0, "cannot be fetched"))
+    (problem,) = apply(copy, parse(answer, NOW))
     assert "admits nobody" in problem
     with pytest.raises(ConnectionError, match="no ban list yet"):
         gate.exchange("eve")
-    assert apply(copy, parse(b"", NOW)) == []
+    assert apply(copy, parse(b"# nobody\n", NOW)) == []
     with pytest.raises(ValueError, match="no account matches"):
         gate.exchange("eve")
+
+
+def test_an_admin_can_accept_a_doubtful_first_list(tmp_path):
+    copy = tmp_path / "listed"
+    copy.touch()
+    assert apply(copy, parse(b"eve\n", NOW)) == []
+    assert copy.read_text().splitlines()[1:] == ["eve"]

@@ -21,11 +21,8 @@ HEADING = "# b2ct grid bans, format 1, date"
 
 def apply(copy: Path, settings: "dict[str, Any]", listed: BanList, now: float) -> "Iterator[str]":
     """Make the copy agree with a list, and yield the problems."""
-    if listed.fault and not listed.entries and not copy.exists():
-        yield f"the list {settings['url']} {listed.fault}; without a copy, the CE admits nobody"
-        return
-    text = copy.read_text(encoding="utf-8") if copy.exists() else f"{HEADING} 0"
-    first_line, _, body = text.partition("\n")
+    text = copy.read_text(encoding="utf-8") if copy.exists() else ""
+    first_line, _, body = (text or f"{HEADING} 0").partition("\n")
     heading, _, date = first_line.rpartition(" ")
     if heading != HEADING:
         yield Problem(f"{copy} has an unknown format; deploy with a newer b2ct, or remove the file")
@@ -34,6 +31,11 @@ def apply(copy: Path, settings: "dict[str, Any]", listed: BanList, now: float) -
     before = set(body.splitlines())
     if len(listed.entries) == 1 and banned:
         listed = listed._replace(doubt="has one word, which may be a message of its server")
+    flaw = listed.fault or listed.doubt
+    if flaw and not copy.exists():
+        remedy = f"to start without a complete list, run: sudo touch {copy}"
+        yield f"the list {settings['url']} {flaw}, so the CE admits nobody; {remedy}"
+        return
     doubt = why_not_lifted(listed, int(date), settings["max_age_days"], now)
     if doubt and (listed.fault or before - banned):
         yield f"the list {settings['url']} {doubt}; no ban is lifted"
