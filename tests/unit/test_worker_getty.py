@@ -1,0 +1,18 @@
+"""A batch worker starts a serial getty only if its VM has a serial port."""
+
+from __future__ import annotations
+
+import subprocess
+
+import pytest
+
+from tests.abroad import variables, worker_files
+
+
+@pytest.mark.parametrize(("uart_type", "exit_code"), [("0", 1), ("4", 0), ("10", 0)])
+def test_the_getty_needs_a_uart(tmp_path, uart_type, exit_code):
+    files = worker_files(variables(tmp_path))
+    unit = files["/etc/systemd/system/serial-getty@ttyS0.service.d/b2ct.conf"]
+    command = unit.partition("ExecCondition=")[2].replace("/sys/class/tty/%I", str(tmp_path))
+    (tmp_path / "type").write_text(f"{uart_type}\n")
+    assert subprocess.run(command.split(), check=False).returncode == exit_code
