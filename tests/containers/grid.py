@@ -127,17 +127,24 @@ class GridJobs:
         requests = on("organisation", "journalctl -u issuer")
         assert "/belle/keys" in requests and "staged" not in requests
 
-    def test_100_jobs_finish_once_across_a_restart(self):
-        pilot = Submitter()
-        on("control1", ": >/srv/batch/runs; chown grid-belle /srv/batch/runs")
-        jobs = pilot.submit("pwd | tee -a /srv/batch/runs", count=100)
-        assert len(jobs) == 100
+    def test_requests_without_a_length_pass_the_gate(self):
+        pilot = Submitter(aud=["https://ce.example.org", CE])
+        assert pilot.status("delegations?action=new", "-X POST") == "201"
+        (job,) = pilot.submit("until test -s big; do sleep 2; done; sleep 20; wc -c <big")
+        on("organisation", "head -c 20000000 /dev/zero >big")
+        path = f"jobs/{job.rpartition('/')[2]}/session/big"
+        assert pilot.status(path, "-T big -H 'Transfer-Encoding: chunked'") == "200"
+        assert pilot.outputs([job]) == ["20000000"]
 
-        def runs() -> list[str]:
-            return on("control1", "cat /srv/batch/runs").splitlines()
+    def test_arc_returns_after_a_request_while_it_was_down(self):
+        on("control1", "systemctl stop arc-arex-ws")
+        status = Submitter().status()
+        on("control1", "systemctl start arc-arex-ws")
+        assert status == "502"
+        until("it answers", lambda: Submitter().status() == "200", pause_s=3)
 
-        until("some have run", runs, SLOW_S, pause_s=5)
-        assert len(runs()) < 100
-        on("control1", "systemctl restart arc-arex arc-arex-ws")
-        assert len(set(pilot.outputs(jobs))) == 100
-        assert len(runs()) == 100
+    def test_nobody_gets_past_the_gate_while_it_is_down(self):
+        on("control1", "systemctl stop b2ct-grid-gate")
+        status = Submitter().status()
+        on("control1", "systemctl start b2ct-grid-gate")
+        assert status == "500"

@@ -6,10 +6,11 @@ from xml.etree import ElementTree
 
 import yaml
 
-from tests.containers.grid import IAM, GridJobs, trust
+from tests.containers.grid import IAM, SLOW_S, GridJobs, Submitter, trust
 from tests.opennebula import first_site
 from tests.opennebula.batch_queue import add_queue, serve_homes
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, block, edit_site, on, oneadmin, run
+from tests.waiting import until
 
 PAGE, PASSWORD = "accept-grid-jobs.md", "not-a-real-password"
 
@@ -20,12 +21,16 @@ def describe_site(site: dict) -> None:
     site["opennebula"].pop("test_template", None)
     add_queue(site)
     site["batch"]["idle_minutes"] = 60  # an emulated worker starts slowly
-    site |= yaml.safe_load(block(PAGE, "yaml").replace(".example.org", ".scenario.example.org"))
-    site["grid"]["accounts"][0]["issuer"] += "belle"
-    site["grid"]["banned"] = ["mallory"]
     site["site"]["trust"] = [on("organisation", "cat /root/iam.pem")]
     site["ban_list"] = {"url": f"{IAM}/bans.txt"}
     site["backup"] = {"repository": str(FOLDER / "backups")}
+    add_grid(site)
+
+
+def add_grid(site: dict) -> None:
+    site |= yaml.safe_load(block(PAGE, "yaml").replace(".example.org", ".scenario.example.org"))
+    site["grid"]["accounts"][0]["issuer"] += "belle"
+    site["grid"]["banned"] = ["mallory"]
 
 
 def test_the_site_is_written() -> None:
@@ -55,7 +60,27 @@ class TestJobs(GridJobs):
         return ElementTree.fromstring(oneadmin("onevm list --xml")).findall("VM")
 
 
+def test_100_jobs_finish_once_across_a_restart() -> None:
+    pilot = Submitter()
+    # Otherwise each job starts a systemd user manager, which is slow in an emulated VM.
+    on("control1", "srun loginctl enable-linger grid-belle")
+    on("control1", ": >/srv/batch/runs; chown grid-belle /srv/batch/runs")
+    jobs = pilot.submit("pwd | tee -a /srv/batch/runs", count=100)
+    assert len(jobs) == 100
+
+    def runs() -> list[str]:
+        return on("control1", "cat /srv/batch/runs").splitlines()
+
+    until("some have run", runs, SLOW_S, pause_s=5)
+    assert len(runs()) < 100
+    on("control1", "systemctl restart arc-arex arc-arex-ws")
+    until("all have run", lambda: len(runs()) >= 100, SLOW_S, pause_s=20)  # cheaper than arcstat
+    assert len(set(pilot.outputs(jobs))) == 100
+    assert len(runs()) == 100
+
+
 def test_the_site_is_saved_and_accepted() -> None:
+    on("control1", "echo credential >/srv/batch/.grid/proxy")
     first_site.backup("--init")
     run("b2ct", "verify", "torino")
 
@@ -64,5 +89,29 @@ def test_a_deployment_without_the_section_stops_the_ce() -> None:
     edit_site(lambda site: site.pop("grid"))
     run("b2ct", "deploy", "torino")
     assert "9443" not in on("control1", "ss -ltn; nft --stateless list ruleset")
+    processes = on("control1", "ps -e -o comm").split()
+    assert "arched" not in processes
+    assert "slurmctld" in processes
+
+
+def test_prune_removes_the_settings_and_only_named_data() -> None:
     run("b2ct", "prune", "torino", "--consent")
-    assert "grid" not in on("control1", "ls /etc/b2ct /etc/b2ct/tls /usr/local/sbin")
+    folders = "/etc/b2ct /etc/nginx /etc/systemd/system /usr/local/sbin"
+    files = on("control1", f"find {folders} ! -type d ! -path '/etc/b2ct/ca/*'").splitlines()
+    assert [file for file in files if "grid" in file or "arc-" in file] == []
+    assert on("control1", "ls /srv/batch/.grid")
+    data = [f"--delete-data=control1:data:{name}" for name in ("grid", "grid-jobs", "grid-bans")]
+    assert "; 0 left" in run("b2ct", "prune", "torino", "--consent", *data)
+    assert not on("control1", "ls /srv/batch/.grid")
+
+
+def test_a_restore_rebuilds_the_ce_and_its_bans_but_no_job_files() -> None:
+    edit_site(add_grid)
+    on("control1", "rm -r /srv/batch/phys /srv/batch/runs")
+    run("b2ct", "restore", "torino", "--only", "batch")
+    assert on("control1", "cat /srv/batch/phys/thesis") == "draft\n"
+    assert "user:grid-belle:---" in on("control1", "getfacl /srv/batch/phys")
+    assert not on("control1", "ls /srv/batch/.grid")
+    assert [Submitter(sub=subject).status() for subject in ("mallory", "trudy")] == ["403"] * 2
+    pilot = Submitter()
+    assert pilot.outputs(pilot.submit("hostname")) == ["jobs-1"]
