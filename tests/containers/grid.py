@@ -109,6 +109,7 @@ class GridJobs:
         stranger = Submitter(**claims)
         assert stranger.submit("true") == []
         assert stranger.status("jobs/1/session/out") == "403"
+        assert stranger.status("jobs/1/session", "-X PROPFIND") == "403"
         assert stranger.status() == "403"
         assert reason in on("control1", "journalctl -u b2ct-grid-gate -n 1")
 
