@@ -11,15 +11,14 @@ import os
 import secrets
 import shutil
 import subprocess
-from collections.abc import Callable
 from xml.etree import ElementTree
 
-import pytest
 import yaml
 
 from tests.opennebula import first_site, small_guest
 from tests.opennebula.first_site import FOLDER, FRONT, attempt, block, edit_site, on, oneadmin, run
 from tests.opennebula.reader import accept_host_key, enter, use_ssh
+from tests.opennebula.steps import in_order
 from tests.waiting import until
 
 MARKET, VOLUMES = "publish-appliances.md", "use-persistent-volumes.md"
@@ -269,21 +268,10 @@ def prune() -> None:
     assert "community" not in oneadmin("onemarket list --xml; onemarketapp list --xml")
 
 
-STEPS = (
+test_step = in_order(
     *(write_site, deploy, prepare_disk, write_to_volume, publish, download_without_login),
     *(refuse_other_groups_and_images, keep_attributes_restricted, refuse_when_full),
     delete_appliance,
     *(endorse, boot_as_another_user, read_volume_in_another_vm, ban, lift_ban, follow_oned),
     *(back_up, lose_files, restore, verify, revoke, remove_section, prune),
 )
-
-
-@pytest.mark.parametrize("step", STEPS)
-def test_step(step: Callable[[], None], request: pytest.FixtureRequest) -> None:
-    passed = FOLDER / f"{step.__name__}.passed"
-    if request.session.testsfailed:
-        pytest.skip("an earlier step has failed")
-    if passed.exists():
-        pytest.skip("it has passed in this session")
-    step()
-    passed.touch()

@@ -11,16 +11,15 @@ import secrets
 import shutil
 import subprocess
 import textwrap
-from collections.abc import Callable
 from xml.etree import ElementTree
 
-import pytest
 import yaml
 
 from tests.containers.places import ROOT
 from tests.opennebula import first_site, small_guest
 from tests.opennebula.first_site import FOLDER, attempt, edit_site, on, oneadmin, run
 from tests.opennebula.reader import accept_host_key, enter, use_ssh
+from tests.opennebula.steps import in_order
 from tests.waiting import until
 
 OLD, NEW = "control1", "control2"
@@ -198,20 +197,9 @@ def move_disks_through_new_front_end() -> None:
     assert_disk_is_intact()
 
 
-STEPS = (
+test_step = in_order(
     *(write_site, accept_host_keys, deploy, start_vm),
     *(stop_old_front_end, refuse_empty_cloud, restore, check_new_front_end),
     *(back_up_single_server, convert_to_galera, check_galera),
     *(restart_database, catch_up_on_showback, move_disks_through_new_front_end),
 )
-
-
-@pytest.mark.parametrize("step", STEPS)
-def test_step(step: Callable[[], None], request: pytest.FixtureRequest) -> None:
-    passed = FOLDER / f"{step.__name__}.passed"
-    if request.session.testsfailed:
-        pytest.skip("an earlier step has failed")
-    if passed.exists():
-        pytest.skip("it has passed in this session")
-    step()
-    passed.touch()

@@ -1,0 +1,25 @@
+"""Scenarios of ordered steps. In a session that stays, a run resumes at the failed step."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from tests.opennebula.first_site import FOLDER
+
+
+def in_order(*steps: Callable[[], None]) -> Callable[..., None]:
+    """Return a test with one case per step. Use it as `test_step = in_order(first, second)`."""
+
+    @pytest.mark.parametrize("step", steps)
+    def test_step(step: Callable[[], None], request: pytest.FixtureRequest) -> None:
+        passed = FOLDER / f"{step.__name__}.passed"
+        if request.session.testsfailed:
+            pytest.skip("an earlier step has failed")
+        if passed.exists():
+            pytest.skip("it has passed in this session")
+        step()
+        passed.touch()
+
+    return test_step
