@@ -3,4 +3,5 @@
 companion_name: ""
 companion_title: ""
 companion_settings: {}
+companion_before_start: []
 companion_secure_logging: true

@@ -33,6 +33,10 @@ argument_specs:
         type: dict
         no_log: true
         description: Settings for C(/etc/b2ct/NAME.json), which only root can read.
+      companion_before_start:
+        type: list
+        elements: str
+        description: Commands for C(ExecStartPre) in its systemd unit.
       companion_secure_logging:
         type: bool
         description: Whether to hide secrets in Ansible's output.

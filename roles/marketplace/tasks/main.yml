@@ -11,6 +11,8 @@
   vars:
     companion_name: marketplace
     companion_title: Offer and withdraw users' appliances
+    # The ACL moves with the volume of an HA pair, whose nodes may have different UIDs for nginx.
+    companion_before_start: ["-/usr/bin/setfacl --modify user:{{ __marketplace_nginx_user }}:x /var/lib/one"]
     companion_settings: >-
       {{ {
         'url': marketplace_url,

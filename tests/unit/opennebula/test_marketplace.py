@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -21,6 +22,7 @@ from b2ct.node.programs import marketplace
 from b2ct.node.programs.guard.calls import Call
 from b2ct.node.programs.guard.publishing import check_appliance
 from b2ct.node.programs.guard.values import ObjectionError
+from b2ct.node.programs.storage_step.market import _keep
 from b2ct.opennebula.endorse import Endorsement, endorse
 from tests import role_settings
 from tests.desktops import qemu_img
@@ -179,6 +181,21 @@ def test_only_an_interrupted_copy_and_a_deleted_appliance_are_removed(publisher)
         (publisher.folder / name).touch()
     assert publisher.start(1).wait() == publisher.start(0, action="delete").wait() == 0
     assert sorted(disk.name[0] for disk in publisher.disks()) == ["0", "b"]
+
+
+def test_the_data_and_the_name_of_a_disk_are_flushed(tmp_path, monkeypatch):
+    disk = tmp_path / ".incoming" / FIRST
+    disk.parent.mkdir()
+    disk.touch()
+    flushed = []
+
+    def record(descriptor):
+        is_renamed = (tmp_path / FIRST).exists()
+        flushed.append((Path(f"/proc/self/fd/{descriptor}").resolve(), is_renamed))
+
+    monkeypatch.setattr(os, "fsync", record)
+    _keep(disk)
+    assert flushed == [(disk, False), (tmp_path, True)]
 
 
 def test_a_file_without_an_appliance_is_reported(tmp_path, monkeypatch):

@@ -219,10 +219,11 @@ def lift_ban() -> None:
 
 
 def follow_oned() -> None:
-    """An HA pair stops and starts only this unit."""
+    """An HA pair stops and starts only this unit. Its other nginx may have another UID."""
     url = shown("marketapp", "analysis", "SOURCE")
     on("control1", "systemctl stop opennebula")
     assert download(url) == "404"
+    on("control1", "setfacl --remove-all /var/lib/one; chmod 750 /var/lib/one")
     on("control1", "systemctl start opennebula")
     until("it is served again", lambda: download(url) == "200", pause_s=3)
 

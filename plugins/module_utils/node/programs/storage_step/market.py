@@ -76,7 +76,17 @@ def _copy(step: Step, incoming: Path, room: int) -> int:
 
 
 def _keep(disk: Path) -> None:
+    """Store data and name before oned calls the appliance ready, or a failover could lose it."""
+    folder = disk.parent.parent
     disk.chmod(0o644)  # for nginx
-    with disk.open("rb") as file:
-        os.fsync(file.fileno())  # or a failover could lose the data of a ready appliance
-    disk.rename(disk.parent.with_name(disk.name))
+    _flush(disk)
+    disk.rename(folder / disk.name)
+    _flush(folder)
+
+
+def _flush(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
