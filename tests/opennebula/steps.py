@@ -11,6 +11,7 @@ from tests.opennebula.first_site import FOLDER
 
 def in_order(*steps: Callable[[], None]) -> Callable[..., None]:
     """Return a test with one case per step. Use it as `test_step = in_order(first, second)`."""
+    assert len({step.__name__ for step in steps}) == len(steps), "two steps have the same name"
 
     @pytest.mark.parametrize("step", steps)
     def test_step(step: Callable[[], None], request: pytest.FixtureRequest) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import fcntl
 import hashlib
 import os
 import shutil
@@ -181,6 +182,18 @@ def test_only_an_interrupted_copy_and_a_deleted_appliance_are_removed(publisher)
         (publisher.folder / name).touch()
     assert publisher.start(1).wait() == publisher.start(0, action="delete").wait() == 0
     assert sorted(disk.name[0] for disk in publisher.disks()) == ["0", "b"]
+
+
+def test_a_deletion_removes_an_interrupted_copy_but_not_a_running_one(publisher):
+    partial = publisher.folder / ".incoming" / SECOND
+    partial.parent.mkdir()
+    partial.touch()
+    with (publisher.folder / ".lock").open("a") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        assert publisher.start(0, action="delete").wait(timeout=600) == 0
+        assert partial.exists()
+    assert publisher.start(0, action="delete").wait() == 0
+    assert not partial.exists()
 
 
 def test_the_data_and_the_name_of_a_disk_are_flushed(tmp_path, monkeypatch):

@@ -28,7 +28,7 @@ GROUPS = {"anna": ["physics", "users"], "bob": ["users"]}
 SOFTWARE, RESULTS = "installed by anna", "the results of a year"
 #: In MiB. The offset is beyond the small guest's system; two such disks fit into the marketplace.
 OFFSET, DISK_SIZE = 44, 45
-READY, ERROR, DISABLED = "1", "3", "4"
+READY, LOCKED, ERROR, DISABLED = "1", "2", "3", "4"
 
 
 def as_user(name: str, command: str) -> str:
@@ -168,6 +168,21 @@ def refuse_when_full() -> None:
     as_user("anna", "onemarketapp delete large")
 
 
+def crash_while_publishing() -> None:
+    before = on("control1", f"ls -A {FILES}")
+    # The lock holds the driver up, so the test supplies the partial copy.
+    on("control1", f"systemd-run --unit=hold-lock flock {FILES}/.lock sleep infinity")
+    oneadmin(f"mkdir {FILES}/.incoming && touch {FILES}/.incoming/partial")
+    as_user("anna", "onemarketapp create --name spare --image my-analysis --marketplace community")
+    on("control1", "systemctl kill --signal=KILL opennebula")
+    on("control1", "systemctl stop hold-lock; systemctl restart opennebula")
+    until("oned answers", lambda: "spare" in as_user("anna", "onemarketapp list || :"), pause_s=3)
+    assert shown("marketapp", "spare", "STATE") == LOCKED
+    as_user("anna", "onemarketapp delete spare")
+    until("the copy is gone", lambda: on("control1", f"ls -A {FILES}") == before, pause_s=3)
+    wait_for("image", "my-analysis", READY)
+
+
 def delete_appliance() -> None:
     before = on("control1", f"ls {FILES}")
     as_user("anna", "onemarketapp create --name spare --image my-analysis --marketplace community")
@@ -272,7 +287,7 @@ def prune() -> None:
 test_step = in_order(
     *(write_site, deploy, prepare_disk, write_to_volume, publish, download_without_login),
     *(refuse_other_groups_and_images, keep_attributes_restricted, refuse_when_full),
-    delete_appliance,
+    *(crash_while_publishing, delete_appliance),
     *(endorse, boot_as_another_user, read_volume_in_another_vm, ban, lift_ban, follow_oned),
     *(back_up, lose_files, restore, verify, revoke, remove_section, prune),
 )

@@ -5,6 +5,7 @@ import os
 import resource
 import shutil
 import sys
+from contextlib import suppress
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
@@ -15,6 +16,7 @@ from .step import Step, StepError
 
 _SETTINGS = "MARKETPLACE/TEMPLATE"
 _SMALLEST_ROOM = 1 << 20
+_INCOMING, _LOCK = ".incoming", ".lock"
 
 
 def run(step: Step) -> int:
@@ -30,16 +32,24 @@ def run(step: Step) -> int:
     disk = folder / file_name(appliance)
     if disk.is_file():
         disk.unlink()
+    _discard_interrupted_copy(folder)
     return 0
+
+
+def _discard_interrupted_copy(folder: Path) -> None:
+    """Remove what a crash has left. A running copy holds the lock."""
+    with suppress(BlockingIOError, FileNotFoundError), (folder / _LOCK).open("a") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        shutil.rmtree(folder / _INCOMING)
 
 
 def _publish(step: Step, action: Element, folder: Path) -> int:
     """Copy one disk at a time, by way of a folder that holds nothing else."""
-    incoming = folder / ".incoming"
+    incoming = folder / _INCOMING
     (public_dir,) = action.findall(f"{_SETTINGS}/PUBLIC_DIR")
     public_dir.text = str(incoming)
     step.arguments[0] = encoded(action).decode()
-    with (folder / ".lock").open("a") as lock:
+    with (folder / _LOCK).open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         shutil.rmtree(incoming, ignore_errors=True)  # left by a crash
         incoming.mkdir(0o700)
