@@ -11,15 +11,14 @@ import os
 import secrets
 import shutil
 import subprocess
-from collections.abc import Callable
 from xml.etree import ElementTree
 
-import pytest
 import yaml
 
 from tests.opennebula import first_site, small_guest
 from tests.opennebula.first_site import FOLDER, FRONT, attempt, block, edit_site, on, oneadmin, run
 from tests.opennebula.reader import accept_host_key, enter, use_ssh
+from tests.opennebula.steps import in_order
 from tests.waiting import until
 
 MARKET, VOLUMES = "publish-appliances.md", "use-persistent-volumes.md"
@@ -29,7 +28,7 @@ GROUPS = {"anna": ["physics", "users"], "bob": ["users"]}
 SOFTWARE, RESULTS = "installed by anna", "the results of a year"
 #: In MiB. The offset is beyond the small guest's system; two such disks fit into the marketplace.
 OFFSET, DISK_SIZE = 44, 45
-READY, ERROR, DISABLED = "1", "3", "4"
+READY, LOCKED, ERROR, DISABLED = "1", "2", "3", "4"
 
 
 def as_user(name: str, command: str) -> str:
@@ -169,6 +168,21 @@ def refuse_when_full() -> None:
     as_user("anna", "onemarketapp delete large")
 
 
+def crash_while_publishing() -> None:
+    before = on("control1", f"ls -A {FILES}")
+    # The lock holds the driver up, so the test supplies the partial copy.
+    on("control1", f"systemd-run --unit=hold-lock flock {FILES}/.lock sleep infinity")
+    oneadmin(f"mkdir {FILES}/.incoming && touch {FILES}/.incoming/partial")
+    as_user("anna", "onemarketapp create --name spare --image my-analysis --marketplace community")
+    on("control1", "systemctl kill --signal=KILL opennebula")
+    on("control1", "systemctl stop hold-lock; systemctl restart opennebula")
+    until("oned answers", lambda: "spare" in as_user("anna", "onemarketapp list || :"), pause_s=3)
+    assert shown("marketapp", "spare", "STATE") == LOCKED
+    as_user("anna", "onemarketapp delete spare")
+    until("the copy is gone", lambda: on("control1", f"ls -A {FILES}") == before, pause_s=3)
+    wait_for("image", "my-analysis", READY)
+
+
 def delete_appliance() -> None:
     before = on("control1", f"ls {FILES}")
     as_user("anna", "onemarketapp create --name spare --image my-analysis --marketplace community")
@@ -220,10 +234,11 @@ def lift_ban() -> None:
 
 
 def follow_oned() -> None:
-    """An HA pair stops and starts only this unit."""
+    """An HA pair stops and starts only this unit. Its other nginx may have another UID."""
     url = shown("marketapp", "analysis", "SOURCE")
     on("control1", "systemctl stop opennebula")
     assert download(url) == "404"
+    on("control1", "setfacl --remove-all /var/lib/one; chmod 750 /var/lib/one")
     on("control1", "systemctl start opennebula")
     until("it is served again", lambda: download(url) == "200", pause_s=3)
 
@@ -269,21 +284,10 @@ def prune() -> None:
     assert "community" not in oneadmin("onemarket list --xml; onemarketapp list --xml")
 
 
-STEPS = (
+test_step = in_order(
     *(write_site, deploy, prepare_disk, write_to_volume, publish, download_without_login),
     *(refuse_other_groups_and_images, keep_attributes_restricted, refuse_when_full),
-    delete_appliance,
+    *(crash_while_publishing, delete_appliance),
     *(endorse, boot_as_another_user, read_volume_in_another_vm, ban, lift_ban, follow_oned),
     *(back_up, lose_files, restore, verify, revoke, remove_section, prune),
 )
-
-
-@pytest.mark.parametrize("step", STEPS)
-def test_step(step: Callable[[], None], request: pytest.FixtureRequest) -> None:
-    passed = FOLDER / f"{step.__name__}.passed"
-    if request.session.testsfailed:
-        pytest.skip("an earlier step has failed")
-    if passed.exists():
-        pytest.skip("it has passed in this session")
-    step()
-    passed.touch()
