@@ -171,6 +171,7 @@ class Archives:
             busy = done.get("busy", [])
             damaged = done.get("damaged", [])
             special = done.get("special", [])
+            ownerless = done.get("ownerless", [])
             for words, paths in {
                 "what was replaced is kept in": sorted({*done["replaced"].values()}),
                 "these files have survived and stay, but differ from the backup's": done["differ"],
@@ -179,6 +180,7 @@ class Archives:
                 "these were not restored, because another host has their thin pool active": busy,
                 "these changed while the backup read them, so their contents may be wrong": damaged,
                 "these were not restored, because they are pipes or devices": special,
+                "their owner has no account, so give these a new one or delete them": ownerless,
             }.items():
                 more = f", and {len(paths) - _NAMED} more" if paths[_NAMED:] else ""
                 if named := ", ".join(map(printable, paths[:_NAMED])):

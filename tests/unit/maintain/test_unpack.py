@@ -57,6 +57,17 @@ def test_holes_links_owners_and_modes_come_back(homes):
     assert not unpack(homes, archive)["replaced"] and disk.stat().st_ino == status.st_ino
 
 
+def test_a_former_users_home_does_not_pass_to_the_next_owner_of_the_id(homes):
+    (homes / "anna/thesis").write_text("private")
+    owner = f"--owner=former-user:{USER}", f"--group=former-group:{USER}"
+    archive = subprocess.check_output(["tar", *owner, "-cC/", str(homes / "anna")[1:]])
+    shutil.rmtree(homes)
+    done = unpack(homes, archive)
+    owners = {(path.stat().st_uid, path.stat().st_gid) for path in homes.rglob("*")}
+    assert owners == {(65533, 65533)}
+    assert done["ownerless"] == [str(homes / "anna")]
+
+
 def test_a_users_link_is_not_followed_and_a_line_break_is_part_of_a_name(homes):
     (homes / "anna/work/file").write_text("saved")
     other = homes / "bert"

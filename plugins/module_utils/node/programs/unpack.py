@@ -32,6 +32,8 @@ CHUNK = 1 << 20
 END_MARK = 2 * tarfile.BLOCKSIZE
 PART = ".b2ct-restore.part"
 CHECKPOINT = re.compile(r".*/[0-9]+/[0-9]+/checkpoint")
+#: No account gets this ID. That of a former user may be another user's on a reinstalled node.
+NO_ACCOUNT = 65533
 
 
 class BlockedError(Exception):
@@ -122,7 +124,8 @@ def identity(path: str, status: os.stat_result) -> bytes:
 
 def owner(member: tarfile.TarInfo) -> "tuple[int, int]":
     """Return the IDs that user and group of a file have here; only root gives files away."""
-    user, group = member.uid, member.gid
+    user = NO_ACCOUNT if member.uname else member.uid
+    group = NO_ACCOUNT if member.gname else member.gid
     with contextlib.suppress(KeyError):
         user = pwd.getpwnam(member.uname).pw_uid
     with contextlib.suppress(KeyError):
@@ -151,6 +154,10 @@ class Unpacker:
         """Put a member at a path, or note why not."""
         if CHECKPOINT.fullmatch(path):
             self.checkpoints.append(path)
+        if owner(member)[0] == NO_ACCOUNT:
+            ownerless = self.done.setdefault("ownerless", [])
+            if not ownerless or not path.startswith(f"{ownerless[-1]}/"):
+                ownerless.append(path)
         try:
             if member.isdir():
                 with folder(path) as place:
