@@ -58,6 +58,16 @@ class Service(NamedTuple):
     #: A command that makes oned forget ``data``, if it runs on this node.
     unregister: tuple[str, ...] = ()
 
+    def has_member(self, group_names: list[str]) -> bool:
+        """Return whether it belongs on a node of these groups, if it is switched on."""
+        groups = {"all", *group_names}
+        return self.within in groups and not groups.isdisjoint(self.groups.split())
+
+    def is_switched_on(self, variables: dict[str, Any]) -> bool:
+        """Return whether a node's variables ask for it. A missing one counts as set."""
+        combine = any if self.any_switch else all
+        return combine(variables.get(switch, True) for switch in self.switches)
+
 
 class Named(NamedTuple):
     """Something of which a node has one for each name in a variable."""
@@ -343,10 +353,8 @@ def former_services(site: dict[str, Any]) -> Iterator[Item]:
 
 def _service(name: str, site: dict[str, Any], held: set[str]) -> Iterator[Item]:
     one = SERVICES[name]
-    groups = {"all", *site["group_names"]}
-    member = one.within in groups and not groups.isdisjoint(one.groups.split())
-    is_wanted = any if one.any_switch else all
-    if member and is_wanted(site.get(switch, True) for switch in one.switches):
+    member = one.has_member(site["group_names"])
+    if member and one.is_switched_on(site):
         return
     there = any(one.text in read(mark) for mark in matching(one.mark))
     if not there and not at(f"{FORMER}/{name}").exists():
@@ -411,6 +419,10 @@ def _stop(name: str) -> None:
         at(f"{FORMER}/{name}").touch()
     for unit in one.units:
         _stop_unit(unit)
+        # systemd keeps a failure even without the unit's file, and b2ct verify would report it.
+        service = f"{unit.rpartition('.')[0]}.service"
+        if _is("failed", service):
+            run("systemctl", "reset-failed", service)
     if one.block and one.block in read(at(_KEYS)):
         edit(at(_KEYS), partial(re.sub, rf"(?s)# BEGIN {one.block}.*?# END {one.block}[^\n]*.", ""))
     for door in matching(*one.doors):

@@ -10,12 +10,13 @@ from pathlib import Path
 SYSTEMCTL = """#!/bin/sh
 cd "$B2CT_NODE_ROOT" || exit 1
 case $1 in
-is-active | is-enabled) [ -e "${1#is-}/$2" ] && echo "${1#is-}" && exit; echo no; exit 1 ;;
+is-active | is-enabled | is-failed) [ -e "${1#is-}/$2" ] && echo "${1#is-}" && exit; echo no; exit 1 ;;
 esac
 echo "systemctl $*" >>log
 [ -e "refuse-$1" ] && echo "Failed to $1" >&2 && exit 1
 case $1 in
 stop) rm -f "active/$2" ;;
+reset-failed) rm -f "failed/$2" ;;
 disable) rm -f "enabled/$2" ;;
 esac
 """

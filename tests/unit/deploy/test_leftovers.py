@@ -109,6 +109,16 @@ def test_it_asks_at_a_terminal(
     assert (done.exit_code, node.has("active/squid.service")) == (0, stays)
 
 
+def test_a_removed_service_leaves_no_failed_unit(b2ct: Run, node: Node) -> None:
+    node.squid()
+    node.write("/usr/local/sbin/b2ct-apel")
+    node.start("b2ct-apel.timer")
+    for unit in ("squid", "b2ct-apel", "unrelated"):
+        node.write(f"failed/{unit}.service")
+    prune(b2ct, "--yes")
+    assert [unit.name for unit in (node.root / "failed").iterdir()] == ["unrelated.service"]
+
+
 def test_it_takes_the_lock(b2ct: Run, node: Node, site: Path, tmp_path: Path) -> None:
     node.squid()
     with lock.hold(site, tmp_path):
