@@ -230,6 +230,10 @@ real-grid-test: setup-test ## Let a grid job start a worker VM through ARC and S
 real-sites-test: setup-test ## Join two sites, and let the queue of one overflow into the other, with the same packages
 	$(MOLECULE) two_sites
 
+.PHONY: real-all-features-test
+real-all-features-test: setup-test ## Update, back up, restore, rotate and prune a site with all features, with the same packages
+	$(MOLECULE) all_features
+
 real-starts-test: setup-test ## Let workers give way, and fill a cache of images, with the real oned; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_starts
 

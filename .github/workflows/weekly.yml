@@ -39,6 +39,7 @@ jobs:
       fail-fast: false
       matrix:
         target:
+          - real-all-features-test
           - real-appliances-test
           - real-test
           - real-year-test

@@ -20,6 +20,7 @@ from tests.containers.engine import (
 _TUTORIAL = "changes the SSH and network settings of the host that runs it"
 #: These scenarios need the private namespaces of tools/molecule.
 RUNNER_ONLY = {
+    "all_features": _TUTORIAL,
     "appliances": _TUTORIAL,
     "batch": "runs a simulated oned on the host, which starts more containers",
     "first_cloud": _TUTORIAL,

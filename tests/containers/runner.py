@@ -30,6 +30,7 @@ _EL = re.compile(r"^(?:almalinux|rocky|rhel|centos-stream)-(\d+)")
 _LOGS = ROOT / "build" / "molecule"
 #: These need the real OpenNebula, so they run only when they are named: by these targets of make.
 REAL = {
+    "all_features": "real-all-features-test",
     "appliances": "real-appliances-test",
     "first_cloud": "real-test",
     "first_year": "real-year-test",

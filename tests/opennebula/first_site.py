@@ -97,9 +97,9 @@ def new(vm_range: str, hypervisors: int = 1, name: str = "torino") -> None:
     file.write_text(file.read_text().replace("\nopennebula:\n", repository))
 
 
-def add_image() -> None:
-    """Put the guest of the tests in the place of Debian's image."""
-    image = which.guest_image()
+def add_image(image: Path | None = None) -> None:
+    """Put an image, by default the guest of the tests, in the place of Debian's image."""
+    image = image or which.guest_image()
     with image.open("rb") as file:
         sha256 = hashlib.file_digest(file, "sha256").hexdigest()
     run("b2ct", "base", "add", image, "--id", "debian-13-cloud", "--sha256", sha256)

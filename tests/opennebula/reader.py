@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from tests.containers.places import ROOT, SCENARIOS
 from tests.containers.session import ADMIN
-from tests.opennebula.first_site import FOLDER, SETTINGS, attempt, run
+from tests.opennebula.first_site import FOLDER, FRONT, SETTINGS, attempt, run
 from tests.waiting import until
 
 #: What the reader has seen; it outlives the session.
@@ -53,16 +54,27 @@ def begin(commands: str, output: Path) -> subprocess.Popen[bytes]:
         )  # fmt: skip
 
 
-def enter(commands: str) -> str:
-    """Run commands, none of which may fail, and return what they have printed."""
+def enter(commands: str, exit_code: int = 0) -> str:
+    """Run commands until one fails, assert the exit code, and return what they have printed."""
     output = FOLDER / "output"
     code = begin(commands, output).wait()
     said = output.read_text()
     TERMINAL.parent.mkdir(parents=True, exist_ok=True)
     with TERMINAL.open("a") as file:
         file.write(f"$ {commands.strip()}\n{said}\n")
-    assert code == 0, said[-6000:]
+    assert code == exit_code, f"exit code {code}: {said[-6000:]}"
     return said
+
+
+def enter_and_follow(commands: str, container_code: int, *action: str) -> str:
+    """Run commands, and let podman act on each container that ends with this exit code."""
+    ended = "--filter=status=exited", f"--filter=exited={container_code}"
+    with ThreadPoolExecutor() as pool:
+        entered = pool.submit(enter, commands)
+        while not wait([entered], timeout=2).done:
+            for node in run("podman", "ps", "--all", "--quiet", *ended).split():
+                run("podman", *action, node)
+        return entered.result()
 
 
 def use_ssh() -> None:
@@ -86,11 +98,13 @@ def accept_host_key(address: str) -> None:
     until(f"{address} shows its host key", is_known, pause_s=3)
 
 
-def install(node: str) -> None:
-    """Make the container of a node anew, as the install key would leave its server."""
-    scenario = SCENARIOS / "first_year"
+def lose_the_control_node(scenario_name: str) -> None:
+    """Make its container anew, as the install key would leave its server."""
+    node, scenario = "control1", SCENARIOS / scenario_name
+    run("podman", "rm", "--force", "--time=0", "--volumes", node)
     play = ("ansible-playbook", "--inventory", scenario / "inventory", "--limit")
     run(*play, node, SCENARIOS / "shared/create.yml")
     # The new container has another MAC address.
     run("ip", "neighbour", "flush", "all")
     run(*play, f"{node},localhost", scenario / "prepare.yml")
+    accept_host_key(FRONT)

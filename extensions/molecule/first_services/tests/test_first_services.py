@@ -17,11 +17,11 @@ import tarfile
 import time
 from xml.etree import ElementTree
 
-import boto3
 import pytest
 import yaml
 
-from tests.opennebula import first_site, small_guest
+from tests.opennebula import cloud_user, first_site, small_guest
+from tests.opennebula.cloud_user import EC2_SECRET, URL, as_user, ec2
 from tests.opennebula.first_site import (
     FOLDER,
     FRONT,
@@ -35,9 +35,9 @@ from tests.opennebula.first_site import (
 )
 from tests.waiting import until
 
-MIRROR, URL = "10.89.0.5", f"https://{FRONT}/ec2/"
+MIRROR = "10.89.0.5"
 KEYTAB = bytes(range(128, 192))
-KEY, EC2_SECRET = "not-a-real-host-key-" * 3, "not-a-real-key-for-ec2"
+KEY = "not-a-real-host-key-" * 3
 #: As it is, and in each of the three positions that it can have within base64.
 FORMS = [KEY, *(base64.b64encode(KEY[at : at + 42].encode()).decode() for at in range(3))]
 BACKUP_PASSWORD = "not-a-real-password-of-backups"
@@ -63,55 +63,7 @@ resource "aws_instance" "one" {{
 """
 
 
-def as_user(name: str, command: str) -> subprocess.CompletedProcess[str]:
-    script = f"echo {name}:password-of-{name} >/tmp/{name}; ONE_AUTH=/tmp/{name} {command}"
-    return attempt("podman", "exec", "control1", "sh", "-c", script)
-
-
-def ec2(user: str = "ada"):
-    return boto3.client(
-        "ec2", endpoint_url=URL, region_name="one", verify=str(FOLDER / "ca.pem"),
-        aws_access_key_id=user, aws_secret_access_key=EC2_SECRET,
-    )  # fmt: skip
-
-
-class Guest:
-    def __init__(self, number: int | str, key: str = "") -> None:
-        self.id, self.key = int(number), key or os.environ["ANSIBLE_PRIVATE_KEY_FILE"]
-        self.address = self.shown("TEMPLATE/NIC/IP")
-
-    @classmethod
-    def of(cls, user: str, name: str) -> Guest:
-        """Return a user's machine, which is started if it is not there."""
-        pool = ElementTree.fromstring(oneadmin("onevm list --xml"))
-        if number := pool.findtext(f"VM[UNAME='{user}'][NAME='{name}']/ID"):
-            return cls(number)
-        done = as_user(user, f"onetemplate instantiate debian-13 --name {name}")
-        assert done.returncode == 0, done.stdout + done.stderr
-        return cls(done.stdout.split()[-1])
-
-    def shown(self, path: str) -> str:
-        return ElementTree.fromstring(oneadmin(f"onevm show --xml {self.id}")).findtext(path, "")
-
-    def ssh(self, command: str) -> subprocess.CompletedProcess[str]:
-        """From the control node, which is the scanner."""
-        options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes",
-                   "ConnectTimeout=20", "IdentitiesOnly=yes", "ServerAliveInterval=5")  # fmt: skip
-        pid = run("podman", "inspect", "--format={{.State.Pid}}", "control1").strip()
-        login = ["ssh", "-i", self.key, *(f"-o{one}" for one in options), f"root@{self.address}"]
-        return attempt("nsenter", "--net", f"--target={pid}", *login, command)
-
-    def answers(self) -> None:
-        until("the guest answers", lambda: self.ssh("true").returncode == 0, pause_s=2)
-
-    def reaches(self, address: str, port: int) -> bool:
-        code = self.ssh(f"timeout 8 nc {address} {port} -e true; echo $?").stdout.strip()
-        assert code, "the guest does not answer"
-        return code == "0"
-
-    def is_free(self) -> bool:
-        return self.shown("USER_TEMPLATE/B2CT_JAIL").startswith("free")
-
+class Guest(cloud_user.Guest):
     def has_secrets(self) -> bool:
         said = self.ssh(
             "cd /run/secrets && test -e .ready && cat hostkey.pem && base64 -w0 *.keytab"

@@ -9,7 +9,6 @@ import re
 import secrets
 import shlex
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor, wait
 from xml.etree import ElementTree
 
 import pytest
@@ -17,7 +16,15 @@ import pytest
 from b2ct.model.opennebula.lines import NEWEST
 from tests.opennebula import first_site, which
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, attempt, oneadmin, run
-from tests.opennebula.reader import Reader, accept_host_key, begin, enter, install, use_ssh
+from tests.opennebula.reader import (
+    Reader,
+    accept_host_key,
+    begin,
+    enter,
+    enter_and_follow,
+    lose_the_control_node,
+    use_ssh,
+)
 from tests.waiting import until
 
 NODES = {"control1": FRONT, "node1": "10.89.0.21", "node2": "10.89.0.22"}
@@ -81,17 +88,6 @@ def change_site(old: str, new: str) -> None:
     (SITE / "site.yml").write_text(text.replace(old, new))
 
 
-def enter_and_follow(page: Reader, code: int, *action: str) -> None:
-    """Run the next block, and let podman act on each container that ends with this exit code."""
-    ended = "--filter=status=exited", f"--filter=exited={code}"
-    with ThreadPoolExecutor() as pool:
-        entered = pool.submit(page.enter)
-        while not wait([entered], timeout=2).done:
-            for node in run("podman", "ps", "--all", "--quiet", *ended).split():
-                run("podman", *action, node)
-        entered.result()
-
-
 def start_count() -> None:
     page = Reader("first-year.md", 1)
     (address,) = re.findall(r'ETH0_IP="(.*)"', page.enter())
@@ -118,12 +114,6 @@ def assert_it_is_upgraded() -> None:
 
     # A host reports its drivers' version every ten minutes (SYSTEM_HOST in monitord.conf).
     until("the hosts have the new drivers", lambda: drivers() == [NEWEST.name] * 2, 1200, pause_s=3)
-
-
-def lose_the_control_node() -> None:
-    run("podman", "rm", "--force", "--time=0", "--volumes", "control1")
-    install("control1")
-    accept_host_key(FRONT)
 
 
 def assert_it_is_restored(said: str) -> None:
@@ -199,7 +189,7 @@ def test_4_a_repair(page: Reader) -> None:
 def test_5_updates(page: Reader) -> None:
     questions = "dpkg-query --show hello", "cat /proc/sys/kernel/random/boot_id"
     before = {answer for one in questions for answer in each_node(one)}
-    enter_and_follow(page, 1, "start")
+    enter_and_follow(page.take(), 1, "start")
     assert not before & {answer for one in questions for answer in each_node(one)}
     assert host_of("hello") == "node1"
     assert_it_counts()
@@ -227,7 +217,7 @@ def test_6_an_upgrade_and_new_keys(page: Reader) -> None:
 
 def test_7_a_power_cut(page: Reader) -> None:
     # Until then a container's network stays, and refuses connections like a node that is alive.
-    enter_and_follow(page, 0, "container", "cleanup")
+    enter_and_follow(page.take(), 0, "container", "cleanup")
     until("all are off", lambda: not {*NODES} & {*run("podman", "ps").split()}, pause_s=2)
     asked = FOLDER / "startup"
     startup = begin(page.take(), asked)
@@ -241,7 +231,7 @@ def test_8_the_control_node_dies(page: Reader) -> None:
     page.enter()
     wait_for("newer")
     NEWER.write_text(oneadmin("onevm show --xml newer"))
-    lose_the_control_node()
+    lose_the_control_node("first_year")
     assert_it_is_restored(page.enter())
     enter(page.quotes("b2ct backup torino"))
 
@@ -249,7 +239,7 @@ def test_8_the_control_node_dies(page: Reader) -> None:
 def test_the_backup_from_before_the_upgrade_is_restored() -> None:
     listed = enter("b2ct backup list torino")
     (backup,) = re.findall(rf"(?m)^(\w+) .*\n.*OpenNebula {which.oldest_line()}\.", listed)
-    lose_the_control_node()
+    lose_the_control_node("first_year")
     said = enter(f"b2ct restore torino --backup {backup}")
     assert "cannot migrate" not in said and "fsck" not in said
     assert_it_is_restored(said)

@@ -1,0 +1,1 @@
+../../../cluster/inventory/group_vars/all.yml

@@ -1,0 +1,11 @@
+---
+# The maintenance of a site with all optional features, with the real OpenNebula: see tests/opennebula/README.md.
+# The inventory only describes the containers; the site is the one that `b2ct new` writes in tests/test_all_features.py.
+driver:
+  name: default
+scenario:
+  test_sequence:
+    - create
+    - prepare
+    - verify
+    - destroy

@@ -1,0 +1,334 @@
+"""A site from `b2ct new` with all optional features is updated, lost, restored and pruned.
+
+`enter` asserts each command's exit code. In a session that stays, a run resumes at the failed step.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+import shutil
+from collections.abc import Callable, Iterator
+from functools import partial
+
+from tests.containers.grid import Submitter, trust
+from tests.opennebula import first_site, reader, small_guest
+from tests.opennebula.all_features import features, settings
+from tests.opennebula.all_features.features import as_anna, pool, vm_ids, vm_named
+from tests.opennebula.cloud_user import EC2_SECRET, Guest, ec2
+from tests.opennebula.first_site import FOLDER, FRONT, SITE, edit_site, on, oneadmin, run
+from tests.opennebula.reader import enter
+from tests.opennebula.steps import in_order
+from tests.waiting import until
+
+NODES = {"control1": FRONT, "node1": "10.89.0.21", "node2": "10.89.0.22"}
+WITHOUT_FEATURES = FOLDER / "without-features.yml"
+#: For each subject of `b2ct rotate`, a node and its files that must change.
+KEY_FILES = {
+    "oneadmin": ("control1", "/var/lib/one/.ssh/id_rsa"),
+    "host-keys": ("node1", "/etc/ssh/ssh_host_ed25519_key"),
+    "cluster": ("node2", "/etc/corosync/authkey"),
+    "batch": ("control1", "/etc/munge/munge.key /etc/wireguard/b2ct-workers.key"),
+    "serveradmin": ("control1", "/var/lib/one/.one/sunstone_auth"),
+}
+#: Each is in the output of files/list-traces while the site has its features, and not afterwards.
+TRACES = (
+    *("ec2", "machine-secrets", "jail", "ban-list", "marketplace", "identity", "x509", "usage"),
+    *("idle", "batch", "slurm", "dispatcher", "image-cache", "overflow", "tunnel", "vpn", "grid"),
+    *("arc-arex", "squid", "wpad", "prometheus", "metrics", "nrpe", "host-recovery", "corosync"),
+    *("qdevice", "qnetd", "pacemaker", "9443", "51820", "51821"),
+)
+
+
+def named(name: str, action: Callable[..., None], *arguments: str) -> Callable[[], None]:
+    step = partial(action, *arguments)
+    step.__name__ = name
+    return step
+
+
+def checks_after(event: str) -> Iterator[Callable[[], None]]:
+    return (named(f"after_{event}_{check.__name__}", check) for check in features.CHECKS)
+
+
+def running_vm_of(user: str) -> Guest:
+    condition = f"[UNAME='{user}'][LCM_STATE='3']"
+    until(f"a VM of {user} runs", lambda: bool(vm_ids(condition)), pause_s=10)
+    (vm_id,) = vm_ids(condition)
+    return Guest(vm_id)
+
+
+def await_no_vm_of(user: str) -> None:
+    until(f"{user} has no VM", lambda: not vm_ids(f"[UNAME='{user}']"), pause_s=10)
+
+
+def await_ready(kind: str, name: str) -> None:
+    state = f"*[NAME='{name}']/STATE"
+    until(f"{name} is ready", lambda: pool(kind).findtext(state) == "1", pause_s=5)
+
+
+def publish(name: str) -> None:
+    as_anna(f"oneimage create --name {name} --datastore default --type DATABLOCK --size 2")
+    await_ready("image", name)
+    as_anna(f"onemarketapp create --name {name} --image {name} --marketplace community")
+    await_ready("marketapp", name)
+
+
+def cancel_jobs(partition: str) -> None:
+    on("control1", f"scancel --partition {partition}")
+    on("control1", f"scontrol update nodename={partition}-1 state=power_down_force reason=test")
+
+
+def traces() -> list[str]:
+    script = (settings.FILES / "list-traces").read_text()
+    lines = [f"{node}: {line}" for node in NODES for line in on(node, script).splitlines()]
+    return [line for line in lines if re.search("|".join(TRACES), line)]
+
+
+def write_site() -> None:
+    if FOLDER.exists():
+        shutil.rmtree(FOLDER)
+    first_site.new("none", hypervisors=2)
+    # The small guest cannot be measured.
+    edit_site(lambda site: site["opennebula"].pop("test_template"))
+    edit_site(lambda site: settings.extend(site, "cloud.yml"))
+    shutil.copy(SITE / "site.yml", WITHOUT_FEATURES)
+    ec2_secrets = {"anna": EC2_SECRET, "tenant": f"{EC2_SECRET}-tenant"}
+    first_site.add_to_vault(settings.VAULT | {"vault_ec2_secrets": ec2_secrets})
+    small_guest.build(FOLDER / "guest.qcow2")
+    first_site.add_image(FOLDER / "guest.qcow2")
+    run("qemu-img", "create", "-f", "qcow2", "blank.qcow2", "16M")
+    run("podman", "cp", "blank.qcow2", "organisation:/srv/iam/")
+    run("minisign", "-G", "-W", "-s", "torino.key", "-p", "torino.pub")
+    reader.use_ssh()
+    for address in NODES.values():
+        reader.accept_host_key(address)
+
+
+def add_features() -> None:
+    values = {
+        "organisation_certificate": on("organisation", "cat /root/iam.pem"),
+        "users_ca": on("organisation", "cat /srv/institute/ca.pem"),
+        "minisign_key": (FOLDER / "torino.pub").read_text().split()[-1],
+        "backups": str(FOLDER / "backups"),
+    }
+    edit_site(lambda site: settings.extend(site, "features.yml", **values))
+    (SITE / "group_vars").mkdir(exist_ok=True)
+    (SITE / "group_vars/batch.yml").write_text("batch_serve_homes: false\n")
+    enter("b2ct check torino")
+
+
+def deploy() -> None:
+    enter("b2ct deploy torino")
+    # Clients get the CA only here: it must survive the restore.
+    run("podman", "cp", "control1:/etc/b2ct/tls/ca.pem", FOLDER / "ca.pem")
+    trust((FOLDER / "ca.pem").read_text())
+
+
+def start_vms_on_node1() -> None:
+    oneadmin("onehost disable node2")
+    guest = Guest.of("anna", "se01")
+    on("control1", f"touch /run/scanned-{guest.id}")
+    client = ec2("anna")
+    images = {image["Name"]: image["ImageId"] for image in client.describe_images()["Images"]}
+    tags = {"ResourceType": "instance", "Tags": [{"Key": "Name", "Value": "suspect"}]}
+    client.run_instances(
+        ImageId=images["blank"], InstanceType="debian-13", MinCount=1, MaxCount=1,
+        TagSpecifications=[tags], ClientToken="suspect",
+    )  # fmt: skip
+    client.import_key_pair(KeyName="laptop", PublicKeyMaterial=first_site.admin_public_key())
+
+
+def submit_jobs() -> None:
+    assert Submitter().submit("true")
+    on("control1", "runuser -l phys -c 'sbatch --partition rented --wrap true'")
+
+
+def write_to_home() -> None:
+    on("control1", "runuser -l phys -c 'echo draft >thesis; chmod 755 . thesis'")
+
+
+def endorse() -> None:
+    appliance_id = pool("marketapp").findtext("*[NAME='analysis']/ID")
+    enter(f"b2ct image endorse torino {appliance_id} images --key torino.key --name endorsed")
+    run("podman", "cp", "images", "organisation:/srv/iam/")
+
+
+def mark_guest() -> None:
+    guest = vm_named("se01")
+    until("it is released", guest.is_free, pause_s=10)
+    on("control1", f"rm -f /run/scanned-{guest.id}")
+    guest.answers()
+    assert guest.ssh("touch /run/first-boot; ip route add default via 10.213.0.1").returncode == 0
+
+
+def workers_get_the_current_keys() -> None:
+    user_data = {}
+    for user in ("jobs", "tenant"):
+        encoded = running_vm_of(user).shown("TEMPLATE/CONTEXT/USERDATA")
+        user_data[user] = base64.b64decode(encoded).decode()
+        assert on("control1", "base64 -w0 /etc/munge/munge.key") in user_data[user]
+    assert on("control1", "wg show b2ct-workers public-key").strip() in user_data["tenant"]
+    jobs = on("control1", "squeue --noheader --format=%u:%a").split()
+    assert sorted(jobs) == ["grid-belle:belle", "phys:theory"]
+
+
+def end_remote_worker() -> None:
+    def has_hours() -> bool:
+        return any(month["wall_hours"] for month in features.usage()["abroad"])
+
+    until("its hours are counted", has_hours, pause_s=20)
+    cancel_jobs("rented")
+    oneadmin("onehost enable node2")
+    await_no_vm_of("tenant")
+
+
+def verify_blames_the_partner() -> None:
+    enter("b2ct verify torino control1 --only vpn --json report.json", exit_code=1)
+    (host,) = json.loads((FOLDER / "report.json").read_text())["hosts"]
+    assert {check["cause"] for check in host["checks"]} == {None, "outside"}
+
+
+def update_while_the_partner_is_down() -> None:
+    backfill = running_vm_of("jobs")
+    output = reader.enter_and_follow("b2ct update torino node1 control1", 1, "start")
+    assert "the tunnel to padova is down" in output
+    assert backfill.shown("STATE") == "6"
+    for node in ("node1", "control1"):
+        assert on(node, "dpkg-query --show hello").split() != ["hello", "0"]
+    assert "grid-belle" in on("control1", "squeue --noheader --format=%u")
+
+
+def start_partner() -> None:
+    run("podman", "cp", settings.FILES / "start-partner", "organisation:/usr/local/sbin/")
+    on("organisation", f"start-partner {settings.SITE_PUBLIC_KEY}", settings.PARTNER_KEY)
+
+
+def back_up() -> None:
+    running_vm_of("jobs")
+    features.SAVED_USAGE.write_text(json.dumps(features.usage()))
+    enter("b2ct backup torino --init")
+
+
+def refuse_harmful_commands() -> None:
+    assert "control1 still has" in enter("b2ct restore torino", exit_code=2)
+    assert "workers run" in enter("b2ct rotate torino batch", exit_code=2)
+
+
+def lose_front_end() -> None:
+    reader.lose_the_control_node("all_features")
+
+
+def restore() -> None:
+    enter("b2ct restore torino")
+
+
+def worker_of_the_lost_queue_is_removed() -> None:
+    await_no_vm_of("jobs")
+    assert on("control1", "squeue --noheader; ls -A /srv/batch/.grid") == ""
+
+
+def rotate(subject: str) -> None:
+    node, files = KEY_FILES[subject]
+    before = set(on(node, f"sha256sum {files}").splitlines())
+    enter(f"b2ct rotate torino {subject}")
+    assert before.isdisjoint(on(node, f"sha256sum {files}").splitlines())
+
+
+def verify() -> None:
+    enter("b2ct verify torino")
+
+
+def quarantine_releases() -> None:
+    suspect = features.ec2_instance()
+    # A restart ends the pause after the failed scans.
+    on("control1", f"touch /run/scanned-{suspect.id}; systemctl restart b2ct-jail")
+    until("it is released", lambda: f"one-{suspect.id}-0" in features.released_nics(), pause_s=5)
+
+
+def stop_queue_and_cluster() -> None:
+    """The remote worker keeps running: the deployment must remove it."""
+    found = "\n".join(traces())
+    assert [trace for trace in TRACES if trace not in found] == []
+    cancel_jobs("jobs")
+    await_no_vm_of("jobs")
+    for member in ("node1", "node2"):
+        on(member, "systemctl stop pacemaker corosync")
+
+
+def remove_features() -> None:
+    shutil.copy(WITHOUT_FEATURES, SITE / "site.yml")
+    (SITE / "group_vars/batch.yml").unlink(missing_ok=True)
+    enter("b2ct deploy torino")
+
+
+def prune_keeps_data() -> None:
+    await_no_vm_of("tenant")
+    enter("b2ct prune torino --consent")
+    assert on("control1", "cat /srv/batch/phys/thesis") == "draft\n"
+    assert on("control1", "ls /var/lib/one/marketplace")
+
+
+def prune_named_data() -> None:
+    leftovers = json.loads(run("b2ct", "prune", "torino", "--dry-run", "--json"))["leftovers"]
+    kept = "control1:folders:usage"  # the last copy of the accounting
+    names = {leftover["id"] for leftover in leftovers if leftover["data"]} - {kept}
+    options = " ".join(f"--delete-data '{name}'" for name in sorted(names))
+    enter(f"b2ct prune torino --consent {options} --json >pruned.json")
+    leftovers = json.loads((FOLDER / "pruned.json").read_text())["leftovers"]
+    assert [leftover["id"] for leftover in leftovers] == [kept]
+
+
+def features_are_gone() -> None:
+    assert not traces(), "\n".join(traces())
+    assert on("control1", "find /srv/batch /var/lib/one/marketplace -type f") == ""
+    kinds = ("market", "marketapp", "user", "template", "vnet", "datastore", "backupjob")
+    names = {name.text for kind in kinds for name in pool(kind).findall("*/NAME")}
+    removed = {"community", "analysis", "emmy", "jobs", "tenant", "batch", "backups", "nightly"}
+    assert not names & removed
+
+
+def plain_cloud_works() -> None:
+    assert vm_named("se01").ssh("test -e /run/first-boot").returncode == 0
+    guest = Guest.of("anna", "afterwards")
+    guest.answers()
+    assert guest.reaches(vm_named("se01").address, 22)
+
+
+test_step = in_order(
+    write_site,
+    add_features,
+    deploy,
+    start_vms_on_node1,
+    submit_jobs,
+    write_to_home,
+    named("publish", publish, "analysis"),
+    endorse,
+    features.ldap_and_x509_users_log_in,
+    mark_guest,
+    workers_get_the_current_keys,
+    end_remote_worker,
+    verify_blames_the_partner,
+    update_while_the_partner_is_down,
+    start_partner,
+    back_up,
+    refuse_harmful_commands,
+    lose_front_end,
+    restore,
+    *checks_after("restore"),
+    worker_of_the_lost_queue_is_removed,
+    *(named(f"rotate_{subject}", rotate, subject) for subject in KEY_FILES),
+    named("after_rotate_submit_jobs", submit_jobs),
+    named("after_rotate_publish", publish, "second"),
+    *checks_after("rotate"),
+    named("after_rotate_workers_get_the_current_keys", workers_get_the_current_keys),
+    quarantine_releases,
+    named("after_rotate_verify", verify),
+    stop_queue_and_cluster,
+    remove_features,
+    prune_keeps_data,
+    prune_named_data,
+    features_are_gone,
+    plain_cloud_works,
+    named("after_prune_verify", verify),
+)

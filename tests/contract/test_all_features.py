@@ -1,0 +1,123 @@
+"""The site of the scenario all_features is valid, and has each optional feature of the model."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from enum import Enum
+from pathlib import Path
+from typing import get_args
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from b2ct.cli import main
+from b2ct.derived.stratum_ones import host_of, site_servers
+from b2ct.inventory import inventory
+from b2ct.load import load_site
+from b2ct.model import Site
+from b2ct.model.types import Model
+from plugins.module_utils.leftovers.services import SERVICES
+from tests.containers.places import SCENARIOS
+from tests.containers.session import admin_public_key
+from tests.opennebula.all_features.settings import extend
+
+#: By reason: the sections and switches of site.yml, and the services that `b2ct prune` knows.
+LEFT_OUT = {
+    "DRBD needs a kernel of its own": "ha heartbeat failover-pair",
+    "GFS2, LVM locks and watchdogs need a kernel of their own": "san hold-volumes cluster.sbd",
+    "IPVS needs a kernel of its own": "lvs lvs-director",
+    "NFS and autofs mounts need a kernel of their own": "nfs cvmfs",
+    "a Ceph cluster needs block devices": "ceph",
+    "it excludes the site CA, whose restore is tested": "tls.certificates",
+    "Galera and SQLite exclude the single MariaDB": "mariadb.mode opennebula.database",
+    "the other choice excludes the default": "squid.flavour tls.key_type",
+    "it excludes the direct route to the host's package mirror": "site.proxy",
+    "its software is in neither Debian nor OpenNebula": "rocci.enabled rocci usage.apel apel",
+    "the containers are not installed from media": (
+        "install.allow_legacy install.mirrors install.packages install.repositories"
+    ),
+}
+
+
+def is_section_or_switch(annotation: object) -> bool:
+    if inner := get_args(annotation):
+        return any(map(is_section_or_switch, inner))
+    return isinstance(annotation, type) and issubclass(annotation, Model | bool)
+
+
+def switched_off(section: Model, prefix: str = "") -> Iterator[str]:
+    """Yield the sections and switches that are off, and the choices left at their default."""
+    for name, field in type(section).model_fields.items():
+        value = getattr(section, name)
+        is_off = is_section_or_switch(field.annotation) and not value
+        is_default_choice = isinstance(value, Enum) and value is field.default
+        if isinstance(value, Model):
+            yield from switched_off(value, f"{prefix}{name}.")
+        elif (is_off and field.default is not True) or is_default_choice:
+            yield f"{prefix}{name}"
+
+
+def services_of(site: Site) -> Iterator[str]:
+    """Yield the services of the nodes. A name or a number can switch one on, too."""
+    generated = inventory(site)
+    for node, own_variables in generated.host_variables.items():
+        variables = generated.site_variables | own_variables
+        groups = [group.name for group in generated.groups if node in group.hosts]
+        for name, service in SERVICES.items():
+            if service.has_member(groups) and service.is_switched_on(variables):
+                yield name
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    workstation = tmp_path_factory.mktemp("all_features")
+    (workstation / "password").write_text("not-a-real-vault-password")
+    new = (
+        "new torino --yes --release debian-13 --controls 1 --hypervisors 2 --vm-range none"
+        " --domain scenario.example.org --subnet 10.89.0.0/24 --disk only --card eth0 --admin ada"
+        " --dns 10.89.0.1 --ntp 10.89.0.5 --vault-password-file password --ssh-key"
+    )
+    with contextlib.chdir(workstation):
+        result = CliRunner().invoke(main, [*new.split(), admin_public_key()])
+    assert result.exit_code == 0, result.output
+    other_site = load_site(SCENARIOS / "opennebula_cloud/inventory")
+    certificate = other_site.identity.x509["lab"].certificate
+    file = workstation / "inventories/torino/site.yml"
+    site = yaml.safe_load(file.read_text())
+    extend(site, "cloud.yml")
+    extend(
+        site,
+        "features.yml",
+        organisation_certificate=certificate,
+        users_ca=certificate,
+        minisign_key="RW" + "Q" * 54,
+        backups="/srv/backups",
+    )
+    file.write_text(yaml.safe_dump(site, sort_keys=False))
+    return file.parent
+
+
+def test_check_accepts_the_site(folder: Path) -> None:
+    result = CliRunner().invoke(main, ["check", str(folder)])
+    assert result.exit_code == 0, result.output
+
+
+def test_each_feature_is_enabled_or_has_a_reason(folder: Path) -> None:
+    site = load_site(folder)
+    missing = {*switched_off(site), *(SERVICES.keys() - services_of(site))}
+    left_out = set(" ".join(LEFT_OUT.values()).split())
+    assert not missing - left_out, f"add to features.yml: {sorted(missing - left_out)}"
+    assert not left_out - missing, "remove them from LEFT_OUT"
+
+
+def test_the_cache_has_no_public_destination(folder: Path) -> None:
+    """`b2ct verify` would send requests there."""
+    site = load_site(folder)
+    generated = inventory(site)
+    variables = generated.site_variables | generated.host_variables["control1"]
+    kinds = ("stratum_ones", "conditions_servers", "package_hosts", "image_hosts", "further_hosts")
+    destinations = {host for kind in kinds for host in variables[f"squid_{kind}"]}
+    destinations |= {host_of(url) for urls in site_servers(site).values() for url in urls}
+    assert destinations == {"iam.scenario.example.org"}

@@ -1,0 +1,1 @@
+"""The site and the checks of the scenario all_features."""
