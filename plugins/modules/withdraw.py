@@ -36,6 +36,12 @@ options:
     description: Whether the node is a NAT gateway for VMs.
     type: bool
     default: true
+  switches:
+    description: >-
+      Variables of other roles that switch a service on, each true or false. A service whose
+      variable is omitted is not stopped.
+    type: dict
+    default: {}
   pair_units:
     description: >-
       The units that the node's HA pair should start. Other units are removed from the HA pair if
@@ -85,12 +91,14 @@ def main() -> None:
             "batch_users": {"type": "list", "elements": "dict"},
             "groups": {"type": "list", "elements": "str"},
             "gateway": {"type": "bool", "default": True},
+            "switches": {"type": "dict", "default": {}},
             "pair_units": {"type": "list", "elements": "str"},
             "login": {"type": "str", "default": ""},
         },
         supports_check_mode=True,
     )
     site = {
+        **module.params["switches"],
         "base_admins": module.params["admins"],
         "batch_users": module.params["batch_users"],
         "group_names": module.params["groups"],

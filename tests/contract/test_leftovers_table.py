@@ -63,6 +63,12 @@ def test_the_table_names_what_the_roles_write() -> None:
         assert one.data in roles or one.data in {"/etc/b2ct/ca", "/var/lib/pacemaker/cib"}
 
 
+def test_the_role_base_knows_the_switches_of_the_services_that_it_stops() -> None:
+    tasks = (ROOT / "roles/base/tasks/withdraw.yml").read_text()
+    switches = {name for row in SERVICES.values() if row.by_base for name in row.switches}
+    assert [name for name in switches if name not in tasks] == []
+
+
 def test_a_former_front_end_stops_the_units_of_each_release_line() -> None:
     units = {f"{unit}.service" for line in LINES.values() for unit in line.units}
     assert units <= set(SERVICES["front-end"].units)

@@ -6,6 +6,9 @@
     groups: "{{ __base_groups if __base_of_site else omit }}"
     batch_users: "{{ batch_users | default([]) if __base_of_site else omit }}"
     gateway: "{{ vm_network_gateway | default('') | length > 0 }}"
+    switches:
+      opennebula_node_fence_history: "{{ opennebula_node_fence_history | default(false) | bool }}"
+      opennebula_node_hold_volumes: "{{ opennebula_node_hold_volumes | default(false) | bool }}"
     pair_units: "{{ __base_pair_units if __base_knows_pair_units else omit }}"
   register: __base_withdrawn
   tags: [risk_restart]

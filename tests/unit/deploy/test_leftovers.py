@@ -325,6 +325,22 @@ def test_one_deployment_takes_nat_out_of_the_pair(
     assert not node.has("active/own.service")
 
 
+@pytest.mark.slow
+def test_a_deployment_stops_only_what_is_switched_off(
+    b2ct: Run, node: Node, site: Path, stages: Path
+) -> None:
+    (stages / "base.yml").write_text(WITHDRAW)
+    with (site / "host_vars/node1.yml").open("a") as stream:
+        stream.write("opennebula_node_hold_volumes: true\n")
+    node.write("/etc/sudoers.d/b2ct_fence_history")
+    node.write("/usr/local/sbin/b2ct-volumes")
+    node.start("b2ct-hold-volumes.service")
+    done = b2ct("deploy", "--stage", "base", "--limit", "node1")
+    assert done.exit_code == 0, done.output
+    assert not node.has("/etc/sudoers.d/b2ct_fence_history")
+    assert node.has("active/b2ct-hold-volumes.service")
+
+
 def test_a_former_front_end_keeps_only_what_a_hypervisor_needs_of_the_jail(b2ct, node, site):
     file = site / "site.yml"
     file.write_text(f"{abroad.SITE}jail: {{networks: [service], check: 'true'}}\n")
