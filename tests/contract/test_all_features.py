@@ -15,6 +15,7 @@ from click.testing import CliRunner
 from b2ct.cli import main
 from b2ct.derived.stratum_ones import host_of, site_servers
 from b2ct.inventory import inventory
+from b2ct.leftovers.nodes import VARIABLES
 from b2ct.load import load_site
 from b2ct.model import Site
 from b2ct.model.types import Model
@@ -52,7 +53,7 @@ def switched_off(section: Model, prefix: str = "") -> Iterator[str]:
     for name, field in type(section).model_fields.items():
         value = getattr(section, name)
         is_off = is_section_or_switch(field.annotation) and not value
-        is_default_choice = isinstance(value, Enum) and value is field.default
+        is_default_choice = isinstance(value, Enum) and value == field.default
         if isinstance(value, Model):
             yield from switched_off(value, f"{prefix}{name}.")
         elif (is_off and field.default is not True) or is_default_choice:
@@ -63,7 +64,7 @@ def services_of(site: Site) -> Iterator[str]:
     """Yield the services of the nodes. A name or a number can switch one on, too."""
     generated = inventory(site)
     for node, own_variables in generated.host_variables.items():
-        variables = generated.site_variables | own_variables
+        variables = dict.fromkeys(VARIABLES) | generated.site_variables | own_variables
         groups = [group.name for group in generated.groups if node in group.hosts]
         for name, service in SERVICES.items():
             if service.has_member(groups) and service.is_switched_on(variables):
@@ -109,7 +110,7 @@ def test_each_feature_is_enabled_or_has_a_reason(folder: Path) -> None:
     missing = {*switched_off(site), *(SERVICES.keys() - services_of(site))}
     left_out = set(" ".join(LEFT_OUT.values()).split())
     assert not missing - left_out, f"add to features.yml: {sorted(missing - left_out)}"
-    assert not left_out - missing, "remove them from LEFT_OUT"
+    assert not left_out - missing, f"remove from LEFT_OUT: {sorted(left_out - missing)}"
 
 
 def test_the_cache_has_no_public_destination(folder: Path) -> None:
