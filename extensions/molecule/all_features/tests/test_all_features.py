@@ -85,6 +85,10 @@ def traces() -> list[str]:
     return [line for line in lines if re.search("|".join(TRACES), line)]
 
 
+def leftovers() -> list[dict]:
+    return json.loads(run("b2ct", "prune", "torino", "--dry-run", "--json"))["leftovers"]
+
+
 def write_site() -> None:
     if FOLDER.exists():
         shutil.rmtree(FOLDER)
@@ -260,6 +264,7 @@ def remove_features() -> None:
     shutil.copy(WITHOUT_FEATURES, SITE / "site.yml")
     (SITE / "group_vars/batch.yml").unlink(missing_ok=True)
     enter("b2ct deploy torino")
+    assert [leftover["id"] for leftover in leftovers() if leftover["access"]] == []
 
 
 def prune_keeps_data() -> None:
@@ -270,13 +275,11 @@ def prune_keeps_data() -> None:
 
 
 def prune_named_data() -> None:
-    leftovers = json.loads(run("b2ct", "prune", "torino", "--dry-run", "--json"))["leftovers"]
     kept = "control1:folders:usage"  # the last copy of the accounting
-    names = {leftover["id"] for leftover in leftovers if leftover["data"]} - {kept}
+    names = {leftover["id"] for leftover in leftovers() if leftover["data"]} - {kept}
     options = " ".join(f"--delete-data '{name}'" for name in sorted(names))
-    enter(f"b2ct prune torino --consent {options} --json >pruned.json")
-    leftovers = json.loads((FOLDER / "pruned.json").read_text())["leftovers"]
-    assert [leftover["id"] for leftover in leftovers] == [kept]
+    enter(f"b2ct prune torino --consent {options}")
+    assert [leftover["id"] for leftover in leftovers()] == [kept]
 
 
 def features_are_gone() -> None:
