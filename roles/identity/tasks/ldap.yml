@@ -14,6 +14,13 @@
     creates: /etc/one/auth/ldap_auth.conf.before-b2ct
     removes: /etc/one/auth/ldap_auth.conf
 
+- name: Keep other users from reading a password in them
+  ansible.builtin.command:
+    argv: [find, /etc/one/auth/ldap_auth.conf.before-b2ct, -perm, /o=rwx, -exec, chmod, o=, "{}", ";", -print]
+    removes: /etc/one/auth/ldap_auth.conf.before-b2ct
+  register: __identity_closed
+  changed_when: __identity_closed.stdout is match('/')
+
 # The driver reads its files at each login.
 - name: Configure the driver
   ansible.builtin.template:
