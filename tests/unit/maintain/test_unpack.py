@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import pwd
 import shutil
 import subprocess
 import sys
@@ -66,6 +67,27 @@ def test_a_former_users_home_does_not_pass_to_the_next_owner_of_the_id(homes):
     owners = {(path.stat().st_uid, path.stat().st_gid) for path in homes.rglob("*")}
     assert owners == {(65533, 65533)}
     assert done["ownerless"] == [str(homes / "anna")]
+    assert (homes / "anna").stat().st_mode & 0o777 == 0o700
+
+
+def test_a_surviving_home_gets_the_new_id_of_its_owner(homes):
+    home, outside = homes / "anna", homes / "outside"
+    (home / "thesis").touch()
+    owner = f"--owner=daemon:{USER}", f"--group=daemon:{USER}"
+    archive = subprocess.check_output(["tar", *owner, "-cC/", str(home)[1:]])
+    for parent in (home, outside):
+        (parent / "newer/deep").mkdir(parents=True)
+    (home / "link").symlink_to(outside)
+    for path in homes.rglob("*"):
+        os.lchown(path, USER, USER)
+    own = [home, *home.rglob("*")]
+    (home / "of-root").touch()
+    unpack(homes, archive, home / "thesis")
+    daemon = pwd.getpwnam("daemon")
+    owners = {(path.lstat().st_uid, path.lstat().st_gid) for path in own}
+    assert owners == {(daemon.pw_uid, daemon.pw_gid)}
+    others = outside, outside / "newer", home / "of-root"
+    assert [path.stat().st_uid for path in others] == [USER, USER, 0]
 
 
 def test_a_users_link_is_not_followed_and_a_line_break_is_part_of_a_name(homes):

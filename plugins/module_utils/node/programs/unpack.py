@@ -133,6 +133,18 @@ def owner(member: tarfile.TarInfo) -> "tuple[int, int]":
     return (-1, -1) if os.geteuid() else (user, group)
 
 
+def renumber_survivors(place: int, member: tarfile.TarInfo) -> None:
+    """Below a surviving folder, replace its owner's saved IDs by those on this node."""
+    user, group = owner(member)
+    for _, folders, files, parent in os.fwalk(dir_fd=place):
+        for name in folders + files:
+            with contextlib.suppress(FileNotFoundError):
+                status = os.lstat(name, dir_fd=parent)
+                if status.st_uid == member.uid:
+                    new_group = group if status.st_gid == member.gid else -1
+                    os.chown(name, user, new_group, dir_fd=parent, follow_symlinks=False)
+
+
 class Unpacker:
     """Puts the members of one archive in their places."""
 
@@ -154,20 +166,15 @@ class Unpacker:
         """Put a member at a path, or note why not."""
         if CHECKPOINT.fullmatch(path):
             self.checkpoints.append(path)
-        if owner(member)[0] == NO_ACCOUNT:
-            ownerless = self.done.setdefault("ownerless", [])
-            if not ownerless or not path.startswith(f"{ownerless[-1]}/"):
-                ownerless.append(path)
         try:
             if member.isdir():
                 with folder(path) as place:
-                    if os.geteuid() in (0, os.fstat(place).st_uid):
-                        os.fchown(place, *owner(member))
-                        os.fchmod(place, member.mode | stat.S_IRWXU)
+                    self._folder(member, path, place)
             elif member.isreg() or member.issym() or member.islnk():
                 above, name = os.path.split(path)
                 with folder(above) as place:
                     self._file(member, path, place, name)
+                self._note_ownerless(member, path)
             else:
                 self.done.setdefault("special", []).append(path)
         # A user may have a folder named like PART, or remove one meanwhile.
@@ -175,6 +182,27 @@ class Unpacker:
             self.done["blocked"].append(path)
         except OSError as error:
             raise OSError(error.errno, error.strerror, path) from None
+
+    def _note_ownerless(self, member: tarfile.TarInfo, path: str) -> bool:
+        """Note a path, and return True, if it is the top of a former user's files."""
+        noted = self.done.get("ownerless")
+        if owner(member)[0] != NO_ACCOUNT or (noted and path.startswith(f"{noted[-1]}/")):
+            return False
+        self.done.setdefault("ownerless", []).append(path)
+        return True
+
+    def _folder(self, member: tarfile.TarInfo, path: str, place: int) -> None:
+        status = os.fstat(place)
+        if os.geteuid() not in (0, status.st_uid):
+            return
+        saved_ids = member.uid, member.gid
+        has_saved_ids = (status.st_uid, status.st_gid) == saved_ids
+        if has_saved_ids and owner(member) not in (saved_ids, (-1, -1)):
+            renumber_survivors(place, member)
+        os.fchown(place, *owner(member))
+        # No deployment has closed a former user's home to grid jobs.
+        mode = 0 if self._note_ownerless(member, path) else member.mode
+        os.fchmod(place, mode | stat.S_IRWXU)
 
     def _file(self, member: tarfile.TarInfo, path: str, place: int, name: str) -> None:
         try:
