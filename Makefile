@@ -231,7 +231,7 @@ real-sites-test: setup-test ## Join two sites, and let the queue of one overflow
 	$(MOLECULE) two_sites
 
 .PHONY: real-all-features-test
-real-all-features-test: setup-test ## Update, back up, restore, rotate and prune a site with all features, with the same packages
+real-all-features-test: setup-test ## Update, back up, restore, rotate and prune a site with all features that containers can hold
 	$(MOLECULE) all_features
 
 real-starts-test: setup-test ## Let workers give way, and fill a cache of images, with the real oned; as root

@@ -82,7 +82,7 @@ def partner_reaches_the_guest() -> None:
 
 
 def appliances_are_served() -> None:
-    appliances = pool("marketapp").findall("MARKETPLACEAPP")
+    appliances = pool("marketapp").findall("MARKETPLACEAPP[UNAME='anna']")
     assert "analysis" in [appliance.findtext("NAME") for appliance in appliances]
     for appliance in appliances:
         retries = ("--fail", "--retry", "8", "--retry-all-errors")
@@ -113,6 +113,14 @@ def bans_hold() -> None:
     assert statuses == {"pilot": "200", "mallory": "403", "trudy": "403"}
 
 
+def banned_publisher_stays_withdrawn() -> None:
+    """Only the database has this ban."""
+    users = json.loads(run("b2ct", "user", "list", "torino", "--json"))["users"]
+    assert [user["state"] for user in users if user["name"] == "alan"] == ["banned"]
+    url = pool("marketapp").findtext("*[UNAME='alan']/SOURCE", "")
+    assert run(*CURL, "--output", "download", "--write-out", "%{http_code}", url) == "404"
+
+
 def home_is_closed_to_grid_jobs() -> None:
     read = "cat /srv/batch/phys/thesis"
     assert on("control1", f"runuser -u nobody {read}") == "draft\n"
@@ -129,9 +137,10 @@ def costs_and_remote_hours_are_kept() -> None:
 def cluster_has_three_votes() -> None:
     for member in ("node1", "node2"):
         assert "Total votes: 3" in " ".join(on(member, "corosync-quorumtool -s").split())
-    for node in ("control1", "node1", "node2"):
-        fence_calls = on(node, "cat /run/fence_test.told || :").split()
-        assert not {"action=off", "action=reboot"}.intersection(fence_calls)
+    # It would fence node1, and has never restarted.
+    fence_calls = on("node2", "cat /run/fence_test.told").split()
+    assert "action=monitor" in fence_calls
+    assert not {"action=off", "action=reboot"}.intersection(fence_calls)
 
 
 def cache_and_monitoring_answer() -> None:
@@ -139,7 +148,6 @@ def cache_and_monitoring_answer() -> None:
     assert "trudy" in on("organisation", fetch)
     assert "node2" in run(*CURL, f"https://{FRONT}:8443/")
     assert "NRPE v" in on("organisation", f"/usr/lib/nagios/plugins/check_nrpe -t 60 -H {FRONT}")
-    run("b2ct", "idle", "torino")
 
 
 CHECKS = (
@@ -151,6 +159,7 @@ CHECKS = (
     endorsed_image_is_the_signed_one,
     ldap_and_x509_users_log_in,
     bans_hold,
+    banned_publisher_stays_withdrawn,
     home_is_closed_to_grid_jobs,
     costs_and_remote_hours_are_kept,
     cluster_has_three_votes,

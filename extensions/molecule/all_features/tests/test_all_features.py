@@ -208,6 +208,14 @@ def start_partner() -> None:
     on("organisation", f"start-partner {settings.SITE_PUBLIC_KEY}", settings.PARTNER_KEY)
 
 
+def ban_a_publisher() -> None:
+    on("control1", "echo alan:word-of-alan >/tmp/alan; ONE_AUTH=/tmp/alan oneuser show")
+    as_anna("onemarketapp create --name miner --image analysis --marketplace community")
+    await_ready("marketapp", "miner")
+    oneadmin("onemarketapp chown miner alan")
+    enter("b2ct user ban torino alan")
+
+
 def back_up() -> None:
     running_vm_of("jobs")
     features.SAVED_USAGE.write_text(json.dumps(features.usage()))
@@ -314,6 +322,11 @@ test_step = in_order(
     verify_blames_the_partner,
     update_while_the_partner_is_down,
     start_partner,
+    ban_a_publisher,
+    features.secrets_reach_the_same_guest,
+    features.quarantine_remembers,
+    features.appliances_are_served,
+    features.bans_hold,
     back_up,
     refuse_harmful_commands,
     lose_front_end,
