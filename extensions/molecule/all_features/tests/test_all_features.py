@@ -194,10 +194,14 @@ def verify_blames_the_partner() -> None:
 
 
 def update_while_the_partner_is_down() -> None:
-    backfill = running_vm_of("jobs")
     output = reader.enter_and_follow("b2ct update torino node1 control1", 1, "start")
     assert "the tunnel to padova is down" in output
-    assert backfill.shown("STATE") == "6"
+
+
+def update_has_kept_vms_and_jobs() -> None:
+    running = pool("vm").findall("VM[LCM_STATE='3']")
+    assert sorted(vm.findtext("UNAME") for vm in running) == ["anna", "anna", "jobs"]
+    assert vm_named("se01").shown("HISTORY_RECORDS/HISTORY[SEQ='1']/HOSTNAME") == "node2"
     for node in ("node1", "control1"):
         assert on(node, "dpkg-query --show hello").split() != ["hello", "0"]
     assert "grid-belle" in on("control1", "squeue --noheader --format=%u")
@@ -321,6 +325,7 @@ test_step = in_order(
     end_remote_worker,
     verify_blames_the_partner,
     update_while_the_partner_is_down,
+    update_has_kept_vms_and_jobs,
     start_partner,
     ban_a_publisher,
     features.secrets_reach_the_same_guest,
