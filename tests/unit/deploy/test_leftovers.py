@@ -109,6 +109,16 @@ def test_it_asks_at_a_terminal(
     assert (done.exit_code, node.has("active/squid.service")) == (0, stays)
 
 
+def test_a_removed_service_leaves_no_failed_unit(b2ct: Run, node: Node) -> None:
+    node.squid()
+    node.write("/usr/local/sbin/b2ct-apel")
+    node.start("b2ct-apel.timer")
+    for unit in ("squid", "b2ct-apel", "unrelated"):
+        node.write(f"failed/{unit}.service")
+    prune(b2ct, "--yes")
+    assert [unit.name for unit in (node.root / "failed").iterdir()] == ["unrelated.service"]
+
+
 def test_it_takes_the_lock(b2ct: Run, node: Node, site: Path, tmp_path: Path) -> None:
     node.squid()
     with lock.hold(site, tmp_path):
@@ -313,6 +323,22 @@ def test_one_deployment_takes_nat_out_of_the_pair(
     assert b2ct("deploy", "--stage", "base", "--limit", "node1").exit_code == 0
     assert node.read("/etc/ha.d/haresources") == "control1 b2ct-unit::mariadb.service\n"
     assert not node.has("active/own.service")
+
+
+@pytest.mark.slow
+def test_a_deployment_stops_only_what_is_switched_off(
+    b2ct: Run, node: Node, site: Path, stages: Path
+) -> None:
+    (stages / "base.yml").write_text(WITHDRAW)
+    with (site / "host_vars/node1.yml").open("a") as stream:
+        stream.write("opennebula_node_hold_volumes: true\n")
+    node.write("/etc/sudoers.d/b2ct_fence_history")
+    node.write("/usr/local/sbin/b2ct-volumes")
+    node.start("b2ct-hold-volumes.service")
+    done = b2ct("deploy", "--stage", "base", "--limit", "node1")
+    assert done.exit_code == 0, done.output
+    assert not node.has("/etc/sudoers.d/b2ct_fence_history")
+    assert node.has("active/b2ct-hold-volumes.service")
 
 
 def test_a_former_front_end_keeps_only_what_a_hypervisor_needs_of_the_jail(b2ct, node, site):
