@@ -101,10 +101,13 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         return variables
     if node.name in sites_nodes(site):
         variables["vm_network_tunnel"] = SITES_DEVICE
+    pair = front_end_pair(site)
+    if pair is not None:
+        variables["vm_network_failover_address"] = str(pair.address.ip)
     return variables | {
         "vm_network_subnet": str(network.subnet),
         "vm_network_gateway": f"{network.gateway}/{network.subnet.prefixlen}",
-        "vm_network_start_gateway": front_end_pair(site) is None,
+        "vm_network_start_gateway": pair is None,
         "vm_network_uplinks": [link.interface for link in node.links if link.ipv4 is not None],
         "vm_network_closed_subnets": [str(one) for one in closed_subnets(site)],
     }

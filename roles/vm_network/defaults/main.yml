@@ -5,6 +5,7 @@ vm_network_peers: []
 vm_network_subnet: ""
 vm_network_gateway: ""
 vm_network_start_gateway: true
+vm_network_failover_address: ""
 vm_network_uplinks: []
 vm_network_closed_subnets: []
 vm_network_open_ports: []

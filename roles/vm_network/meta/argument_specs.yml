@@ -46,6 +46,9 @@ argument_specs:
       vm_network_start_gateway:
         type: bool
         description: Whether to start the gateway on this host. In an HA pair, the cluster manager starts it.
+      vm_network_failover_address:
+        type: str
+        description: Virtual IP of the HA pair. The role starts the gateway on the host that has it.
       vm_network_uplinks:
         type: list
         elements: str
