@@ -14,6 +14,7 @@ from b2ct.model import ResolvedNode, Role, Site
 from b2ct.model.ports import HTTP_PORT, HTTPS_PORT
 from b2ct.model.service import Secret
 from b2ct.model.services.jail import Jail
+from b2ct.node.network_drivers import NAT_BRIDGE
 
 
 def group_members(site: Site) -> tuple[str, ...]:
@@ -39,6 +40,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
         variables |= jail.model_dump(mode="json", include={"check", "check_minutes", "off_days"})
         variables |= _mail(site) | {
             "networks": list(jail.networks),
+            "nat_bridge": NAT_BRIDGE if nat_network(site) else "",
             "packages": list(jail.packages),
             "mirrors": _mirrors(site, jail),
             "scanners": _texts([*_front_ends(site), *jail.scanners]),

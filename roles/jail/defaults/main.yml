@@ -2,6 +2,7 @@
 # Every variable is described in meta/argument_specs.yml.
 jail_bridges: []
 jail_networks: []
+jail_nat_bridge: ""
 jail_hypervisor: false
 jail_check: ""
 jail_packages: []

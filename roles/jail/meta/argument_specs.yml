@@ -27,6 +27,9 @@ argument_specs:
         type: list
         elements: str
         description: Virtual networks whose VMs stay quarantined even if they use a different bridge.
+      jail_nat_bridge:
+        type: str
+        description: Bridge of the role C(vm_network). Its VMs are checked only while this front-end is their gateway.
       jail_hypervisor:
         type: bool
         description: Whether this host is a hypervisor.

@@ -45,6 +45,7 @@
       {{ {
         'bridges': jail_bridges,
         'networks': jail_networks,
+        'nat_bridge': jail_nat_bridge,
         'check': jail_check,
         'check_minutes': jail_check_minutes | int,
         'off_days': jail_off_days | int,

@@ -161,6 +161,43 @@ def test_no_check_runs_while_its_hypervisor_cannot_be_told(site):
     assert site.free == ["one-0-0"]
 
 
+@pytest.fixture
+def set_gateway(site, monkeypatch, tmp_path):
+    """Put a new VM behind NAT, with a check that passes; there is no gateway yet."""
+    monkeypatch.setattr(warden, "GATEWAY", str(tmp_path))
+    site.settings |= {"nat_bridge": "jailed", "check": "true"}
+    site.rounds(1)
+    site.start()
+
+    def write(index: int, state: str) -> None:
+        (tmp_path / "ifindex").write_text(f"{index}\n")
+        (tmp_path / "operstate").write_text(f"{state}\n")
+
+    return write
+
+
+def test_no_check_runs_before_a_failover_has_started_the_gateway(site, set_gateway):
+    problems = site.rounds()
+    assert site.free == []
+    assert "b2ct-vm-gateway does not run" in problems[0]
+    set_gateway(7, "down")
+    site.rounds()
+    assert site.free == []
+    set_gateway(7, "up")
+    assert site.rounds() == []
+    assert site.free == ["one-0-0"]
+
+
+@pytest.mark.parametrize(("index", "state"), [(7, "down"), (9, "up")])
+def test_a_check_does_not_count_if_the_gateway_stopped_meanwhile(site, set_gateway, index, state):
+    set_gateway(7, "up")
+    site.rounds(1)
+    site.settings["check"] = "false"
+    set_gateway(index, state)
+    site.rounds()
+    assert site.free == []
+
+
 def test_a_check_does_not_count_if_the_machine_was_off_meanwhile(site):
     site.rounds(1)
     site.settings["check"] = "true"

@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Address
+from pathlib import Path
 from typing import Any, NamedTuple
 from xml.etree.ElementTree import Element
 
@@ -26,6 +27,8 @@ from .script import CANNOT_RUN
 #: The attribute that tells the owner. Nothing depends on what it says.
 NOTE = "B2CT_JAIL"
 _GATE = "sudo -n /usr/local/sbin/b2ct-jail update"
+#: The device of b2ct-vm-gateway.service. Each start creates it anew, with another index.
+GATEWAY = "/sys/class/net/b2ct-gateway"
 #: Seconds after which hypervisors are told again, names are looked up, and running is noted.
 REFRESH_S, _LOOKUP_S, _SEEN_S = 120, 60, 3600
 #: The owner gets a mail when the check has failed so often.
@@ -60,6 +63,8 @@ class Run(NamedTuple):
     host: str
     sequence: int
     shut: "list[str]"
+    #: The index of the gateway's device; 0 while it is down, None if the scan does not need it.
+    gateway: "int | None"
 
 
 class Warden:
@@ -86,10 +91,12 @@ class Warden:
         record.networks = sorted({*record.networks, *(n for n in bridges if bridges[n] in jailed)})
         runs: dict[int, Run] = {}  # novermin
         unfit = set()
+        gateways = self._gateways(cards, record)
         for card in cards:
             if card.bridge in jailed and card.machine.lcm == RUNNING:
                 last = card.machine.last
-                first = Run(text_of(last, "HOSTNAME"), number_of(last, "SEQ"), [])
+                gateway = gateways.get(card.machine.number)
+                first = Run(text_of(last, "HOSTNAME"), number_of(last, "SEQ"), [], gateway)
                 run = runs.setdefault(card.machine.number, first)
                 if card.key not in record.passed and card.address:
                     run.shut.append(card.key)
@@ -108,6 +115,16 @@ class Warden:
         self._begin_checks(oned, running, runs, [it for it in bridges if bridges[it] in jailed])
         yield from self._tell_owners(oned, running, runs, unfit)
         yield from self._stuck_bridges(cards, record, now)
+        if any(run.gateway == 0 for run in runs.values()):
+            yield "VMs behind NAT cannot be checked, because b2ct-vm-gateway does not run"
+
+    def _gateways(self, cards: "list[Card]", record: Record) -> "dict[int, int]":
+        """Return ``Run.gateway`` by machine. An HA pair starts the gateway after this program."""
+        bridge = self._settings.get("nat_bridge")
+        if bridge not in record.bridges:
+            return {}
+        shut = (card for card in cards if card.bridge == bridge and card.key not in record.passed)
+        return dict.fromkeys((card.machine.number for card in shut), _gateway_index())
 
     def _jailed(self, networks: "list[Element]") -> "list[str]":
         """Return the jail's bridges. A network may not have the one of the settings yet."""
@@ -164,7 +181,8 @@ class Warden:
         for machine in sorted(running, key=lambda one: one.number):
             run = runs[machine.number]
             # A scanner finds nothing wrong with a machine that it cannot reach.
-            if run.shut and run.host in self._told and self._checks.is_due(machine):
+            is_reachable = run.host in self._told and run.gateway != 0
+            if run.shut and is_reachable and self._checks.is_due(machine):
                 leases = _leases(oned, networks) if leases is None else leases
                 addresses = [key.split()[1] for key in run.shut]
                 # With NETWORK_MODE dummy, a card has any address that its owner has written.
@@ -267,6 +285,14 @@ class Warden:
             f"Your {machine} reaches only the site's mirrors, because {why}\n\n"
             f"The check is repeated. The VM's attribute {NOTE} has the last result.",
         )
+
+
+def _gateway_index() -> int:
+    with contextlib.suppress(OSError):
+        index = int(Path(GATEWAY, "ifindex").read_bytes())
+        if Path(GATEWAY, "operstate").read_bytes().strip() == b"up":
+            return index
+    return 0
 
 
 def _cards(machine: Machine, bridges: "dict[int, str]") -> "Iterator[Card]":
