@@ -7,7 +7,7 @@ from typing import Final
 from b2ct.check.report import Report
 from b2ct.derived.batch_resolved import batch_node, batch_workers
 from b2ct.derived.cloud_resolved import virtual_networks
-from b2ct.derived.pair import front_end_pair
+from b2ct.derived.pair import front_end_pair, pair_of
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Family, Network, Role, Site
 from b2ct.model.opennebula.cloud import WORKER_IMAGE, CloudNetwork, is_published
@@ -55,7 +55,16 @@ def controller(report: Report) -> None:
             f"to confirm the node, write batch: {{node: {name}}}",
             depends_on=[("ha",), ("nodes",)],
         )
-    if (site.batch.users or site.grid) and not any(
+    pair = pair_of(site, site.resolved[name])
+    if pair is not None and pair.mounts(BATCH_HOMES):
+        report.note(
+            ("ha", "volumes"),
+            f"{BATCH_HOMES} fails over, but the Slurm controller stays on {name}: jobs would lose"
+            " their files",
+            f"use a volume of {name} with purpose: data for it",
+            depends_on=[("nodes",)],
+        )
+    elif (site.batch.users or site.grid) and not any(
         volume.mount == BATCH_HOMES for volume in site.resolved[name].volumes.values()
     ):
         files = "the users' home directories" if site.batch.users else "the files of grid jobs"
