@@ -99,7 +99,7 @@ def site_image(site: Site) -> image.Image:
 def new_lab(site: Path, folder: Path, disk: image.Image | None = None) -> Lab:
     """Return a lab whose machines are as after their installation, and still off."""
     loaded = read_site(site)
-    planned = plan(loaded.site, read_settings(loaded.path), [RELEASE.id])
+    planned = plan(loaded.site, read_settings(loaded.path), [RELEASE.id, image.RELEASE.id])
     make.require_memory(planned)
     disk = disk or site_image(loaded.site)
     accel = accelerator(disk.kernel, told)

@@ -25,6 +25,7 @@ KINDS = {
     "host": ("host", "HOST", "HOST", 0),
     "image": ("image", "IMAGE", "IMAGE", 0),
     "market": ("marketplace", "MARKETPLACE", "MarketPlace", 100),
+    "marketapp": ("marketplaceapp", "MARKETPLACEAPP", "MARKETPLACEAPP", 0),
     "secgroup": ("security group", "SECGROUP", "SecurityGroup", 100),
     "template": ("virtual machine template", "TEMPLATE", "TEMPLATE", 0),
     "user": ("user", "USER", "USER", 2),

@@ -1,11 +1,11 @@
-"""Marketplaces. They never have an appliance."""
+"""Marketplaces. An appliance is ready at once, and no driver copies its disk."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from . import attributes as at
-from .core import World, check_name
+from .core import World, check_name, sha256
 
 
 def allocate(oned: Any, user: Any, text: str) -> int:
@@ -24,4 +24,25 @@ def xml(world: World, market: Any, extended: bool = True) -> str:
         f"<MARKET_MAD>{at.get(market['template'], 'MARKET_MAD')}</MARKET_MAD><ZONE_ID>0</ZONE_ID>"
         "<TOTAL_MB>0</TOTAL_MB><FREE_MB>0</FREE_MB><USED_MB>0</USED_MB><MARKETPLACEAPPS/>"
         f"{world.permissions(market)}{at.to_xml(market['template'])}</MARKETPLACE>"
+    )
+
+
+def app_allocate(oned: Any, user: Any, text: str, market_id: int) -> int:
+    template = oned.world.read_template(text)
+    oned.world.may(user, "CREATE", "marketapp")
+    base_url = at.get(oned.world.get("market", market_id)["template"], "BASE_URL")
+    name = at.take(template, "NAME")
+    check_name(name)
+    source = f"{base_url.rstrip('/')}/{sha256(name)[:32]}"
+    return oned.world.insert("marketapp", user, name, market=market_id, source=source)
+
+
+def app_xml(world: World, app: Any, extended: bool = True) -> str:
+    return (
+        f"<MARKETPLACEAPP>{world.head(app)}<REGTIME>0</REGTIME><ZONE_ID>0</ZONE_ID>"
+        f"<ORIGIN_ID>-1</ORIGIN_ID><SOURCE>{app['source']}</SOURCE><MD5/><SIZE>0</SIZE>"
+        "<DESCRIPTION/><VERSION>0.0</VERSION><FORMAT>raw</FORMAT><APPTEMPLATE64/>"
+        f"<MARKETPLACE>{world.get('market', app['market'])['name']}</MARKETPLACE>"
+        f"<MARKETPLACE_ID>{app['market']}</MARKETPLACE_ID><STATE>1</STATE><TYPE>1</TYPE>"
+        f"{world.permissions(app)}{at.to_xml(app['template'])}</MARKETPLACEAPP>"
     )

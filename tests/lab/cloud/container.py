@@ -40,8 +40,8 @@ def _apply_identity(root: Path, file: Path) -> None:
     (root / "etc/b2ctlab/authorized_keys").write_text("\n".join(identity["accounts"][0]["keys"]))
 
 
-def start(planned: Guest, guest: RunningGuest, image: Image, admin: str) -> None:
-    """Start the container of a node that has one NIC."""
+def start(planned: Guest, guest: RunningGuest, image: Image, admin: str, *options: str) -> None:
+    """Start the container of a node that has one NIC, with further options of podman."""
     (card,) = planned.cards
     is_new = not (guest.folder / "changes").exists()
     root = _mount_root(guest.folder, image)
@@ -62,7 +62,7 @@ def start(planned: Guest, guest: RunningGuest, image: Image, admin: str) -> None
     ]
     argv += [f"--cap-add={name}" for name in _CAPABILITIES]
     argv += [f"--volume={script}:/opt/lab/{script.name}:ro" for script in _SCRIPTS]
-    argv += ["--stop-signal=SIGRTMIN+3", "--rootfs", str(root)]
+    argv += [*options, "--stop-signal=SIGRTMIN+3", "--rootfs", str(root)]
     subprocess.run([*argv, "sh", "/opt/lab/container-init.sh", admin], check=True)
 
 

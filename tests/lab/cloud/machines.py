@@ -37,6 +37,14 @@ _VAULT = {
     "vault_backup_password": "of-the-backups-12345",
 }
 _FRONT_END = "control1"
+FEWER_PROCESSES = (
+    # Each login would start a service manager for its user.
+    "sed -i /pam_systemd/d /etc/pam.d/common-session",
+    # systemd starts each generator at every reload, and a deployment has dozens of reloads.
+    "find /usr/lib/systemd/system-generators -type f ! -name '*fstab*' ! -name '*sysv*' -delete",
+)
+#: With the public CAs, update-ca-certificates takes minutes.
+NO_PUBLIC_CAS = (": >/etc/ca-certificates.conf", "find /etc/ssl/certs -type l -delete")
 
 
 def environment(folder: Path) -> dict[str, str]:
@@ -118,7 +126,7 @@ def _guests_of(variant: Variant, lab: Lab) -> Lab:
     return Lab(lab.folder, dataclasses.replace(lab.running, guests=guests))
 
 
-def _boot(lab: Lab) -> None:
+def boot(lab: Lab) -> None:
     """On a busy host, udev in a new guest can miss its time limit. Another attempt continues."""
     for _ in range(3):
         with suppress(B2ctError):
@@ -129,14 +137,9 @@ def _boot(lab: Lab) -> None:
 
 def _prepare(lab: Lab, name: str) -> None:
     """Adapt a new guest to emulation."""
-    # Each login would start a service manager for its user.
-    commands = ["sed -i /pam_systemd/d /etc/pam.d/common-session"]
-    # systemd starts each generator at every reload, and a deployment has dozens of reloads.
-    generators = "/usr/lib/systemd/system-generators"
-    commands.append(f"find {generators} -type f ! -name '*fstab*' ! -name '*sysv*' -delete")
+    commands = [*FEWER_PROCESSES]
     if which.folder():
-        # With the public CAs, update-ca-certificates takes minutes.
-        commands += [": >/etc/ca-certificates.conf", "find /etc/ssl/certs -type l -delete"]
+        commands += NO_PUBLIC_CAS
     if name not in HOSTS:
         commands.append(patience.script())
     done = lab.run(name, "sh -e", stdin="\n".join(commands))
@@ -167,7 +170,7 @@ def start(variant: Variant, folder: Path) -> None:
     if variant.native_front_end:
         container.start(planned.guests[0], front_end, Image(folder / "image"), lab.running.user)
     guests = _guests_of(variant, lab)
-    _boot(guests)
+    boot(guests)
     if "deploy" not in passed(folder):
         for guest in guests.running.guests:
             _prepare(lab, guest.name)

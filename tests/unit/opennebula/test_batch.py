@@ -173,6 +173,23 @@ def test_what_fails_while_oned_is_down_is_done_later(queue: Queue) -> None:
     assert queue.machines == ["belle-1"]
 
 
+@pytest.mark.parametrize("method", ["one.templatepool.info", "one.vmpool.info"])
+def test_a_running_job_keeps_its_worker_through_a_failover(queue: Queue, method: str) -> None:
+    queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP")
+    queue.running()
+    changes = queue.oned.changes()
+    for kind in ("drop-before", "502"):
+        queue.oned.faults[:] = [Fault(method, kind, times=100)]
+        assert queue.run(belle_1="ALLOCATED+CLOUD") == 1
+        assert queue.updates == []
+    queue.oned.faults.clear()
+    (worker,) = queue.oned.world.machines()
+    worker["lcm"] = 16  # UNKNOWN, until its host reports to the new oned
+    assert queue.run() == 0
+    assert queue.updates == []
+    assert queue.oned.changes() == changes
+
+
 def test_a_lost_answer_starts_no_second_machine(queue: Queue) -> None:
     queue.oned.faults.append(Fault("one.template.instantiate", "drop-after"))
     code = queue.run(belle_1="ALLOCATED+CLOUD+POWERING_UP")

@@ -31,10 +31,9 @@ OPTIONAL = {
 }
 #: Elements in which every child is optional.
 FREE = {"MONITORING", "BACKUP_CONFIG"}
-#: The vendor has no schema for the default quota, and the double has no appliances.
+#: The vendor has no schema for the default quota.
 READING = sorted(
-    {name for name in METHODS if name.endswith((".info", ".infoextended"))}
-    - {"one.userquota.info", "one.marketapppool.info"}
+    {name for name in METHODS if name.endswith((".info", ".infoextended"))} - {"one.userquota.info"}
 )
 
 
@@ -64,6 +63,7 @@ def filled(cloud: Cloud) -> Any:
     one.vn.allocate(f'NAME="net"\nVN_MAD="fw"\nBRIDGE="br0"\n{addresses}', -1)
     one.hook.allocate('NAME="log"\nTYPE="api"\nCALL="one.vm.allocate"\nCOMMAND="log"')
     one.market.allocate('NAME="community"\nMARKET_MAD="http"')
+    one.marketapp.allocate('NAME="analysis"\nTYPE="IMAGE"\nORIGIN_ID=0', 0)
     job = one.backupjob.allocate('NAME="nightly"')
     one.backupjob.schedadd(job, 'SCHED_ACTION=[TIME="2000000000",REPEAT="0",DAYS="0"]')
     one.document.allocate('NAME="record"\nRECORD="text"', -1)

@@ -1,0 +1,1 @@
+"""The lab of tests/lab/test_ha_services.py."""

@@ -1,0 +1,37 @@
+"""A power cut of the active front-end moves the VPN, EC2, secrets, quarantine and marketplace.
+
+The steps are in services/steps.py, and run in private namespaces. With B2CT_TEST_KEEP set, the
+machines stay, and the next run resumes at the failed step. A run without it removes them.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+
+import pytest
+
+from tests.containers.session import Session
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.xdist_group("lab-ha-services"),
+    pytest.mark.skipif(os.geteuid() != 0, reason="namespaces and loop devices need root"),
+]
+
+
+def test_the_services_survive_a_failover() -> None:
+    keep = "B2CT_TEST_KEEP" in os.environ
+    session = Session("ha-services")
+    if session.init is None:
+        session.start(keep=keep)
+    options = ("-v", "-s", "--tb=short", "--durations=0")
+    try:
+        done = session.run(
+            [sys.executable, "-m", "pytest", *options, "tests/lab/services/steps.py"]
+        )
+        assert done.returncode == 0
+    finally:
+        if not keep:
+            session.run(["podman", "rm", "--force", "--ignore", "--time=0", "node1"])
+            session.stop()
