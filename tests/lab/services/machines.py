@@ -31,6 +31,8 @@ from tests.opennebula.first_site import FOLDER
 SITE = SITES / "ha2all"
 INVENTORY = FOLDER / "lab" / inventory.FOLDER
 FIRST, SECOND, HYPERVISOR = "control1", "control2", "node1"
+#: The roles of OpenNebula declare no packages.
+_WITH_OPENNEBULA = frozenset({"gpg", "ipset", "iptables"})
 _HERE = Path(__file__).parent
 
 
@@ -53,7 +55,7 @@ def disk() -> image.Image:
     """Return the lab's image with Debian's packages for the site."""
     base = image.ensure(image.cache_folder(), told)
     by_role = service_packages(read_site(SITE).site, image.RELEASE)
-    packages = sorted({"gpg"}.union(*by_role.values()) - {"unattended-upgrades"})
+    packages = sorted(_WITH_OPENNEBULA.union(*by_role.values()) - {"unattended-upgrades"})
     script = _HERE / "image.sh"
     digest = hashlib.sha256(f"{packages}{script.read_text()}".encode()).hexdigest()
     folder = Path(f"{base.folder}-{digest[:8]}")
