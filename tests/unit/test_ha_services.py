@@ -38,6 +38,14 @@ def test_a_deployment_starts_the_gateway_on_the_active_node(variables, is_active
     assert evaluate(start["ansible.builtin.systemd_service"]["enabled"], known) is False
 
 
+def test_pacemaker_starts_the_gateway_itself(tmp_path):
+    text = SITE.read_text().replace("\nha:\n", "\nha:\n  engine: pacemaker\n")
+    (tmp_path / "site.yml").write_text(text)
+    control = inventory(load_site(tmp_path / "site.yml")).host_variables["control1"]
+    assert not control["vm_network_start_gateway"]
+    assert "vm_network_failover_address" not in control
+
+
 def test_the_quarantine_knows_which_bridge_needs_the_gateway(variables):
     given = {name: value for name, value in variables.items() if name.startswith("jail")}
     assert role_settings.settings("jail", **given)["nat_bridge"] == variables["vm_network_bridge"]

@@ -17,7 +17,7 @@ from b2ct.derived.reach import closed_subnets
 from b2ct.derived.wiring import tunnel_links, wiring, wirings
 from b2ct.inventory.roles import lvs
 from b2ct.inventory.shared import shared_list
-from b2ct.model import Link, ResolvedNode, Role, Site
+from b2ct.model import HaEngine, Link, ResolvedNode, Role, Site
 from b2ct.model.opennebula.cloud import VXLAN
 from b2ct.model.ports import VXLAN_PORT
 from b2ct.model.service import Ports
@@ -102,7 +102,7 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
     if node.name in sites_nodes(site):
         variables["vm_network_tunnel"] = SITES_DEVICE
     pair = front_end_pair(site)
-    if pair is not None:
+    if pair is not None and pair.engine is HaEngine.HEARTBEAT:
         variables["vm_network_failover_address"] = str(pair.address.ip)
     return variables | {
         "vm_network_subnet": str(network.subnet),

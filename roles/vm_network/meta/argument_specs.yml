@@ -48,7 +48,7 @@ argument_specs:
         description: Whether to start the gateway on this host. In an HA pair, the cluster manager starts it.
       vm_network_failover_address:
         type: str
-        description: Virtual IP of the HA pair. The role starts the gateway on the host that has it.
+        description: Virtual IP of a Heartbeat pair. The role starts the gateway on the host that has it.
       vm_network_uplinks:
         type: list
         elements: str

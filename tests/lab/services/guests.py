@@ -80,5 +80,5 @@ class Guest:
         return int(self.sh(f"nc -w 8 {address} {port} -e true; echo $?")) == 0
 
     def open_forbidden_port(self) -> None:
-        self.sh("setsid nc -ll -p 23 -e true </dev/null >/dev/null 2>&1 &")
+        self.sh("setsid /bin/nc -ll -p 23 -e true </dev/null >/dev/null 2>&1 &")
         until("the port is open", lambda: self.reaches("127.0.0.1", 23))

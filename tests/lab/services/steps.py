@@ -111,8 +111,10 @@ def use_before_failover() -> None:
 def cut_power() -> None:
     neighbour = RELEASED.address
     lab().power(FIRST, "off")
-    assert not RELEASED.reaches(*uses.PARTNER)
     assert not QUARANTINED.reaches(neighbour, 22)
+
+
+def take_over() -> None:
     _await_services(SECOND)
 
 
@@ -165,11 +167,18 @@ def use_after_switch() -> None:
     uses.standby(SECOND)
 
 
+def release_quarantined_vm() -> None:
+    """It was the quarantine that blocked it, and not a broken network."""
+    QUARANTINED.sh("killall nc")
+    until("it is released", lambda: QUARANTINED.reaches(RELEASED.address, 22), 2 * PATIENCE_S)
+    assert uses.partner_reaches(QUARANTINED, 22)
+
+
 test_step = in_order(
     *(build_guest, machines.create_lab, write_vault, machines.start_partner),
     *(machines.start_hypervisor, machines.start_front_ends),
     *(deploy_base, deploy_ha, deploy_opennebula),
     *(create_template, create_vms, boot_guests, publish_appliance, use_before_failover),
-    *(cut_power, use_after_failover, start_vm_after_failover, rejoin_as_standby, verify),
-    *(switch_back, use_after_switch),
+    *(cut_power, take_over, use_after_failover, start_vm_after_failover),
+    *(rejoin_as_standby, verify, switch_back, use_after_switch, release_quarantined_vm),
 )

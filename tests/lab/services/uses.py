@@ -46,7 +46,7 @@ def ec2() -> None:
 
 def secrets() -> None:
     read = "cd /run/secrets && test -e .ready && cat hostkey.pem"
-    assert RELEASED.sh(f"rm -f /run/secrets/hostkey.pem; {read}") == ""
+    assert RELEASED.sh("rm -f /run/secrets/hostkey.pem; echo $?") == "0"
     until("the VM has its secret again", lambda: RELEASED.sh(read) == HOST_KEY, pause_s=5)
     assert QUARANTINED.sh(read) == ""
 

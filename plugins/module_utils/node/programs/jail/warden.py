@@ -29,6 +29,7 @@ NOTE = "B2CT_JAIL"
 _GATE = "sudo -n /usr/local/sbin/b2ct-jail update"
 #: The device of b2ct-vm-gateway.service. Each start creates it anew, with another index.
 GATEWAY = "/sys/class/net/b2ct-gateway"
+_DOWN = 0
 #: Seconds after which hypervisors are told again, names are looked up, and running is noted.
 REFRESH_S, _LOOKUP_S, _SEEN_S = 120, 60, 3600
 #: The owner gets a mail when the check has failed so often.
@@ -63,7 +64,7 @@ class Run(NamedTuple):
     host: str
     sequence: int
     shut: "list[str]"
-    #: The index of the gateway's device; 0 while it is down, None if the scan does not need it.
+    #: The index of the gateway's device, or ``_DOWN``; None if the scan does not need it.
     gateway: "int | None"
 
 
@@ -115,7 +116,7 @@ class Warden:
         self._begin_checks(oned, running, runs, [it for it in bridges if bridges[it] in jailed])
         yield from self._tell_owners(oned, running, runs, unfit)
         yield from self._stuck_bridges(cards, record, now)
-        if any(run.gateway == 0 for run in runs.values()):
+        if any(run.gateway == _DOWN for run in runs.values()):
             yield "VMs behind NAT cannot be checked, because b2ct-vm-gateway does not run"
 
     def _gateways(self, cards: "list[Card]", record: Record) -> "dict[int, int]":
@@ -181,7 +182,7 @@ class Warden:
         for machine in sorted(running, key=lambda one: one.number):
             run = runs[machine.number]
             # A scanner finds nothing wrong with a machine that it cannot reach.
-            is_reachable = run.host in self._told and run.gateway != 0
+            is_reachable = run.host in self._told and run.gateway != _DOWN
             if run.shut and is_reachable and self._checks.is_due(machine):
                 leases = _leases(oned, networks) if leases is None else leases
                 addresses = [key.split()[1] for key in run.shut]
@@ -292,7 +293,7 @@ def _gateway_index() -> int:
         index = int(Path(GATEWAY, "ifindex").read_bytes())
         if Path(GATEWAY, "operstate").read_bytes().strip() == b"up":
             return index
-    return 0
+    return _DOWN
 
 
 def _cards(machine: Machine, bridges: "dict[int, str]") -> "Iterator[Card]":
