@@ -216,6 +216,14 @@ def test_interrupted_arrays_are_installed_again(machine, begin):
     assert erased(machine) == "sda,sdb,sdc,sdd,sde,sdf"
 
 
+def test_a_data_disk_has_no_boot_partitions(machine, console, begin):
+    add(machine, (*SYSTEM_DISKS, "sdc"))
+    machine.partition("sdc", 1, 600)
+    machine.partition("sdc", 2, 300000, content=volume("b2ct_data", "b2ct-unfinished"))
+    begin(data={"serial": "SDC"})
+    assert console.expect.expect_exact(["is not blank", "installing on"]) == 0
+
+
 def post(machine, rendered):
     """Run the first %post; return the programs that it has called."""
     (machine.root / "mnt/sysroot/etc").mkdir(parents=True)
