@@ -20,7 +20,8 @@ def can_spare(running: RunningSite, name: str) -> list[str]:
 def _cluster(running: RunningSite, name: str) -> Iterator[str]:
     members = running.site.cluster_nodes if running.site.cluster else ()
     voters = (*members, running.site.cluster_arbitrator)
-    if name not in voters or not (others := [one for one in members if one != name]):
+    others = [member for member in members if member != name]
+    if name not in voters or not others:
         return
     answer = running.hosts.run(others[0], CRM_MON)
     try:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Any
 
 import pytest
 from testinfra.host import Host
 
+from b2ct.data import role_program
 from b2ct.verify.job import Job
 
 GROUPS = ("qdevice",)
@@ -48,12 +48,8 @@ def test_vote(host: Host, variables: Mapping[str, Any], is_arbitrator: bool) -> 
     """This member has the arbitrator's vote."""
     if is_arbitrator:
         pytest.skip("this node is the arbitrator")
-    assert "= 0" not in host.run("corosync-cmapctl -g quorum.device.votes").stdout, (
-        "the vote was set to 0: run corosync-cfgtool -R && systemctl restart corosync-qdevice"
-    )
-    status = host.run("corosync-qdevice-tool -sv")
-    assert status.rc == 0, f"corosync-qdevice does not run: {_DEPLOY}"
-    assert re.search(r"Poll timer running:.*\(cast vote\)", status.stdout), (
+    vote = host.run("sh -c %s member.sh has-vote", role_program("qdevice", "member.sh"))
+    assert vote.rc == 0, (
         f"no vote from {variables['qdevice_arbitrator']}, so half of the members would have no"
-        f" quorum: check that it is reachable, and {_DEPLOY}"
+        f" quorum: {vote.stderr.strip()}"
     )
