@@ -235,4 +235,5 @@ def test_pacemaker_knows_disks_and_how_long_a_pill_takes() -> None:
     assert evaluate("{{ __cluster_sbd_options }}", variables) == {
         "devices": "/dev/disk/by-id/scsi-350000b2c70000001",
         "power_timeout": 72,
+        "pcmk_action_limit": -1,
     }

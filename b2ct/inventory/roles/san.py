@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from b2ct.derived.once import once
 from b2ct.inventory.shared import shared_list
 from b2ct.model import ResolvedNode, SanDriver, Site
 from b2ct.model.clusters.cluster import QDEVICE_SYNC_S
 from b2ct.model.service import Secret
+
+#: Seconds that dlm_stonith gives a fence device. They replace stonith-timeout if dlm asks first.
+_DLM_FENCE_S: Final = 300
+#: Seconds for which a device's hanging monitor can delay fencing; see the filter pacemaker_fencing.
+_FENCE_MONITOR_S: Final = 120
 
 
 def group_members(site: Site) -> tuple[str, ...]:
@@ -58,5 +63,6 @@ def host_variables(site: Site, node: ResolvedNode) -> dict[str, Any]:
 def _recovery_time(site: Site, token_ms: int) -> int:
     """Return the most seconds to notice the loss of half of the members, and fence them in turn."""
     devices = max(len(site.resolved[name].fence) for name in site.cluster_nodes)
-    fencing = len(site.cluster_nodes) // 2 * devices * site.sbd_times.fence
+    per_device = _FENCE_MONITOR_S + max(site.sbd_times.fence, _DLM_FENCE_S)
+    fencing = len(site.cluster_nodes) // 2 * devices * per_device
     return token_ms * 22 // 10000 + QDEVICE_SYNC_S + fencing

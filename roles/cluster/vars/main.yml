@@ -18,9 +18,10 @@ __cluster_vote_timeout: "{{ 30 if cluster_arbitrator_address else 0 }}"
 # Seconds until a member surely counts as off: Corosync's token timeout and a new membership, the vote, the fence delay, and SBD's msgwait.
 __cluster_sbd_delay: "{{ (cluster_token * 22 / 10000) | round(0, 'ceil') | int + __cluster_vote_timeout | int + cluster_fence_delay + cluster_sbd_msgwait }}"
 __cluster_watchdog_file: /etc/modules-load.d/b2ct-watchdog.conf
-# The agent waits a little longer than SBD's msgwait.
+# The agent waits a little longer than SBD's msgwait. Its monitor hangs on a lost disk, so fencing must not queue behind that.
 __cluster_sbd_options: >-
-  {{ {'devices': __cluster_sbd_seen.devices.values() | join(','), 'power_timeout': (cluster_sbd_msgwait * 1.2) | round(0, 'ceil') | int}
+  {{ {'devices': __cluster_sbd_seen.devices.values() | join(','), 'power_timeout': (cluster_sbd_msgwait * 1.2) | round(0, 'ceil') | int,
+      'pcmk_action_limit': -1}
      if cluster_sbd_disks and __cluster_sbd_seen.devices is defined else {} }}
 __cluster_pacemaker_fencing: >-
   {{ cluster_fencing | b2ct.cloud.pacemaker_fencing(cluster_members.keys() | list, cluster_fence_delay, cluster_fence_passwords,

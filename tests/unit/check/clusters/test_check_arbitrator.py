@@ -122,7 +122,7 @@ def test_port_and_timeouts(load):
     (rule,) = (rule for rule in hosts["node0"]["base_firewall_rules"] if "5403" in rule["ports"])
     assert rule["sources"] == ["10.77.0.29", "10.77.0.28"]
     assert hosts["node1"]["cluster_sbd_watchdog_timeout"] == 35
-    assert hosts["node1"]["san_recovery_time"] == 22 + 30 + 2 * 120
+    assert hosts["node1"]["san_recovery_time"] == 22 + 30 + 2 * (120 + 300)
     assert load(halls(arbitrator="")).site.sbd_times.watchdog == 15
 
 
