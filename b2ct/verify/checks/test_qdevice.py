@@ -51,5 +51,5 @@ def test_vote(host: Host, variables: Mapping[str, Any], is_arbitrator: bool) -> 
     vote = host.run("sh -c %s member.sh has-vote", role_program("qdevice", "member.sh"))
     assert vote.rc == 0, (
         f"no vote from {variables['qdevice_arbitrator']}, so half of the members would have no"
-        f" quorum: {vote.stderr.strip()}"
+        f" quorum ({vote.stderr.strip()})"
     )

@@ -28,7 +28,7 @@ has-vote)
         exit 1
     fi
     corosync-qdevice-tool -sv | grep 'Poll timer running:.*(cast vote)' && exit
-    echo "check the arbitrator's TCP port 5403 and journalctl -u corosync-qdevice, and run the stage storage again" >&2
+    echo "no vote: check systemctl status corosync-qdevice and the arbitrator's TCP port 5403, then deploy again" >&2
     exit 1
     ;;
 esac
