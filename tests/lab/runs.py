@@ -25,6 +25,7 @@ from tests.fast_ansible import FAST
 
 ROOT = Path(__file__).resolve().parents[2]
 SITES = Path(__file__).with_name("sites")
+FIREWALL = Path(__file__).with_name("firewall.yml")
 _B2CT = Path(sys.executable).with_name("b2ct")
 ANSIBLE = {
     "ANSIBLE_NOCOLOR": "1",

@@ -38,7 +38,7 @@ class San(StorageLab):
     def await_mounted(self, node: str) -> float:
         """Wait until a member has the file system; give how long it took."""
         shown = f"findmnt -n -t gfs2 {MOUNT}"
-        return until(f"{node} has mounted", lambda: self.answer(node, shown) is not None)
+        return until(f"{node} has mounted", lambda: self.answer(node, shown) is not None, pause_s=5)
 
     def lines(self) -> list[str]:
         """Give what the writers have written."""

@@ -21,7 +21,7 @@ import yaml
 
 from b2ct.lab.open import up
 from tests.contract.test_page_sites import DOCS, blocks, merged
-from tests.lab.runs import BOOT_ID, b2ct, told, unplugged
+from tests.lab.runs import BOOT_ID, FIREWALL, b2ct, played, told, unplugged
 from tests.lab.sans import MOUNT, San, Writer, lost, until, writers
 from tests.unit.site_texts import SSH_KEY
 
@@ -79,10 +79,10 @@ def without_disks(san: San, node: str, disks: Sequence[str]) -> Iterator[None]:
 
 
 @contextmanager
-def without_bmc(san: San, node: str) -> Iterator[None]:
-    """Drop a member's packets to the lab's power switch, which is the other member's BMC."""
+def without_bmc(san: San, node: str, verdict: str) -> Iterator[None]:
+    """Block a member's packets to the lab's power switch, which is the other member's BMC."""
     switch = json.loads(san.said(node, "cat /etc/b2ctlab/power.json"))
-    rule = f"ip daddr {switch['ip']} tcp dport {switch['ipport']} drop"
+    rule = f"ip daddr {switch['ip']} tcp dport {switch['ipport']} {verdict}"
     chain = f"chain out {{ type filter hook output priority 0; {rule}; }}"
     san.said(node, f"nft 'table ip bmc {{ {chain}; }}'")
     try:
@@ -96,19 +96,27 @@ def writing(san: San, folder: Path) -> Iterator[dict[str, Writer]]:
     """Let both members write. Their numbers differ from those of any earlier test or run."""
     for node in MEMBERS:
         san.await_mounted(node)
-        until(f"{node} has the vote", lambda node=node: votes(san, node) == 3)
+        await_votes(san, node, 3)
     with writers(san, MEMBERS, folder, first=time.time_ns()) as running:
         for writer in running.values():
             await_records(writer)
         yield running
 
 
-def votes(san: San, node: str) -> int:
-    return int(san.said(node, "corosync-quorumtool -s | sed -n 's/^Total votes://p'"))
+def await_votes(san: San, node: str, votes: int) -> None:
+    has_votes = f"corosync-quorumtool -s | grep -x 'Total votes: *{votes} *'"
+    until(f"{node} has {votes} votes", lambda: bool(san.answer(node, has_votes)), pause_s=5)
 
 
-def await_records(writer: Writer) -> None:
-    wanted = len(writer.numbers()) + 20
+def await_reset(san: San, node: str, old_boot: str) -> float:
+    """Return the latest time at which the node's new kernel can have started."""
+    until(f"{node} resets", lambda: san.answer(node, BOOT_ID) not in {None, old_boot}, pause_s=5)
+    uptime, _ = san.said(node, "cat /proc/uptime").split()
+    return time.monotonic() - float(uptime)
+
+
+def await_records(writer: Writer, count: int = 20) -> None:
+    wanted = len(writer.numbers()) + count
     until(f"{writer.name} writes", lambda: len(writer.numbers()) >= wanted)
 
 
@@ -119,32 +127,38 @@ def assert_no_loss(san: San, reader: str, finished: dict[str, Writer]) -> None:
 
 def test_deploy(san: San) -> None:
     assert "survives the loss of hall-a or hall-b unattended" in succeed("check", str(san.site))
+    played(san.site, FIREWALL, "--extra-vars=firewalled=all")
     code, output = san.play()
     assert code == 0, output
 
 
-@pytest.mark.parametrize(("victim", "survivor"), [MEMBERS, MEMBERS[::-1]], ids=["hall-a", "hall-b"])
-def test_the_other_building_writes_on(san: San, tmp_path: Path, victim: str, survivor: str) -> None:
+# A silent BMC makes the longest pause. One that fails at once leaves the watchdog the least time.
+@pytest.mark.parametrize(
+    ("victim", "survivor", "verdict"),
+    [("node1", "node2", "drop"), ("node2", "node1", "reject")],
+    ids=["hall-a", "hall-b"],
+)
+def test_the_other_building_writes_on(
+    san: San, tmp_path: Path, victim: str, survivor: str, verdict: str
+) -> None:
     with writing(san, tmp_path) as running:
         boots = {node: san.boot(node) for node in MEMBERS}
         # The victim takes a lock that Pacemaker's monitor needs on the survivor.
         san.said(victim, f"systemd-run sh -c 'while touch {MOUNT}; do sleep 1; done'")
         with (
-            without_bmc(san, survivor),
-            without_bmc(san, victim),
-            unplugged(san.lab, victim, "lan0"),
+            without_bmc(san, survivor, verdict),
+            without_bmc(san, victim, verdict),
             without_disks(san, victim, [DISKS[survivor], DISKS["control1"]]),
             without_disks(san, survivor, [DISKS[victim]]),
+            unplugged(san.lab, victim, "lan0"),  # last, so that no poison pill reaches it
         ):
-            begun = time.monotonic()
-            until(f"{survivor} is alone", lambda: votes(san, survivor) < 3)
-            await_records(running[survivor])
-            told(f"{survivor} writes again {time.monotonic() - begun:.0f} s after the cut")
-            assert san.answer(victim, BOOT_ID) != boots[victim], "it could still write"
-            until(
-                f"{victim} has reset itself",
-                lambda: san.answer(victim, BOOT_ID) not in {None, boots[victim]},
-            )
+            cut_at = time.monotonic()
+            await_votes(san, survivor, 2)
+            await_records(running[survivor], count=1)
+            pause_s = time.monotonic() - cut_at
+            reset_s = await_reset(san, victim, boots[victim]) - cut_at
+            told(f"{victim} reset after {reset_s:.0f} s, {survivor} wrote after {pause_s:.0f} s")
+            assert reset_s < pause_s, "both buildings could write"
             await_records(running[survivor])
     assert_no_loss(san, survivor, running)
     assert "by a fence agent" not in (san.lab.folder / "keeper.log").read_text()
@@ -163,8 +177,25 @@ def test_both_write_on_without_the_third_location(san: San, tmp_path: Path) -> N
         without_disks(san, "node1", [DISKS["control1"]]),
         without_disks(san, "node2", [DISKS["control1"]]),
     ):
-        until("the vote is gone", lambda: all(votes(san, node) == 2 for node in MEMBERS))
+        for node, writer in running.items():
+            await_votes(san, node, 2)
+            await_records(writer)
+        report = b2ct("verify", str(san.site), "node1", "--only=qdevice")
+        assert report.returncode == 1, report.stdout + report.stderr
+        assert "no vote from control1" in report.stdout
         for writer in running.values():
+            await_records(writer)
+    assert_no_loss(san, "node1", running)
+
+
+def test_the_arbitrator_needs_no_backup(san: San, tmp_path: Path) -> None:
+    """``b2ct restore`` runs this role for a reinstalled control node, which has lost its CA."""
+    with writing(san, tmp_path) as running:
+        san.said("control1", "systemctl stop corosync-qnetd && rm -r /etc/corosync/qnetd/nssdb")
+        code, output = san.play("--tags=qdevice")
+        assert code == 0, output
+        for node, writer in running.items():
+            await_votes(san, node, 3)
             await_records(writer)
     assert_no_loss(san, "node1", running)
 
@@ -174,3 +205,22 @@ def test_verify(san: San) -> None:
     until("every device answers", lambda: b2ct("fence", "status", str(san.site)).returncode == 0)
     areas = (f"--only={area}" for area in ("cluster", "sbd", "san", "qdevice"))
     succeed("verify", str(san.site), *areas)
+
+
+def prune(san: San, field: str) -> set[str]:
+    """Return the IDs in a field of the report. The exit code is no use without OpenNebula."""
+    done = b2ct("prune", str(san.site), "--consent", "--json")
+    assert done.stdout, done.stderr
+    return {leftover["id"] for leftover in json.loads(done.stdout)[field]}
+
+
+def test_prune_removes_the_keys_only_after_the_cluster_has_stopped(san: San) -> None:
+    san.change("  arbitrator: control1\n", "")
+    keys = {"control1:files:qnetd", "node1:files:qdevice", "node2:files:qdevice"}
+    assert prune(san, "leftovers") >= keys
+    for unit in ("pacemaker", "corosync"):
+        for node in MEMBERS:
+            san.said(node, f"systemctl stop {unit}")
+    assert prune(san, "removed") >= keys
+    for node in DISKS:
+        assert san.said(node, "find /etc/corosync -name nssdb") == ""

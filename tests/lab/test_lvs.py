@@ -19,7 +19,7 @@ import pytest
 
 from b2ct.lab.inventory import write_inventory
 from b2ct.lab.lab import Lab
-from tests.lab.runs import ROOT, SITES, b2ct, lab_of, played
+from tests.lab.runs import FIREWALL, ROOT, SITES, b2ct, lab_of, played
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-lvs")]
 
@@ -58,16 +58,6 @@ rm -f /etc/nginx/sites-enabled/default
 cat > /etc/nginx/conf.d/lab.conf
 systemctl enable --now nginx
 systemctl reload nginx
-"""
-#: The firewall alone of the role base: its other parts are proven elsewhere, and cost minutes here.
-FIREWALL = """\
-- hosts: lvs
-  become: true
-  gather_facts: false
-  tasks:
-    - ansible.builtin.include_role:
-        name: b2ct.cloud.base
-        tasks_from: nftables.yml
 """
 
 
@@ -213,10 +203,9 @@ def lvs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabLvs]:
         yield LabLvs(lab, inventory)
 
 
-def test_the_role_makes_directors_and_servers(lvs: LabLvs, tmp_path: Path) -> None:
+def test_the_role_makes_directors_and_servers(lvs: LabLvs) -> None:
     lvs.play(ROOT / "playbooks" / "lvs.yml")
-    (tmp_path / "firewall.yml").write_text(FIREWALL)
-    lvs.play(tmp_path / "firewall.yml")
+    lvs.play(FIREWALL, "--extra-vars=firewalled=lvs")
     lvs.wait_well()
 
 
