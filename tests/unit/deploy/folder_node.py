@@ -10,7 +10,8 @@ from pathlib import Path
 SYSTEMCTL = """#!/bin/sh
 cd "$B2CT_NODE_ROOT" || exit 1
 case $1 in
-is-active | is-enabled | is-failed) [ -e "${1#is-}/$2" ] && echo "${1#is-}" && exit; echo no; exit 1 ;;
+is-active | is-enabled | is-failed)
+    [ -e "${1#is-}/$2" ] && echo "${1#is-}" && exit; echo no; exit 1 ;;
 esac
 echo "systemctl $*" >>log
 [ -e "refuse-$1" ] && echo "Failed to $1" >&2 && exit 1
