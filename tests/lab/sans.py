@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -60,7 +61,8 @@ class Writer:
 
 def lost(lines: Iterable[str], found: Mapping[str, Writer]) -> list[tuple[str, int]]:
     """Give what writers were told to be there and is not."""
-    written = {tuple(line.split()) for line in lines}
+    # A lost member's last, unacknowledged record can end at a block boundary, without its newline.
+    written = set(re.findall(rf"(?m)({'|'.join(found)}) (\d+)$", "\n".join(lines)))
     return [
         (name, number)
         for name, one in found.items()
