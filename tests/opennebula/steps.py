@@ -14,7 +14,7 @@ def in_order(*steps: Callable[[], None]) -> Callable[..., None]:
     assert len({step.__name__ for step in steps}) == len(steps), "two steps have the same name"
 
     @pytest.mark.parametrize("step", steps)
-    def test_step(step: Callable[[], None], request: pytest.FixtureRequest) -> None:
+    def run_step(step: Callable[[], None], request: pytest.FixtureRequest) -> None:
         passed = FOLDER / f"{step.__name__}.passed"
         if request.session.testsfailed:
             pytest.skip("an earlier step has failed")
@@ -23,4 +23,4 @@ def in_order(*steps: Callable[[], None]) -> Callable[..., None]:
         step()
         passed.touch()
 
-    return test_step
+    return run_step
