@@ -49,7 +49,8 @@ class Guest:
         options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "BatchMode=yes",
                    "ConnectTimeout=20", "IdentitiesOnly=yes", "ServerAliveInterval=5")  # fmt: skip
         pid = run("podman", "inspect", "--format={{.State.Pid}}", "control1").strip()
-        login = ["ssh", "-i", self.key, *(f"-o{one}" for one in options), f"root@{self.address}"]
+        flags = [f"-o{option}" for option in options]
+        login = ["ssh", "-i", self.key, *flags, f"root@{self.address}"]
         return attempt("nsenter", "--net", f"--target={pid}", *login, command)
 
     def answers(self) -> None:
