@@ -21,3 +21,6 @@
 
 - name: Set up the outside parties
   ansible.builtin.import_playbook: organisation.yml
+
+- name: Prepare for APEL
+  ansible.builtin.import_playbook: ../grid_cloud/apel.yml

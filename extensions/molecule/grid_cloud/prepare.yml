@@ -4,3 +4,6 @@
 
 - name: Set up the organisation
   ansible.builtin.import_playbook: ../grid/organisation.yml
+
+- name: Prepare for APEL
+  ansible.builtin.import_playbook: apel.yml

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
-import os
-import shutil
 import subprocess
 from contextlib import suppress
 from pathlib import Path
@@ -13,7 +11,6 @@ from pathlib import Path
 import yaml
 
 from b2ct.errors import B2ctError
-from b2ct.image.rocci import rocci_system
 from b2ct.lab import running
 from b2ct.lab.image import Image
 from b2ct.lab.inventory import write_inventory
@@ -21,7 +18,6 @@ from b2ct.lab.lab import Lab
 from b2ct.lab.plan import plan
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
-from b2ct.vendor.store import Store
 from iso_builder.progress import silent
 from tests.lab import real
 from tests.lab.cloud import container, network
@@ -93,17 +89,6 @@ def _add_media(folder: Path) -> None:
     sha256 = hashlib.sha256(guest.read_bytes()).hexdigest()
     done = b2ct("base", "add", str(guest), "--id", "debian-13-cloud", "--sha256", sha256)
     assert done.returncode == 0, done.stderr
-
-
-def add_rocci(inventory: Path) -> None:
-    """Copy the system that B2CT_TEST_ROCCI names; without that variable, build one."""
-    if built := os.environ.get("B2CT_TEST_ROCCI"):
-        store = Store().root / "rocci"
-        store.mkdir(exist_ok=True)
-        shutil.copy2(built, store)
-    elif rocci_system() is None:
-        done = b2ct("image", "build", str(inventory), "--rocci")
-        assert done.returncode == 0, done.stderr
 
 
 def _create(site: Path, folder: Path) -> Lab:

@@ -18,6 +18,7 @@ from tests.lab.cloud.cloud import Cloud, until
 from tests.lab.cloud.variants import GATEWAY, HOSTS, TEMPLATE, USER, VARIANTS
 from tests.lab.cloud.vm import DONE, POWEROFF, RUNNING, UNDEPLOYED, Beacons, Vm
 from tests.lab.runs import b2ct
+from tests.occi.system import add_rocci
 
 WRITER = "writer"
 SQUID = "http://10.20.0.11:3128"
@@ -61,7 +62,7 @@ def vm(cloud: Cloud) -> Vm:
 
 def test_deploy(cloud: Cloud) -> None:
     if cloud.model.rocci.enabled:
-        machines.add_rocci(cloud.site)
+        add_rocci()
     cloud.b2ct("deploy")
     assert "OpenNebula 7.4." in cloud.cli("oned --version")
     # A new OpenNebula polls public marketplaces.

@@ -8,6 +8,7 @@ from decimal import Decimal
 from xml.etree import ElementTree
 
 from tests.containers.grid import Submitter
+from tests.opennebula import apel
 from tests.opennebula.all_features.settings import HOST_KEY
 from tests.opennebula.cloud_user import Guest, as_user, ec2
 from tests.opennebula.first_site import FOLDER, FRONT, attempt, on, oneadmin, run
@@ -15,6 +16,8 @@ from tests.waiting import until
 
 #: The report of `b2ct usage` before the backup.
 SAVED_USAGE = FOLDER / "usage.json"
+#: What APEL has got of the guest before the backup.
+SAVED_APEL = FOLDER / "apel.json"
 THROUGH_FILTER = f"ONE_XMLRPC=https://{FRONT}/RPC2"
 CURL = ("curl", "--silent", "--noproxy", "*", "--cacert", "ca.pem")
 
@@ -52,6 +55,11 @@ def released_nics() -> str:
 def usage() -> dict:
     on("control1", "systemctl start b2ct-usage")
     return json.loads(run("b2ct", "usage", "torino", "--json"))
+
+
+def apel_record() -> dict[str, str]:
+    name = f"one-{vm_named('se01').id}"
+    return [record for record in apel.send() if record["MachineName"] == name][-1]
 
 
 def secrets_reach_the_same_guest() -> None:
@@ -134,6 +142,19 @@ def costs_and_remote_hours_are_kept() -> None:
     assert current["abroad"][0]["wall_hours"] >= saved["abroad"][0]["wall_hours"] > 0
 
 
+def apel_gets_the_same_vm() -> None:
+    """With another UUID, APEL would count its time twice."""
+    saved, current = json.loads(SAVED_APEL.read_text()), apel_record()
+    assert current["VMUUID"] == saved["VMUUID"]
+    assert int(current["WallDuration"]) > int(saved["WallDuration"])
+
+
+def occi_lists_a_template() -> None:
+    template_id = pool("template").findtext("*[NAME='tenant']/ID")
+    request = ("--user", "tenant:password-of-tenant", "--header", "Accept: text/plain")
+    assert f"Category: {template_id};" in run(*CURL, *request, f"https://{FRONT}:11443/-/")
+
+
 def cluster_has_three_votes() -> None:
     for member in ("node1", "node2"):
         assert "Total votes: 3" in " ".join(on(member, "corosync-quorumtool -s").split())
@@ -162,6 +183,8 @@ CHECKS = (
     banned_publisher_stays_withdrawn,
     home_is_closed_to_grid_jobs,
     costs_and_remote_hours_are_kept,
+    apel_gets_the_same_vm,
+    occi_lists_a_template,
     cluster_has_three_votes,
     cache_and_monitoring_answer,
 )

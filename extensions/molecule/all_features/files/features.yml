@@ -45,6 +45,7 @@ identity:
     lab: {certificate: $users_ca, revocation_list: "http://10.89.0.6/users.crl"}
 ban_list: {url: "https://iam.scenario.example.org/bans.txt"}
 ec2: {users: [anna]}
+rocci: {enabled: true}
 machine_secrets:
   se01: {owner: anna, files: {hostkey.pem: vault_se01_hostkey}}
 jail:
@@ -117,6 +118,13 @@ belle2: {conditions_servers: [iam.scenario.example.org]}
 
 usage:
   purge_after_days: 180
+  apel:
+    site: EXAMPLE-TORINO
+    server: iam.scenario.example.org
+    since: 2020-01
+    organisations: {belle: belle, physics: physics}
+    certificate: /etc/ssl/sender.pem
+    key: /etc/ssl/sender.pem
   prices:
     currency: EUR
     since:

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import base64
 import json
+import os
 import re
 import shutil
 from collections.abc import Callable, Iterator
 from functools import partial
+from unittest import mock
 
 from tests.containers.grid import Submitter, trust
+from tests.occi.system import add_rocci
 from tests.opennebula import first_site, reader, small_guest
 from tests.opennebula.all_features import features, settings
 from tests.opennebula.all_features.features import as_anna, pool, vm_ids, vm_named
@@ -37,7 +40,7 @@ TRACES = (
     *("ec2", "machine-secrets", "jail", "ban-list", "marketplace", "identity", "x509", "usage"),
     *("idle", "batch", "slurm", "dispatcher", "image-cache", "overflow", "tunnel", "vpn", "grid"),
     *("arc-arex", "squid", "wpad", "prometheus", "metrics", "nrpe", "host-recovery", "corosync"),
-    *("qdevice", "qnetd", "pacemaker", "9443", "51820", "51821"),
+    *("qdevice", "qnetd", "pacemaker", "rocci", "apel", "9443", "11443", "51820", "51821"),
 )
 
 
@@ -119,6 +122,8 @@ def add_features() -> None:
     edit_site(lambda site: settings.extend(site, "features.yml", **values))
     (SITE / "group_vars").mkdir(exist_ok=True)
     (SITE / "group_vars/batch.yml").write_text("batch_serve_homes: false\n")
+    with mock.patch.dict(os.environ, first_site.SETTINGS):
+        add_rocci()
     enter("b2ct check torino")
 
 
@@ -223,6 +228,7 @@ def ban_a_publisher() -> None:
 def back_up() -> None:
     running_vm_of("jobs")
     features.SAVED_USAGE.write_text(json.dumps(features.usage()))
+    features.SAVED_APEL.write_text(json.dumps(features.apel_record()))
     enter("b2ct backup torino --init")
 
 
@@ -332,6 +338,7 @@ test_step = in_order(
     features.quarantine_remembers,
     features.appliances_are_served,
     features.bans_hold,
+    features.occi_lists_a_template,
     back_up,
     refuse_harmful_commands,
     lose_front_end,

@@ -1,0 +1,16 @@
+"""What a scenario's site sends to APEL. The playbook grid_cloud/apel.yml installs the sender."""
+
+from __future__ import annotations
+
+import re
+
+from tests.opennebula.first_site import on
+
+
+def send() -> list[dict[str, str]]:
+    """Count the usage, and return the records that the nightly service then sends."""
+    on("control1", "systemctl start b2ct-usage")
+    new_lines = "journalctl --sync; journalctl -u b2ct-apel -o cat --cursor-file /run/sent.cursor"
+    log = on("control1", f"systemctl start b2ct-apel; {new_lines}")
+    records = re.findall(r"(?ms)^(VMUUID: .*?)^%%$", log)
+    return [dict(line.split(": ") for line in record.splitlines()) for record in records]
