@@ -74,8 +74,10 @@ def _strangers(running: RunningSite) -> Iterator[str]:
             user = one.findtext(login, "") if login else ""
             names += [f"{user}@{host}".lstrip("@") for host in one.findtext(servers, "").split()]
     own = running.site.with_role(Role.CONTROL, Role.HYPERVISOR)
-    known = {*own, *(running.site.resolved[name].fqdn for name in own)}
-    return (name for name in names if name not in known)
+    known = set(own)
+    for node in (running.site.resolved[name] for name in own):
+        known |= {node.fqdn, *(address for link in node.links for address in link.fixed)}
+    return (name for name in names if name.removeprefix("oneadmin@") not in known)
 
 
 @dataclass

@@ -217,6 +217,16 @@ def test_a_backup_server_outside_of_the_site_is_not_locked_out(site):
     assert site.at("control1", f"{HOME}/id_rsa.pub").read_text() == new
 
 
+@pytest.mark.parametrize("spelling", ["name", "fqdn", "address"])
+def test_a_backup_server_that_is_a_node_is_foreign_only_with_another_user(site, spelling):
+    host = getattr(site.running.site.resolved["node1"], spelling)
+    datastore = site.bench.stage.world.get("datastore", 1)["template"]
+    at.put(datastore, "RSYNC_HOST", host)
+    for user, is_foreign in (("oneadmin", False), ("backup", True)):
+        at.put(datastore, "RSYNC_USER", user)
+        assert (f"{user}@{host}" in rotate_ssh._strangers(site.running)) is is_foreign
+
+
 def test_nothing_is_begun_while_a_node_is_down(site):
     site.servers["node1"].kill()
     site.servers["node1"].wait()
