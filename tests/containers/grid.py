@@ -39,9 +39,9 @@ def on(node: str, script: str, feed: str = "") -> str:
     return done.stdout.strip()
 
 
-def trust(authority: str) -> None:
+def trust(authority: str, node: str = "organisation") -> None:
     script = "cat >/usr/local/share/ca-certificates/site.crt; update-ca-certificates"
-    on("organisation", script, authority)
+    on(node, script, authority)
 
 
 class Submitter:

@@ -1,5 +1,7 @@
 """A power cut of the active front-end moves the VPN, EC2, secrets, quarantine and marketplace.
 
+Grid jobs run through a second one.
+
 The steps are in services/steps.py, and run in private namespaces. With B2CT_TEST_KEEP set, the
 machines stay, and the next run resumes at the failed step. A run without it removes them.
 """
@@ -11,6 +13,7 @@ import sys
 
 import pytest
 
+from tests.containers import images
 from tests.containers.session import Session
 
 pytestmark = [
@@ -22,6 +25,7 @@ pytestmark = [
 
 def test_the_services_survive_a_failover() -> None:
     keep = "B2CT_TEST_KEEP" in os.environ
+    images.ensure(["debian13"])
     session = Session("ha-services")
     if session.init is None:
         session.start(keep=keep)

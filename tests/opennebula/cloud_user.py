@@ -19,9 +19,9 @@ def as_user(name: str, command: str) -> subprocess.CompletedProcess[str]:
     return attempt("podman", "exec", "control1", "sh", "-c", script)
 
 
-def ec2(user: str = "ada"):
+def ec2(user: str = "ada", url: str = URL):
     return boto3.client(
-        "ec2", endpoint_url=URL, region_name="one", verify=str(FOLDER / "ca.pem"),
+        "ec2", endpoint_url=url, region_name="one", verify=str(FOLDER / "ca.pem"),
         aws_access_key_id=user, aws_secret_access_key=EC2_SECRET,
     )  # fmt: skip
 

@@ -7,15 +7,13 @@ import xmlrpc.client
 from typing import Any
 from xml.etree import ElementTree
 
-import boto3
-
+from tests.opennebula import cloud_user
 from tests.opennebula.first_site import FOLDER
 
 VIP = "10.20.0.5"
 CA = FOLDER / "ca.pem"
 USER = "grace"
 PASSWORDS = {"oneadmin": "of-the-admin-123", USER: "of-the-user-1234"}
-EC2_SECRET = "not-a-real-key-for-ec2"
 
 
 def tls() -> ssl.SSLContext:
@@ -38,14 +36,7 @@ def read(method: str, *arguments: object) -> ElementTree.Element:
 
 
 def ec2() -> Any:
-    return boto3.client(
-        "ec2",
-        endpoint_url=f"https://{VIP}/ec2/",
-        region_name="one",
-        verify=str(CA),
-        aws_access_key_id=USER,
-        aws_secret_access_key=EC2_SECRET,
-    )
+    return cloud_user.ec2(USER, f"https://{VIP}/ec2/")
 
 
 def run_instance(token: str) -> str:

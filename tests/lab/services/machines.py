@@ -69,12 +69,27 @@ def disk() -> image.Image:
     return image.Image(folder)
 
 
+def _disconnect() -> None:
+    """Let no packet leave the session."""
+    network.ip("route delete default")
+    network.ip("address flush dev tap0")
+
+
+@contextmanager
+def online() -> Iterator[None]:
+    """Connect the session as slirp4netns does, so that containers can install packages."""
+    network.ip("address add 10.0.2.100/24 dev tap0")
+    network.ip("route add default via 10.0.2.2")
+    try:
+        yield
+    finally:
+        _disconnect()
+
+
 def create_lab() -> None:
     created = real.new_lab(SITE, FOLDER / "lab", disk())
     running.write(created.folder, network.with_taps(created.running))
-    # From here on, no packet leaves the session.
-    network.ip("route delete default")
-    network.ip("address flush dev tap0")
+    _disconnect()
     network.create(_plan())
     lab().start_keeper()
 

@@ -11,18 +11,19 @@ from b2ct.node import appliances
 from tests.abroad import KEYS
 from tests.lab.pairs import PATIENCE_S
 from tests.lab.runs import ANSIBLE, BOOT_ID, ROOT, played, told, until
-from tests.lab.services import clients, machines, uses
+from tests.lab.services import clients, grid, machines, uses
 from tests.lab.services.clients import USER, call, read
 from tests.lab.services.guests import Guest, build_guest
 from tests.lab.services.machines import FIRST, INVENTORY, SECOND, lab, on
 from tests.lab.services.uses import QUARANTINED, RELEASED
+from tests.opennebula.cloud_user import EC2_SECRET
 from tests.opennebula.first_site import FOLDER, SETTINGS, attempt, run
 from tests.opennebula.steps import in_order
 
 VAULT = {
     "vault_oneadmin_password": clients.PASSWORDS["oneadmin"],
-    "vault_opennebula_user_passwords": {USER: clients.PASSWORDS[USER]},
-    "vault_ec2_secrets": {USER: clients.EC2_SECRET},
+    "vault_opennebula_user_passwords": {USER: clients.PASSWORDS[USER], "jobs": "of-the-queue-123"},
+    "vault_ec2_secrets": {USER: EC2_SECRET},
     "vault_se01_hostkey": uses.HOST_KEY,
     "vault_vpn_key": KEYS["torino"][0],
 }
@@ -174,6 +175,10 @@ def release_quarantined_vm() -> None:
     assert uses.partner_reaches(QUARANTINED, 22)
 
 
+def take_over_with_jobs() -> None:
+    _await_services(SECOND)
+
+
 test_step = in_order(
     *(build_guest, machines.create_lab, write_vault, machines.start_partner),
     *(machines.start_hypervisor, machines.start_front_ends),
@@ -181,4 +186,7 @@ test_step = in_order(
     *(create_template, create_vms, boot_guests, publish_appliance, use_before_failover),
     *(cut_power, take_over, use_after_failover, start_vm_after_failover),
     *(rejoin_as_standby, verify, switch_back, use_after_switch, release_quarantined_vm),
+    *(grid.create_containers, grid.build_worker_image),
+    *(grid.deploy_worker_template, grid.deploy_compute_element, grid.start_long_job),
+    *(grid.submit_job_without_front_end, take_over_with_jobs, grid.both_jobs_finish_once),
 )
