@@ -80,6 +80,6 @@ def _advice(image: Mapping[str, Any], reason: str) -> str:
         more = " …" if len(machines) > _MOST_NUMBERS else ""
         told += f"{human_count(len(machines), 'VM')} run from it: {numbers}{more}. "
     return (
-        f"{told}Name another image in site.yml, deploy, replace the VMs, and remove the old"
-        f" image: sudo -u oneadmin oneimage delete {name!r}"
+        f"{told}If site.yml lists it, name another image there and deploy. Replace the VMs, and"
+        f" remove the old image: sudo -u oneadmin oneimage delete {name!r}"
     )
