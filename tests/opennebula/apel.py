@@ -6,6 +6,15 @@ import re
 
 from tests.opennebula.first_site import on
 
+SETTINGS = {
+    "site": "EXAMPLE-TORINO",
+    "server": "iam.scenario.example.org",
+    "since": "2020-01",
+    "organisations": {"belle": "belle"},
+    "certificate": "/etc/ssl/sender.pem",
+    "key": "/etc/ssl/sender.pem",
+}
+
 
 def send() -> list[dict[str, str]]:
     """Count the usage, and return the records that the nightly service then sends."""

@@ -155,6 +155,12 @@ def occi_lists_a_template() -> None:
     assert f"Category: {template_id};" in run(*CURL, *request, f"https://{FRONT}:11443/-/")
 
 
+def idle_sees_the_vms() -> None:
+    on("control1", "systemctl start b2ct-idle")
+    report = json.loads(run("b2ct", "idle", "torino", "--json"))
+    assert report["running"] >= len(vm_ids("[UNAME='anna']")) > 0
+
+
 def cluster_has_three_votes() -> None:
     for member in ("node1", "node2"):
         assert "Total votes: 3" in " ".join(on(member, "corosync-quorumtool -s").split())
@@ -185,6 +191,7 @@ CHECKS = (
     costs_and_remote_hours_are_kept,
     apel_gets_the_same_vm,
     occi_lists_a_template,
+    idle_sees_the_vms,
     cluster_has_three_votes,
     cache_and_monitoring_answer,
 )

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import time
 from xml.etree import ElementTree
 
 import yaml
 
 from tests.containers.grid import IAM, SLOW_S, GridJobs, Submitter, trust
-from tests.opennebula import first_site
+from tests.opennebula import apel, first_site
 from tests.opennebula.batch_queue import add_queue, serve_homes
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, block, edit_site, on, oneadmin, run
 from tests.waiting import until
@@ -24,6 +25,7 @@ def describe_site(site: dict) -> None:
     site["site"]["trust"] = [on("organisation", "cat /root/iam.pem")]
     site["ban_list"] = {"url": f"{IAM}/bans.txt"}
     site["backup"] = {"repository": str(FOLDER / "backups")}
+    site["usage"] = {"apel": apel.SETTINGS}
     add_grid(site)
 
 
@@ -77,6 +79,15 @@ def test_100_jobs_finish_once_across_a_restart() -> None:
     until("all have run", lambda: len(runs()) >= 100, SLOW_S, pause_s=20)  # cheaper than arcstat
     assert len(set(pilot.outputs(jobs))) == 100
     assert len(runs()) == 100
+
+
+def test_apel_gets_the_time_of_the_worker_and_no_job() -> None:
+    (worker,) = TestJobs().workers()
+    records = apel.send()
+    assert {record["MachineName"] for record in records} == {f"one-{worker.findtext('ID')}"}
+    assert records[-1]["FQAN"].startswith("/belle/")
+    assert 0 < int(records[-1]["WallDuration"]) <= time.time() - int(worker.findtext("STIME"))
+    assert "[arex/jura/apel" not in on("control1", "arcctl config dump")
 
 
 def test_the_site_is_saved_and_accepted() -> None:
