@@ -7,7 +7,8 @@ all:
   children:
     containers:
       vars:
-        ansible_ssh_common_args: -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null
+        ansible_ssh_host_key_checking: false
+        ansible_ssh_common_args: -o UserKnownHostsFile=/dev/null
         ansible_python_interpreter: /usr/bin/python3
       hosts:
         control3:
