@@ -90,7 +90,7 @@ def create_containers() -> None:
 
 
 def build_worker_image() -> None:
-    _play(SCENARIOS / "batch/worker_image.yml", "localhost")
+    _play(SCENARIOS / "batch/worker_image.yml", "containers,localhost")
 
 
 def deploy_worker_template() -> None:
