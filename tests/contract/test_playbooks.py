@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -22,3 +23,26 @@ def test_a_stage_is_thin_and_finds_its_roles_everywhere(stage: str) -> None:
             # A short name is found neither from a wheel nor from another folder.
             assert name.startswith("b2ct.cloud."), f"{stage}: write b2ct.cloud.{name}"
             assert (ROOT / "roles" / name.rpartition(".")[2]).is_dir(), name
+
+
+def tasks_in_order(file: Path) -> Iterator[dict]:
+    for task in yaml.safe_load(file.read_text()):
+        yield task
+        for verb in ("import", "include"):
+            included = file.parent / str(task.get(f"ansible.builtin.{verb}_tasks"))
+            if included.is_file():
+                yield from tasks_in_order(included)
+
+
+@pytest.mark.parametrize("stage", STAGES)
+def test_a_role_with_its_own_tag_gathers_its_facts(stage: str) -> None:
+    """With `--tags ROLE`, Ansible gathers no facts for a play that has other tags."""
+    plays = yaml.safe_load((ROOT / "playbooks" / f"{stage}.yml").read_text())
+    tagged = [role["role"] for play in plays for role in play.get("roles", ()) if "tags" in role]
+    without_facts = []
+    for name in tagged:
+        tasks = tasks_in_order(ROOT / "roles" / name.rpartition(".")[2] / "tasks/main.yml")
+        first_use = next((task for task in tasks if "ansible_facts" in str(task)), None)
+        if first_use and "ansible.builtin.setup" not in first_use:
+            without_facts.append(name)
+    assert without_facts == []
