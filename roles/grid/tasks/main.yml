@@ -1,9 +1,4 @@
 ---
-- name: Gather the needed facts
-  ansible.builtin.setup:
-    gather_subset: [min]
-  when: ansible_facts['os_family'] is not defined
-
 - name: Check the requirements
   ansible.builtin.import_tasks: validate.yml
 
