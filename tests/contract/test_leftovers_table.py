@@ -72,3 +72,15 @@ def test_the_role_base_knows_the_switches_of_the_services_that_it_stops() -> Non
 def test_a_former_front_end_stops_the_units_of_each_release_line() -> None:
     units = {f"{unit}.service" for line in LINES.values() for unit in line.units}
     assert units <= set(SERVICES["front-end"].units)
+
+
+def test_prune_knows_the_settings_that_optional_roles_render():
+    known = {
+        file
+        for service in SERVICES.values()
+        for file in (service.mark, *service.files, *service.doors)
+    }
+    templates = ROOT.glob("roles/*/templates/etc/b2ct/*.j2")
+    unknown = {template.stem for template in templates if f"/etc/b2ct/{template.stem}" not in known}
+    # Every node has the role base, and the role companion names its file after the service.
+    assert unknown == {"guests.nft", "companion.json"}

@@ -139,7 +139,7 @@ SERVICES = {
         "control", "/opt/b2ct/rocci", switches=("rocci_enabled",),
         units=("rocci.service", "b2ct-rocci-firewall.service"),
         doors=("/etc/nginx/conf.d/b2ct-rocci.conf",), reload=_NGINX,
-        files=(f"{_UNITS}/rocci.service",)),
+        files=(f"{_UNITS}/rocci.service", "/etc/b2ct/rocci.nft")),
     "lvs-director": Service(
         "lvs", f"{_UNITS}/keepalived.service.d/b2ct.conf", units=("keepalived.service",),
         files=("/etc/keepalived/keepalived.conf", "/etc/modules-load.d/b2ct-lvs.conf",
