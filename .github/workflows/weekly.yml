@@ -34,7 +34,7 @@ jobs:
   real:
     if: vars.OPENNEBULA_REPO != ''
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
