@@ -115,9 +115,16 @@ def await_reset(san: San, node: str, old_boot: str) -> float:
     return time.monotonic() - float(uptime)
 
 
-def await_records(writer: Writer, count: int = 20) -> None:
-    wanted = len(writer.numbers()) + count
+def await_records(writer: Writer) -> None:
+    wanted = len(writer.numbers()) + 20
     until(f"{writer.name} writes", lambda: len(writer.numbers()) >= wanted)
+
+
+def await_new_lock(san: San, node: str) -> None:
+    """A new file must wait for fencing. A writer that already has its file's lock need not."""
+    name = f"created-{time.time_ns()}"
+    san.said(node, f"systemd-run touch {MOUNT}/{name} /run/{name}")
+    until(f"{node} creates a file", lambda: bool(san.answer(node, f"ls /run/{name}")), pause_s=5)
 
 
 def assert_no_loss(san: San, reader: str, finished: dict[str, Writer]) -> None:
@@ -154,10 +161,10 @@ def test_the_other_building_writes_on(
         ):
             cut_at = time.monotonic()
             await_votes(san, survivor, 2)
-            await_records(running[survivor], count=1)
+            await_new_lock(san, survivor)
             pause_s = time.monotonic() - cut_at
             reset_s = await_reset(san, victim, boots[victim]) - cut_at
-            told(f"{victim} reset after {reset_s:.0f} s, {survivor} wrote after {pause_s:.0f} s")
+            told(f"{victim} reset after {reset_s:.0f} s, GFS2 resumed after {pause_s:.0f} s")
             assert reset_s < pause_s, "both buildings could write"
             await_records(running[survivor])
     assert_no_loss(san, survivor, running)
