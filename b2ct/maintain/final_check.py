@@ -46,8 +46,7 @@ def only_the_check(running: RunningSite, job: Job, limit_s: float = 0) -> Work |
     if job.is_begun or entry is None or entry.words != list(_words(job)):
         return None
     nodes = [name for name in entry.facts[CHECKED_NODES].split() if name in running.site.nodes]
-    # A node without the record was installed again, and has lost the result of the work.
-    if not nodes or running.record.without_copy.intersection(nodes):
+    if not nodes:
         return None
     give_up = f"{running.command('give-up')} {entry.name}"
     completed = f"{_WORK[job.command]} was completed on {entry.local_since}"

@@ -106,8 +106,6 @@ class Record:
     entries: dict[tuple[str, str], Entry] = field(default_factory=dict)
     #: The nodes that have answered, control nodes first. Without one, nothing is known.
     answering: list[str] = field(default_factory=list)
-    #: Those of them that have no copy.
-    without_copy: set[str] = field(default_factory=set)
     _serial: int = 0
     _with_old_marks: set[str] = field(default_factory=set)
     _slow: set[str] = field(default_factory=set)
@@ -130,9 +128,9 @@ class Record:
             )
         self._serial, entries = max(copies, key=lambda copy: copy[0], default=(0, []))
         self.answering, self._slow = list(said), set()
-        self.without_copy = said.keys() - parsed.keys()
         self._with_old_marks = {name for name, one in said.items() if one["marks"]}
         self.entries = {(one.command, one.subject): one for one in entries}
+        self._forget_checks_of_lost_work(said.keys() - parsed.keys())
         for name, one in said.items():
             for command, subject, facts in old_marks.read(site, name, one["marks"]):
                 words = [] if command == "startup" else subject.split()
@@ -140,6 +138,14 @@ class Record:
                 if not facts.keys() & entry.facts.keys():  # else the record is newer
                     entry.facts |= facts
         return self
+
+    def _forget_checks_of_lost_work(self, without_copy: set[str]) -> None:
+        """A node without the record was reinstalled, and has lost what a final check would test."""
+        self.entries = {
+            key: entry
+            for key, entry in self.entries.items()
+            if without_copy.isdisjoint(entry.facts.get(CHECKED_NODES, "").split())
+        }
 
     def write(self, needed: str = "") -> None:
         """Give it to all nodes that have answered.
@@ -151,7 +157,6 @@ class Record:
             for name in self.answering
         }
         answers = self.hosts.run_each(scripts, feed=self._next())
-        self.without_copy -= {name for name, answer in answers.items() if answer.code == 0}
         answers = {name: one for name, one in answers.items() if needed in ("", name)}
         if all(one.code for one in answers.values()):
             why = [f"{name}: {one.reason}" for name, one in answers.items()] or ["no node answers"]

@@ -31,8 +31,9 @@ FOUND_WITH_SERVICES = {
 RARE = [527, 825, 66625669]
 #: A hypervisor misses the download of an upgrade, and is back for the installation;
 #: a worker that a restore has locked takes the room that an evacuation needs;
-#: the front-end is lost after an upgrade can no longer be undone.
-RARE_WITH_SERVICES = [89, 348, 468]
+#: the front-end is lost after an upgrade can no longer be undone;
+#: it is lost again while the final check of its restore has not passed.
+RARE_WITH_SERVICES = [89, 348, 468, 73]
 
 
 def live(*words):

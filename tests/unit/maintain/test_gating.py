@@ -10,6 +10,7 @@ import pytest
 
 from b2ct.maintain.access import rotate
 from b2ct.maintain.final_check import final_check, only_the_check
+from b2ct.remote import record
 from b2ct.remote.record import FILE, Job, Record
 from b2ct.verify import engine
 from b2ct.verify.areas import BUILTIN_CHECKS
@@ -96,6 +97,15 @@ def test_after_a_failed_final_check_only_the_check_is_repeated(bench, keys, fail
     said = bench.b2ct("rotate", "cluster").stdout
     assert "only its check is repeated" in said and "Done" not in said
     assert keys() == new and not bench.unfinished()
+
+
+def test_a_reinstalled_node_voids_the_final_check(bench, keys, failing_checks):
+    """Its advice would otherwise name the options of work that has to be done anew."""
+    failing_checks.add("node2")
+    bench.b2ct("rotate", "cluster", code=1)
+    assert bench.unfinished() == ["rotate cluster check"]
+    bench.put("node2", record.FILE.lstrip("/"), "").unlink()
+    assert not bench.unfinished()
 
 
 def hours_ago(hours):
