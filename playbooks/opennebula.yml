@@ -4,7 +4,7 @@
   hosts: control:hypervisor
   become: true
   gather_facts: false
-  tags: [opennebula]
+  tags: [opennebula, opennebula_frontend, opennebula_node]
   vars:
     b2ct_guard: true  # b2ct deploy leaves it out
   tasks:

@@ -46,3 +46,9 @@ def test_a_role_with_its_own_tag_gathers_its_facts(stage: str) -> None:
         if first_use and "ansible.builtin.setup" not in first_use:
             without_facts.append(name)
     assert without_facts == []
+
+
+def test_the_tags_of_opennebulas_roles_do_not_skip_the_guard() -> None:
+    guard = yaml.safe_load((ROOT / "playbooks/opennebula.yml").read_text())[0]
+    assert guard["vars"]["b2ct_guard"]
+    assert {"opennebula_frontend", "opennebula_node"} <= set(guard["tags"])
