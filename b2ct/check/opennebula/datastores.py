@@ -16,6 +16,7 @@ from b2ct.derived.datastores import (
     ceph_datastores,
     datastores,
 )
+from b2ct.derived.oneadmin_logins import datastore_logins, is_managed
 from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Site
 from b2ct.model.clusters.ceph import OWN_ACCESS
@@ -169,12 +170,19 @@ def images(report: Report) -> None:
             )
 
 
+def _has_managed_server(site: Site, store: Datastore) -> bool:
+    logins = list(datastore_logins(store.section.attributes))
+    return bool(logins) and all(is_managed(site, login) for login in logins)
+
+
 def storage(report: Report) -> None:
     """Say where a driver needs storage or programs on the hypervisors that b2ct does not set up."""
     site = report.site
     for path, name, store in listed(site):
         driver = store.ds_mad if store.type is DatastoreType.BACKUP else store.tm_mad
         if name in ceph_datastores(site):
+            continue
+        if driver in BACKUP_DRIVERS and _has_managed_server(site, store):
             continue
         if driver in _BY_HAND:
             hint = f"do that on each hypervisor, by OpenNebula's guide for the driver {driver}"

@@ -10,6 +10,7 @@ from functools import partial
 from typing import Final
 
 from b2ct.check.report import short_list
+from b2ct.derived.oneadmin_logins import datastore_logins, is_managed
 from b2ct.maintain.access import known_hosts
 from b2ct.maintain.access.rotate import (
     REMEDY,
@@ -27,12 +28,6 @@ from b2ct.remote.connection import NodeBackend, NotReachableError, TooSlowError
 from b2ct.remote.hosts import ANSWER_S
 
 _RELOAD_S: Final = 30.0
-#: The attributes of a datastore that name hosts to which oneadmin logs in, and the user there.
-_SERVERS: Final = {
-    "BRIDGE_LIST": "",
-    "RSYNC_HOST": "RSYNC_USER",
-    "RESTIC_SFTP_SERVER": "RESTIC_SFTP_USER",
-}
 
 
 def _as_oneadmin(*words: str) -> str:
@@ -69,15 +64,9 @@ def _strangers(running: RunningSite) -> Iterator[str]:
     with running.oned() as oned:
         hosts, datastores = oned.info("one.hostpool.info"), oned.info("one.datastorepool.info")
     names = [one.findtext("NAME", "") for one in hosts if one.findtext("VM_MAD") != "dummy"]
-    for one in datastores.iterfind("DATASTORE/TEMPLATE"):
-        for servers, login in _SERVERS.items():
-            user = one.findtext(login, "") if login else ""
-            names += [f"{user}@{host}".lstrip("@") for host in one.findtext(servers, "").split()]
-    own = running.site.with_role(Role.CONTROL, Role.HYPERVISOR)
-    known = set(own)
-    for node in (running.site.resolved[name] for name in own):
-        known |= {node.fqdn, *(address for link in node.links for address in link.fixed)}
-    return (name for name in names if name.removeprefix("oneadmin@") not in known)
+    for template in datastores.iterfind("DATASTORE/TEMPLATE"):
+        names += datastore_logins({attribute.tag: attribute.text for attribute in template})
+    return (name for name in names if not is_managed(running.site, name))
 
 
 @dataclass

@@ -107,3 +107,14 @@ def test_what_replaces_the_objects_of_workers(tmp_path: Path) -> None:
         "opennebula.hooks.finished_workers",
         *(f"workers.jobs.attributes.{key}" for key in ("B2CT_EPHEMERAL", "CONTEXT", "MEMORY")),
     ]
+
+
+@pytest.mark.parametrize(
+    ("user", "host", "is_manual"),
+    [("oneadmin", "node1", False), ("backup", "node1", True), ("oneadmin", "nas", True)],
+)
+def test_only_a_foreign_backup_login_needs_the_admin(user, host, is_manual, tmp_path):
+    attributes = f"{{RSYNC_HOST: {host}, RSYNC_USER: {user}}}"
+    part = f"datastores: {{a: {{ds_mad: rsync, attributes: {attributes}}}}}"
+    _, notes = checked(write_site(tmp_path, part))
+    assert any("ssh logins" in note for note in notes) is is_manual
