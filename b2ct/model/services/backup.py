@@ -77,7 +77,7 @@ def overdue(backup: Backup | None, hours: int | None, note: str = "") -> str:
     if backup is None:
         return "the site has no backup: see docs/how-to/back-up-and-restore.md"
     if hours is None:
-        return "no backup was made yet: run b2ct backup"
+        return "no backup was made since the front-end was installed: run b2ct backup"
     try:
         facts = json.loads(note) if note.startswith("{") else {}
     except ValueError:

@@ -550,6 +550,7 @@ def test_an_admin_ends_the_pause_and_one_worker_opens_the_cloud(abroad, monkeypa
     abroad.restart()
     meter.live(1, 600)
     assert not meter.running and "has not joined" in abroad.report["paused"]
+    assert "powered down in Slurm" in abroad.report["paused"]
     monkeypatch.setattr("sys.argv", ["b2ct-overflow", "retry"])
     assert overflow.main() == 0
     abroad.round(padova_1=WANTED, padova_2=WANTED)

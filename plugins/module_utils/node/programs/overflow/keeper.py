@@ -28,6 +28,7 @@ KINDS = {"opennebula": OpenNebula, "ec2": Ec2}
 SETTLE_S = 300
 #: A cloud without machines is listed so often; a round removes, and starts, for so long.
 _IDLE_S, _WORKING_S = 300, 60
+_NOT_NEEDED = "Slurm does not need it"
 #: OpenNebula cannot remove a machine while it copies or boots it.
 _REMOVING_S = 900
 #: Unless a worker joins, a problem outlasts its pause so long: the alert waits for ten minutes.
@@ -211,7 +212,7 @@ class Keeper:
                 self._fail(start.begun, reason)
                 return reason
             if node & slurm.UNUSED or (start.has_joined and "POWERING_UP" in node):
-                reason = "Slurm does not need it"
+                reason = _NOT_NEEDED
             elif slurm.is_usable(node) and not start.has_joined:
                 start.has_joined = True
                 self.book.pause = (*self.book.pause[:2], False)
@@ -220,6 +221,8 @@ class Keeper:
             reason = "it has not joined in time"
         if reason and not start.has_joined and start.node in (nodes or {}):
             why = "has it failed to boot, or" if state == IS_OFF else "is it slow, or"
+            if reason == _NOT_NEEDED:
+                why = "was its node powered down in Slurm, is it slow, or"
             words = f"a worker has not joined the queue; {why} is the controller out of its reach?"
             self._fail(start.begun, words)
         return reason
