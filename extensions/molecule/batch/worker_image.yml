@@ -1,4 +1,7 @@
 ---
+- name: Require a session
+  ansible.builtin.import_playbook: ../shared/session.yml
+
 - name: Build the image of the workers
   hosts: localhost
   gather_facts: false

@@ -2,10 +2,8 @@
 - name: Take over variables with old names
   ansible.builtin.import_tasks: old_names.yml
 
-- name: Gather the needed facts
-  ansible.builtin.setup:
-    gather_subset: [min]
-  when: ansible_facts['os_family'] is not defined
+- name: Read the facts
+  ansible.builtin.import_tasks: facts.yml
 
 # The stage opennebula has done this before on new machines, on all at the same time.
 - name: Check the settings, and install the packages

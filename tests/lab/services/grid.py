@@ -42,7 +42,7 @@ def _play(playbook: Path, hosts: str, *options: str) -> None:
 
 
 def _share_bridge_with_podman() -> None:
-    """`podman network create` refuses a subnet that is in use."""
+    """Write the network's file, because Podman's command refuses a subnet that is in use."""
     description = {
         "name": "service",
         "id": secrets.token_hex(32),
