@@ -3,10 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 import pytest
 
 from tests.opennebula.first_site import FOLDER
+
+
+def named(name: str, action: Callable[..., None], *arguments: str) -> Callable[[], None]:
+    step = partial(action, *arguments)
+    step.__name__ = name
+    return step
 
 
 def in_order(*steps: Callable[[], None]) -> Callable[..., None]:

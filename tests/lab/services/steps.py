@@ -18,7 +18,7 @@ from tests.lab.services.machines import FIRST, INVENTORY, SECOND, lab, on
 from tests.lab.services.uses import QUARANTINED, RELEASED
 from tests.opennebula.cloud_user import EC2_SECRET
 from tests.opennebula.first_site import FOLDER, SETTINGS, attempt, run
-from tests.opennebula.steps import in_order
+from tests.opennebula.steps import in_order, named
 
 VAULT = {
     "vault_oneadmin_password": clients.PASSWORDS["oneadmin"],
@@ -175,10 +175,6 @@ def release_quarantined_vm() -> None:
     assert uses.partner_reaches(QUARANTINED, 22)
 
 
-def take_over_with_jobs() -> None:
-    _await_services(SECOND)
-
-
 test_step = in_order(
     *(build_guest, machines.create_lab, write_vault, machines.start_partner),
     *(machines.start_hypervisor, machines.start_front_ends),
@@ -188,5 +184,6 @@ test_step = in_order(
     *(rejoin_as_standby, verify, switch_back, use_after_switch, release_quarantined_vm),
     *(grid.create_containers, grid.build_worker_image),
     *(grid.deploy_worker_template, grid.deploy_compute_element, grid.start_long_job),
-    *(grid.submit_job_without_front_end, take_over_with_jobs, grid.both_jobs_finish_once),
+    *(grid.submit_job_without_front_end, named("take_over_with_jobs", take_over)),
+    grid.both_jobs_finish_once,
 )

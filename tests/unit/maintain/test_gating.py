@@ -10,7 +10,6 @@ import pytest
 
 from b2ct.maintain.access import rotate
 from b2ct.maintain.final_check import final_check, only_the_check
-from b2ct.remote import record
 from b2ct.remote.record import FILE, Job, Record
 from b2ct.verify import engine
 from b2ct.verify.areas import BUILTIN_CHECKS
@@ -104,7 +103,7 @@ def test_a_reinstalled_node_voids_the_final_check(bench, keys, failing_checks):
     failing_checks.add("node2")
     bench.b2ct("rotate", "cluster", code=1)
     assert bench.unfinished() == ["rotate cluster check"]
-    bench.put("node2", record.FILE.lstrip("/"), "").unlink()
+    bench.put("node2", FILE.lstrip("/"), "").unlink()
     assert not bench.unfinished()
 
 

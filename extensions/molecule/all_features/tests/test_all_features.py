@@ -11,7 +11,6 @@ import os
 import re
 import shutil
 from collections.abc import Callable, Iterator
-from functools import partial
 from unittest import mock
 
 from tests.containers.grid import Submitter, trust
@@ -22,7 +21,7 @@ from tests.opennebula.all_features.features import as_anna, pool, vm_ids, vm_nam
 from tests.opennebula.cloud_user import EC2_SECRET, Guest, ec2
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, edit_site, on, oneadmin, run
 from tests.opennebula.reader import enter
-from tests.opennebula.steps import in_order
+from tests.opennebula.steps import in_order, named
 from tests.waiting import until
 
 NODES = {"control1": FRONT, "node1": "10.89.0.21", "node2": "10.89.0.22"}
@@ -42,12 +41,6 @@ TRACES = (
     *("arc-arex", "squid", "wpad", "prometheus", "metrics", "nrpe", "host-recovery", "corosync"),
     *("qdevice", "qnetd", "pacemaker", "rocci", "apel", "9443", "11443", "51820", "51821"),
 )
-
-
-def named(name: str, action: Callable[..., None], *arguments: str) -> Callable[[], None]:
-    step = partial(action, *arguments)
-    step.__name__ = name
-    return step
 
 
 def checks_after(event: str) -> Iterator[Callable[[], None]]:
