@@ -243,6 +243,11 @@ real-filter-test: setup-test ## Send generated calls through the guard's filter 
 real-showback-test: setup-test ## Compare the costs of b2ct usage with the real oned's showback; as root
 	$(QUICK_PYTHON) $(BIN)/python -m tests.opennebula.real_showback
 
+.PHONY: real-storage-test
+real-storage-test: setup-test ## Inject faults into OpenNebula's real storage drivers, as root: all, or CASES=fs_lvm_ssh
+	@tools/setup-system tools/apt-storage.txt
+	$(QUICK_PYTHON) $(BIN)/python -m tests.storage -k '$(CASES)'
+
 real-san-test: setup-test ## Run VMs on a SAN with the same packages, as root: DRIVER=gfs2, lvm, fs_lvm or fs_lvm_ssh; default all
 	for driver in $(or $(DRIVER),gfs2 lvm fs_lvm fs_lvm_ssh); do $(REAL_CLOUD) $$driver; done
 

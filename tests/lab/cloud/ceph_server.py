@@ -20,13 +20,16 @@ _SCRIPT = Path(__file__).with_name("ceph-cluster.sh")
 class CephServer:
     folder: Path
 
-    def start(self) -> None:
-        """Start the daemons that do not run yet."""
+    def unpack(self) -> None:
         if not (self.folder / "packages").exists():
             unfinished = self.folder / "unpacking"
             unfinished.mkdir(parents=True, exist_ok=True)
             unpack_with_needs(unfinished, *_PACKAGES)
             unfinished.rename(self.folder / "packages")
+
+    def start(self) -> None:
+        """Start the daemons that do not run yet."""
+        self.unpack()
         self._run("sh", str(_SCRIPT), str(self.folder), FSID, GATEWAY)
 
     def key(self) -> str:

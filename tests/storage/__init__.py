@@ -1,0 +1,1 @@
+"""Fault injection for OpenNebula's real storage drivers; see README.md."""

@@ -1,0 +1,130 @@
+"""Run a script, and strike before one of its commands, on whichever host that starts.
+
+Commands that find the same files and volumes are equivalent as points of failure. So a fault
+counts only the first command, and each one that follows a change.
+"""
+
+import os
+import select
+import shutil
+import signal
+import socket
+import struct
+import subprocess
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from tests.storage import hosts
+from tests.storage.hosts import RIG
+
+_RBD_READS = {"info", "ls", "children"}
+
+
+def _words(process, file):
+    try:
+        return Path(f"/proc/{process}/{file}").read_text(errors="replace").split("\0")[:-1]
+    except OSError:
+        return []
+
+
+class Fault:
+    def __init__(self, point):
+        self.points_left = point
+        self.state = None
+        self.ceph_changes = 0
+        #: The command before which it has struck.
+        self.command = ""
+
+    def is_point(self, process, argv):
+        previous = self.state
+        self.state = (hosts.fingerprint(), self.ceph_changes)
+        if argv[0].endswith("/rbd") and not _RBD_READS.intersection(argv):
+            self.ceph_changes += 1
+        return self.state != previous
+
+    def before_command(self, process, group):
+        argv = _words(process, "cmdline")
+        if self.command or not argv or not self.is_point(process, argv):
+            return
+        self.points_left -= 1
+        if self.points_left < 0:
+            self.command = " ".join(argv)[-120:]
+            self.strike(group)
+
+
+class Kill(Fault):
+    """The guard, the script and all their commands die."""
+
+    def strike(self, group):
+        os.killpg(group, signal.SIGKILL)
+
+
+class KillDuringRemoval(Kill):
+    """The same, when ``rm -rf`` has removed only the largest file of a folder."""
+
+    def is_point(self, process, argv):
+        if argv[:2] != ["rm", "-rf"]:
+            return False
+        folders = [Path(f"/proc/{process}/root{word}") for word in argv if word.startswith("/")]
+        entries = [path for folder in folders for path in folder.rglob("*")]
+        self.files = [path for path in entries if not path.is_symlink() and path.is_file()]
+        return bool(self.files)
+
+    def strike(self, group):
+        max(self.files, key=lambda file: file.stat().st_blocks).unlink()
+        super().strike(group)
+
+
+class Unreachable(Fault):
+    """A host stops answering, and its commands die. The front-end's go on."""
+
+    def __init__(self, host, point):
+        super().__init__(point)
+        self.host = host
+
+    def strike(self, group):
+        (RIG / f"{self.host}.down").touch()
+        for entry in Path("/proc").glob("[0-9]*"):
+            process = int(entry.name)
+            with suppress(ProcessLookupError):
+                is_on_host = f"HOST={self.host}" in _words(process, "environ")
+                if is_on_host and os.getpgid(process) == group:
+                    os.kill(process, signal.SIGKILL)
+
+
+@contextmanager
+def full(free_bytes):
+    """Fill the volume groups, and all but some bytes of each file system."""
+    fillers = [RIG / name / "filler" for name in hosts.FILE_SYSTEMS]
+    for filler in fillers:
+        with filler.open("wb") as file:
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - free_bytes)
+    (hosts.LVM / "full").touch()
+    try:
+        yield
+    finally:
+        for filler in (*fillers, hosts.LVM / "full"):
+            filler.unlink()
+
+
+def run(argv, feed, fault):
+    """Return whether a command succeeds. Its output is appended to the rig's log."""
+    environment = dict(hosts.ENVIRONMENT)
+    if fault:
+        environment["LD_PRELOAD"] = str(RIG / "tripwire.so")
+    (RIG / "tripwire").unlink(missing_ok=True)
+    with socket.socket(socket.AF_UNIX) as server, (RIG / "log").open("a") as log:
+        server.bind(str(RIG / "tripwire"))
+        server.listen()
+        print("$", *argv, file=log, flush=True)
+        streams = {"stdin": subprocess.PIPE, "stdout": log, "stderr": log}
+        script = subprocess.Popen(argv, env=environment, process_group=0, cwd=RIG, **streams)
+        with suppress(BrokenPipeError), script.stdin:
+            script.stdin.write(feed)
+        end = os.pidfd_open(script.pid)
+        while end not in select.select([server, end], [], [])[0]:
+            with server.accept()[0] as connection:
+                credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+                fault.before_command(struct.unpack("3i", credentials)[0], script.pid)
+        os.close(end)
+        return script.wait() == 0

@@ -1,0 +1,171 @@
+"""A front-end and two hosts as mount namespaces. The calling process becomes the front-end."""
+
+import os
+import shutil
+import stat
+import subprocess
+import sys
+import zlib
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+from b2ct.node import packing
+from tests.containers.places import ROOT
+from tests.lab.cloud.variants import GATEWAY
+from tests.storage import lvm_double
+
+RIG = Path("/run/rig")
+HOME = Path("/var/lib/one")
+DATASTORES = HOME / "datastores"
+HOSTS = ("front", "node1", "node2")
+FILE_SYSTEMS = (*HOSTS, "shared")
+GROUPS = ("vg-one-0", "vg-one-1", "vg-one-100")
+LVM = Path(lvm_double.FOLDER)
+GUARD = RIG / "guard/storage_step"
+_HERE = Path(__file__).parent
+#: All folders that a step can change: datastores, active volumes, and oned's folder of VMs.
+_STATE = (*FILE_SYSTEMS, *(f"{host}.dev" for host in HOSTS), "vms")
+ENVIRONMENT = {
+    "PATH": "/usr/bin:/usr/sbin",
+    "HOME": str(HOME),
+    "HOST": "front",
+    "ONE_AUTH": str(RIG / "one_auth"),
+    "PYTHONPATH": str(RIG / "guard"),
+}
+
+
+def _run(*argv):
+    return subprocess.check_output(list(map(str, argv)), text=True).strip()
+
+
+def on(host, *argv, check=True, feed=b""):
+    """Run a command of the test on a host, and return its output, or None if it fails."""
+    command = ["nsenter", f"--mount={RIG}/{host}.namespace", *map(str, argv)]
+    done = subprocess.run(command, env=ENVIRONMENT, input=feed, capture_output=True, check=False)
+    assert not (check and done.returncode), done.stderr
+    return None if done.returncode else done.stdout
+
+
+def _install_programs(opennebula):
+    shutil.copytree(ROOT / "roles/opennebula_frontend/files", GUARD.parent)
+    # Not as an archive, so that Python caches its bytecode.
+    shutil.copytree(ROOT / "plugins/module_utils/node", GUARD.with_name(packing.NAME))
+    GUARD.write_text(packing.entry_point("storage_step", "/usr/bin/python3", str(GUARD.parent)))
+    GUARD.chmod(0o755)
+    shutil.copy(lvm_double.__file__, GUARD.parent)
+    shutil.copy(ROOT / "tests/lab/cloud/ruby_cache.rb", GUARD.with_name("rubygems.rb"))
+    shutil.copy(ROOT / "tests/unit/opennebula/storage_hosts/driver.rb", RIG / "one_tm.rb")
+    # Debian's gems serve in the place of OpenNebula's own.
+    GUARD.with_name("load_opennebula_paths.rb").touch()
+    (RIG / "one_auth").write_text("oneadmin:password\n")
+    ENVIRONMENT["ONE_LOCATION"] = str(opennebula)
+    ENVIRONMENT["RUBYLIB"] = f"{GUARD.parent}:{opennebula}/lib/ruby"
+    ENVIRONMENT["REAL_RUBY"] = os.path.realpath("/usr/bin/ruby")
+    _run("gcc", "-shared", "-fPIC", _HERE / "tripwire.c", "-o", RIG / "tripwire.so")
+    # The drivers put /bin first in their PATH.
+    shutil.copytree(_HERE / "doubles", RIG / "bin")
+    _run("mount", "-t", "overlay", "-o", f"lowerdir={RIG}/bin:/usr/bin", "bin", "/usr/bin")
+    for name in ("datastores", "remotes", "vms"):
+        (RIG / "lib/one" / name).mkdir(parents=True)
+    _run("mount", "-t", "overlay", "-o", f"lowerdir={RIG}/lib:/var/lib", "lib", "/var/lib")
+    _run("mount", "--bind", "-o", "ro", opennebula / "var/remotes", HOME / "remotes")
+    _run("mount", "--bind", RIG / "vms", HOME / "vms")
+    _run("mount", "--bind", RIG / "cache", "/var/tmp")
+
+
+def _replace_devices(cleanup):
+    """Hide the workstation's disks: /dev gets only the test's loop devices."""
+    devices = {name: f"/dev/{name}" for name in ("null", "zero", "random", "urandom")}
+    for slot in range(lvm_double.SLOTS):
+        (LVM / str(slot)).write_bytes(bytes(4096))
+        devices[f"slot{slot}"] = _run("losetup", "--find", "--show", LVM / str(slot))
+        cleanup.callback(_run, "losetup", "--detach", devices[f"slot{slot}"])
+    nodes = {name: Path(path).stat() for name, path in devices.items()}
+    _run("mount", "-t", "tmpfs", "dev", "/dev")
+    cleanup.callback(_run, "umount", "--lazy", "/dev")
+    for name, node in nodes.items():
+        os.mknod(f"/dev/{name}", node.st_mode, node.st_rdev)
+    Path("/dev/fd").symlink_to("/proc/self/fd")
+    for group in GROUPS:
+        Path("/dev", group).symlink_to(f"/run/host/{group}")
+
+
+def _start_host(host, cleanup):
+    process = os.getpid()
+    if host != "front":
+        argv = ["unshare", "--mount", "sh", "-c", "echo; read -r end"]
+        holder = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        cleanup.enter_context(holder)
+        holder.stdout.readline()
+        process = holder.pid
+    (RIG / f"{host}.namespace").symlink_to(f"/proc/{process}/ns/mnt")
+    on(host, "mount", "--bind", RIG / host, DATASTORES)
+    on(host, "mount", "--bind", RIG / f"{host}.dev", "/run/host")
+
+
+@contextmanager
+def started():
+    if os.getppid() != 1 or "B2CT_TEST_OWN_NAMESPACES" not in os.environ:
+        sys.exit("this changes mounts; start it with make real-storage-test")
+    _run("ip", "link", "set", "lo", "up")
+    _run("ip", "address", "add", GATEWAY, "dev", "lo")  # for Ceph
+    _run("mount", "-t", "tmpfs", "run", "/run")
+    for folder in (*_STATE, "cache", LVM, "/run/host", "/run/lock/one"):
+        (RIG / folder).mkdir(parents=True)
+    for name in FILE_SYSTEMS:
+        _run("mount", "-t", "tmpfs", "-o", "size=96M", name, RIG / name)
+    _install_programs(Path(os.environ["ONE_LOCATION"]))
+    with ExitStack() as cleanup:
+        _replace_devices(cleanup)
+        for host in HOSTS:
+            _start_host(host, cleanup)
+        yield
+
+
+def clear():
+    _run("find", *(RIG / name for name in _STATE), "-mindepth", "1", "-delete")
+    for host in HOSTS:
+        for group in GROUPS:
+            (RIG / f"{host}.dev" / group).mkdir()
+    lvm_double.write_volumes({})
+    (LVM / "unlocked").unlink(missing_ok=True)
+
+
+def volume_contents():
+    volumes = lvm_double.read_volumes()
+    return {name: (LVM / str(volume["slot"])).read_bytes() for name, volume in volumes.items()}
+
+
+class Snapshot:
+    """The state of all hosts. Only the newest snapshot can be restored."""
+
+    def __init__(self):
+        _run("tar", "-C", RIG, "-cSf", RIG / "snapshot", *_STATE)
+        self.volumes = lvm_double.read_volumes()
+        self.contents = volume_contents()
+
+    def restore(self):
+        clear()
+        _run("tar", "-C", RIG, "-xf", RIG / "snapshot")
+        lvm_double.write_volumes(self.volumes)
+        for name, volume in self.volumes.items():
+            lvm_double.fill_slot(volume["slot"], self.contents[name])
+
+
+def paths(*folders):
+    """Yield everything below some folders of the rig, without following links."""
+    for folder in folders:
+        for parent, subfolders, files in os.walk(f"{RIG}/{folder}"):
+            yield from (f"{parent}/{name}" for name in (*subfolders, *files))
+
+
+def fingerprint():
+    """Return a number that changes whenever a file or a volume does."""
+    entries = []
+    for path in paths(*_STATE, "lvm"):
+        if path.endswith((".host", ".monitor", ".lock")):
+            continue
+        with suppress(FileNotFoundError):
+            file = os.lstat(path)
+            entries.append(path if stat.S_ISDIR(file.st_mode) else (path, file.st_mtime_ns))
+    return zlib.crc32(repr(entries).encode())
