@@ -22,11 +22,13 @@ from b2ct.lab import running
 from b2ct.node.machines import Machine
 from b2ct.node.packing import script
 from b2ct.node.programs import usage
+from b2ct.node.programs.ban_list import parse
 from b2ct.node.programs.idle.notes import Note, Notebook
 from b2ct.node.programs.overflow import ledger
 from b2ct.node.user_text import read_xml
 from b2ct.vendor.store import Store
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
+from tests.unit.opennebula import test_grid_bans
 
 # ruff: noqa: F811 - the fixture is imported
 
@@ -110,3 +112,13 @@ def test_remote_workers_and_their_hours(stored, monkeypatch):
     (stored / "ledger.json").unlink()
     ledger.Ledger().take_over(json.loads((stored / "hours.json").read_text()))
     assert ledger.Ledger().report()["clouds"]["padova"]["hours"] == {"2027-01": 2}
+
+
+@since("0.5.0")
+def test_grid_bans_are_lifted_only_by_a_newer_list(stored):
+    copy = stored / "grid-bans/listed"
+    others = b"mallory\ntrudy\n"
+    (problem,) = test_grid_bans.apply(copy, parse(others, test_grid_bans.FIRST))
+    assert "is not newer" in problem and "eve" in copy.read_text().splitlines()
+    assert test_grid_bans.apply(copy, parse(others, test_grid_bans.NOW)) == []
+    assert copy.read_text().splitlines()[1:] == ["mallory", "trudy"]

@@ -13,7 +13,7 @@ from b2ct.node.bans import Bans, Keeper
 from b2ct.node.client import OneError
 from b2ct.node.programs.ec2 import account, launch
 from tests.releases.stored import since, stored  # noqa: F401 - a fixture
-from tests.unit.opennebula import ec2, test_ban_list, test_jail
+from tests.unit.opennebula import ec2, test_ban_list, test_ec2, test_jail
 from tests.unit.opennebula.client import Client
 
 # ruff: noqa: F811 - the fixture is imported
@@ -89,3 +89,14 @@ def test_ec2_keeps_key_pairs_tags_user_data_and_client_tokens(stored, make_oned,
         api.create_tags(Resources=[name], Tags=tags[1:])
         (reservation,) = api.describe_instances()["Reservations"]
     assert reservation["Instances"][0]["Tags"] == tags
+
+
+@since("0.5.0")
+def test_an_ec2_image_id_stays_with_its_owner(stored, make_oned):
+    with make_oned() as oned, (site := ec2.Site(oned)).serving():
+        ada = Client(oned, f"ada:{ec2.PASSWORD}")
+        replay(ada, stored / "calls/ec2.json")
+        test_ec2.make_image(site, ada, "debian")
+        oned.world.pool("image").pop("0")
+        (image_id,) = test_ec2.image_owners(site, "debian")
+    assert image_id != ec2.ONE["ImageId"]

@@ -15,6 +15,7 @@ from tests.waiting import until
 RELEASES = (
     "d1c335213dcd9e26508bdd677601b0dc3c46c156",
     "09e8e9a82ba29b2eb04080f3f4a27d5833b09ce1",
+    "ca2e8d9dbf9647feefd50c300abccccab33ee0fa",
 )
 
 SITE = SCENARIOS / "released" / "inventory"
