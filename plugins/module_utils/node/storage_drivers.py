@@ -1,4 +1,4 @@
-"""What OpenNebula's transfer drivers need, and which disks they cannot migrate live.
+"""What OpenNebula's transfer drivers need, and which disks they cannot migrate or relaunch.
 
 The facts are from the scripts in OpenNebula's src/tm_mad, of the releases 6.10 to 7.4.
 """
@@ -22,6 +22,9 @@ IMAGES_AS_FILES = ("local", "ssh", *NEED_SHARED_FOLDER, "fs_lvm_ssh")
 DISK_CLEARS_FOLDER = ("local", "ssh", "fs_lvm_ssh", "lvm")
 #: The same happens if the system datastore has such a driver.
 SYSTEM_CLEARS_FOLDER = (*DISK_CLEARS_FOLDER, "ceph")
+#: Their disks are files or links in the VM's folder, which a move from a dead host does not bring.
+#: Ceph's disks need no link, and the mv of lvm and fs_lvm_ssh creates theirs again.
+_DISK_IN_FOLDER = ("local", "ssh", "dev", *NEED_SHARED_FOLDER)
 #: How the program storage_step begins its refusal, which oned keeps as the VM's error.
 REFUSED = "live migration is refused"
 
@@ -62,6 +65,34 @@ def folder_clearing_drivers(vm: Machine) -> "list[str]":
     if system_driver(vm) in SYSTEM_CLEARS_FOLDER:
         clearing.add(system_driver(vm))
     return sorted(clearing)
+
+
+def disks_left_behind(vm: Machine, *, is_shared: bool = False) -> "list[str]":
+    """Return the IDs of the disks that a VM would lack if it were relaunched on another host.
+
+    Their data, or the link to it, is in a folder that only the VM's host has. The ``SHARED`` of a
+    Ceph or LVM system datastore says nothing about that folder.
+
+    :param is_shared: the hosts are known to share its folder.
+    """
+    system = system_driver(vm)
+    if is_shared or system in NEED_SHARED_FOLDER:
+        return []
+    disks = vm.element.findall("TEMPLATE/DISK")
+    return [text_of(disk, "DISK_ID") for disk in disks if _is_in_folder(disk, system)]
+
+
+def _is_in_folder(disk: Element, system: str) -> bool:
+    is_volatile = text_of(disk, "TYPE").lower() in ("fs", "swap")
+    driver = system if is_volatile else text_of(disk, "TM_MAD")
+    is_copied_to_host = driver == "ceph" and text_of(disk, "TM_MAD_SYSTEM").lower() == "ssh"
+    return driver in _DISK_IN_FOLDER or is_copied_to_host
+
+
+def moves_without_host(vm: Machine) -> bool:
+    """Return whether a powered-off or suspended VM can be migrated while its host is down."""
+    drivers = {text_of(disk, "TM_MAD") for disk in vm.element.findall("TEMPLATE/DISK")}
+    return system_driver(vm) in SHARED_FOLDER and drivers.isdisjoint(LVM)
 
 
 def ceph_mismatch(vm: Machine) -> str:
