@@ -81,6 +81,7 @@ class Cloud:
         self.contents = {COPY: image_content(COPY) + bytes(4 * MIB)}
         self.contents[PERSISTENT] = image_content(PERSISTENT)
         self.fault = None
+        self.changes_ceph = storage.images == "ceph"
         hosts.clear()
         if storage.images == "ceph":
             self._clear_ceph()
@@ -199,7 +200,8 @@ class Cloud:
         words = (*arguments, VM, IMAGE_DATASTORE if is_image else self.datastore)
         (RIG / "vm.xml").write_text(self.description())
         feed = base64.b64encode(self.description().encode()) if "migrate" in action else b""
-        return faults.run([*_routed(script), *map(str, words)], feed, self.fault)
+        run = faults.run if self.changes_ceph else faults.run_or_replay
+        return run([*_routed(script), *map(str, words)], feed, self.fault)
 
     def _rbd_image(self, disk):
         names = {COPY: f"one/one-0-{VM}-0", VOLATILE: f"one/one-sys-{VM}-{VOLATILE}"}

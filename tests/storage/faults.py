@@ -16,8 +16,11 @@ from pathlib import Path
 
 from tests.storage import hosts
 from tests.storage.hosts import RIG
+from tests.storage.state import State
 
 _RBD_READS = {"info", "ls", "children"}
+#: For each undisturbed run: its success, the state after it, and its number of points of failure.
+_OUTCOMES = {}
 
 
 def _words(process, file):
@@ -107,10 +110,34 @@ def full(free_bytes):
             filler.unlink()
 
 
+def run_or_replay(argv, feed, fault):
+    """Like :func:`run`, but an undisturbed script runs only once from the same state."""
+    if (hosts.LVM / "full").exists():
+        return run(argv, feed, fault)
+    if fault and fault.command:
+        fault = None
+    kind_of_points = fault and type(fault).is_point
+    key = (State().key(), tuple(argv), (RIG / "vm.xml").read_text(), kind_of_points)
+    points_before = fault.points_left if fault else 0
+    if key in _OUTCOMES:
+        has_succeeded, state, points = _OUTCOMES[key]
+        if points <= points_before:
+            state.restore()
+            if fault:
+                fault.points_left -= points
+            return has_succeeded
+    has_succeeded = run(argv, feed, fault)
+    if not (fault and fault.command):
+        points = points_before - fault.points_left if fault else 0
+        _OUTCOMES[key] = (has_succeeded, State(), points)
+    return has_succeeded
+
+
 def run(argv, feed, fault):
     """Return whether a command succeeds. Its output is appended to the rig's log."""
     environment = dict(hosts.ENVIRONMENT)
     if fault:
+        fault.state = None
         environment["LD_PRELOAD"] = str(RIG / "tripwire.so")
     (RIG / "tripwire").unlink(missing_ok=True)
     with socket.socket(socket.AF_UNIX) as server, (RIG / "log").open("a") as log:

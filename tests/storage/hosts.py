@@ -24,7 +24,7 @@ LVM = Path(lvm_double.FOLDER)
 GUARD = RIG / "guard/storage_step"
 _HERE = Path(__file__).parent
 #: All folders that a step can change: datastores, active volumes, and oned's folder of VMs.
-_STATE = (*FILE_SYSTEMS, *(f"{host}.dev" for host in HOSTS), "vms")
+CHANGING = (*FILE_SYSTEMS, *(f"{host}.dev" for host in HOSTS), "vms")
 ENVIRONMENT = {
     "PATH": "/usr/bin:/usr/sbin",
     "HOME": str(HOME),
@@ -57,6 +57,9 @@ def _install_programs(opennebula):
     shutil.copy(ROOT / "tests/unit/opennebula/storage_hosts/driver.rb", RIG / "one_tm.rb")
     # Debian's gems serve in the place of OpenNebula's own.
     GUARD.with_name("load_opennebula_paths.rb").touch()
+    # No driver uses OneFlow, which needs gems that Debian lacks.
+    GUARD.with_name("opennebula").mkdir()
+    (GUARD.parent / "opennebula/flow.rb").touch()
     (RIG / "one_auth").write_text("oneadmin:password\n")
     ENVIRONMENT["ONE_LOCATION"] = str(opennebula)
     ENVIRONMENT["RUBYLIB"] = f"{GUARD.parent}:{opennebula}/lib/ruby"
@@ -110,7 +113,7 @@ def started():
     _run("ip", "link", "set", "lo", "up")
     _run("ip", "address", "add", GATEWAY, "dev", "lo")  # for Ceph
     _run("mount", "-t", "tmpfs", "run", "/run")
-    for folder in (*_STATE, "cache", LVM, "/run/host", "/run/lock/one"):
+    for folder in (*CHANGING, "cache", LVM, "/run/host", "/run/lock/one"):
         (RIG / folder).mkdir(parents=True)
     for name in FILE_SYSTEMS:
         _run("mount", "-t", "tmpfs", "-o", "size=96M", name, RIG / name)
@@ -123,7 +126,7 @@ def started():
 
 
 def clear():
-    _run("find", *(RIG / name for name in _STATE), "-mindepth", "1", "-delete")
+    _run("find", *(RIG / name for name in CHANGING), "-mindepth", "1", "-delete")
     for host in HOSTS:
         for group in GROUPS:
             (RIG / f"{host}.dev" / group).mkdir()
@@ -136,22 +139,6 @@ def volume_contents():
     return {name: (LVM / str(volume["slot"])).read_bytes() for name, volume in volumes.items()}
 
 
-class Snapshot:
-    """The state of all hosts. Only the newest snapshot can be restored."""
-
-    def __init__(self):
-        _run("tar", "-C", RIG, "-cSf", RIG / "snapshot", *_STATE)
-        self.volumes = lvm_double.read_volumes()
-        self.contents = volume_contents()
-
-    def restore(self):
-        clear()
-        _run("tar", "-C", RIG, "-xf", RIG / "snapshot")
-        lvm_double.write_volumes(self.volumes)
-        for name, volume in self.volumes.items():
-            lvm_double.fill_slot(volume["slot"], self.contents[name])
-
-
 def paths(*folders):
     """Yield everything below some folders of the rig, without following links."""
     for folder in folders:
@@ -159,11 +146,18 @@ def paths(*folders):
             yield from (f"{parent}/{name}" for name in (*subfolders, *files))
 
 
+def _is_empty_folder(path):
+    try:
+        return not any(Path(path).iterdir())
+    except OSError:
+        return False
+
+
 def fingerprint():
-    """Return a number that changes whenever a file or a volume does."""
+    """Return a number that changes whenever a file or a volume does. Empty folders do not count."""
     entries = []
-    for path in paths(*_STATE, "lvm"):
-        if path.endswith((".host", ".monitor", ".lock")):
+    for path in paths(*CHANGING, "lvm"):
+        if path.endswith((".host", ".monitor", ".lock")) or _is_empty_folder(path):
             continue
         with suppress(FileNotFoundError):
             file = os.lstat(path)

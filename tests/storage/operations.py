@@ -207,6 +207,11 @@ class Undeploy(MigrateCold):
 class Stop(Undeploy):
     lcm = 10
 
+    @staticmethod
+    def applies_to(storage):
+        # Only the LVM drivers tell it from Undeploy, and thin volumes make no difference to that.
+        return storage.system == "lvm" or (storage.is_lvm and not storage.is_thin)
+
 
 class Resume(MigrateCold):
     lcm = 31
@@ -223,6 +228,7 @@ class Resume(MigrateCold):
 class ResumeStopped(Resume):
     lcm = 9
     stored_by = Stop
+    applies_to = staticmethod(Stop.applies_to)
 
 
 class MigrateLive(MigrateCold):
@@ -277,7 +283,9 @@ class Terminate(Operation):
     def check_finished(self):
         self.check_image(PERSISTENT, self.cloud.contents[PERSISTENT])
         image = Path(self.cloud.source(PERSISTENT))
-        assert not image.exists() or image.stat().st_blocks * 512 < 2 * MIB, "the image is not sparse"
+        assert not image.exists() or image.stat().st_blocks * 512 < 2 * MIB, (
+            "the image is not sparse"
+        )
 
 
 class TerminateSecondUser(Terminate):

@@ -15,7 +15,8 @@ from tests.lab.cloud.ceph_server import CephServer
 from tests.storage import faults, hosts
 from tests.storage.cloud import STORAGES, Cloud, element
 from tests.storage.hosts import RIG
-from tests.storage.operations import OPERATIONS
+from tests.storage.operations import OPERATIONS, MigrateCold
+from tests.storage.state import State
 
 DRIVERS = Path(os.environ["ONE_LOCATION"], "var/remotes/tm")
 
@@ -27,11 +28,19 @@ def is_installed(storage):
     return (DRIVERS / storage.images / "clone").exists()
 
 
+#: These storages share their other scripts with one that has all operations.
+ONLY = {
+    "local_raw": "Deploy Terminate SaveAs Snapshot DeleteSnapshot Revert",
+    "shared": "Deploy Terminate SaveAs SaveAsRunning Snapshot DeleteSnapshot Revert RevertPersistent",
+    "qcow2_to_ssh": "Deploy Terminate TerminateSecondUser SaveAs Snapshot RevertPersistent",
+    "ceph_to_ssh": "Deploy Terminate SaveAs Resize",
+}
 COMBINATIONS = [
     pytest.param((storage, kind), id=f"{name}-{kind.__name__}")
     for name, storage in STORAGES.items()
     for kind in OPERATIONS
     if is_installed(storage) and kind.applies_to(storage)
+    if name not in ONLY or kind.__name__ in ONLY[name].split()
 ]
 
 
@@ -80,6 +89,7 @@ class Cases:
         self.kind = kind
         self.counted = counted
         self.snapshot = None
+        self.passed = set()
 
     def _reset(self):
         (RIG / "log").write_text("")
@@ -89,8 +99,10 @@ class Cases:
             self.operation = self.kind(Cloud(self.storage))
             self.operation.prepare()
             (hosts.LVM / "unlocked").unlink(missing_ok=True)
-            if self.storage.images != "ceph":
-                self.snapshot = hosts.Snapshot()
+            if issubclass(self.kind, MigrateCold):
+                self.operation.cloud.changes_ceph = False
+            if not self.operation.cloud.changes_ceph:
+                self.snapshot = State()
         self.operation.cloud.lcm = self.kind.lcm
         (RIG / "log").write_text("")
 
@@ -111,14 +123,20 @@ class Cases:
         self.counted.append(name)
         operation = self.operation
         repair_hosts()
+        outcome = (State().key(), has_succeeded)
+        if self.snapshot and outcome in self.passed:
+            return
         operation.check_interrupted()
-        if not has_succeeded or operation.is_rolled_back:
-            assert operation.recover(), "the recovery has failed"
+        needs_recovery = not has_succeeded or operation.is_rolled_back
+        if needs_recovery and not operation.recover():
+            operation.check_interrupted()
+            raise AssertionError("the recovery has failed")
         leftovers = operation.leftovers()
         operation.check_finished()
         assert not leftovers, f"left behind: {leftovers}"
         unlocked = hosts.LVM / "unlocked"
         assert not unlocked.exists(), f"without the lock: {unlocked.read_text()}"
+        self.passed.add(outcome)
 
     def at_each_point(self, new_fault):
         for point in itertools.count():

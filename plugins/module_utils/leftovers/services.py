@@ -185,7 +185,8 @@ SERVICES = {
                "/etc/b2ct/no-login", "/etc/b2ct/fireedge.nft", "/etc/b2ct/local-ports.nft",
                "/etc/systemd/system/opennebula.service.d/b2ct-storage.conf",
                *(f"/usr/libexec/b2ct/{name}" for name in (
-                   "storage_step", "route_steps.rb", "lvm_fixes.rb", "lvm_staging.rb"))),
+                   "storage_step", "route_steps.rb", "lvm_fixes.rb", "lvm_staging.rb",
+                   "storage_files.sh"))),
         doors=("/etc/nginx/conf.d/b2ct-opennebula.conf",), reload=_NGINX, data="/etc/b2ct/ca",
         stays=("/etc/one", "/var/lib/one/.one")),
     "identity": Service(

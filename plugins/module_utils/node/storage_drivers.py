@@ -3,6 +3,7 @@
 The facts are from the scripts in OpenNebula's src/tm_mad, of the releases 6.10 to 7.4.
 """
 
+from pathlib import Path
 from xml.etree.ElementTree import Element
 
 from .machines import Machine
@@ -27,6 +28,12 @@ SYSTEM_CLEARS_FOLDER = (*DISK_CLEARS_FOLDER, "ceph")
 _DISK_IN_FOLDER = ("local", "ssh", "dev", *NEED_SHARED_FOLDER)
 #: How the program storage_step begins its refusal, which oned keeps as the VM's error.
 REFUSED = "live migration is refused"
+
+
+def lock_files(group: str) -> "list[Path]":
+    """Return the files on the front-end that the LVM drivers lock to change a volume group."""
+    names = (f"tm-fs_lvm-{group.rpartition('-')[2]}.lock", f"tm-onelvm-{group}.lock")
+    return [Path("/var/lock/one", name) for name in names]
 
 
 def stays_compressed(ds_mad: "str | None", path: str) -> bool:

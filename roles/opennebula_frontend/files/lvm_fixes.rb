@@ -48,6 +48,25 @@ module B2ctReportFailedCopy
 
 end
 
+# cpds removes its temporary snapshot without the lock of the volume group.
+module B2ctLockedRemoval
+
+    REMOVAL = %r{^\s*sudo lvremove -y (\S+)/\S+_cpds_\h+$}.freeze
+
+    def run(host, script, *others)
+        removal = REMOVAL.match(script)
+        return super unless removal
+
+        begin
+            super(host, script.sub(REMOVAL, ''), *others)
+        ensure
+            MAD::LVMWrapper.with_lvm_lock(removal[1]) { super(host, removal[0], 'Error removing LV') }
+        end
+    end
+
+end
+
 MAD.singleton_class.prepend(B2ctReportFailedCopy)
+MAD.singleton_class.prepend(B2ctLockedRemoval)
 MAD::LVMImage.prepend(B2ctZeroNewImages)
 MAD::Datastore.prepend(B2ctChosenBridge)

@@ -10,12 +10,12 @@ if %w[one_tm.rb one_datastore.rb one_vmm_exec.rb one_market.rb].include?(File.ba
             \A\S+/remotes/(
                 datastore/(fs|lvm)/(cp|clone|mkfs|rm|monitor|snap_\w+)
               | datastore/ceph/(cp|mkfs)
-              | tm/ceph/delete
               | tm/\w+/(pre|fail)migrate
-              | tm/(local|shared|qcow2|ceph|lvm|fs_lvm|fs_lvm_ssh)/mv
-              | tm/fs_lvm_ssh/(clone|ln)
-              | tm/(shared|qcow2|lvm|fs_lvm|fs_lvm_ssh)/(delete|mvds|cpds|monitor)
-              | tm/(fs_lvm|fs_lvm_ssh)/resize
+              | tm/(local|ssh|shared|qcow2)/(mv|delete|mvds|cpds|snap_revert)
+              | tm/(lvm|fs_lvm|fs_lvm_ssh)/(mv|delete|mvds|cpds|clone|ln|mkimage|mkswap|resize)
+              | tm/fs_lvm_ssh/snap_\w+
+              | tm/ceph/(mv|delete|clone|ln\.ssh|mvds\.ssh|mkimage|mkswap|snap_revert)
+              | tm/(shared|qcow2|lvm|fs_lvm|fs_lvm_ssh)/monitor
               | datastore/(fs|ceph)/export
               | market/http/(import|delete)
             )(\.\w+)?\s

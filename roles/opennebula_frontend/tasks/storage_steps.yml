@@ -8,19 +8,19 @@
     mode: "0755"
   loop: [/usr/libexec/b2ct, /etc/systemd/system/opennebula.service.d]
 
-- name: Install the program that guards the storage drivers
-  b2ct.cloud.node_program:
-    name: storage_step
-    dest: /usr/libexec/b2ct/storage_step
-
-- name: Install the fixes for the driver lvm
+- name: Install the scripts that the storage guard needs
   ansible.builtin.copy:
     src: "{{ item | basename }}"
     dest: "{{ item }}"
     owner: root
     group: root
     mode: "0644"
-  loop: [/usr/libexec/b2ct/lvm_fixes.rb, /usr/libexec/b2ct/lvm_staging.rb]
+  loop: [/usr/libexec/b2ct/lvm_fixes.rb, /usr/libexec/b2ct/lvm_staging.rb, /usr/libexec/b2ct/storage_files.sh]
+
+- name: Install the program that guards the storage drivers
+  b2ct.cloud.node_program:
+    name: storage_step
+    dest: /usr/libexec/b2ct/storage_step
 
 - name: Route the storage drivers through the guard
   ansible.builtin.copy:

@@ -2,53 +2,69 @@
 
     storage_step SCRIPT ARGUMENT...
 
-The drivers start their scripts through this program (route_steps.rb). It refuses live migrations
-that would lose data, and gives a step that needs the shared storage a host that has it.
+The drivers start their scripts through this program (route_steps.rb). It refuses steps that would
+lose data, lets an interrupted step be repeated, and gives each step a host that has the storage.
 """
 
 import sys
 from collections.abc import Callable
 
 from ...client import OneError
-from . import bridges, imports, market, migration, stored_vms, volumes
-from .step import Step, StepError
+from . import bridges, ceph, deleting, imports, lvm, market, migration, saving, snapshots, volumes
+from .hosts import StepError
+from .step import Step
 
 #: What runs each script of a transfer driver. route_steps.rb says for which drivers.
 _TRANSFER_ACTIONS = {
-    "monitor": bridges.run_on_live_bridge,
     "premigrate": migration.live,
     "failmigrate": migration.live,
     "mv": migration.cold,
-    "clone": volumes.clone,
-    "ln": volumes.clone,
+    "clone": volumes.create,
+    "ln": volumes.create,
+    "mkimage": volumes.create,
+    "mkswap": volumes.create,
     "resize": volumes.resize,
-    "delete": stored_vms.run,
-    "mvds": stored_vms.run,
-    "cpds": stored_vms.run,
+    "delete": deleting.delete,
+    "mvds": saving.release,
+    "cpds": saving.save_as,
+    "snap_revert": snapshots.revert_file,
 }
 _CEPH_ACTIONS = {
-    "cp": imports.staged,
-    "mkfs": imports.staged,
-    "delete": stored_vms.delete_from_ceph,
+    "clone": ceph.clone,
+    "ln": ceph.clone,
+    "mkimage": ceph.create_volatile,
+    "mkswap": ceph.create_volatile,
+    "snap_revert": ceph.revert,
 }
+_STAGED_IMPORTS = (("ceph", "cp"), ("ceph", "mkfs"), ("lvm", "cp"))
 
 
-def _runner(step: Step) -> "Callable[[Step], int]":
-    if step.driver == "http":
-        return market.run
+def _vm_action(step: Step) -> "Callable[[Step], int]":
     if step.driver == "ceph" and step.action in _CEPH_ACTIONS:
         return _CEPH_ACTIONS[step.action]
-    if (step.driver, step.action) == ("lvm", "cp"):
-        return imports.staged
-    return bridges.run_on_live_bridge if step.is_of_datastore else _TRANSFER_ACTIONS[step.action]
+    if step.driver == "fs_lvm_ssh" and step.action.startswith("snap_"):
+        return snapshots.change_thin_volume
+    return _TRANSFER_ACTIONS[step.action]
+
+
+def _run(step: Step) -> int:
+    if step.driver == "http":
+        return market.run(step)
+    if (step.driver, step.action) in _STAGED_IMPORTS:
+        return imports.staged(step)
+    if step.is_of_datastore or step.action == "monitor":
+        return bridges.run_on_live_bridge(step)
+    # Oned does not repeat the deletion that follows a cancelled step.
+    with step.notes.locked(wait=step.action == "delete"):
+        lvm.clean_up_after_earlier_step(step.notes)
+        return _vm_action(step)(step)
 
 
 def main() -> int:
     """Run the program, and return the exit code."""
-    step = Step(sys.argv[1], sys.argv[2:])
     try:
-        return _runner(step)(step)
-    except (StepError, OneError) as error:
+        return _run(Step(sys.argv[1], sys.argv[2:]))
+    except (StepError, OneError, OSError) as error:
         # Oned shows a line without a prefix such as ERROR: as the error of the VM or image.
         print(f"b2ct: {error}", file=sys.stderr)
         return 1

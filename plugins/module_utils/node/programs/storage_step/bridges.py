@@ -12,7 +12,8 @@ from xml.etree.ElementTree import Element, tostring
 
 from ...storage_drivers import LVM
 from ...user_text import number_of, read_xml, text_of
-from .step import Step, StepError, is_true_on, oned
+from .hosts import StepError, is_true_on
+from .step import Step, oned
 
 #: States of a host (include/Host.h): monitored, and not monitored yet.
 _UP = (1, 2)

@@ -6,7 +6,8 @@ from contextlib import suppress
 from ...storage_drivers import stays_compressed
 from ...user_text import text_of
 from .bridges import bridges_of, datastore_of, encoded, read_action, use_live_bridge
-from .step import Step, StepError, run_on
+from .hosts import StepError, run_on
+from .step import Step
 
 
 def staged(step: Step) -> int:

@@ -12,7 +12,8 @@ from xml.etree.ElementTree import Element
 from ...appliances import KEEP_FREE, SIZE, disks_in, file_name
 from ...user_text import number_of, text_of
 from .bridges import encoded, read_action
-from .step import Step, StepError
+from .hosts import StepError
+from .step import Step
 
 _SETTINGS = "MARKETPLACE/TEMPLATE"
 _SMALLEST_ROOM = 1 << 20

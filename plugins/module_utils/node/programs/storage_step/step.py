@@ -1,25 +1,19 @@
-"""A call of a driver's script, and the commands that prepare it on a host."""
+"""A call of a driver's script."""
 
 import os
-import shlex
 import subprocess
 import sys
 from pathlib import Path
+from xml.etree.ElementTree import Element
 
 from ...client import DEFAULT_AUTH_FILE, DEFAULT_ENDPOINT, Client
-from ...user_text import printable
+from ...machines import Machine, read_machine
+from ...user_text import text_of
+from .hosts import StepError
+from .notes import Notes
 
-#: A shared connection to a host that has died would hang without a time limit.
-_SSH = (
-    *("ssh", "-n", "-oControlMaster=no", "-oControlPath=none", "-oForwardAgent=no"),
-    *("-oBatchMode=yes", "-oConnectTimeout=30", "-oServerAliveInterval=30", "--"),
-)
 #: The scripts of the driver lvm that need lvm_fixes.rb. They are written in Ruby.
 _FIXED_LVM_ACTIONS = ("cp", "clone", "mkfs", "cpds", "mvds", "delete")
-
-
-class StepError(Exception):
-    """A step must not run, or could not be prepared."""
 
 
 class Step:
@@ -32,9 +26,37 @@ class Step:
         self.action = path.stem
         self.driver = path.parent.name
         self.is_of_datastore = path.parent.parent.name == "datastore"
+        #: The ``ssh`` of ``mvds.ssh``: the disk is a copy on a host's own storage.
+        self.mode = path.suffix[1:]
+        self._vm: Machine | None = None  # novermin
+
+    @property
+    def vm(self) -> Machine:
+        """The VM of a transfer step, whose last arguments are its ID and a datastore's."""
+        if self._vm is None:
+            self._vm = read_machine(oned(), int(self.arguments[-2]))
+        return self._vm
+
+    @property
+    def notes(self) -> Notes:
+        """The notes on that VM. Oned's folder ``vms`` lies beside ``remotes``."""
+        return Notes(Path(self.script).parents[3] / "vms" / str(int(self.arguments[-2])))
+
+    def disk(self, path: Path) -> Element:
+        """Return the VM's disk with the path ``…/disk.NUMBER``."""
+        for disk in self.vm.element.findall("TEMPLATE/DISK"):
+            if text_of(disk, "DISK_ID") == path.suffix[1:]:
+                return disk
+        raise StepError(f"the VM has no {path.name}")
 
     def run(
-        self, *, host: str = "", feed: "bytes | None" = None, bridge: str = "", staging: str = ""
+        self,
+        *,
+        host: str = "",
+        feed: "bytes | None" = None,
+        bridge: str = "",
+        staging: str = "",
+        commands: "dict[str, str] | None" = None,
     ) -> int:
         """Run the script, and return its exit code.
 
@@ -42,6 +64,7 @@ class Step:
         :param feed: its standard input, if this program has read that.
         :param bridge: the host that the driver lvm uses in place of a random one.
         :param staging: the folder that the driver lvm uses in place of /var/tmp.
+        :param commands: replace those that scripts_common.sh names, such as ``LVCREATE``.
         """
         arguments = list(self.arguments)
         if host:
@@ -52,10 +75,7 @@ class Step:
             options = [f"-r{Path(sys.argv[0]).with_name(file)}" for file in fixes]
             command = ["ruby", *options, *command]
         environment = dict(os.environ, B2CT_BRIDGE=bridge, B2CT_STAGING=staging)
-        if (self.driver, self.action) == ("fs_lvm_ssh", "mvds"):
-            # Otherwise it removes the volume although it could not read it.
-            environment["SHELLOPTS"] = "pipefail"
-            environment["DD"] = "set -e; dd"  # on the host, another command follows it
+        environment.update(commands or {})
         return subprocess.run(command, input=feed, env=environment, check=False).returncode
 
 
@@ -69,36 +89,3 @@ def oned() -> Client:
     """Return a client with the login that the drivers' scripts use."""
     endpoint = os.environ.get("ONE_XMLRPC", DEFAULT_ENDPOINT)
     return Client(endpoint, os.environ.get("ONE_AUTH", DEFAULT_AUTH_FILE))
-
-
-def run_on(host: str, *command: object) -> str:
-    """Run a command on a host, and return its output."""
-    done = _ssh(host, command)
-    if done.returncode:
-        raise _failure(host, done)
-    return done.stdout.strip()
-
-
-def is_true_on(host: str, *condition: object) -> bool:
-    """Evaluate the arguments of ``test`` on a host. An unreachable host is an error."""
-    done = _ssh(host, ("test", *condition))
-    if done.returncode not in (0, 1):
-        raise _failure(host, done)
-    return done.returncode == 0
-
-
-def _ssh(host: str, command: "tuple[object, ...]") -> "subprocess.CompletedProcess[str]":
-    words = " ".join(shlex.quote(str(word)) for word in command)
-    return subprocess.run(
-        [*_SSH, host, f"PATH=$PATH:/usr/sbin:/sbin; {words}"],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        encoding="utf-8",
-        errors="replace",
-        check=False,
-    )
-
-
-def _failure(host: str, done: "subprocess.CompletedProcess[str]") -> StepError:
-    reason = done.stderr.strip().rpartition("\n")[2] or f"exit code {done.returncode}"
-    return StepError(f"{host}: {printable(reason, 300)}")

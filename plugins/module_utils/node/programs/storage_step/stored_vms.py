@@ -1,77 +1,58 @@
-"""Run the steps for stopped and undeployed VMs on a host that has the shared storage.
+"""Find the host for a step of a VM that may be stopped or undeployed.
 
-Oned addresses them to the front-end, where the drivers would find no disk and report success.
+Oned addresses such a step to the front-end, which may lack the shared storage, and its retry to the
+VM's last host, which no longer has the folder. The drivers would find no disk, and report success.
 """
 
-import os
-import shutil
 from pathlib import Path
+from typing import NamedTuple
 
-from ...machines import read_machine
-from ...storage_drivers import LVM, SHARED_FOLDER
+from ...storage_drivers import LVM, NEED_SHARED_FOLDER, SHARED_FOLDER
 from ...user_text import number_of, text_of
 from .bridges import bridges_of, choose, hosts_of, obstacle
-from .step import Step, location, oned, run_on
-from .volumes import activated
+from .folders import Folder
+from .hosts import FRONT_END
+from .step import Step, location, oned
 
-#: The position of the VM's ID among the arguments.
-_VM_ARGUMENT = {"delete": 1, "mvds": 2, "cpds": 3}
+#: EPILOG and CLEANUP_DELETE.
+_ENDING = (11, 23)
+#: HOTPLUG_SAVEAS_UNDEPLOYED and HOTPLUG_SAVEAS_STOPPED.
+_SAVING_STORED = (67, 68)
 
 
-def run(step: Step) -> int:
-    """Run ``delete``, ``mvds`` or ``cpds``."""
+class Place(NamedTuple):
+    """Where a step finds a disk, or the VM's folder."""
+
+    #: It reaches the storage.
+    host: str
+    #: It has the VM's folder.
+    folder_host: str
+    path: Path
+    #: Whether the VM is stopped or undeployed.
+    is_stored: bool
+
+
+def place_of(step: Step) -> Place:
+    """Return the place of the first argument of ``delete``, ``mvds`` or ``cpds``."""
     host, path = location(step.arguments[0])
-    vm = read_machine(oned(), int(step.arguments[_VM_ARGUMENT[step.action]]))
+    vm = step.vm
     system = oned().info("one.datastore.info", number_of(vm.last, "DS_ID"), False)
     driver = text_of(system, "TM_MAD")
     is_front_end = host not in (text_of(record, "HOSTNAME") for record in vm.records)
+    is_stored = is_front_end or vm.lcm in _SAVING_STORED
+    if not is_stored and driver not in NEED_SHARED_FOLDER and vm.lcm in _ENDING:
+        folder = path.parent if is_disk(path) else path
+        is_stored = folder.is_dir() and not Folder(host, folder).files()
     if driver in SHARED_FOLDER and bridges_of(system):
         # A host that is dead or lacks its mount would leave the disks behind, too.
         if is_front_end or (step.action == "delete" and obstacle(host, system)):
             host = choose(system, bridges_of(system))
-        return step.run(host=host)
-    if is_front_end and driver in LVM and step.driver in LVM:
-        return _with_volumes(step, choose(system, bridges_of(system) or hosts_of(system)), path)
-    if (step.driver, step.action) == ("fs_lvm_ssh", "mvds"):
-        # The volume is inactive after a reboot of its host.
-        with activated(host, path):
-            return step.run()
-    return step.run(bridge="" if is_front_end else host)
+    elif is_front_end and driver in LVM and step.driver in LVM:
+        host = choose(system, bridges_of(system) or hosts_of(system))
+    has_left = is_stored and driver not in NEED_SHARED_FOLDER
+    return Place(host, FRONT_END if has_left else host, path, is_stored)
 
 
-def _with_volumes(step: Step, member: str, path: Path) -> int:
-    """Run a step of an LVM driver. The VM's folder, with the links, is on the front-end."""
-    if step.action != "delete":
-        if step.driver == "lvm":
-            return step.run(host=member, bridge=member)
-        # Given an inactive volume, mvds would empty the image and then remove the volume.
-        with activated(member, path):
-            return step.run(host=member)
-    is_link = path.is_symlink()
-    if is_link:
-        # The driver finds the volume by this link.
-        run_on(member, "mkdir", "-p", path.parent)
-        run_on(member, "ln", "-sfn", os.readlink(path), path)
-    code = step.run(host=member, bridge=member)
-    if code:
-        return code
-    if is_link:
-        run_on(member, "rmdir", "--ignore-fail-on-non-empty", path.parent)
-    if path.is_symlink():
-        path.unlink()
-    elif path.is_dir():
-        shutil.rmtree(path)
-    return 0
-
-
-def delete_from_ceph(step: Step) -> int:
-    """Run ``delete`` of ceph. It uses a bridge for disks, but not for a stopped VM's checkpoint."""
-    host, path = location(step.arguments[0])
-    if path.name.startswith("disk."):
-        return step.run()
-    system = oned().info("one.datastore.info", int(step.arguments[2]), False)
-    bridges = bridges_of(system)
-    if not bridges or host in (*bridges, *hosts_of(system)):
-        return step.run()
-    # The second run removes the VM's folder from the front-end.
-    return step.run(host=choose(system, bridges)) or step.run()
+def is_disk(path: Path) -> bool:
+    """Return whether a step's path is that of a disk, and not of the VM's folder."""
+    return path.name.startswith("disk.")

@@ -1,70 +1,117 @@
-"""Complete what the drivers ``fs_lvm`` and ``fs_lvm_ssh`` do with a disk's logical volume."""
+"""Create, grow and copy logical volumes without old data, in steps that can be repeated."""
 
-import json
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from ...machines import read_machine
+from ...machines import size_of
 from ...storage_drivers import is_thin
 from ...user_text import text_of
-from .step import Step, StepError, location, oned, run_on
+from .hosts import StepError, call, run_on
+from .lvm import MIB, Volume, volume_of
+from .step import Step, location
 
-_DISK_RESIZE_UNDEPLOYED = 64
+_UNFINISHED = "unfinished"
+_LUKS_MAGIC = b"LUKS\xba\xbe"
 
 
-def _volume(disk: Path) -> str:
-    """Return the volume of a disk with the path ``…/DATASTORE/VM/disk.NUMBER``."""
-    return f"vg-one-{disk.parent.parent.name}/lv-one-{disk.parent.name}-{disk.suffix[1:]}"
+def _placement(step: Step) -> str:
+    """Return what identifies the VM's present record of history."""
+    return f"{text_of(step.vm.last, 'SEQ')} {text_of(step.vm.last, 'STIME')}"
+
+
+def _note(volume: Volume) -> str:
+    return f"{volume.group}-{volume.name}"
+
+
+def is_of_earlier_attempt(step: Step, volume: Volume) -> bool:
+    """Return whether the guard has created a volume for the operation that is now repeated."""
+    return step.notes.get(_note(volume)) in (_UNFINISHED, _placement(step))
 
 
 @contextmanager
-def activated(host: str, disk: Path) -> "Iterator[None]":
-    """Let the volume of a disk that no VM uses be active on a host."""
-    run_on(host, "sudo", "-n", "lvchange", "-K", "-ay", _volume(disk))
+def _creating(step: Step, volume: Volume) -> "Iterator[None]":
+    """Clear the way for a new volume, and remove that again after a failure."""
+    if volume.exists():
+        if not is_of_earlier_attempt(step, volume):
+            raise StepError(
+                f"the volume {volume} already exists, and may hold a disk's only copy. Save what"
+                " you need from it, remove it while OpenNebula is stopped, and try again"
+            )
+        volume.remove()
+    step.notes.set(_note(volume), _UNFINISHED)
     try:
         yield
-    finally:
-        with suppress(StepError):  # the step may have removed it
-            run_on(host, "sudo", "-n", "lvchange", "-an", _volume(disk))
+    except StepError:
+        with suppress(StepError):
+            volume.remove()
+        raise
+    step.notes.set(_note(volume), _placement(step))
 
 
-def resize(step: Step) -> int:
-    """Run ``resize``, which cannot zero the added space of an inactive volume."""
-    host, disk = location(step.arguments[0])
-    vm = read_machine(oned(), int(step.arguments[2]))
-    if vm.lcm != _DISK_RESIZE_UNDEPLOYED:
-        return step.run()
-    with activated(host, disk):
-        return step.run()
-
-
-def clone(step: Step) -> int:
-    """Run ``clone`` or ``ln`` of fs_lvm_ssh, and zero what it has left of older volumes.
-
-    It copies the image's file unconverted, but zeroes only from the size in the file's header on.
-    """
-    code = step.run()
-    image = location(step.arguments[0])[1]
-    host, disk = location(step.arguments[1])
-    if code or _is_raw(image):
-        return code
-    vm = read_machine(oned(), int(step.arguments[2]))
-    disks = {text_of(entry, "DISK_ID"): entry for entry in vm.element.findall("TEMPLATE/DISK")}
-    if not is_thin(disks[disk.suffix[1:]]):
-        start = image.stat().st_size
-        count = int(run_on(host, "blockdev", "--getsize64", disk)) - start
-        flags = ("bs=1M", "iflag=count_bytes", "oflag=seek_bytes", "conv=notrunc,fsync")
-        run_on(host, "dd", "if=/dev/zero", f"of={disk}", f"seek={start}", f"count={count}", *flags)
+def create(step: Step) -> int:
+    """Run ``clone``, ``ln``, ``mkimage`` or ``mkswap``."""
+    host, path = location(step.arguments[-3])
+    if step.driver == "lvm":
+        call(host, "unlink_disk", path)  # its ln -s would fail
+        if step.action == "ln":
+            return step.run()
+    volume = volume_of(step, host, path)
+    is_copy = step.action in ("clone", "ln")
+    with _creating(step, volume):
+        if step.driver == "lvm" or (step.driver == "fs_lvm" and is_copy):
+            code = step.run()  # a thin pool or qemu-img provides the zeros
+        elif is_thin(step.disk(path)):
+            code = step.run()
+            if code == 0 and not volume.is_thin():
+                raise StepError("this driver has no thin volumes. Remove LVM_THIN_ENABLE")
+        else:
+            # The scripts skip an image's holes, and ignore a failure to zero a volatile disk.
+            volume.create(_size_for_image(step, path) if is_copy else int(step.arguments[0]) * MIB)
+            volume.zero()
+            code = step.run(commands={"LVCREATE": "lvscan; :"})
+        if code:
+            raise StepError(f"the driver could not create {volume}")
     return 0
 
 
-def _is_raw(image: Path) -> bool:
-    done = subprocess.run(
-        ["qemu-img", "info", "--output=json", str(image)],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL,
-        check=False,
-    )
-    return done.returncode == 0 and json.loads(done.stdout.decode())["format"] == "raw"
+def _size_for_image(step: Step, path: Path) -> int:
+    """Return the size in bytes that ``fs_lvm_ssh/clone`` gives a volume."""
+    image = location(step.arguments[0])[1]
+    with image.open("rb") as file:
+        header_mib = 4 if file.read(len(_LUKS_MAGIC)) == _LUKS_MAGIC else 0
+    file_mib = -(-image.stat().st_size // MIB)
+    return max(size_of(step.disk(path), "SIZE") + header_mib, file_mib) * MIB
+
+
+def resize(step: Step) -> int:
+    """Run ``resize``.
+
+    The scripts grow a thick volume first, and zero it later. After an interruption, the guest
+    would see the old data, and a second attempt could not tell that from the guest's own.
+    """
+    volume = volume_of(step, *location(step.arguments[0]))
+    size = int(step.arguments[1]) * MIB
+    missing = size - volume.size()
+    if missing <= 0:
+        return 0
+    if volume.is_thin():
+        return step.run()
+    addition = volume.with_suffix("_grow")
+    addition.remove()
+    addition.create(missing)
+    addition.zero()
+    with volume.locked():
+        extents = addition.field("seg_pe_ranges").split()
+        volume.lvm("lvremove", "-y", addition)
+        volume.lvm("lvextend", f"-L{size}B", volume, *extents)
+    return 0
+
+
+def copy_to_group(step: Step, source: Volume, target: Volume) -> None:
+    """Copy a thick volume with its zeros, which ``fs_lvm_ssh/mv`` would skip."""
+    with _creating(step, target), source.borrowed(step.notes):
+        target.create(source.size())
+        run_on(
+            target.host, "dd", f"if={source.device}", f"of={target.device}", "bs=1M", "conv=fsync"
+        )

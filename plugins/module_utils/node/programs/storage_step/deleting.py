@@ -1,0 +1,42 @@
+"""Delete a disk or a VM's folder, together with what interrupted steps have left."""
+
+from . import ceph
+from .hosts import FRONT_END, call, is_true_on
+from .lvm import volume_of
+from .step import Step
+from .stored_vms import Place, is_disk, place_of
+from .volumes import is_of_earlier_attempt
+
+
+def delete(step: Step) -> int:
+    """Run ``delete``."""
+    place = place_of(step)
+    if step.driver in ("fs_lvm", "fs_lvm_ssh") and is_disk(place.path):
+        return _delete_volume(step, place)
+    if step.driver == "ceph":
+        code = ceph.delete(step)
+    else:
+        code = step.run(host=place.host, bridge=place.host)
+    if code == 0 and not is_disk(place.path):
+        call(place.folder_host, "discard", place.path)
+    return code
+
+
+def _delete_volume(step: Step, place: Place) -> int:
+    """The script needs both the volume and the link to it.
+
+    Without the volume, it fails for ever. Without the link, that of fs_lvm_ssh removes the VM's
+    thin pool, with all other disks.
+    """
+    volume = volume_of(step, place.host, place.path)
+    if is_true_on(place.folder_host, "-L", place.path) or is_of_earlier_attempt(step, volume):
+        if volume.exists():
+            call(place.host, "link_disk", volume.device, place.path)
+            code = step.run(host=place.host)
+            if code:
+                return code
+        volume.remove()
+    if place.folder_host == FRONT_END:
+        call(place.host, "remove_link_and_empty_folder", place.path)
+    call(place.folder_host, "unlink_disk", place.path)
+    return 0
