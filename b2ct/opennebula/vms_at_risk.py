@@ -9,8 +9,8 @@ from xml.etree.ElementTree import Element
 from b2ct.derived.datastores import datastores
 from b2ct.derived.storage import placement_of
 from b2ct.model import Site
-from b2ct.node.machines import Machine
-from b2ct.node.storage_drivers import live_migration_risk
+from b2ct.node.machines import RELAUNCH, Machine
+from b2ct.node.storage_drivers import disks_left_behind, live_migration_risk
 from b2ct.node.user_text import number_of, numbers_in, text_of
 
 
@@ -26,6 +26,8 @@ def vms_at_risk(
         risks = list(_scheduling_risks(vm, system, stores)) if system in stores else []
         if cause := live_migration_risk(vm, is_shared=system in shared):
             risks.append(f"live migration is refused for VMs with {cause}")
+        if vm.flag(RELAUNCH) and system in stores and disks_left_behind(vm):
+            risks.append(f"{RELAUNCH} cannot move VMs that have a disk on their host")
         for risk in risks:
             by_risk.setdefault(risk, []).append(vm.number)
     return by_risk

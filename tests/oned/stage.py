@@ -51,6 +51,13 @@ class Stage:
     def share_disks(self) -> None:
         at.put(self.world.get("datastore", 0)["template"], "SHARED", "YES")
 
+    def set_drivers(self, number: int, system: str, *disks: str) -> None:
+        """Give a VM the driver of its system datastore, and a disk for each further driver."""
+        vm = self.world.get("vm", number)
+        vm["history"][-1]["TM_MAD"] = system
+        for disk_id, driver in enumerate(disks):
+            vm["machine"].append(["DISK", {"DISK_ID": str(disk_id), "TM_MAD": driver, "SIZE": "1"}])
+
     def places(self) -> dict[int, tuple[str, str]]:
         """Return host and state of each machine that is not terminated."""
         with self.oned._lock:

@@ -295,6 +295,18 @@ def test_a_machine_whose_disks_are_on_the_host_stays(
     assert "virtual machine 11 stays: its disks are on its host" in capsys.readouterr().out
 
 
+@pytest.mark.parametrize(("driver", "moves"), [("ceph", True), ("local", False)])
+def test_a_vm_on_ceph_is_relaunched_only_with_all_its_disks(
+    fake: Fake, strike, monkeypatch, capsys, driver: str, moves: bool
+) -> None:
+    disk = f"<TEMPLATE><DISK><DISK_ID>1</DISK_ID><TM_MAD>{driver}</TM_MAD></DISK></TEMPLATE>"
+    on_ceph = TAGGED.replace("</HISTORY>", "<TM_MAD>ceph</TM_MAD></HISTORY>")
+    monkeypatch.setitem(globals(), "TAGGED", on_ceph.replace("</VM>", f"{disk}</VM>"))
+    assert strike() == 0
+    assert ("one.vm.action resched 11" in fake.did) == moves
+    assert ("11 stays: its disk 1 is on its host" in capsys.readouterr().out) != moves
+
+
 @pytest.mark.parametrize("trouble", ["vanishes", "too large", "refused", "no history", "is off"])
 def test_one_machine_keeps_no_other_from_its_relaunch(
     fake: Fake, strike, monkeypatch, capsys, trouble: str

@@ -193,3 +193,10 @@ def test_a_template_is_kept_on_ceph_as_long_as_its_image_is(tmp_path, double):
     assert requirement("default") == 'TM_MAD = "*"'
     double.done("template", name="a", template={"SCHED_DS_REQUIREMENTS": "ID = 101"})
     assert requirement("rbd") == "ID = 101"
+
+
+@pytest.mark.parametrize("marked", ["YES", "NO"])
+def test_a_marked_vm_that_cannot_be_relaunched_is_listed(tmp_path, double, marked):
+    add_vm(double, 0, "fs_lvm_ssh", more=f"B2CT_RELAUNCH={marked}")
+    listed = risks(double, write_site(tmp_path, SHARED))
+    assert any("B2CT_RELAUNCH" in risk for risk in listed) == (marked == "YES")

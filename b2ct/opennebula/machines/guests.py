@@ -9,6 +9,7 @@ from typing import Final
 
 from b2ct.check.report import short_list
 from b2ct.node.user_text import number_of, printable
+from b2ct.opennebula.machines.placement import DEAD_HOST_HELP
 from b2ct.opennebula.machines.state import AT_REST, Cloud, Host, Machine, State, is_moving
 from b2ct.opennebula.oned import Oned
 from b2ct.remote import life
@@ -79,7 +80,8 @@ class Witnesses:
         unasked = {name: it for name, it in answers.items() if name not in guests}
         doubts = {}
         for one in machines:
-            home = "" if one.state in AT_REST else cloud.hosts[one.host].name
+            source = cloud.hosts[one.host].name
+            home = "" if one.state in AT_REST else source
             guest = f"one-{one.number}"
             self.found.discard(one.number)
             if places := [name for name, own in guests.items() if guest in own and name != home]:
@@ -88,6 +90,9 @@ class Witnesses:
                     f"{short_list(places)} runs it, unknown to OpenNebula; before it is moved or"
                     f" resumed, end that guest there: virsh shutdown {guest}"
                 )
+            elif one.state in AT_REST and source in unasked and not one.moves_without_host:
+                cause = life.not_asked(source, unasked[source])
+                doubts[one.number] = f"its move needs its host: {cause}; {DEAD_HOST_HELP}"
             elif one.state is not State.RUNNING or one.number in failed:
                 others = {name: it for name, it in unasked.items() if name != home}
                 if why := self._may_run(one, asked, others):
@@ -104,6 +109,8 @@ class Witnesses:
             records = self.oned.info("one.vm.info", machine.number, False).iter("HISTORY")
             had = any(number_of(one, "HID") == hosts[name].number for one in records)
             if had and life.ask(self.hosts, [name])[name][0] is not life.Life.FENCED:
-                off = f"if {name} is off, move it with onevm migrate"
-                return f"{life.not_asked(name, answer)}; {off}"
+                remedy = f"if {name} is off, move it with onevm migrate"
+                if machine.state is State.UNKNOWN:  # that would move it without its folder
+                    remedy = DEAD_HOST_HELP
+                return f"{life.not_asked(name, answer)}; {remedy}"
         return ""

@@ -20,6 +20,7 @@ from b2ct.opennebula.machines.state import AT_REST, Cloud, Host, Machine, State,
 
 #: By machine, the hosts to which it may go.
 Goal = Mapping[int, Collection[int]]
+DEAD_HOST_HELP = "see docs/how-to/recover-vms-of-a-dead-host.md"
 
 
 class How(StrEnum):
@@ -175,7 +176,10 @@ class _Planner:
         if one.locked:
             return f"it is locked; unlock it with: onevm unlock {one.number}"
         if one.state is State.FAILED:
-            return f"it has failed ({one.error or 'no reason is given'}); see onevm recover --help"
+            return (
+                f"it has failed ({one.error or 'no reason is given'}); fix the cause, and run:"
+                f" onevm recover --retry {one.number} (--recreate and --delete erase its disks)"
+            )
         if one.state is State.UNKNOWN and one.host not in self.consents.fenced:
             return "OpenNebula does not know whether it runs, and a move could start it twice"
         return ""
@@ -185,10 +189,8 @@ class _Planner:
         if why := self._untouchable(one):
             return why
         if one.host in self.consents.fenced:
-            if one.state is not State.UNKNOWN:
-                return f"OpenNebula takes it for {one.state}, and its host is off"
-            if not self.cloud.is_shared(one):
-                return "its disks are on its host, which is off"
+            if why := self._needs_dead_host(one):
+                return why
         elif _how(one) in {How.PAUSED, How.RESTARTED} and not self.consents.interrupt:
             cause = "a PCI device" if one.devices else one.live_risk
             cause = cause or "pinned processors or a shared folder"
@@ -200,6 +202,19 @@ class _Planner:
             shown = printable(text, 200)
             return f"b2ct cannot read its requirements: {shown!r}; move it with onevm migrate"
         return ""
+
+    def _needs_dead_host(self, vm: Machine) -> str:
+        """Say why a VM cannot leave a host that is off."""
+        if not self.cloud.is_shared(vm):
+            return f"its disks are on its host, which is off; {DEAD_HOST_HELP}"
+        if vm.local_disks:
+            return f"its disk {vm.local_disks[0]} is on its host, which is off; {DEAD_HOST_HELP}"
+        if vm.state is State.UNKNOWN or (vm.state in AT_REST and vm.moves_without_host):
+            return ""
+        return (
+            f"OpenNebula takes it for {vm.state}, and its host is off; its disks are intact, so do"
+            f" not delete it; {DEAD_HOST_HELP}"
+        )
 
     def _objections(self, one: Machine, room: _Room) -> Iterator[str]:
         host, store = room.host, self.cloud.datastores[one.datastore]

@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 
 from b2ct.node import machines as vm
 from b2ct.node.room import add_measurements, needs_of
-from b2ct.node.storage_drivers import live_migration_risk
+from b2ct.node.storage_drivers import disks_left_behind, live_migration_risk, moves_without_host
 from b2ct.node.user_text import amount_of, number_of, printable, text_of
 from b2ct.opennebula.oned import Oned
 from b2ct.text.console import say
@@ -114,6 +114,10 @@ class Machine:
     own_lock: int = 0
     #: What it has that a live migration would damage.
     live_risk: str = ""
+    #: The IDs of the disks that no other host can open.
+    local_disks: tuple[str, ...] = ()
+    #: Whether it can be migrated at rest while its host is down.
+    moves_without_host: bool = False
 
     def __str__(self) -> str:
         if self.too_large and not self.name:
@@ -131,7 +135,7 @@ class Cloud:
     groups: tuple[Element, ...]
 
     def is_shared(self, machine: Machine) -> bool:
-        """Whether other hosts see the disks of a machine."""
+        """Whether a VM's system datastore is shared. The VM can still have ``local_disks``."""
         return self.datastores[machine.datastore].findtext("TEMPLATE/SHARED", "").upper() == "YES"
 
 
@@ -247,5 +251,7 @@ def _machine(machine: vm.Machine) -> Machine:
         # Only a restore, which writes to the database, sets a lock without a request.
         own_lock=0 if element.findtext("LOCK/REQ_ID") == "-1" else _number(element, "LOCK/LOCKED"),
         live_risk=live_migration_risk(machine),
+        local_disks=tuple(disks_left_behind(machine)),
+        moves_without_host=moves_without_host(machine),
         has_tpm=element.find("TEMPLATE/TPM") is not None,
     )

@@ -187,7 +187,21 @@ def test_the_front_end_keeps_its_room_while_disks_are_on_their_way(site):
     assert site.run(25) == site.run() == ["SHUTDOWN_UNDEPLOY", *ON * 3]
     assert "lacks 5.0 GiB" in IdleReport(site.report()).problems[0]
     site.call("one.datastore.update", 0, 'TM_MAD="shared"', 1)
+    for vm in site.oned.world.machines():
+        vm["history"][-1]["TM_MAD"] = "shared"
     assert site.run() == ["SHUTDOWN_UNDEPLOY"] * 3 + ON
+
+
+def test_a_file_disk_beside_ceph_needs_space_on_the_front_end(site):
+    vm = site.oned.world.get("vm", site.machine())
+    dict(vm["machine"])["DISK"].update(
+        TYPE="FILE", TM_MAD="local", CLONE="YES", CLONE_TARGET="SYSTEM"
+    )
+    vm["history"][-1]["TM_MAD"] = "ceph"
+    site.call("one.datastore.update", 0, 'TM_MAD="ceph"', 1)
+    site.disk.free = 25 * GIB
+    site.run(25.1)
+    assert site.run(25) == ON
 
 
 def test_a_failed_copy_is_reported(told):

@@ -246,6 +246,26 @@ def test_shared_folders_lock_only_the_machine_that_has_moved(day):
     assert day.new() > 3000
 
 
+def test_a_file_disk_beside_ceph_is_not_taken_for_shared(day):
+    """Resuming the undeployed VM on node2 would replace its newer folder there."""
+    day.stage.share_disks()
+    both = moved, undeployed = day.machine("node1"), day.machine("node1", "undeployed")
+    for number in both:
+        day.stage.set_drivers(number, "ceph", "local")
+    day.save()
+    day.place(moved, "node2")
+    day.place(undeployed, "node2", runs=False)
+    assert f"/0/{moved} to node1" in day.reconcile()
+    assert day.locked() == set(both)
+
+
+def test_the_advice_for_a_vm_without_files_deletes_none_that_were_overlooked(day):
+    number = day.machine("node1", "off")
+    day.save()
+    day.place(number, "")
+    assert "onevm recover --delete-db ID" in day.reconcile()
+
+
 def restored(day):
     files = {file: (day.control / file).read_text() for file in FILES}
     assert files == FILES | {"var/lib/one/remotes/VERSION": "7.4.1\n"}

@@ -5,8 +5,8 @@ Usage (oned passes the arguments on the command line or on standard input):
 
 If Pacemaker has already fenced the host, the hook leaves its power alone. Otherwise it waits N
 minutes, and fences the host with b2ct-fence unless it has recovered or answers over SSH. Then it
-reschedules the VMs that have B2CT_RELAUNCH = "YES" in their template and their disks on a shared
-datastore, unless another host reports that it runs them. The program host_recovery repeats all this
+reschedules the VMs that have B2CT_RELAUNCH = "YES" in their template and all their disks on shared
+storage, unless another host reports that it runs them. The program host_recovery repeats all this
 from a timer, so it is safe to interrupt.
 
 If the front-end loses its own network, all hosts seem to fail. So the hook fences no host if more
@@ -30,6 +30,7 @@ from collections.abc import Iterator
 from ..client import BadAnswerError, Client, OneError, RefusedError
 from ..machines import ACTIVE, RELAUNCH, UNKNOWN, Machine, read_machine
 from ..outages import FENCED_AT, fenced_at, started, survey
+from ..storage_drivers import disks_left_behind
 from ..user_text import number_of, printable, read_xml, text_of
 
 FENCE = ["sudo", "-n", "/usr/local/sbin/b2ct-fence"]
@@ -139,6 +140,14 @@ def runs_elsewhere(oned: Client, machine: Machine) -> bool:
     return False
 
 
+def _disk_obstacle(oned: Client, machine: Machine, store: int) -> str:
+    shared = text_of(oned.info("one.datastore.info", store, False), "TEMPLATE/SHARED")
+    if shared.upper() != "YES":
+        return "its disks are on its host"
+    local_disks = disks_left_behind(machine)
+    return f"its disk {local_disks[0]} is on its host" if local_disks else ""
+
+
 def reschedule(oned: Client, number: int, host_id: int) -> bool:
     """Reschedule a VM if it is marked. Return False while oned thinks that it runs."""
     machine = read_machine(oned, number)
@@ -150,9 +159,9 @@ def reschedule(oned: Client, number: int, host_id: int) -> bool:
         return True
     if number_of(machine.last, "HID") != host_id:
         return True
-    shared = text_of(oned.info("one.datastore.info", store, False), "TEMPLATE/SHARED")
-    if shared.upper() != "YES":
-        log(f"virtual machine {number} stays: its disks are on its host", syslog.LOG_WARNING)
+    obstacle = _disk_obstacle(oned, machine, store)
+    if obstacle:
+        log(f"virtual machine {number} stays: {obstacle}", syslog.LOG_WARNING)
         return True
     if machine.lcm != UNKNOWN:
         return False

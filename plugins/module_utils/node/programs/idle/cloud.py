@@ -116,7 +116,7 @@ class Cloud:
     def _folder(self, machine: Machine) -> str:
         store = self.datastores.get(number_of(machine.last, "DS_ID"), Element("DATASTORE"))
         shared = text_of(store, "TEMPLATE/SHARED").upper() == "YES"
-        return "" if shared else text_of(store, "BASE_PATH")
+        return "" if shared and not machine.has_local_disks else text_of(store, "BASE_PATH")
 
     def lack_of_disk(self, machine: Machine, free_percent: int) -> str:
         """Return why the front-end cannot take a machine's files, beside those that will come."""

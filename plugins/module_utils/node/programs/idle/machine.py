@@ -5,6 +5,7 @@ import re
 import time
 
 from ... import machines
+from ...storage_drivers import disks_left_behind
 from ...user_text import text_of
 from .notes import NOTE, WOKEN, Notebook
 
@@ -28,6 +29,7 @@ class Machine:
         self.state = STATES.get((read.state, read.lcm), "")
         self.records, self.last = read.records, read.last
         self.cpu, self.memory, self.size = read.cpu, read.memory, _size(read)
+        self.has_local_disks = bool(disks_left_behind(read))
         self.exemption = _exemption(read, now)
         self.place, self.note = notebook.place(read), notebook.latest(read)
 

@@ -19,6 +19,7 @@ from ...machines import (
     UNKNOWN,
     Machine,
 )  # fmt: skip
+from ...storage_drivers import disks_left_behind
 from ...user_text import number_of, printable, text_of
 from ..survey import MAC
 from .database import MANAGE, USE, Database
@@ -190,7 +191,7 @@ class Reconciler:
         if gone:
             yield (
                 "these VMs have no files on any node, and may have been terminated since:"
-                f" {listed(gone)}; remove each with: onevm recover --delete ID"
+                f" {listed(gone)}; remove each with: onevm recover --delete-db ID"
             )
 
     def _without_folder(self, number: int, machine: Machine) -> str:
@@ -209,6 +210,7 @@ class Reconciler:
         folders = self.folders.get(number, set())
         store = self.stores.get(store_id, Element("DATASTORE"))
         shared = store.findtext("TEMPLATE/SHARED", "").upper() == "YES"
+        shared &= not disks_left_behind(machine)
         folder = f"{self.location}/{'*' if store_id < 0 else store_id}/{number}"
         is_on_host = shared and host in folders | self.unmounted
         elsewhere = self.runs.get(number, set()) - {host}
@@ -222,7 +224,10 @@ class Reconciler:
         if host and host not in self.nodes:
             return f"its host {host} was not asked; make sure that it does not run there"
         if state == ACTIVE and machine.lcm not in (RUNNING, UNKNOWN):
-            return "it was between two states, or had failed; onevm recover is needed next"
+            return (
+                "it was between two states, or had failed; it needs onevm recover, whose"
+                " --recreate and --delete erase its disks"
+            )
         if state in STORED:
             newer = [name for name in folders if not self.nodes[name]["is_frontend"]]
             if newer and not shared:
