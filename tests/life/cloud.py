@@ -181,6 +181,8 @@ class Cloud:
         disks = () if images.image_users(world, image) or image.get("lock") else (_SOURCE,)
         more = "B2CT_RELAUNCH=YES\nNIC=[NETWORK_ID=0]\n" + "DISK=[IMAGE_ID=0]" * len(disks)
         number = Stage(self.oned).machine(host, 1, more, moved=_MOVE_S)
+        if disks and self.world.shape.shared:  # a local disk would tie it to its host
+            at.get(world.get("vm", number)["machine"], "DISK")["TM_MAD"] = "dummy"
         if number in self.folders:
             self.world.broken.append(f"an ID is given twice: {number}")
         mac = at.get(world.get("vm", number)["machine"], "NIC")["MAC"]
