@@ -30,6 +30,19 @@ def _words(process, file):
         return []
 
 
+def _kill_commands(*names):
+    """Kill all that runs on some hosts. /proc shows only the test's own PID namespace."""
+    variables = {f"HOST={name}" for name in names}
+    while True:
+        processes = [int(entry.name) for entry in Path("/proc").glob("[0-9]*")]
+        victims = [process for process in processes if variables & {*_words(process, "environ")}]
+        if not victims:
+            return
+        for victim in victims:
+            with suppress(ProcessLookupError):
+                os.kill(victim, signal.SIGKILL)
+
+
 class Fault:
     def __init__(self, point):
         self.points_left = point
@@ -45,21 +58,21 @@ class Fault:
             self.ceph_changes += 1
         return self.state != previous
 
-    def before_command(self, process, group):
+    def before_command(self, process):
         argv = _words(process, "cmdline")
         if self.command or not argv or not self.is_point(process, argv):
             return
         self.points_left -= 1
         if self.points_left < 0:
             self.command = " ".join(argv)[-120:]
-            self.strike(group)
+            self.strike()
 
 
 class Kill(Fault):
     """The guard, the script and all their commands die."""
 
-    def strike(self, group):
-        os.killpg(group, signal.SIGKILL)
+    def strike(self):
+        _kill_commands(*hosts.HOSTS)
 
 
 class KillDuringRemoval(Kill):
@@ -73,9 +86,9 @@ class KillDuringRemoval(Kill):
         self.files = [path for path in entries if not path.is_symlink() and path.is_file()]
         return bool(self.files)
 
-    def strike(self, group):
+    def strike(self):
         max(self.files, key=lambda file: file.stat().st_blocks).unlink()
-        super().strike(group)
+        super().strike()
 
 
 class Unreachable(Fault):
@@ -85,14 +98,9 @@ class Unreachable(Fault):
         super().__init__(point)
         self.host = host
 
-    def strike(self, group):
+    def strike(self):
         (RIG / f"{self.host}.down").touch()
-        for entry in Path("/proc").glob("[0-9]*"):
-            process = int(entry.name)
-            with suppress(ProcessLookupError):
-                is_on_host = f"HOST={self.host}" in _words(process, "environ")
-                if is_on_host and os.getpgid(process) == group:
-                    os.kill(process, signal.SIGKILL)
+        _kill_commands(self.host)
 
 
 @contextmanager
@@ -145,13 +153,13 @@ def run(argv, feed, fault):
         server.listen()
         print("$", *argv, file=log, flush=True)
         streams = {"stdin": subprocess.PIPE, "stdout": log, "stderr": log}
-        script = subprocess.Popen(argv, env=environment, process_group=0, cwd=RIG, **streams)
+        script = subprocess.Popen(argv, env=environment, cwd=RIG, **streams)
         with suppress(BrokenPipeError), script.stdin:
             script.stdin.write(feed)
         end = os.pidfd_open(script.pid)
         while end not in select.select([server, end], [], [])[0]:
             with server.accept()[0] as connection:
                 credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
-                fault.before_command(struct.unpack("3i", credentials)[0], script.pid)
+                fault.before_command(struct.unpack("3i", credentials)[0])
         os.close(end)
         return script.wait() == 0

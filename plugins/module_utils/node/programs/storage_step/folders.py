@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ...machines import Machine
-from ...storage_drivers import disks_left_behind
+from ...storage_drivers import LVM, disks_left_behind
+from ...user_text import text_of
 from .hosts import StepError, call, function, is_true_on, run_on, staging_folder
 
 
@@ -31,6 +32,11 @@ def disk_files(vm: Machine) -> "set[str]":
     return {f"disk.{number}" for number in disks_left_behind(vm)}
 
 
+def _volume_links(vm: Machine) -> "set[str]":
+    disks = vm.element.findall("TEMPLATE/DISK")
+    return {f"disk.{text_of(disk, 'DISK_ID')}" for disk in disks if text_of(disk, "TM_MAD") in LVM}
+
+
 def is_same(source: Folder, target: Folder) -> bool:
     """Return whether two folders are one, as on a shared file system."""
     with staging_folder(target.host, target.path) as probe:
@@ -43,7 +49,8 @@ def move(vm: Machine, source: Folder, target: Folder) -> None:
         return
     source_files = source.files()
     target_files = target.files()
-    only_on_target = sorted(disk_files(vm) & target_files - source_files)
+    needed = disk_files(vm) | _volume_links(vm)
+    only_on_target = sorted((needed & target_files) - source_files)
     if source_files and only_on_target:
         raise StepError(
             f"{source} lacks {', '.join(only_on_target)}, which {target} has. Move the folder that"
@@ -52,7 +59,7 @@ def move(vm: Machine, source: Folder, target: Folder) -> None:
     if source_files:
         call(target.host, "discard", target.path)
         _transfer(source, target)
-    elif not target_files or not disk_files(vm) <= target_files:
+    elif not target_files or not needed <= target_files:
         raise StepError(
             f"neither {source} nor {target} has the VM's files. Mount the datastore or restore"
             f" them, and then run: onevm recover --retry {vm.number}"

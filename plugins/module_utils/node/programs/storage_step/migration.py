@@ -11,6 +11,7 @@ from ...storage_drivers import (
     ceph_mismatch,
     folder_clearing_drivers,
     has_thin_volumes,
+    is_thin,
 )
 from ...user_text import text_of
 from . import folders
@@ -135,13 +136,26 @@ def _move_folder(step: Step, source: Folder, target: Folder, *, has_source: bool
 
 
 def _move_volume(step: Step) -> int:
+    source_path = location(step.arguments[0])[1]
+    target, path = location(step.arguments[1])
+    # The scripts of 6.10 do not create it, and later ones fail if it exists.
+    needs_link = step.vm.lcm in _FROM_UNKNOWN and step.driver != "fs_lvm"
+    if needs_link:
+        call(target, "unlink_disk", path)
+    if step.driver == "lvm" or source_path == path or is_thin(step.disk(path)):
+        code = step.run()
+        if code:
+            return code
+    else:
+        _move_to_group(step)
+    if needs_link:
+        call(target, "link_disk", volume_of(step, target, path).device, path)
+    return 0
+
+
+def _move_to_group(step: Step) -> None:
     source, source_path = location(step.arguments[0])
     target, path = location(step.arguments[1])
-    is_relaunch = step.vm.lcm in _FROM_UNKNOWN
-    if is_relaunch and step.driver != "fs_lvm":
-        call(target, "unlink_disk", path)  # the script's ln -s would fail
-    if step.driver == "lvm" or source_path == path or has_thin_volumes(step.vm):
-        return step.run()
     old = volume_of(step, target, source_path)
     new = volume_of(step, target, path)
     if old.exists():
@@ -150,10 +164,7 @@ def _move_volume(step: Step) -> int:
         copy_to_group(step, old, new)
         if step.driver == "fs_lvm":
             call(target, "link_disk", new.device, source_path)
-        elif not is_relaunch:
+        elif step.vm.lcm not in _FROM_UNKNOWN:
             call(source, "link_disk", new.device, source_path)
         old.remove()
     new.activate()
-    if is_relaunch and step.driver != "fs_lvm":
-        call(target, "link_disk", new.device, path)
-    return 0
