@@ -159,6 +159,24 @@ class MigrateCold(Operation):
         return are_disks_moved and cloud.step("mv", source, target)
 
 
+class MigrateRolledBack(MigrateCold):
+    """``recover --failure`` copies nothing. The VM runs on if it can, and migrates later."""
+
+    hosts = ("node2",)
+
+    @staticmethod
+    def applies_to(storage):
+        return storage.system in ("local", "ssh", "fs_lvm_ssh")
+
+    def recover(self):
+        cloud = self.cloud
+        cloud.history.pop()
+        if all(map(cloud.read_disk, cloud.sizes)):
+            cloud.write(3 * MIB, 0xB0)
+        cloud.history.append(self.target)
+        return self.run()
+
+
 class MigrateToDatastore(MigrateCold):
     hosts = ("node2",)
     target = ("node2", 100)
@@ -464,7 +482,7 @@ class RevertPersistent(Revert):
 
 OPERATIONS = (
     *(Deploy, DeployRolledBack, AttachVolatile),
-    *(MigrateCold, MigrateToDatastore, MigrateLive, Relaunch),
+    *(MigrateCold, MigrateRolledBack, MigrateToDatastore, MigrateLive, Relaunch),
     *(Undeploy, Stop, Resume, ResumeStopped),
     *(Terminate, TerminateSecondUser, TerminateUndeployed),
     *(SaveAs, SaveAsRunning, SaveAsUndeployed, Resize, ResizeUndeployed),

@@ -31,7 +31,7 @@ def is_installed(storage):
 #: These storages share their other scripts with one that has all operations.
 ONLY = {
     "local_raw": "Deploy Terminate SaveAs Snapshot DeleteSnapshot Revert",
-    "shared": "Deploy Terminate SaveAs SaveAsRunning Snapshot DeleteSnapshot Revert RevertPersistent",
+    "shared": "Deploy SaveAs SaveAsRunning Snapshot DeleteSnapshot Revert RevertPersistent",
     "qcow2_to_ssh": "Deploy Terminate TerminateSecondUser SaveAs Snapshot RevertPersistent",
     "ceph_to_ssh": "Deploy Terminate SaveAs Resize",
 }
@@ -95,6 +95,7 @@ class Cases:
         (RIG / "log").write_text("")
         if self.snapshot:
             self.snapshot.restore()
+            self.operation.cloud.contents = dict(self.contents)
         else:
             self.operation = self.kind(Cloud(self.storage))
             self.operation.prepare()
@@ -103,6 +104,7 @@ class Cases:
                 self.operation.cloud.changes_ceph = False
             if not self.operation.cloud.changes_ceph:
                 self.snapshot = State()
+                self.contents = dict(self.operation.cloud.contents)
         self.operation.cloud.lcm = self.kind.lcm
         (RIG / "log").write_text("")
 

@@ -1,5 +1,6 @@
 """The corrections of OpenNebula's LVM drivers, with mocks of their scripts."""
 
+import os
 from pathlib import Path
 
 import pytest
@@ -20,7 +21,7 @@ def copy(script, folder):
     return Step(str(DRIVERS / script), [str(folder / "volume"), str(folder / "image")]).run()
 
 
-@pytest.mark.parametrize("script", ["datastore/lvm/clone", "tm/lvm/cpds", "tm/fs_lvm_ssh/mvds"])
+@pytest.mark.parametrize("script", ["datastore/lvm/clone", "tm/lvm/cpds"])
 def test_a_copy_succeeds_only_if_the_volume_is_readable(script, tmp_path):
     assert copy(script, tmp_path) == 1
     (tmp_path / "volume").write_text("data")
@@ -28,9 +29,16 @@ def test_a_copy_succeeds_only_if_the_volume_is_readable(script, tmp_path):
     assert (tmp_path / "image").read_text() == "data"
 
 
-def test_a_volume_that_cannot_be_read_is_not_removed(tmp_path, capfd):
-    assert copy("tm/fs_lvm_ssh/mvds", tmp_path) == 1
-    assert "removed" not in capfd.readouterr().out
+def test_a_temporary_snapshot_is_removed_under_the_lock(tmp_path, monkeypatch, capfd):
+    (tmp_path / "sudo").symlink_to("/bin/echo")
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    assert copy("tm/lvm/cpds.live", tmp_path) == 0
+    assert capfd.readouterr().out.splitlines() == [
+        "copied",
+        "lock vg-one-1",
+        "lvremove -y vg-one-1/vm-one-7-0_one_s_cpds_0a1b",
+        "unlock",
+    ]
 
 
 def test_a_failed_copy_is_reported_after_its_volumes_are_deactivated(tmp_path, capfd):

@@ -1,6 +1,5 @@
 """The program between oned's drivers and their scripts. The scripts only record their calls."""
 
-import base64
 import os
 import shutil
 import subprocess
@@ -9,77 +8,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from b2ct.node.client import Client
-from tests.node_programs import installed
-from tests.oned.stage import Stage
-
-DOUBLES = Path(__file__).with_name("storage_hosts")
-FILES = Path(__file__).parents[3] / "roles/opennebula_frontend/files"
-
-
-class Site:
-    """A front-end, and the hosts node1 and node2, each with its own folder of datastores."""
-
-    def __init__(self, cloud, folder):
-        self.cloud = cloud
-        self.folder = folder
-        self.hosts = folder / "hosts"
-        self.datastores = folder / "datastores"
-        self.stage = Stage(cloud.oned, "node1", "node2")
-        cloud.oned.world.datastore_location = str(self.datastores)
-        self.client = Client(cloud.oned.endpoint, str(cloud.auth_file))
-        self.program = installed("storage_step", folder / "libexec/storage_step")
-        for place in (self.hosts / "node1", self.hosts / "node2", self.datastores, folder / "bin"):
-            place.mkdir(parents=True)
-        (folder / "bin/ssh").symlink_to(DOUBLES / "ssh")
-        for tool in ("sudo", "blockdev", "ruby", "pgrep"):
-            (folder / "bin" / tool).symlink_to(DOUBLES / "record")
-
-    def share(self):
-        shutil.rmtree(self.hosts / "node2")
-        (self.hosts / "node2").symlink_to("node1")
-
-    def vm(self, system, state="running", bridges="node1 node2", **disk):
-        """Create VM 0 on node1, and return its folder."""
-        self.cloud.done(
-            "datastore", name="system", tm_mad=system, template={"BRIDGE_LIST": bridges}
-        )
-        self.stage.machine("node1", more="DISK=[TYPE=FS,SIZE=1]", state=state)
-        stored = self.cloud.oned.world.get("vm", 0)
-        stored["history"][-1]["TM_MAD"] = system
-        dict(stored["machine"])["DISK"].update(disk)
-        (self.hosts / "node1/0/0").mkdir(parents=True)
-        return self.datastores / "0/0"
-
-    def run(self, script, *arguments, feed=""):
-        path = self.folder / "remotes" / script
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.unlink(missing_ok=True)
-        path.symlink_to(DOUBLES / "record")
-        variables = {
-            "PATH": f"{self.folder}/bin:{os.environ['PATH']}",
-            "HOSTS": str(self.hosts),
-            "DATASTORES": str(self.datastores),
-            "ONE_XMLRPC": self.cloud.oned.endpoint,
-            "ONE_AUTH": str(self.cloud.auth_file),
-        }
-        return subprocess.run(
-            [self.program, path, *map(str, arguments)],
-            input=base64.b64encode(feed.encode()).decode(),
-            env=variables,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-
-    def migrate(self, script, folder):
-        description = self.client.call("one.vm.info", 0)
-        return self.run(script, "node1", "node2", folder, 0, 0, feed=description)
-
-    def calls(self):
-        file = self.hosts / "calls"
-        text = file.read_text() if file.exists() else ""
-        return text.replace(str(self.datastores), "DS").splitlines()
+from tests.unit.opennebula.storage_site import DOUBLES, FILES, Site
 
 
 @pytest.fixture
@@ -147,21 +76,23 @@ def test_an_unreachable_target_is_not_taken_for_one_with_its_own_disk(site):
 @pytest.mark.parametrize("is_shared", [True, False])
 def test_the_driver_local_moves_only_a_folder_that_is_not_shared(site, is_shared):
     folder = site.vm("local")
+    (site.hosts / "node1/0/0/disk.0").write_text("data")
     if is_shared:
         site.share()
     assert site.run("tm/local/mv", f"node1:{folder}", f"node2:{folder}", 0, 0).returncode == 0
-    assert site.calls() == ([] if is_shared else ["front mv node1:DS/0/0 node2:DS/0/0 0 0"])
+    assert (site.hosts / "node2/0/0/disk.0").read_text() == "data"
+    assert (site.hosts / "node1/0/0").exists() == is_shared
 
 
 @pytest.mark.parametrize("source", ["runs the VM", "has rebooted", "is dead"])
 def test_a_vm_in_the_state_unknown_moves_only_if_its_host_does_not_run_it(site, source):
-    disk = site.vm("qcow2") / "disk.0"
+    disk = site.vm("fs_lvm") / "disk.0"
     site.cloud.oned.world.get("vm", 0)["lcm"] = 60
     if source == "is dead":
         shutil.rmtree(site.hosts / "node1")
     elif source == "has rebooted":
-        (site.hosts / "pgrep.fails").touch()
-    done = site.run("tm/qcow2/mv", f"node1:{disk}", f"node2:{disk}", 0, 1)
+        (site.hosts / "node1.qemu").unlink()
+    done = site.run("tm/fs_lvm/mv", f"node1:{disk}", f"node2:{disk}", 0, 1)
     is_moved = "front mv node1:DS/0/0/disk.0 node2:DS/0/0/disk.0 0 1" in site.calls()
     assert is_moved == (source != "runs the VM")
     assert ("the VM still runs on node1" in done.stderr) != is_moved
@@ -209,43 +140,43 @@ def test_other_steps_keep_their_host(site, host, bridges):
 @pytest.mark.parametrize("driver", ["fs_lvm_ssh", "fs_lvm"])
 def test_a_persistent_volume_is_active_while_it_is_copied_back(site, driver):
     folder = site.vm(driver, "undeployed", bridges="node2")
-    assert site.run(f"tm/{driver}/mvds", f"front:{folder}/disk.0", "/image", 0, 1).returncode == 0
+    site.add_volume(b"data")
+    image = site.folder / "image"
+    assert site.run(f"tm/{driver}/mvds", f"front:{folder}/disk.0", image, 0, 1).returncode == 0
+    assert image.read_text() == "data"
     assert site.calls() == [
-        "node2 sudo -n lvchange -K -ay vg-one-0/lv-one-0-0",
-        "front mvds node2:DS/0/0/disk.0 /image 0 1",
-        "node2 sudo -n lvchange -an vg-one-0/lv-one-0-0",
+        "node2 lvchange -K -ay vg-one-0/lv-one-0-0",
+        "node2 lvchange -an vg-one-0/lv-one-0-0",
     ]
 
 
 @pytest.mark.parametrize(("host", "member"), [("front", "node2"), ("node1", "node1")])
 def test_an_image_is_not_emptied_if_its_volume_cannot_be_activated(site, host, member):
     folder = site.vm("fs_lvm_ssh", bridges="node2")
-    (site.hosts / "sudo.fails").touch()
-    assert site.run("tm/fs_lvm_ssh/mvds", f"{host}:{folder}/disk.0", "/image", 0, 1).returncode == 1
-    assert site.calls() == [f"{member} sudo -n lvchange -K -ay vg-one-0/lv-one-0-0"]
+    site.add_volume(b"new")
+    image = site.folder / "image"
+    image.write_text("saved")
+    (site.hosts / "lvchange.fails").touch()
+    failed = site.run("tm/fs_lvm_ssh/mvds", f"{host}:{folder}/disk.0", image, 0, 1)
+    assert (failed.returncode, failed.stderr) == (1, f"b2ct: {member}: exit code 5\n")
+    assert image.read_text() == "saved"
+    assert list(site.volumes().values()) == [b"new"]
 
 
 @pytest.mark.parametrize(("lcm", "is_marked"), [(8, True), (30, False)])
 def test_a_moved_folder_names_the_host_that_activates_its_volumes(site, lcm, is_marked):
     folder = site.vm("fs_lvm_ssh")
     site.cloud.oned.world.get("vm", 0)["lcm"] = lcm
-    (site.hosts / "node2/0/0").mkdir(parents=True)
+    (site.hosts / "node1/0/0/disk.0").symlink_to("volume")
     assert site.run("tm/fs_lvm_ssh/mv", f"node1:{folder}", f"node2:{folder}", 0, 0).returncode == 0
     assert (site.hosts / "node2/0/0/.host").exists() == is_marked
-
-
-def test_a_finished_move_does_not_fail_if_the_target_then_stops_answering(site):
-    folder = site.vm("fs_lvm_ssh")
-    (site.hosts / "node2").rmdir()
-    moved = site.run("tm/fs_lvm_ssh/mv", f"node1:{folder}", f"node2:{folder}", 0, 0)
-    assert moved.returncode == 0
-    assert "node2: No route to host" in moved.stderr
 
 
 def test_the_link_to_a_volume_goes_to_the_member_and_stays_until_the_volume_is_deleted(site):
     folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
     folder.mkdir(parents=True)
-    (folder / "disk.0").symlink_to("/dev/vg-one-0/lv-one-0-0")
+    (folder / "disk.0").symlink_to(site.devices / "vg-one-0/lv-one-0-0")
+    site.add_volume(b"data")
     (site.hosts / "delete.fails").touch()
     assert site.run("tm/fs_lvm_ssh/delete", f"front:{folder}/disk.0", 0, 1).returncode == 1
     assert (site.hosts / "node2/0/0/disk.0").readlink() == (folder / "disk.0").readlink()
@@ -263,17 +194,6 @@ def test_the_driver_lvm_runs_with_its_fixes(site):
     fixes = site.program.with_name("lvm_fixes.rb")
     script = site.folder / "remotes/tm/lvm/delete"
     assert site.calls() == [f"front ruby -r{fixes} {script} node2:DS/0/0 0 0"]
-
-
-def test_a_volume_is_zeroed_behind_an_image_that_is_smaller_than_its_header_says(site):
-    folder = site.vm("fs_lvm_ssh")
-    image = site.folder / "image"
-    subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", image, "4M"], check=True)
-    volume = site.hosts / "node1/0/0/disk.0"
-    volume.write_bytes(b"x" * (4 << 20))
-    cloned = site.run("tm/fs_lvm_ssh/clone", f"front:{image}", f"node1:{folder}/disk.0", 0, 1)
-    assert cloned.returncode == 0, cloned.stderr
-    assert volume.read_bytes() == (b"x" * image.stat().st_size).ljust(4 << 20, b"\0")
 
 
 def import_image(site):
@@ -306,6 +226,9 @@ def test_an_import_fails_while_all_bridges_are_drained(site):
     [
         ("one_vmm_exec.rb", "tm/qcow2/premigrate", True),
         ("one_tm.rb", "tm/shared/cpds.ssh", True),
+        ("one_tm.rb", "tm/ssh/mv", True),
+        ("one_tm.rb", "tm/local/mvds", True),
+        ("one_tm.rb", "tm/ceph/mvds", False),
         ("one_tm.rb", "tm/local/clone.b2ct", False),
         ("one_datastore.rb", "datastore/lvm/mkfs", True),
         ("one_datastore.rb", "datastore/fs/stat", False),

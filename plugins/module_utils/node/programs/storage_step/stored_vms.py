@@ -49,6 +49,8 @@ def place_of(step: Step) -> Place:
             host = choose(system, bridges_of(system))
     elif is_front_end and driver in LVM and step.driver in LVM:
         host = choose(system, bridges_of(system) or hosts_of(system))
+    elif is_front_end:
+        return Place(host, FRONT_END, path, is_stored)
     has_left = is_stored and driver not in NEED_SHARED_FOLDER
     return Place(host, FRONT_END if has_left else host, path, is_stored)
 

@@ -6,6 +6,16 @@ module MAD
         system('bash', '-ec', script) || (message && raise(message))
     end
 
+    module LVMWrapper
+
+        def self.with_lvm_lock(group)
+            puts "lock #{group}"
+            yield
+            puts 'unlock'
+        end
+
+    end
+
     class Datastore
 
         def pick_bridge
