@@ -13,6 +13,8 @@ from tests.storage.hosts import DATASTORES, HOME, HOSTS, RIG, on
 from tests.storage.lvm_double import MIB
 
 VM = 7
+#: How much the guest writes at a time.
+BLOCK = MIB // 8
 #: The IDs of its disks. A copy is larger than its image.
 COPY, PERSISTENT, VOLATILE = 0, 1, 2
 IMAGE_DATASTORE = 1
@@ -60,7 +62,7 @@ def overwritten(content, offset, data):
 
 
 def image_content(number):
-    return overwritten(bytes(4 * MIB), MIB, bytes([0x10 + number]) * (MIB // 2))
+    return overwritten(bytes(MIB), BLOCK, bytes([0x10 + number]) * BLOCK)
 
 
 @functools.cache
@@ -75,10 +77,10 @@ class Cloud:
         self.storage = storage
         self.lcm = 0
         self.history = [("node1", 0)]
-        self.sizes = {COPY: 8, PERSISTENT: 4}
+        self.sizes = {COPY: 2, PERSISTENT: 1}
         self.snapshots = ""
         #: What the guest must read from each disk.
-        self.contents = {COPY: image_content(COPY) + bytes(4 * MIB)}
+        self.contents = {COPY: image_content(COPY) + bytes(MIB)}
         self.contents[PERSISTENT] = image_content(PERSISTENT)
         self.fault = None
         self.changes_ceph = storage.images == "ceph"
@@ -159,7 +161,7 @@ class Cloud:
             on("node1", "sudo", "lvchange", "-an", source)
         else:
             on(self.image_host, "qemu-img", "convert", "-O", self.storage.format, file, source)
-        fields = {"SIZE": 4, "PERSISTENT": int(number == PERSISTENT), "SOURCE": source}
+        fields = {"SIZE": 1, "PERSISTENT": int(number == PERSISTENT), "SOURCE": source}
         description = element("IMAGE", ID=number, DATASTORE_ID=IMAGE_DATASTORE, **fields)
         (RIG / f"image-{number}.xml").write_text(description)
 
@@ -172,7 +174,7 @@ class Cloud:
             fields["LVM_THIN_ENABLE"] = "yes"
         if disk == VOLATILE:
             return element("DISK", TYPE="fs", TM_MAD=storage.system, DATASTORE_ID=0, **fields)
-        fields |= {"IMAGE_ID": disk, "SOURCE": self.source(disk), "ORIGINAL_SIZE": 4}
+        fields |= {"IMAGE_ID": disk, "SOURCE": self.source(disk), "ORIGINAL_SIZE": 1}
         fields |= {"TYPE": kind, "TM_MAD": storage.images, "DATASTORE_ID": IMAGE_DATASTORE}
         if storage.images != storage.system:
             fields["TM_MAD_SYSTEM"] = storage.system
@@ -209,7 +211,7 @@ class Cloud:
 
     def write(self, offset, byte):
         """Write to each disk as the guest would."""
-        data = bytes([byte]) * (MIB // 2)
+        data = bytes([byte]) * BLOCK
         for disk, content in self.contents.items():
             self.contents[disk] = overwritten(content, offset, data)
             if self.storage.system == "ceph":

@@ -116,7 +116,7 @@ def started():
     for folder in (*CHANGING, "cache", LVM, "/run/host", "/run/lock/one"):
         (RIG / folder).mkdir(parents=True)
     for name in FILE_SYSTEMS:
-        _run("mount", "-t", "tmpfs", "-o", "size=96M", name, RIG / name)
+        _run("mount", "-t", "tmpfs", "-o", "size=8M", name, RIG / name)
     _install_programs(Path(os.environ["ONE_LOCATION"]))
     with ExitStack() as cleanup:
         _replace_devices(cleanup)

@@ -10,7 +10,7 @@ import os
 import sys
 
 MIB = 1 << 20
-EXTENT = 4 * MIB
+EXTENT = MIB
 MARKER = b"OLD DATA OF LUN."
 SLOTS = 10
 FOLDER = os.environ.get("LVM_FOLDER", "/run/rig/lvm")

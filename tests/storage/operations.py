@@ -9,7 +9,7 @@ import shutil
 from pathlib import Path
 
 from tests.storage import hosts, lvm_double
-from tests.storage.cloud import COPY, PERSISTENT, VM, VOLATILE, element, image_content
+from tests.storage.cloud import BLOCK, COPY, PERSISTENT, VM, VOLATILE, element, image_content
 from tests.storage.hosts import DATASTORES, RIG, on
 from tests.storage.lvm_double import MARKER, MIB
 
@@ -34,6 +34,11 @@ class Operation:
     def __init__(self, cloud):
         self.cloud = cloud
 
+    def leave_out_persistent_disk(self):
+        del self.cloud.sizes[PERSISTENT]
+        del self.cloud.contents[PERSISTENT]
+        self.kept = (COPY,)
+
     @staticmethod
     def applies_to(storage):
         return True
@@ -42,7 +47,7 @@ class Operation:
         self.complete(Deploy)
         on("node1", "mkdir", "-p", self.cloud.folder)
         on("node1", "tee", self.cloud.folder / "deployment.0", feed=b"<domain/>")
-        self.cloud.write(2 * MIB, 0xA0)
+        self.cloud.write(3 * BLOCK, 0xA0)
 
     def complete(self, kind):
         self.cloud.lcm = kind.lcm
@@ -102,6 +107,7 @@ class Deploy(Operation):
         return all(
             self.cloud.step(action, f"front:{self.cloud.source(disk)}", self.disk(disk), disk=disk)
             for disk, action in ((COPY, "clone"), (PERSISTENT, "ln"))
+            if disk in self.cloud.sizes
         )
 
     def check_interrupted(self):
@@ -130,12 +136,12 @@ class AttachVolatile(Operation):
 
     def prepare(self):
         super().prepare()
-        self.cloud.sizes[VOLATILE] = 4
-        self.cloud.contents[VOLATILE] = bytes(4 * MIB)
+        self.cloud.sizes[VOLATILE] = 1
+        self.cloud.contents[VOLATILE] = bytes(MIB)
 
     def run(self):
         cloud = self.cloud
-        return cloud.step("mkimage", 4, cloud.storage.format, self.disk(VOLATILE), disk=VOLATILE)
+        return cloud.step("mkimage", 1, cloud.storage.format, self.disk(VOLATILE), disk=VOLATILE)
 
 
 class MigrateCold(Operation):
@@ -172,7 +178,7 @@ class MigrateRolledBack(MigrateCold):
         cloud = self.cloud
         cloud.history.pop()
         if all(map(cloud.read_disk, cloud.sizes)):
-            cloud.write(3 * MIB, 0xB0)
+            cloud.write(5 * BLOCK, 0xB0)
         cloud.history.append(self.target)
         return self.run()
 
@@ -227,8 +233,8 @@ class Stop(Undeploy):
 
     @staticmethod
     def applies_to(storage):
-        # Only the LVM drivers tell it from Undeploy, and thin volumes make no difference to that.
-        return storage.system == "lvm" or (storage.is_lvm and not storage.is_thin)
+        # Only the LVM drivers tell it from Undeploy.
+        return storage.is_lvm
 
 
 class Resume(MigrateCold):
@@ -301,9 +307,7 @@ class Terminate(Operation):
     def check_finished(self):
         self.check_image(PERSISTENT, self.cloud.contents[PERSISTENT])
         image = Path(self.cloud.source(PERSISTENT))
-        assert not image.exists() or image.stat().st_blocks * 512 < 2 * MIB, (
-            "the image is not sparse"
-        )
+        assert not image.exists() or image.stat().st_blocks * 512 < MIB, "the image is not sparse"
 
 
 class TerminateSecondUser(Terminate):
@@ -345,7 +349,7 @@ class SaveAs(Operation):
     def prepare(self):
         super().prepare()
         if self.cloud.storage.images == "lvm":
-            self.cloud.create_image(SAVED_IMAGE, bytes(8 * MIB))
+            self.cloud.create_image(SAVED_IMAGE, bytes(2 * MIB))
 
     def run(self):
         image = self.cloud.source(SAVED_IMAGE)
@@ -390,11 +394,11 @@ class Resize(Operation):
         if self.is_stored:
             self.complete(Undeploy)
         self.before = self.cloud.contents[COPY]
-        self.cloud.contents[COPY] += bytes(4 * MIB)
-        self.cloud.sizes[COPY] = 12
+        self.cloud.contents[COPY] += bytes(MIB)
+        self.cloud.sizes[COPY] = 3
 
     def run(self):
-        return self.cloud.step("resize", self.disk(COPY), 12, disk=COPY)
+        return self.cloud.step("resize", self.disk(COPY), 3, disk=COPY)
 
     def check_interrupted(self):
         allowed = (self.before, self.cloud.contents[COPY])
@@ -441,7 +445,7 @@ class DeleteSnapshot(Snapshot):
         snapshot = element("SNAPSHOT", ID=0, ACTIVE="YES")
         cloud.snapshots = element("SNAPSHOTS", snapshot, DISK_ID=self.number)
         self.in_snapshot = cloud.contents[self.number]
-        cloud.write(3 * MIB, 0xB0)
+        cloud.write(5 * BLOCK, 0xB0)
 
     def recover(self):
         """If the snapshot is already gone, the script fails, and ``recover --success`` is right."""
@@ -480,6 +484,11 @@ class RevertPersistent(Revert):
         self.check_image(PERSISTENT, self.in_snapshot)
 
 
+#: A second disk would double their cases, and add nothing to Deploy and MigrateCold.
+WITH_ONE_DISK = (
+    *(DeployRolledBack, MigrateRolledBack, MigrateToDatastore, Relaunch),
+    *(Undeploy, Stop, Resume, ResumeStopped),
+)
 OPERATIONS = (
     *(Deploy, DeployRolledBack, AttachVolatile),
     *(MigrateCold, MigrateRolledBack, MigrateToDatastore, MigrateLive, Relaunch),

@@ -3,6 +3,7 @@
 import functools
 import itertools
 import os
+import re
 import threading
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,7 +16,7 @@ from tests.lab.cloud.ceph_server import CephServer
 from tests.storage import faults, hosts
 from tests.storage.cloud import STORAGES, Cloud, element
 from tests.storage.hosts import RIG
-from tests.storage.operations import OPERATIONS, MigrateCold
+from tests.storage.operations import OPERATIONS, WITH_ONE_DISK, MigrateCold
 from tests.storage.state import State
 
 DRIVERS = Path(os.environ["ONE_LOCATION"], "var/remotes/tm")
@@ -28,19 +29,21 @@ def is_installed(storage):
     return (DRIVERS / storage.images / "clone").exists()
 
 
-#: These storages share their other scripts with one that has all operations.
+#: Their other operations run the same code as those of a storage that has all.
 ONLY = {
-    "local_raw": "Deploy Terminate SaveAs Snapshot DeleteSnapshot Revert",
-    "shared": "Deploy SaveAs SaveAsRunning Snapshot DeleteSnapshot Revert RevertPersistent",
-    "qcow2_to_ssh": "Deploy Terminate TerminateSecondUser SaveAs Snapshot RevertPersistent",
-    "ceph_to_ssh": "Deploy Terminate SaveAs Resize",
+    "local_raw": "Deploy|Terminate|SaveAs|Snapshot|DeleteSnapshot|Revert",
+    "ssh": "Deploy|MigrateCold|MigrateLive|Terminate|SaveAs.*|.*Snapshot|Revert",
+    "shared": "Deploy|SaveAs|SaveAsRunning|.*Snapshot|Revert.*",
+    "qcow2_to_ssh": "Deploy|TerminateSecondUser|SaveAs|Snapshot|RevertPersistent",
+    "fs_lvm_thin": "Deploy.*|Attach.*|Undeploy|Terminate|Resize.*|.*Snapshot|Revert",
+    "ceph_to_ssh": "Deploy|Terminate|SaveAs|Resize",
 }
 COMBINATIONS = [
     pytest.param((storage, kind), id=f"{name}-{kind.__name__}")
     for name, storage in STORAGES.items()
     for kind in OPERATIONS
     if is_installed(storage) and kind.applies_to(storage)
-    if name not in ONLY or kind.__name__ in ONLY[name].split()
+    if re.fullmatch(ONLY.get(name, ".*"), kind.__name__)
 ]
 
 
@@ -98,6 +101,8 @@ class Cases:
             self.operation.cloud.contents = dict(self.contents)
         else:
             self.operation = self.kind(Cloud(self.storage))
+            if self.kind in WITH_ONE_DISK:
+                self.operation.leave_out_persistent_disk()
             self.operation.prepare()
             (hosts.LVM / "unlocked").unlink(missing_ok=True)
             if issubclass(self.kind, MigrateCold):
@@ -180,7 +185,7 @@ def test_killed(cases):
 
 
 def test_full(cases):
-    for free_bytes in (0, 256 << 10):
+    for free_bytes in (0, 192 << 10):
         with cases.fresh() as operation:
             with faults.full(free_bytes):
                 has_succeeded = operation.run()

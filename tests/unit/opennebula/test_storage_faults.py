@@ -73,7 +73,7 @@ def vm_with_file(site, system, state="off"):
 @pytest.mark.parametrize("kind", ["raw", "qcow2"])
 def test_a_new_volume_equals_its_image_also_after_a_retry(site, image, kind):
     site.vm("fs_lvm_ssh")
-    subprocess.run(["qemu-img", "create", "-q", "-f", kind, image, "4M"], check=True)
+    subprocess.run(["qemu-img", "create", "-q", "-f", kind, image, "1M"], check=True)
     for _ in range(2):
         assert_success(clone(site, image))
         assert site.volumes() == {VOLUME: image.read_bytes().ljust(EXTENT, b"\0")}
@@ -104,11 +104,11 @@ def test_a_volume_grows_only_by_zeroed_space(site):
     site.vm("fs_lvm_ssh")
     site.add_volume(SPARSE)
     (site.hosts / "blkdiscard.fails").touch()
-    assert disk_step(site, "fs_lvm_ssh/resize", 8).returncode == 1
+    assert disk_step(site, "fs_lvm_ssh/resize", 2).returncode == 1
     assert site.volumes()[VOLUME] == SPARSE
     (site.hosts / "blkdiscard.fails").unlink()
     for _ in range(2):
-        assert_success(disk_step(site, "fs_lvm_ssh/resize", 8))
+        assert_success(disk_step(site, "fs_lvm_ssh/resize", 2))
         assert site.volumes() == {VOLUME: SPARSE + bytes(EXTENT)}
 
 
