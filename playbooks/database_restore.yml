@@ -108,6 +108,13 @@
       any_errors_fatal: true
       when: inventory_hostname == database_restore_node
 
+    - name: Wait until no VM or image is being copied
+      b2ct.cloud.wait_for_transfers:
+        timeout: "{{ opennebula_frontend_transfer_timeout | default(omit) }}"
+        ignore: "{{ opennebula_frontend_ignored_transfers | default(omit) }}"
+      any_errors_fatal: true
+      when: inventory_hostname in groups['control']
+
     - name: Let the next deployment run the roles whose work is in the database
       ansible.builtin.include_role:
         name: b2ct.cloud.mariadb

@@ -11,7 +11,7 @@ from b2ct.commands._options import consent_option, nodes_argument
 from b2ct.commands._site import show_state, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
-from b2ct.remote.fleet import Login
+from b2ct.remote.fleet import Login, fleet
 from b2ct.text.console import ProgressPrinter
 
 
@@ -79,6 +79,7 @@ def test(
     from b2ct.clusters import fencing
     from b2ct.clusters.cluster import open_members
     from b2ct.deploy.session import locked
+    from b2ct.opennebula.transfers import wait_for_transfers
 
     if not consent:
         raise B2ctError(
@@ -95,6 +96,7 @@ def test(
         chosen = nodes or members.names
         fencing.refuse_unless_ready(members, chosen, progress)
         for node in chosen:
+            wait_for_transfers(members, fleet(loaded.path, [node], vault, login).targets)
             done.append(fencing.test(members, node, progress))
     if as_json:
         click.echo(json.dumps({"fenced": [one.as_json() for one in done]}, indent=2))

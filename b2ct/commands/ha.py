@@ -12,7 +12,7 @@ from b2ct.commands._options import consent_option
 from b2ct.commands._site import EXIT_PROBLEMS, show, show_state, site_options
 from b2ct.errors import B2ctError
 from b2ct.load import VaultOptions, read_site
-from b2ct.remote.fleet import Login
+from b2ct.remote.fleet import Login, fleet
 from b2ct.text.console import ProgressPrinter
 
 
@@ -75,6 +75,7 @@ def switch(
     from b2ct.clusters.pair_nodes import open_pair
     from b2ct.clusters.switch import switch as move
     from b2ct.deploy.session import locked
+    from b2ct.opennebula.transfers import wait_for_transfers
 
     loaded = read_site(site)
     with (
@@ -82,6 +83,10 @@ def switch(
         ProgressPrinter(as_json=as_json, unit="s") as progress,
         locked(loaded, vault, login, command="ha switch"),
     ):
+        # A switch to the active node, or to an unknown one, is refused without a wait.
+        if target in (None, *nodes.names):
+            leaving = [name for name in nodes.names if name != target]
+            wait_for_transfers(nodes, fleet(loaded.path, leaving, vault, login).targets)
         done = move(nodes, target, progress)
     show(done, as_json=as_json)
 
@@ -128,6 +133,7 @@ def drill(
     from b2ct.clusters import drill as drills
     from b2ct.clusters.pair_nodes import open_pair
     from b2ct.deploy.session import locked
+    from b2ct.opennebula.transfers import wait_for_transfers
 
     if kind != "switch" and not consent:
         raise B2ctError(
@@ -142,7 +148,9 @@ def drill(
         locked(loaded, vault, login, command="ha drill"),
     ):
         disrupt = drills.disruption_of(drills.DrillKind(kind))
+        targets = fleet(loaded.path, nodes.names, vault, login).targets
         for _ in range(count):
+            wait_for_transfers(nodes, targets)
             report = drills.drill(nodes, kind, disrupt, progress)
             reports.append(report)
             if not as_json:

@@ -115,7 +115,14 @@ class Recap:
     sound: frozenset[str]
 
 
-Event = PlayBegun | TaskBegun | Notified | Result | ReadOutside | Recap
+@dataclass(frozen=True)
+class Waiting:
+    """A task tells what it is waiting for."""
+
+    message: str
+
+
+Event = PlayBegun | TaskBegun | Notified | Result | ReadOutside | Recap | Waiting
 
 
 def parse(line: str) -> Event | None:

@@ -22,9 +22,10 @@ from tempfile import TemporaryDirectory
 from typing import IO, Any, Final
 
 from b2ct.deploy import mitogen
-from b2ct.deploy.events import Event, Result, Status, parse
+from b2ct.deploy.events import Event, Result, Status, Waiting, parse
 from b2ct.deploy.on_host import Unfinished
 from b2ct.deploy.own_playbooks import WATCH
+from b2ct.node.programs.transfers import WAITING
 from b2ct.remote.hosts import AT_ONCE
 from b2ct.system.process import ansible_locale, tied
 from b2ct.text import debug
@@ -300,6 +301,8 @@ class _Reader:
             return
         self._log.write(clear + "\n")
         self._log.flush()
+        if clear.startswith(WAITING):
+            self._on_event(Waiting(clear))
         if clear.strip():
             self.last = [*self.last[-9:], clear]
 

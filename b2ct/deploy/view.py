@@ -12,10 +12,10 @@ from datetime import UTC, datetime
 from textwrap import indent
 from typing import Any, Final, TextIO
 
-from b2ct.deploy.events import Event, Result, Status, TaskBegun
+from b2ct.deploy.events import Event, Result, Status, TaskBegun, Waiting
 from b2ct.deploy.run import Failure, StageEnd, View
 from b2ct.text import debug
-from b2ct.text.console import human_time
+from b2ct.text.console import human_time, say
 
 #: Name of the task that Ansible adds to each role.
 _OF_ANSIBLE: Final = "Validating arguments against arg spec"
@@ -59,6 +59,8 @@ class Lines(View):
         """Count an event, and show it."""
         if isinstance(event, TaskBegun):
             self.task = event.task.name
+        elif isinstance(event, Waiting):
+            self.line(f"{self.now}: {event.message}")
         elif isinstance(event, Result):
             host = self.hosts.setdefault(event.host, _Host())
             host.counts[event.status] += 1
@@ -160,7 +162,9 @@ class Json(View):
 
     def event(self, event: Event) -> None:
         """Print the result of a task."""
-        if isinstance(event, Result):
+        if isinstance(event, Waiting):
+            say(event.message)
+        elif isinstance(event, Result):
             self._write(
                 event="result",
                 stage=self._now,

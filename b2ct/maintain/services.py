@@ -28,6 +28,7 @@ def stop_opennebula(running: RunningSite) -> None:
     It stays stopped until :func:`start_opennebula`, also after a restart, a failover or the
     installation of a package. Pacemaker also stops the site's own units of the pair.
     """
+    running.wait_for_transfers(running.site.with_role(Role.CONTROL))
     units = {*_WANTED, *(unit for line in LINES.values() for unit in line.units)}
     for name, part in _parts(running):
         _do(running, name, "stop", part, sorted(units))

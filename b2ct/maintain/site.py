@@ -19,6 +19,7 @@ from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.model import Site
 from b2ct.opennebula.frontend import Frontend, active_frontend
 from b2ct.opennebula.oned import Oned, open_oned
+from b2ct.opennebula.transfers import wait_for_transfers
 from b2ct.remote.connection import socket_folder
 from b2ct.remote.fleet import Fleet, Login, Target, fleet
 from b2ct.remote.hosts import ANSWER_S, Hosts, RemoteHosts
@@ -112,6 +113,10 @@ class RunningSite:
     def oned(self) -> contextlib.AbstractContextManager[Oned]:
         """Connect to the oned that is active now."""
         return open_oned(self.hosts, self.frontend())
+
+    def wait_for_transfers(self, nodes: Iterable[str], limit_s: float | None = None) -> None:
+        """Wait until oned can stop on some nodes; see :func:`wait_for_transfers`."""
+        wait_for_transfers(self.hosts, [self.targets[name] for name in nodes], limit_s)
 
     def check(self, nodes: Collection[str], needs: Collection[str] = ()) -> list[str]:
         """Run the checks of `b2ct verify` on some nodes, and return the failures that stop a step.

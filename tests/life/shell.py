@@ -13,7 +13,9 @@ from fnmatch import fnmatchcase
 from functools import lru_cache
 from hashlib import sha256
 from posixpath import join, normpath
+from xml.etree.ElementTree import fromstring
 
+from b2ct.node.programs.transfers import busy_objects
 from tests.life import programs
 from tests.life.programs import FailedError, need
 from tests.life.repository import unpacked
@@ -194,6 +196,13 @@ class Shell:
         self.guests()
         return json.dumps(self.world.cloud.survey(self.node))
 
+    def transfers(self):
+        def ask(*call):
+            return fromstring(self.world.cloud.call(*call)[1])
+
+        runs = "opennebula" in self.node.active
+        return json.dumps(dict(busy_objects(ask, print)) if runs else {})
+
     def reconcile(self):
         need(self.node is self.world.front and self.world.cloud.exists, "no such table")
         if self.world.serves:
@@ -235,6 +244,7 @@ _SCRIPTS = {
     r"^test -s (\S+) && { printf (\w+);": Shell.digest,
     r"^sha256sum (\S+)": Shell.digest,
     r"^python3 -Ic survey": Shell.survey,
+    r"^python3 -Ic transfers": Shell.transfers,
     r"^python3 -Ic reconcile": Shell.reconcile,
     r"^python3 -Ic unpack \S+ \S+ \S+ \S+(.*)": Shell.unpack,
     r"^sh -c 'test -s /var/lib/one/one.db'": Shell.has_database,

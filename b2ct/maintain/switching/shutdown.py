@@ -49,6 +49,8 @@ def shutdown(
         _plan_machines(power, guests, patience, work)
         check = partial(drain.check_empty, running, hosts)
         work.steps.append(Step("Check that no VM runs", check))
+    wait = partial(running.wait_for_transfers, tuple(answers), limit_s)
+    work.steps.append(Step("Wait until no VM or image is being copied", wait))
     work.steps += power.stopping(BELOW_MACHINES)
     stopped = partial(job.note, stopped="yes")
     work.steps.append(Step("Note on the nodes that the services have stopped", stopped))

@@ -221,6 +221,7 @@ class _Update:
             # After a restart, the other node does not start the services without this one.
             why = f"no node has the services of the HA pair, and {name} is held out of it"
             raise B2ctError(why, f"first run: {running.command('startup')}")
+        running.wait_for_transfers([name], self.moving.limit_s)
         leave_pair(running, [name])
 
     def _drain(self) -> list[str]:
@@ -234,6 +235,10 @@ class _Update:
 
     def _may_stop(self) -> list[str]:
         name = self.node.name
+        site = self.running.site
+        serves_oned = name in site.database_nodes and name not in site.ha_nodes
+        affected = site.with_role(Role.CONTROL) if serves_oned else [name]
+        self.running.wait_for_transfers(affected, self.moving.limit_s)
         guests = drain.check_empty(self.running, [name] if self._is_hypervisor else [])
         return guests or can_spare(self.running, name)
 

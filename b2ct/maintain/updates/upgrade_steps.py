@@ -23,7 +23,7 @@ from b2ct.maintain.site import RunningSite, cause, step_of, until_none
 from b2ct.maintain.switching.power_machines import is_closed
 from b2ct.model import Role
 from b2ct.model.opennebula.lines import line_of
-from b2ct.opennebula.machines.state import State, read_cloud, read_hosts
+from b2ct.opennebula.machines.state import read_hosts
 from b2ct.remote.hosts import CommandResult
 from b2ct.remote.old_marks import HARMLESS
 from b2ct.remote.record import Job
@@ -139,7 +139,7 @@ class Upgrade:
         self._as_units("download the packages", self._new_packages("fetch", names))
         return []
 
-    def close(self) -> list[str]:
+    def close(self) -> None:
         """Let nothing new begin, and wait for what has begun."""
         with self.running.oned() as oned:
             hosts = read_hosts(oned).values()
@@ -149,12 +149,7 @@ class Upgrade:
             for number in used:
                 oned.call("one.host.status", number, _DISABLED)
             oned.call("one.zone.enable", 0, False)
-
-            def busy() -> list[str]:
-                machines = read_cloud(oned).machines.values()
-                return [f"{one} is busy" for one in machines if one.state is State.BUSY]
-
-            return until_none(busy, self.limit_s)
+        self.running.wait_for_transfers(self.control, self.limit_s)
 
     def stop(self) -> None:
         """Stop OpenNebula on all control nodes."""
@@ -306,7 +301,9 @@ class Upgrade:
     def move_back(self) -> list[str]:
         """Make that node the active one."""
         nodes, front = self.running.seen_as(PairNodes), self.plan.front
-        switch.hand_over(nodes, self.running.frontend().name, front)
+        active = self.running.frontend().name
+        self.running.wait_for_transfers([active], self.limit_s)
+        switch.hand_over(nodes, active, front)
 
         def away() -> list[str]:
             with contextlib.suppress(B2ctError):

@@ -187,6 +187,8 @@ SERVICES = {
                *(f"/usr/libexec/b2ct/{name}" for name in (
                    "storage_step", "route_steps.rb", "lvm_fixes.rb", "lvm_staging.rb"))),
         doors=("/etc/nginx/conf.d/b2ct-opennebula.conf",), reload=_NGINX, data="/etc/b2ct/ca",
+        busy=(("/proc/[0-9]*/comm", "^oned$", "oned runs; when no VM or image is being copied,"
+               " run systemctl disable --now opennebula"),),
         stays=("/etc/one", "/var/lib/one/.one")),
     "identity": Service(
         "identity", "/etc/b2ct/identity", units=("b2ct-x509.timer",),

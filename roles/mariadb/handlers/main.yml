@@ -1,4 +1,21 @@
 ---
+# If the wait fails, the next run finds no changed file, but this one.
+- name: Record the pending restart of MariaDB
+  ansible.builtin.file:
+    path: "{{ __mariadb_pending_file }}"
+    state: touch
+    owner: root
+    group: root
+    mode: "0644"
+  listen: Restart MariaDB
+
+- name: Wait for transfers before MariaDB restarts
+  ansible.builtin.include_tasks: transfers.yml
+  listen: Restart MariaDB
+  when:
+    - __mariadb_here
+    - not mariadb_galera or (__mariadb_was_primary | default(false))
+
 # One server of a cluster at a time; the next one waits until this one is synchronized.
 - name: Restart MariaDB
   ansible.builtin.systemd_service:
@@ -21,6 +38,12 @@
   when:
     - mariadb_failover
     - __mariadb_here
+
+- name: Clear the pending restart of MariaDB
+  ansible.builtin.file:
+    path: "{{ __mariadb_pending_file }}"
+    state: absent
+  listen: Restart MariaDB
 
 - name: Wait until this server is synchronized
   ansible.builtin.command:

@@ -1,5 +1,5 @@
 hosts: together
-reads: [groups]
+reads: [groups, opennebula_frontend_ignored_transfers, opennebula_frontend_transfer_timeout]
 packages:
   __mariadb_packages: mariadb_member == 'server'
   __mariadb_galera_packages: mariadb_member == 'server' and mariadb_galera

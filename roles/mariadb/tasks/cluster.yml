@@ -26,6 +26,11 @@
     __mariadb_was_primary: "{{ __mariadb_status.stdout is search('Primary') }}"
     __mariadb_knows_cluster: "{{ __mariadb_grastate.stdout | trim not in ['', __mariadb_unset] }}"
 
+# Before the comparison: a server that gives up is then absent, and the others do not bootstrap without it.
+- name: Wait for transfers before this server restarts as a member
+  ansible.builtin.include_tasks: transfers.yml
+  when: not __mariadb_was_primary
+
 - name: Compare the states of all servers
   ansible.builtin.set_fact:
     __mariadb_up: "{{ __mariadb_names | select('in', __mariadb_all_up) | list }}"

@@ -21,6 +21,9 @@
         state: started
       when: __mariadb_converted.rc != 0
 
+    - name: Wait for transfers before the conversion begins
+      ansible.builtin.include_tasks: transfers.yml
+
     - name: Dump the database before it becomes a cluster
       ansible.builtin.command:
         argv: [/usr/local/sbin/b2ct-database-backup, before-galera]

@@ -5,6 +5,22 @@
     argv: [systemctl, try-restart, b2ct-guard.service]
   changed_when: true
 
+# If the wait fails, the next run finds no changed file, but this one.
+- name: Record the pending restart of oned
+  ansible.builtin.file:
+    path: "{{ __opennebula_frontend_pending_file }}"
+    state: touch
+    owner: root
+    group: root
+    mode: "0644"
+  listen: Restart oned
+  when: opennebula_frontend_active and not ansible_check_mode and 'opennebula' in __opennebula_frontend_running
+
+- name: Wait for transfers before oned restarts
+  ansible.builtin.include_tasks: transfers.yml
+  listen: Restart oned
+  when: opennebula_frontend_active and not ansible_check_mode and 'opennebula' in __opennebula_frontend_running
+
 # The program "restart" keeps Pacemaker from counting a restart as a failure, and starts nothing on a standby node.
 # On a busy machine, oned can end at its start with "Driver initialization time out".
 - name: Restart oned
@@ -79,6 +95,12 @@
     name: opennebula-ssh-agent
     state: reloaded
   when: not ansible_check_mode and 'opennebula-ssh-agent' in __opennebula_frontend_running
+
+- name: Clear the pending restart of oned
+  ansible.builtin.file:
+    path: "{{ __opennebula_frontend_pending_file }}"
+    state: absent
+  listen: Restart oned
 
 - name: Copy the probes to the hypervisors
   ansible.builtin.command:

@@ -204,6 +204,13 @@ argument_specs:
         description: >-
           Inventory names of the hosts that oneadmin connects to over SSH; their host keys are added to known_hosts.
           If empty, the groups C(control) and C(hypervisor).
+      opennebula_frontend_transfer_timeout:
+        type: int
+        description: Seconds to wait for busy VMs and images before oned or its database restarts. After that, the run fails.
+      opennebula_frontend_ignored_transfers:
+        type: list
+        elements: str
+        description: Stuck VMs and images that do not delay a restart, such as V(VM 7) or V(image 3).
       opennebula_frontend_secure_logging:
         type: bool
         description: Whether to hide passwords in Ansible's output.

@@ -26,6 +26,31 @@
   # 3 and 4: one of them does not run, or does not exist.
   failed_when: __opennebula_frontend_states.rc not in [0, 3, 4]
 
+- name: Look for a pending restart of oned
+  ansible.builtin.stat:
+    path: "{{ __opennebula_frontend_pending_file }}"
+  register: __opennebula_frontend_pending
+
+- name: Make up for the pending restart of oned
+  ansible.builtin.debug:
+    msg: An earlier run has changed the configuration without restarting oned.
+  changed_when: true  # for the handlers
+  when: __opennebula_frontend_pending.stat.exists
+  # That run has lost the handlers after oned's, too.
+  notify:
+    - Restart oned
+    - Restart opennebula-scheduler
+    - Restart opennebula-flow
+    - Restart opennebula-gate
+    - Restart opennebula-fireedge
+    - Restart opennebula-guacd
+    - Restart opennebula-sunstone
+    - Reload oneadmin's ssh agent
+
+- name: Wait for transfers before oned stops
+  ansible.builtin.include_tasks: transfers.yml
+  when: not opennebula_frontend_active and 'opennebula' in __opennebula_frontend_running
+
 # The others need the files that oned writes at its first start, and the role opennebula_objects needs it running.
 - name: Start oned, or keep it stopped
   ansible.builtin.systemd_service:

@@ -429,7 +429,7 @@ def test_nothing_stops_while_something_is_wrong(site):
         publish(site, "7.4.0")
         site.stage.machine("node1", state="backup")
         before = state(site)
-        assert "VM 1 (one-1, of oneadmin) is busy" in problem()
+        assert "busy with VM 1 (one-1)" in problem()
         with contextlib.closing(sqlite3.connect(site.nodes / "database")) as database:
             database.executescript("UPDATE versions SET shared = '7.4'")
         before = state(site)

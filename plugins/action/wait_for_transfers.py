@@ -1,0 +1,44 @@
+"""The action ``b2ct.cloud.wait_for_transfers``. A module alone could not show what it waits for."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
+from ansible.plugins.action import ActionBase
+from ansible.utils.display import Display
+from ansible_collections.b2ct.cloud.plugins.module_utils.node.programs.transfers import (
+    BusyError,
+    wait,
+)
+from ansible_collections.b2ct.cloud.plugins.modules.wait_for_transfers import OPTIONS
+
+
+class ActionModule(ActionBase):
+    """Runs the module until it finds no transfer."""
+
+    def run(self, tmp: Any = None, task_vars: Any = None) -> dict[str, Any]:  # noqa: ANN401
+        """Wait, or fail with what is still busy."""
+        result: dict[str, Any] = super().run(tmp, task_vars) | {"changed": False}
+        options = self.validate_argument_spec(OPTIONS)[1]
+        if self._task.check_mode:
+            return result
+        # Ansible does not flush its standard output into a pipe.
+        show = partial(Display().display, stderr=True)
+        try:
+            wait(partial(self._look, task_vars), show, options["timeout"], options["ignore"])
+        except BusyError as error:
+            return result | {"failed": True, "msg": str(error)}
+        except AnsibleConnectionFailure:
+            delegate = self._task.delegate_to
+            if delegate in (None, task_vars["inventory_hostname"]):
+                raise
+            result["warnings"] = [f"{delegate} is unreachable, so its transfers are unknown"]
+        return result
+
+    def _look(self, task_vars: dict[str, Any]) -> dict[str, str]:
+        answer = self._execute_module("b2ct.cloud.wait_for_transfers", task_vars=task_vars)
+        if "transfers" not in answer:
+            raise AnsibleActionFail(f"cannot list oned's transfers: {answer.get('msg')}")
+        return dict(answer["transfers"])

@@ -1,0 +1,248 @@
+"""Nothing stops oned while a VM or image is being copied: neither a command nor a role."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import json
+import os
+import shutil
+import subprocess
+import sys
+from itertools import dropwhile, takewhile
+from pathlib import Path
+from xml.etree.ElementTree import fromstring
+
+import pytest
+import yaml
+
+from b2ct.data import collection_folder
+from b2ct.deploy.playbook import _Reader
+from b2ct.deploy.view import view
+from b2ct.errors import B2ctError
+from b2ct.maintain.services import stop_opennebula
+from b2ct.maintain.switching.power import Power
+from b2ct.node.programs import transfers
+from tests.unit.deploy.folder_node import Node
+from tests.unit.maintain.control import active, give_units, make_pair
+
+BUSY = "busy with VM 0 (one-0)"
+NO_WAIT = {"opennebula_frontend_transfer_timeout": 0}
+STUCK = {"opennebula_frontend_ignored_transfers": ["vm 0"]}
+
+
+@pytest.mark.parametrize(
+    ("kind", "busy", "idle"),
+    [
+        (
+            "vm",
+            [(3, lcm) for lcm in (1, 4, 7, 8, 11, 26, 30, 31, 43, 57, 60, 69, 71)],
+            [(1, 0), (8, 0), (9, 0), (3, 3), (3, 16), (3, 38), (3, 44), (3, 61)],
+        ),
+        ("image", [(4, 0), (7, 0), (9, 0), (10, 0)], [(1, 0), (2, 0), (3, 0), (5, 0), (8, 0)]),
+        ("marketapp", [(2, 0)], [(1, 0), (3, 0), (4, 0)]),
+    ],
+)
+def test_busy_states(kind, busy, idle):
+    pool = "".join(
+        f"<X><ID>{number}</ID><STATE>{state}</STATE><LCM_STATE>{lcm}</LCM_STATE></X>"
+        for number, (state, lcm) in enumerate(busy + idle)
+    )
+
+    def ask(method, *_):
+        return fromstring(f"<POOL>{pool if method == f'one.{kind}pool.info' else ''}</POOL>")
+
+    numbers = [int(label.split()[1]) for label, _ in transfers.busy_objects(ask, print)]
+    assert numbers == list(range(len(busy)))
+
+
+def test_it_waits_until_the_last_transfer_ends_and_shows_each_change(monkeypatch):
+    monkeypatch.setattr(transfers, "PAUSE_S", 0)
+    answers = [{"VM 1": "a", "image 2": "b"}, {"VM 1": "a"}, {"VM 1": "a"}, {}]
+    lines = []
+    transfers.wait(lambda: answers.pop(0), lines.append, 600, ())
+    assert not answers
+    assert [line.partition(": ")[2] for line in lines] == ["VM 1 (a) and image 2 (b)", "VM 1 (a)"]
+
+
+def test_an_oned_that_refuses_logins_is_busy_only_while_a_driver_runs(bench, tmp_path, monkeypatch):
+    monkeypatch.setattr(transfers, "_oned_runs", lambda: True)
+    monkeypatch.setattr(transfers, "_PROC", tmp_path)
+    login = str(bench.write(tmp_path / "wrong", "oneadmin:wrong"))
+
+    def start(pid, unit, script):
+        bench.write(tmp_path / f"{pid}/cgroup", f"0::/system.slice/{unit}.service\n")
+        bench.write(tmp_path / f"{pid}/cmdline", f"bash\0/var/lib/one/remotes/{script}\0")
+
+    start(1, "opennebula", "datastore/fs/monitor")
+    start(2, "ssh", "tm/local/mv")
+    assert not transfers.find(bench.oned.endpoint, login)
+    start(3, "opennebula", "tm/local/mv")
+    assert transfers.find(bench.oned.endpoint, login) == {"process 3": "tm/local/mv"}
+
+
+def set_variables(bench, variables):
+    bench.write(bench.folder / "group_vars/control.yml", json.dumps(variables))
+
+
+@pytest.fixture
+def busy(bench):
+    give_units(bench, "control1")
+    bench.stage.machine("node1", state="backup")
+    set_variables(bench, NO_WAIT)
+    return bench
+
+
+def test_a_restore_stops_oned_only_once_the_stuck_vm_is_named(busy):
+    with busy.running() as running, pytest.raises(B2ctError, match="busy with VM 0"):
+        stop_opennebula(running)
+    assert "opennebula" in active(busy, "control1")
+    set_variables(busy, NO_WAIT | STUCK)
+    with busy.running() as running:
+        stop_opennebula(running)
+    assert not active(busy, "control1")
+
+
+def test_a_stopped_oned_is_idle_but_an_unreachable_node_is_not(busy):
+    (busy.nodes / "control1/active/opennebula.service").unlink()
+    with busy.running() as running:
+        running.wait_for_transfers(["control1"])
+        busy.put("control1", "down")
+        with pytest.raises(B2ctError, match="cannot list oned's transfers"):
+            running.wait_for_transfers(["control1"])
+
+
+def test_a_limit_that_is_no_number_is_refused(busy):
+    set_variables(busy, dict.fromkeys(NO_WAIT, "2h"))
+    with busy.running() as running, pytest.raises(B2ctError, match="transfer_timeout is '2h'"):
+        stop_opennebula(running)
+
+
+def test_update_leaves_a_busy_front_end_alone(busy, failing_checks):
+    busy.put("control1", "pending", "mariadb-server\n")
+    assert BUSY in busy.b2ct("update", "--timeout=0.1s", code=1).output
+    assert not busy.log()
+
+
+def test_shutdown_waits_before_it_stops_the_services(busy, monkeypatch):
+    stopped = []
+    monkeypatch.setattr("b2ct.maintain.switching.shutdown._close", lambda *_: [])
+    monkeypatch.setattr("b2ct.maintain.evacuation.drain.check_empty", lambda *_: [])
+    monkeypatch.setattr(Power, "run", lambda _, role, __: stopped.append(role) or [])
+    assert BUSY in busy.b2ct("shutdown", "--consent", "--timeout=0.1s", code=1).output
+    assert "opennebula_frontend" not in stopped
+
+
+@pytest.mark.parametrize("command", ["ha switch", "ha drill", "fence test"])
+def test_a_planned_failover_waits(busy, monkeypatch, command):
+    make_pair(busy, "heartbeat")
+
+    @contextlib.contextmanager
+    def open_nodes(*_):
+        with busy.running() as running:
+            names = ("control2", "control1")
+            monkeypatch.setattr(type(running.hosts), "names", names, raising=False)
+            yield running.hosts
+
+    monkeypatch.setattr("b2ct.clusters.pair_nodes.open_pair", open_nodes)
+    monkeypatch.setattr("b2ct.clusters.cluster.open_members", open_nodes)
+    monkeypatch.setattr("b2ct.clusters.fencing.refuse_unless_ready", lambda *_: None)
+    options = ["--consent"] if command == "fence test" else []
+    assert BUSY in busy.b2ct(command, *options, code=2).output
+
+
+#: Enough for Ansible's module systemd_service and for the program restart. Every unit runs.
+SYSTEMCTL = """#!/bin/sh
+case $1 in
+is-active) shift; for unit; do echo active; done ;;
+show) printf 'LoadState=loaded\\nActiveState=active\\n' ;;
+restart | stop) echo "$*" >>$B2CT_NODE_ROOT/log ;;
+esac
+"""
+FRONT_END = ("opennebula_frontend", "start.yml", "List the running services")
+DATABASE = ("mariadb", "run.yml", "Start MariaDB and enable it at boot, unless the pair does")
+
+
+@pytest.fixture
+def play(busy, tmp_path):
+    """Return a function that runs a role's tasks from a given one until its handlers have run."""
+    node = Node(tmp_path / "front-end")
+    node.write("bin/systemctl", SYSTEMCTL)
+    node.write("bin/crm_resource", "#!/bin/sh\nexit 1\n").chmod(0o755)
+    login = {"endpoint": busy.oned.endpoint, "auth_file": str(tmp_path / "one_auth")}
+
+    def run(role, file, first, *options, notify=(), **variables):
+        copy = tmp_path / "roles" / role
+        shutil.copytree(collection_folder("roles") / role, copy, dirs_exist_ok=True)
+        tasks = yaml.safe_load((copy / "tasks" / file).read_text())
+        tasks = dropwhile(lambda task: task["name"] != first, tasks)
+        tasks = takewhile(lambda task: "ansible.builtin.meta" not in task, tasks)
+        change = {"debug": {}, "changed_when": True, "notify": notify}
+        tasks = [change, *tasks, {"meta": "flush_handlers"}]
+        (copy / "tasks/main.yml").write_text(json.dumps(tasks))
+        plays = [{"hosts": "all", "gather_facts": False, "roles": [role]}]
+        plays[0]["module_defaults"] = {"b2ct.cloud.wait_for_transfers": login}
+        playbook = busy.write(tmp_path / "play.json", json.dumps(plays))
+        variables = NO_WAIT | variables | {
+            "ansible_python_interpreter": node.python,
+            f"__{role}_pending_file": str(tmp_path / "pending"),
+            "__opennebula_frontend_installed": {"stat": {"exists": True}},
+            "__mariadb_service": "mariadb",
+        }  # fmt: skip
+        argv = [Path(sys.executable).with_name("ansible-playbook"), "-i", "front,", "-c", "local"]
+        node.write("log", "")
+        done = subprocess.run(
+            [*argv, "-e", json.dumps(variables), *options, playbook],
+            env=os.environ | {"ANSIBLE_HOME": str(tmp_path / "ansible")},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        output = done.stdout + done.stderr
+        assert (done.returncode != 0) == (BUSY in output), output
+        return output, node.read("log").splitlines()
+
+    return run
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("tasks", "handlers", "variables", "units"),
+    [
+        (FRONT_END, ["oned", "opennebula-gate"], {}, ["opennebula", "opennebula-gate"]),
+        (DATABASE, ["MariaDB"], {}, ["mariadb"]),
+        (DATABASE, ["MariaDB"], {"mariadb_failover": True}, ["mariadb", "opennebula"]),
+    ],
+)
+def test_a_role_gives_up_and_restarts_in_its_next_run(play, tasks, handlers, variables, units):
+    output, log = play(*tasks, notify=[f"Restart {name}" for name in handlers], **variables)
+    assert BUSY in output and not log
+    output, log = play(*tasks, "--check", **variables)
+    assert BUSY not in output and not log
+    _, log = play(*tasks, **variables, **STUCK)
+    assert {f"restart {unit}" for unit in units} <= set(log)
+    _, log = play(*tasks, **variables, **STUCK)
+    assert not log
+
+
+@pytest.mark.slow
+def test_the_role_waits_before_it_stops_oned_and_b2ct_shows_for_what(play):
+    variables = {"opennebula_frontend_active": False, "opennebula_frontend_transfer_timeout": 15}
+    output, log = play(*FRONT_END, **variables)
+    assert BUSY in output and not log
+    screen = io.StringIO()
+    reader = _Reader(io.StringIO(), str, view(screen, (), as_json=False).event)
+    for line in output.splitlines():
+        reader._take(line, is_event=False)
+    assert screen.getvalue().endswith(" s: VM 0 (one-0)\n")
+
+
+@pytest.mark.slow
+def test_a_single_server_becomes_no_galera_member_while_oned_is_busy(play):
+    tasks = ("mariadb", "cluster.yml", "Set facts about this server's state")
+    single = {name: {"stdout": ""} for name in ("__mariadb_status", "__mariadb_grastate")}
+    output, log = play(
+        *tasks, **single, __mariadb_seed="other", __mariadb_client=["echo", "Synced"]
+    )
+    assert BUSY in output and not log
