@@ -16,6 +16,7 @@ description:
     the volume.
   - Erases only disks in O(erase), and never a volume group or a disk in use. Run
     M(b2ct.cloud.san_disks) on all members first.
+  - Does not take the lock of OpenNebula's LVM drivers. The role C(san) does.
 options:
   disks:
     description: Devices of the disks by name.
@@ -56,6 +57,10 @@ EXAMPLES = r"""
 """
 
 RETURN = r"""
+existed:
+  description: Whether the volume group was there before.
+  type: bool
+  returned: success
 steps:
   description: The changes that were made, or in check mode would be made.
   type: list
@@ -98,6 +103,7 @@ def main() -> None:
         locks = bool(volume.cluster) and not module.check_mode
         if locks:  # harmless when the group does not exist yet, or its locks are already running
             run("vgchange", "--lockstart", volume.group)
+        existed = run("vgs", volume.group)[0] == 0
         steps.take(group_steps(run, volume, params["erase"]))
         if volume.name:
             if locks:
@@ -105,7 +111,7 @@ def main() -> None:
             steps.take(volume_steps(run, volume))
     except SanError as error:
         module.fail_json(msg=str(error))
-    module.exit_json(**steps.result())
+    module.exit_json(existed=existed, **steps.result())
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 ---
 # Every variable is described in meta/argument_specs.yml.
 san_members: []
+san_frontends: []
 san_transport: attached
 san_luns: {}
 san_named_luns: {}

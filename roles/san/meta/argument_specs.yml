@@ -62,6 +62,12 @@ argument_specs:
         type: str
         choices: [gfs2, lvm]
         description: V(gfs2) for one shared file system, V(lvm) for a volume group for OpenNebula's LVM drivers.
+      san_frontends:
+        type: list
+        elements: str
+        description: >-
+          Hosts on which oned can run. With the lvm driver, the role takes the drivers' lock there before it changes the
+          volume group. If empty, the group C(control).
       san_cluster:
         type: str
         description: Cluster name, for the gfs2 driver.

@@ -1,4 +1,5 @@
 hosts: together
+reads: [groups]
 packages:
   __san_packages: true
   __san_multipath_packages: true  # the number of paths is known only on the node

@@ -3,18 +3,23 @@
   ansible.builtin.include_tasks: devices.yml
   when: __san_devices_file | length > 0
 
-- name: Create the volume group and its file system
+- name: Check whether the volume group of the LVM drivers would change
   b2ct.cloud.san_volume:
     volume_group: "{{ san_volume_group }}"
     disks: "{{ __san_seen.devices }}"
     erase: "{{ san_erase }}"
-    cluster: "{{ (san_driver == 'gfs2') | ternary(san_cluster, '') }}"
-    name: "{{ (san_driver == 'gfs2') | ternary(san_filesystem, '') }}"
-    size: "{{ san_size }}"
-    journals: "{{ san_journals }}"
-    journal_size: "{{ san_journal_size }}"
-  register: __san_made
-  when: inventory_hostname == __san_first
+    cluster: ""
+  check_mode: true
+  changed_when: false  # it only plans
+  register: __san_planned
+  when: inventory_hostname == __san_first and san_driver == 'lvm' and not ansible_check_mode
+
+# No driver uses a group that does not exist yet, and lvmlockd guards that of GFS2.
+- name: Create or change the volume group
+  ansible.builtin.include_tasks: "{{ __san_planned.existed | default(false) | ternary('locked_group.yml', 'group.yml') }}"
+  when:
+    - inventory_hostname == __san_first
+    - __san_planned is skipped or __san_planned.steps | length > 0
 
 # Only the member that extends the volume sees its new size; the others must reload it.
 - name: Refresh a volume that has grown

@@ -193,7 +193,8 @@ def play(busy, tmp_path):
         node.write("log", "")
         done = subprocess.run(
             [*argv, "-e", json.dumps(variables), *options, playbook],
-            env=os.environ | {"ANSIBLE_HOME": str(tmp_path / "ansible")},
+            env=os.environ
+            | {"ANSIBLE_HOME": str(tmp_path / "ansible"), "ANSIBLE_PIPELINING": "true"},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

@@ -4,27 +4,25 @@
     volumes restore GROUP [POOL_ACTIVE_ELSEWHERE...]
                              create those that the group lacks, and print what was done as JSON
     volumes lock GROUP       on the front-end: hold the drivers' locks until standard input ends
+    volumes lease GROUP      hold them in the background for some minutes, and print a token
+    volumes release TOKEN    end that
 
 ``save`` activates no volume: it reads the extents on the LUNs. So it cannot disturb a driver that
 starts a VM, and leaves no device behind if it is killed. It reports as GNU tar does.
 A member holds a volume's content as a VM sees it. Its group name is the thin pool, if there is one.
 """
 
-import fcntl
 import json
 import os
-import shutil
 import sys
 import tarfile
-from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import IO
 
-from ..unpack import become
 from .extents import CHUNK, UNFINISHED, LayoutError, VolumeError, chunks, linear_layout, lvm, read
+from .locks import lease, lock, release
 from .thin import create_thin, describe, layout, pool_of
 
-_LOCKS = Path("/var/lock/one")
 _NAMED = 5
 
 
@@ -140,27 +138,15 @@ def restore(group: str, *busy_pools: str) -> int:
     return 0
 
 
-def lock(group: str) -> int:
-    """Hold the locks of fs_lvm (tm_mad/fs_lvm/clone) and of lvm (datastore_mad/remotes/lvm.rb)."""
-    with suppress(FileExistsError, LookupError):
-        _LOCKS.mkdir(parents=True)
-        shutil.chown(str(_LOCKS), "oneadmin", "oneadmin")
-    become("oneadmin")
-    with ExitStack() as held:
-        for name in (f"tm-fs_lvm-{group.rpartition('-')[2]}.lock", f"tm-onelvm-{group}.lock"):
-            fcntl.flock(held.enter_context((_LOCKS / name).open("a")), fcntl.LOCK_EX)
-        print("locked", flush=True)
-        sys.stdin.read()
-    return 0
-
-
 def main() -> None:
     """Run a verb, or say why it has failed."""
     verb, group, *busy_pools = sys.argv[1:]
     try:
         if verb == "restore":
             sys.exit(restore(group, *busy_pools))
-        sys.exit({"save": save, "lock": lock}[verb](group))
+        if verb == "release":
+            sys.exit(release(sys.argv[2]))
+        sys.exit({"save": save, "lock": lock, "lease": lease}[verb](group))
     except (OSError, VolumeError, tarfile.TarError) as error:
         print(error, file=sys.stderr)
         sys.exit(3)
