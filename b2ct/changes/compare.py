@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 from b2ct.changes import objects, placement
@@ -10,12 +10,13 @@ from b2ct.changes.nodes import Nodes
 from b2ct.changes.report import ChangedSetting, located
 from b2ct.load import LoadedSite
 from b2ct.model import Role
-from b2ct.remote.fleet import SelectedHosts
+from b2ct.remote.fleet import Target
 
 
 def compare(
     loaded: LoadedSite,
-    selected: SelectedHosts,
+    selected: Collection[str],
+    target_of: Callable[[str], Target],
     sockets: Path,
     unreachable: Collection[str] = (),
     *,
@@ -26,8 +27,8 @@ def compare(
     :param restoring: a restore is about to bring the data to empty nodes.
     """
     site = loaded.site
-    nodes = Nodes(site, selected.target, sockets, set(unreachable))
-    nodes.ask({*selected.hosts, *site.with_role(Role.CONTROL), *site.database_nodes})
+    nodes = Nodes(site, target_of, sockets, set(unreachable))
+    nodes.ask({*selected, *site.with_role(Role.CONTROL), *site.database_nodes})
     if placement.lacks_cloud(nodes):
         nodes.ask(site.nodes, find_vms=True)
     edits = [*nodes.edits(), *placement.second_front_end(nodes)]

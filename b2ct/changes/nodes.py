@@ -137,6 +137,8 @@ def _wanted(site: Site, target: Target) -> dict[str, Any]:
     for (group, option), keys in _MAPPINGS.items():
         if group in target.groups and target.unknown.isdisjoint(keys.values()):
             wanted[option] = {key: variables.get(name) for key, name in keys.items()}
+    if site.san is None:
+        wanted.setdefault("san", {"driver": "none"})
     wanted["without_sbd"] = "cluster" in target.groups and "sbd" not in target.groups
     if "cluster" in target.groups and "cluster_arbitrator_address" not in target.unknown:
         wanted["cluster_arbitrator_address"] = variables.get("cluster_arbitrator_address", "")

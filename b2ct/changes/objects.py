@@ -233,6 +233,8 @@ def _requested(datastore: Variables) -> dict[str, Any]:
     secret = datastore.get("secret_attributes", ())
     attributes = datastore.get("attributes", {})
     requested = {key.upper(): value for key, value in attributes.items() if key not in secret}
+    if datastore.get("only_registered_bridges"):
+        requested.pop("BRIDGE_LIST", None)
     if "type" in datastore:
         requested["TYPE"] = f"{datastore['type']}_DS"
     if "ds_mad" in datastore:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -109,7 +110,7 @@ def restore(
         open_site(loaded, vault, login) as running,
         recorded(running, file, is_off),
     ):
-        end = session.play(
+        end = replace(session, restoring=True).play(
             "database_restore", "--extra-vars", extra, as_json=as_json, interrupted=interrupted
         )
     for one in end.unfinished:

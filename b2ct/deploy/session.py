@@ -45,6 +45,8 @@ from b2ct.text.redact import Redactor
 _URGENT = frozenset({"evacuate", "node drain", "ha switch", "shutdown", "startup"})
 _PATIENT = ("backup", "disk replace")
 _OF_PATIENT = re.compile(rf"\S+ ({'|'.join(_PATIENT)})( |$)")
+#: The playbooks that change nothing.
+_READ_ONLY = frozenset({"san_check"})
 #: Tells the precheck that the run can go on even if all the nodes that it sees are unreachable.
 _OTHERS_ANSWER = ("--extra-vars", '{"__b2ct_others_answer": true}')
 
@@ -78,8 +80,11 @@ class Session:
 
         :param extra: arguments for ansible-playbook.
         :param hosts: only these of the session's hosts.
+        :raises ProblemsError: a changed setting is refused; no node was changed.
         """
         assert set(hosts) <= set(self.selected.hosts), "their secrets would get into the log"
+        if name not in _READ_ONLY:
+            self.compare_settings()
         call = replace(self.call, extra=extra, limit=",".join(hosts) or self.call.limit)
         shown = view_for(sys.stdout, (name,), as_json=as_json)
         with self._runner(call, shown, interrupted) as runner:
@@ -108,10 +113,9 @@ class Session:
             checks = None
             if set(names) != {PRECHECK} and not (full and self.call.check):
                 checks = self._read_receipts(runner, names, sockets, full=full)
-            settings = self._changed_settings(runner, sockets)
-            if not self.call.check:
-                refuse(settings, consent=consent)
-            elif any(changed.is_fixed for changed in settings):
+            has_work = not runner.receipts or any(runner.due.values())
+            settings = self.compare_settings(sockets, consent=consent) if has_work else ()
+            if any(changed.is_fixed for changed in settings):
                 return Outcome((), PRECHECK, settings=settings)
             outcome = replace(runner.run(names), settings=settings)
             if outcome.stopped:
@@ -133,12 +137,27 @@ class Session:
                 outcome = replace(outcome, leftovers=found)
             return outcome
 
-    def _changed_settings(self, runner: Runner, sockets: Path) -> tuple[ChangedSetting, ...]:
-        """Compare the site with what is deployed, unless no role is going to run."""
-        if runner.receipts and not any(runner.due.values()):
-            return ()
-        unreachable = {name for name in self.selected.hosts if HEARD.get(name)}
-        return compare(self.loaded, self.selected, sockets, unreachable, restoring=self.restoring)
+    def compare_settings(
+        self, sockets: Path | None = None, *, consent: bool = False
+    ) -> tuple[ChangedSetting, ...]:
+        """Compare the site with what is deployed. Whatever writes settings must call this first.
+
+        :param sockets: those of the connections that the caller has just tried.
+        :raises ProblemsError: a change is refused; in check mode it is only returned.
+        """
+        unreachable = {name for name in self.selected.hosts if sockets and HEARD.get(name)}
+        with contextlib.nullcontext(sockets) if sockets else socket_folder() as folder:
+            settings = compare(
+                self.loaded,
+                self.selected.hosts,
+                self.selected.target,
+                folder,
+                unreachable,
+                restoring=self.restoring,
+            )
+        if not self.call.check:
+            refuse(settings, consent=consent)
+        return settings
 
     def _read_receipts(
         self, runner: Runner, names: Sequence[str], sockets: Path, *, full: bool

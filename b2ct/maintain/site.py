@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from b2ct.data import role_program
 from b2ct.deploy import lock, state
-from b2ct.errors import B2ctError
+from b2ct.errors import B2ctError, ProblemsError
 from b2ct.load import LoadedSite, VaultOptions, read_site
 from b2ct.model import Site
 from b2ct.opennebula.frontend import Frontend, active_frontend
@@ -166,9 +166,15 @@ class RunningSite:
         chosen = stages_of(loaded.site, stages)
         with self._session(loaded, "deploy", nodes, images="opennebula" in chosen) as session:
             shown = view(sys.stderr, chosen, as_json=False)
-            step = replace(session, restoring=self.job("restore").is_begun)
-            outcome = step.stages(chosen, shown, full=full, interrupted=_AGAIN)
+            outcome = session.stages(chosen, shown, full=full, interrupted=_AGAIN)
         return _failures(outcome.ends)
+
+    def compare_settings(self) -> list[str]:
+        """Return the edits of site.yml that a later playbook would refuse."""
+        from b2ct.changes.compare import compare
+
+        changes = compare(self.loaded, self.targets, self.targets.__getitem__, self.hosts.sockets)
+        return [str(change.problem) for change in changes]
 
     def play(self, name: str, nodes: Iterable[str], *extra: str) -> list[str]:
         """Run a playbook of the collection with further arguments, and return the failures."""
@@ -176,7 +182,11 @@ class RunningSite:
             self._session(self.loaded, name, nodes) as session,
             contextlib.redirect_stdout(sys.stderr),
         ):
-            return _failures([session.play(name, *extra, as_json=False, interrupted=_AGAIN)])
+            try:
+                end = session.play(name, *extra, as_json=False, interrupted=_AGAIN)
+            except ProblemsError as error:
+                return list(map(str, error.problems))
+        return _failures([end])
 
     @contextlib.contextmanager
     def _session(
@@ -189,7 +199,8 @@ class RunningSite:
             loaded, what, self.vault, self.login, limit=limit, images=images, held=True
         ) as session:
             say(f"Log: {session.log}")
-            yield replace(session, notes=self.notes, ignored=self.ignored)
+            restoring = self.job("restore").is_begun
+            yield replace(session, notes=self.notes, ignored=self.ignored, restoring=restoring)
 
 
 def _failures(ends: Iterable[StageEnd]) -> list[str]:

@@ -267,6 +267,8 @@ class Datastore(Clustered):
         requested = self.requested_template()
         if self.params["update_tm_mad"] != "always":
             requested.pop("TM_MAD", None)
+        if self.params["only_registered_bridges"] or "BRIDGE_LIST" in self._of_driver():
+            requested.pop("BRIDGE_LIST", None)
         if not guarded_changes(element, requested):
             return
         vms = list(read_machines(self.client, fail, extended=False))

@@ -122,6 +122,7 @@ class Wiring:
                 partialmethod(partial(self._check, site.RunningSite.check)),
             ),
             (site.RunningSite, "deploy", lambda *words, **_: self._deploy(*words)),
+            (site.RunningSite, "compare_settings", lambda _: []),
             (site.RunningSite, "play", partialmethod(partial(self._play))),
             (deploy_command, "deploy", self._deploy_command),
             (remove, "_prune", lambda *_: []),

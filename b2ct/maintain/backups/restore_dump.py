@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator
 from functools import partial
 from typing import Final
 
-from b2ct.errors import B2ctError
+from b2ct.errors import B2ctError, ProblemsError
 from b2ct.maintain.services import release_opennebula, start_opennebula
 from b2ct.maintain.site import RunningSite
 from b2ct.maintain.work import Step, Work
@@ -30,7 +30,15 @@ def recorded(running: RunningSite, file: str, lost: Collection[str]) -> Iterator
     _note(running)  # without a control node it could be neither finished nor given up
     job = running.job(NAME, words=[file])
     job.at(f"Restore {file}")
-    yield
+    try:
+        yield
+    except ProblemsError:  # a changed setting was refused before the playbook began
+        _end_unless_noted(running, job)
+        raise
+    _end_unless_noted(running, job)
+
+
+def _end_unless_noted(running: RunningSite, job: Job) -> None:
     with contextlib.suppress(B2ctError):  # a silent node may have the note
         if not _note(running):
             job.end()

@@ -72,6 +72,7 @@ def upgrade(running: RunningSite, limit_s: float, *, back: bool = False) -> Work
         work.obstacles.append(f"the upgrade to {plan.line} is not finished, and cannot be undone")
         work.remedy = f'set opennebula.version to "{plan.line}", and run the command again'
     else:
+        work.obstacles += running.compare_settings()
         work.steps = [*_to_its_node(one), *_steps(one)]
     return work
 

@@ -13,6 +13,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.node.machines import Ma
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.storage_drivers import (
     IMAGES_AS_FILES,
     LVM,
+    NEED_SHARED_FOLDER,
     system_driver,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.node.user_text import number_of, text_of
@@ -83,7 +84,8 @@ def guarded_changes(store: Element, requested: Mapping[str, Any]) -> dict[str, t
 
     :param store: the datastore as oned describes it, with its whole template.
     :param requested: its new attributes, including ``TYPE``, ``DS_MAD`` and ``TM_MAD`` if they are
-        to be set. A driver with ``update_tm_mad`` other than ``always`` does not belong here.
+        to be set. A driver with ``update_tm_mad`` other than ``always`` does not belong here,
+        nor does the ``BRIDGE_LIST`` that follows from a SAN (``only_registered_bridges``).
     """
     present = {"TYPE": type_of(store)}
     present.update({key: text_of(store, key) for key in ("DS_MAD", "TM_MAD")})
@@ -99,7 +101,19 @@ def guarded_changes(store: Element, requested: Mapping[str, Any]) -> dict[str, t
         is_same_server = key in _SERVERS and _addresses(old) & _addresses(new)
         if not is_same_server:
             changes[key] = (old, new)
-    return changes
+    return {**changes, **_moved_bridges(store, requested)}
+
+
+def _moved_bridges(store: Element, requested: Mapping[str, Any]) -> dict[str, tuple[str, str]]:
+    """The driver fs keeps images on the hosts of BRIDGE_LIST, or else on the front-end."""
+    if text_of(store, "DS_MAD") != "fs" or "BRIDGE_LIST" not in requested:
+        return {}
+    old = text_of(store, "TEMPLATE/BRIDGE_LIST").split()
+    new = str(requested["BRIDGE_LIST"]).split()
+    has_same_files = text_of(store, "TM_MAD") in NEED_SHARED_FOLDER or set(new) <= set(old)
+    if bool(old) == bool(new) and has_same_files:
+        return {}
+    return {"BRIDGE_LIST": (" ".join(old) or "none", " ".join(new) or "none")}
 
 
 def _addresses(server: str) -> set[str]:

@@ -5,6 +5,10 @@
     path: /etc/one/oned.conf
   register: __opennebula_frontend_installed
 
+- name: Refuse to leave the datastores behind
+  b2ct.cloud.deployed:
+    datastore_location: "{{ opennebula_frontend_settings.DATASTORE_LOCATION | default('') }}"
+
 - name: Tell the handlers that no service runs
   ansible.builtin.set_fact:
     __opennebula_frontend_states: {stdout_lines: []}

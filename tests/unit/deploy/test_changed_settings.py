@@ -7,12 +7,15 @@ import shutil
 
 import pytest
 from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_files
+from click.testing import CliRunner
 
+from b2ct.cli import main
 from b2ct.deploy.run import Outcome, Runner
 from b2ct.node.network_drivers import NAT_BRIDGE
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.oned import Oned
 from tests.oned.stage import Stage
+from tests.unit.deploy.conftest import PASSWORD
 from tests.unit.deploy.deployed_site import (
     CEPH,
     STORES,
@@ -701,3 +704,37 @@ def test_another_version_is_refused_with_its_line(small, b2ct, monkeypatch):
     assert done.exit_code == 2
     assert f"site.yml:{line}: control1" in done.output
     assert "b2ct upgrade" in done.output
+
+
+def test_a_san_on_lvm_stays_while_it_has_volumes(site, refusal):
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.stop_clusters()
+    node = deployed.node("node1")
+    node.write("etc/lvm/lvm.conf", 'devices {\n\thints = "none"\n}\n')
+    add_program(node, "vgs", "echo '  vg-one-0'")
+    add_program(node, "lvs", "echo '  vg-one-0 lv-one-7-0'")
+    assert "san.driver changes from lvm to gfs2" in refusal(deployed)
+    deployed.data = small_site()
+    assert "san.driver changes from lvm to none" in refusal(deployed)
+    add_program(node, "lvs", "true")
+    assert not refusal(deployed)
+
+
+def test_a_datastore_with_images_gets_no_bridge(small, cloud, refusal):
+    bridge = {"BRIDGE_LIST": "node1"}
+    small.edit("opennebula.datastores.default.attributes", bridge)
+    assert not refusal(small)
+    cloud.done("image", name="a", datastore="default", type="datablock", size=1)
+    assert "BRIDGE_LIST changes from none to node1" in refusal(small)
+    assert "would strand image 0" in cloud.fails("datastore", name="default", template=bridge)
+    cloud.done("datastore", name="default", template=bridge, only_registered_bridges=True)
+
+
+def test_san_grow_compares_too(site, stages, monkeypatch):
+    monkeypatch.setattr(Runner, "stage", lambda *_: pytest.fail("Ansible has begun"))
+    deployed = DeployedSite(site, pair_site()).deploy()
+    deployed.edit("cluster.name", "other")
+    deployed.save()
+    done = CliRunner().invoke(main, ["san", "grow", str(site), "--vault-password-file", PASSWORD])
+    assert done.exit_code == 2
+    assert "cluster.name changes from reference to other" in done.output

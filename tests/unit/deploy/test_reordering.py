@@ -87,7 +87,8 @@ def test_just_the_orders_with_another_first_control_node_are_refused(site, tmp_p
         deployed.data = shuffled(deployed.data, random.Random(seed))
         deployed.save()
         loaded = read_site(site)
-        refused = compare(loaded, select_hosts(loaded.path, None, VaultOptions()), tmp_path)
+        selected = select_hosts(loaded.path, None, VaultOptions())
+        refused = compare(loaded, selected.hosts, selected.target, tmp_path)
         verdicts.add((loaded.site.with_role(Role.CONTROL)[0], bool(refused)))
     assert verdicts == {("control1", False), ("control2", True)}
 

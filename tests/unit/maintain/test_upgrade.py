@@ -103,6 +103,19 @@ def test_a_package_that_masks_libvirtd_leaves_a_daemon(bench, modular_runs):
     assert ("node1 restarts libvirtd.service" in bench.log()) is not modular_runs
 
 
+def test_a_new_datastore_directory_is_refused_before_the_first_step(site):
+    install(site, "7.0.2")
+    site.put("control1", "etc/one/oned.conf", "# Changed by b2ct\n")
+    site.put("control1", "var/lib/one/.one/oneflow_auth")
+    site.put("control1", "var/lib/one/vms/0/deployment.0")
+    assert "Migrate the database" in site.b2ct("upgrade", "--dry-run").stdout
+    site.data["opennebula"]["settings"] = {"DATASTORE_LOCATION": "/srv/datastores"}
+    site.save()
+    before = state(site)
+    assert "DATASTORE_LOCATION changes from" in site.b2ct("upgrade", code=2).output
+    assert state(site) == before
+
+
 def set_version(bench, line):
     bench.data["opennebula"]["version"] = line
     bench.save()

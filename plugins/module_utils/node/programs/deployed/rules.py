@@ -66,7 +66,10 @@ def _groups(groups: "list[str]") -> "Iterator[Edit]":
     if is_member and not {"cluster", "pair_pacemaker"}.intersection(groups):
         yield Edit(("cluster", "nodes"), "member", "no member", _CLUSTER)
     elif "san" not in groups:
-        yield from _san({"driver": "none"})
+        yield from _gfs2({"driver": "none"})
+    # A single member may leave once it has no active volume.
+    if "san" not in groups and any(state.at("/dev").glob("vg-one-*/*")):
+        yield from _lvm({"driver": "none"})
     if "control" not in groups and state.runs_oned():
         yield Edit(("nodes", THIS_NODE, "roles"), "control", "other roles", "oned")
     if state.has_nat() and {"control", "hypervisor"}.isdisjoint(groups):
@@ -188,6 +191,33 @@ def _dropped_members(members: "dict[str, Any]") -> "Iterator[Edit]":
 
 
 def _san(new: "dict[str, str]") -> "Iterator[Edit]":
+    yield from _gfs2(new)
+    yield from _lvm(new)
+
+
+def _lvm(new: "dict[str, str]") -> "Iterator[Edit]":
+    """The role san has written this line of lvm.conf. Without it, the groups are the admin's."""
+    if '\thints = "none"' not in state.read("/etc/lvm/lvm.conf").splitlines():
+        return
+    if "shared-files" in state.pacemaker_resources():
+        return
+    _, listing = state.output("lvs", "--readonly", "--noheadings", "--options", "vg_name,lv_name")
+    used_groups = set(re.findall(r"(?m)^\s*(vg-one-\d+)\s+\w+-one-\d", listing))
+    if not used_groups:
+        return
+    old = ", ".join(sorted(used_groups))
+    used_by = f"the logical volumes in {old}"
+    group = new.get("volume_group", "")
+    _, groups = state.output("vgs", "--readonly", "--noheadings", "--options", "vg_name")
+    if group in set(groups.split()) - used_groups:  # the others were added by hand
+        return
+    if new["driver"] != "lvm":
+        yield Edit(("san", "driver"), "lvm", new["driver"], used_by)
+    elif group not in used_groups:
+        yield Edit(("san", "volume_group"), old, group, used_by)
+
+
+def _gfs2(new: "dict[str, str]") -> "Iterator[Edit]":
     resource = state.pacemaker_resources().get("shared-files")
     if resource is None:
         return
