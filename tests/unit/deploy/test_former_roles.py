@@ -161,6 +161,13 @@ def test_a_standby_has_a_copy_of_the_active_front_end_s_keys(node: Pruned) -> No
     assert node.ask() == {}
 
 
+def test_a_running_oned_is_not_pruned(node: Pruned) -> None:
+    node.write("/etc/nginx/conf.d/b2ct-opennebula.conf")
+    node.write("/proc/8/comm", "oned\n")
+    node.start("opennebula.service")
+    assert "oned runs" in str(node.ask())
+
+
 def test_a_former_front_end_stops_and_keeps_its_data(node: Pruned) -> None:
     node.write("/etc/nginx/conf.d/b2ct-opennebula.conf")
     node.write(KEYS, BLOCK.format("this front-end"))
