@@ -87,6 +87,7 @@ jobs:
           - opennebula
           - opennebula_classic
           - opennebula_cloud
+          - pacemaker
           - plain
           - precheck
           - qdevice

@@ -85,6 +85,23 @@ def names(requested: Mapping[str, Any]) -> dict[str, bool]:
     return resources
 
 
+def stopped(requested: Mapping[str, Any]) -> set[str]:
+    """Return the primitives that are requested as stopped, and those after them in a group."""
+    resources = set()
+    for described in requested.get("resources") or ():
+        is_stopped = _is_stopped(described)
+        for member in described.get("members") or [described]:
+            is_stopped = is_stopped or _is_stopped(member)
+            if is_stopped:
+                resources.add(member["name"])
+    return resources
+
+
+def _is_stopped(described: Mapping[str, Any]) -> bool:
+    meta = described.get("meta") or {}
+    return bool(meta.get("target-role") == "Stopped")
+
+
 def _configuration(cib: str) -> ET.Element:
     root = ET.fromstring(cib)  # noqa: S314 - Pacemaker's own
     configuration = root if root.tag == "configuration" else root.find("configuration")

@@ -16,6 +16,8 @@ description:
   - Then waits until every listed resource runs, cloned ones on all members, and reports the reason
     when one does not. Resources that failed to start before are started again. Run it on one
     member.
+  - It does not wait for a resource that is listed with the C(target-role) C(Stopped), nor for the
+    later members of its group.
 options:
   properties:
     description: Options of the cluster, such as C(stonith-enabled).
@@ -120,6 +122,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.cib import (
     merged,
     names,
     same,
+    stopped,
     text,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_state import State, read
@@ -232,6 +235,8 @@ def wait_until_it_runs(
     """
     end = time.monotonic() + module.params["wait"]
     requested = names(described)
+    for name in stopped(described):
+        del requested[name]
     online = None
     missing = ["the cluster does not answer"]
     failures: list[str] = []

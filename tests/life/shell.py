@@ -229,6 +229,7 @@ _SCRIPTS = {
     r"^ip -oneline address": lambda it: "inet" * (it.node is it.world.holder),
     r"^systemctl show \S+ (.*)": Shell.units,
     r"^echo \$\(drbdadm role": Shell.volume,
+    r"^if crm_resource .* --locate": lambda _: "",  # the pair has Heartbeat
     r"^cl_status rscstatus": lambda _: "all",
     r"^cl_status (node|hblink)status": Shell.sees,
     r"/hb_standby all$": Shell.stand_by,

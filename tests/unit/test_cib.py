@@ -13,7 +13,7 @@ from ansible_collections.b2ct.cloud.plugins.modules.pacemaker_configuration impo
     wait_until_it_runs,
 )
 
-from plugins.module_utils.cib import CibError, merged, names, same, text
+from plugins.module_utils.cib import CibError, merged, names, same, stopped, text
 from plugins.module_utils.cluster_state import read
 
 CIB = """\
@@ -282,3 +282,9 @@ def test_absent_elements_are_removed() -> None:
     left = merged(merged(CIB, WANTED), {"absent": absent})
     assert "fence-node1" not in left
     assert "by-hand" in left
+
+
+def test_a_group_is_stopped_from_its_stopped_member_on() -> None:
+    oned = {"name": "oned", "meta": {"target-role": "Stopped"}}
+    group = {"name": "services", "members": [{"name": "mariadb"}, oned, {"name": "flow"}]}
+    assert stopped({"resources": [group, {"name": "fence"}]}) == {"oned", "flow"}

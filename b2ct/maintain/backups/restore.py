@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from b2ct.deploy.session import stages_of
+from b2ct.derived.pair import front_end_pair
 from b2ct.load import load_secrets
 from b2ct.maintain.backups import restore_choice, restore_database, restore_dump, restore_keys
 from b2ct.maintain.backups.backup import whole_backups
@@ -23,11 +24,11 @@ from b2ct.maintain.backups.restore_files import Archives, feed
 from b2ct.maintain.backups.restore_plan import Plan, parts_in
 from b2ct.maintain.backups.stores import SiteStore, site_stores
 from b2ct.maintain.final_check import final_check, only_the_check
-from b2ct.maintain.services import release_opennebula, start_opennebula, stop_opennebula
+from b2ct.maintain.services import STOPPED, release_opennebula, start_opennebula, stop_opennebula
 from b2ct.maintain.site import RunningSite, until_none
 from b2ct.maintain.switching.power_machines import is_shut_down, open_zone
 from b2ct.maintain.work import Step, Work
-from b2ct.model import Role
+from b2ct.model import HaEngine, Role
 from b2ct.model.paths import ONEADMIN_HOME, RESTORE_NOTES
 from b2ct.opennebula.machines.measured import MEASURED_S, Measurements
 from b2ct.opennebula.machines.state import read_hosts
@@ -41,6 +42,14 @@ _STAGE: Final = "opennebula"
 _CHECKS_S: Final = 300.0
 #: What onecfg migrates. An older release's drivers and probes must not come back.
 _OF_RELEASE: Final = ("/etc/one", f"{ONEADMIN_HOME}/remotes")
+_RESOURCE: Final = "crm_resource --resource b2ct-unit-opennebula"
+_ENABLE: Final = f"{_RESOURCE} --meta --delete-parameter target-role"
+#: Prints a word if Pacemaker has an oned that does not run. The role pair_pacemaker then keeps it
+#: stopped; otherwise it would start it on the old database, or wait for it in vain.
+HOLD_IF_DOWN: Final = (
+    f"if {_RESOURCE} --locate 2>&1 | grep -q 'is NOT running';"
+    f" then mkdir -p {Path(STOPPED).parent} && touch {STOPPED} && echo held; fi"
+)
 
 
 def restore(running: RunningSite, restic: Restic, progress: Progress, choice: Choice) -> Work:
@@ -107,6 +116,9 @@ def give_up(running: RunningSite, job: Job) -> Work:
     elif "stopped" in facts:
         work.steps.append(Step("Let OpenNebula start again", partial(release_opennebula, running)))
         work.notes.append("without a database, a deployment makes an empty cloud")
+        pair = front_end_pair(running.site)
+        if pair and pair.engine is HaEngine.PACEMAKER:
+            work.notes.append(f"if Pacemaker has OpenNebula disabled, this starts it: {_ENABLE}")
     work.steps.append(Step("Remove the restore's lists", partial(_forget, running)))
     return work
 
@@ -129,15 +141,17 @@ class _Restoring(Plan):
         saved = self.archives.saved
         title = f"{'Go on with' if self.goes_on else 'Begin'} the restore of the backup {saved}"
         yield Step(title, self._begin)
-        if not self._is_loaded:
+        if self._is_loaded:
+            # A run that was killed at its very end has removed the lists.
+            yield from [self._noting_survivors(last)] if last else ()
+        else:
             yield from map(self._unpacking, first)
             if stopped or last:
-                yield Step(f"Deploy {', '.join(early)}", partial(self._deploy, early))
+                yield Step(f"Deploy {', '.join(early)}", partial(self._deploy_early, early))
             if stopped:
                 yield Step("Keep OpenNebula stopped", self._stop, only_if=self._without_room)
                 yield Step("Install OpenNebula", partial(self._set_up, "opennebula_frontend"))
-            survivors = partial(self.archives.note_survivors, self.stores)
-            yield Step("Note which files have survived", survivors)
+            yield self._noting_survivors(self.stores)
             yield from map(self._unpacking, stopped)
             yield from self._fitting() if stopped else ()
         if stopped:
@@ -153,6 +167,9 @@ class _Restoring(Plan):
         if stopped or last:
             job = _as_typed(self.job, self.choice)
             yield final_check(running, job, "Check the site", self._deployed, check=self._check)
+
+    def _noting_survivors(self, stores: list[SiteStore]) -> Step:
+        return Step("Note which files have survived", partial(self.archives.note_survivors, stores))
 
     def _fitting(self) -> Iterator[Step]:
         if self.older and OPENNEBULA in self._parts:
@@ -193,6 +210,12 @@ class _Restoring(Plan):
     def _add(self, part: str, *keys: str) -> None:
         facts = self.job.facts
         self.job.note(**{key: " ".join(sorted({part, *parts_in(facts, key)})) for key in keys})
+
+    def _deploy_early(self, stages: Collection[str]) -> list[str]:
+        for name in self._control if self._of("stopped") else ():
+            if self.running.run(name, "ask Pacemaker", HOLD_IF_DOWN):
+                self.job.note(stopped="yes")
+        return self._deploy(stages)
 
     def _deploy(self, stages: Collection[str]) -> list[str]:
         absent = {*self.running.site.nodes} - {*self._deployed}

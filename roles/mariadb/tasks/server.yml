@@ -13,7 +13,6 @@
   when:
     - mariadb_failover
     - not __mariadb_installed.stat.exists
-  register: __mariadb_masked
   changed_when: false  # a runtime mask, removed right after the installation
 
 - name: Install MariaDB
@@ -21,11 +20,12 @@
     name: "{{ __mariadb_packages + (__mariadb_galera_packages if mariadb_galera else []) }}"
     state: present
 
+# Also after a run that was killed during the installation.
 - name: Unmask the service
   ansible.builtin.file:
     path: /run/systemd/system/{{ __mariadb_service }}.service
     state: absent
-  when: __mariadb_masked is not skipped
+  when: mariadb_failover
   changed_when: false  # see above
 
 - name: Let a running oned restart whenever MariaDB starts
@@ -42,7 +42,7 @@
 - name: Reload systemd for the changed unit
   ansible.builtin.systemd_service:
     daemon_reload: true
-  when: __mariadb_masked is not skipped or __mariadb_oned_drop_in is changed
+  when: mariadb_failover or __mariadb_oned_drop_in is changed
 
 - name: Check whether MariaDB is installed
   ansible.builtin.stat:

@@ -65,7 +65,7 @@ argument_specs:
         elements: str
         description: >-
           systemd units that run only on the active host, in start order. Units that are not yet installed on both hosts
-          are skipped; rerun the role after installing them.
+          are skipped, and masked ones are not added; rerun the role after installing them.
       pair_pacemaker_fence_delay:
         type: int
         description: >-

@@ -16,4 +16,5 @@
     __pair_pacemaker_units: >-
       {{ pair_pacemaker_units | select('in', __pair_pacemaker_hosts[0].__pair_pacemaker_here | default([]))
          | select('in', __pair_pacemaker_hosts[1].__pair_pacemaker_here | default([])) | list }}
+    __pair_pacemaker_oned_stopped: "{{ __pair_pacemaker_hosts | map(attribute='__pair_pacemaker_stop_note.stat.exists', default=false) is any }}"
     __pair_pacemaker_configuration: "{{ lookup('ansible.builtin.template', 'resources.json.j2') | from_json }}"

@@ -8,9 +8,30 @@
   check_mode: false
   when: pair_pacemaker_units | length > 0
 
+- name: List the units that Pacemaker manages
+  ansible.builtin.command:
+    argv: [cibadmin, --query, --xpath, "//primitive[@class='systemd']"]
+  register: __pair_pacemaker_managed
+  changed_when: false  # it only asks
+  # 105: there are none.
+  failed_when: __pair_pacemaker_managed.rc not in [0, 105] and not ansible_check_mode
+  check_mode: false
+  when: __pair_pacemaker_masked | length > 0
+
+# A masked unit is listed even without its package. It would fail to start, and move the group.
 - name: Set the list of installed units
   ansible.builtin.set_fact:
-    __pair_pacemaker_here: "{{ __pair_pacemaker_known.stdout_lines | default([]) | map('split') | map('first') | list }}"
+    __pair_pacemaker_here: "{{ __pair_pacemaker_listed | reject('in', __pair_pacemaker_masked | difference(__pair_pacemaker_in_group)) | list }}"
+  vars:
+    __pair_pacemaker_listed: "{{ __pair_pacemaker_known.stdout_lines | default([]) | map('split') | map('first') | list }}"
+    __pair_pacemaker_in_group: >-
+      {{ __pair_pacemaker_managed.stdout | default('') | regex_findall(' type="([^"]+)"') | product(['', '.service']) | map('join') | list }}
+
+- name: Check whether a restore or an upgrade keeps OpenNebula stopped
+  ansible.builtin.stat:
+    path: /var/lib/b2ct/opennebula-stopped
+    get_checksum: false
+  register: __pair_pacemaker_stop_note
 
 - name: Disable the units that Pacemaker starts
   ansible.builtin.systemd_service:

@@ -1,6 +1,8 @@
 ---
 __pair_pacemaker_first: "{{ pair_pacemaker_nodes[0].host | default('') }}"
 __pair_pacemaker_group: b2ct-services
+__pair_pacemaker_masked: >-
+  {{ __pair_pacemaker_known.stdout_lines | default([]) | select('search', ' masked') | map('split') | map('first') | list }}
 # A failed service is restarted on the same machine; after three failures the group moves to the other one.
 # The priority belongs to the machine that runs the group, so that the other machine waits before it fences.
 __pair_pacemaker_meta: {resource-stickiness: 1000, migration-threshold: 3, failure-timeout: 10min, priority: 10}

@@ -10,7 +10,7 @@ import pytest
 
 from b2ct.errors import B2ctError
 from b2ct.maintain import services
-from b2ct.maintain.backups import restore_choice
+from b2ct.maintain.backups import restore, restore_choice
 from b2ct.maintain.backups.backup import About, Saved
 from b2ct.maintain.backups.restore_dump import recorded
 from b2ct.maintain.site import RunningSite
@@ -18,6 +18,7 @@ from b2ct.maintain.work import Work
 from tests.lab.runs import with_vault
 from tests.unit.maintain.control import active, give_units, make_pair
 from tests.unit.maintain.test_backup import DUMP
+from tests.unit.maintain.test_backup_homes import HOMES, add_queue
 from tests.unit.maintain.test_restore import FILES, IMAGE, STORES, Shelf, day  # noqa: F401 - a fixture
 
 # ruff: noqa: F811 - the fixture is imported
@@ -388,3 +389,32 @@ def test_a_hypervisor_in_an_update_is_left_alone(day, take, monkeypatch):
     )
     assert "its update is not finished" in run(day)
     assert deployed == {"control1", "node1", "node3"}
+
+
+def test_surviving_homes_stay_if_it_is_killed_at_its_very_end(day, take, monkeypatch):
+    add_queue(day.bench)
+    thesis = day.bench.put("control1", f"{HOMES}/anna/thesis", "a draft")
+    take()
+    day.lose()
+    thesis.write_text("the last version")
+    end = restore._Restoring._end
+
+    def end_unheard(self):
+        end(self)
+        raise B2ctError("the connection has broken")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(restore._Restoring, "_end", end_unheard)
+        run(day, "--consent", code=1)
+    day.bench.b2ct("restore", "--consent")
+    assert thesis.read_text() == "the last version"
+
+
+def test_an_oned_that_is_down_in_pacemaker_is_held_before_the_first_stage(day, take, monkeypatch):
+    take()
+    locate = "#!/bin/sh\necho resource b2ct-unit-opennebula is NOT running >&2\n"
+    day.bench.program(day.control / "bin/crm_resource", locate)
+    monkeypatch.setattr(RunningSite, "deploy", lambda *_, **__: ["control1: a mirror is down"])
+    run(day, "--consent", code=1)
+    assert (day.control / services.STOPPED.lstrip("/")).exists()
+    assert "Start OpenNebula" in day.bench.b2ct("give-up", "--dry-run").output
