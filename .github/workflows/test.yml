@@ -84,6 +84,7 @@ jobs:
           - mariadb
           - monitoring
           - network
+          - network_ha
           - opennebula
           - opennebula_classic
           - opennebula_cloud

@@ -48,6 +48,8 @@ _NETWORK: Final = "opennebula.virtual_networks.NAME"
 _IMAGE: Final = "opennebula.images.NAME"
 
 #: ``NAME`` is any name. ``section.*`` is a section with all its settings that have no own entry.
+#: Bonds, MTUs, addresses and routes are safe because the role network refuses to interrupt a
+#: running cluster's last link. Only the node knows which of its links work.
 # fmt: off
 DECLARED: Final[dict[OnChange, list[str]]] = {
     OnChange(ChangeClass.SAFE): [

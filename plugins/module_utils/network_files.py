@@ -7,6 +7,7 @@ swapped returns how to undo a change.
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
@@ -40,6 +41,21 @@ class Device:
     def is_infiniband(self) -> bool:
         """Whether it is a card for IP over InfiniBand."""
         return "type=infiniband" in self.text.lower().splitlines()
+
+    @property
+    def addresses(self) -> list[str]:
+        """Its static addresses, with their prefix lengths."""
+        return re.findall(r"^[Aa]ddress\d*=([^,\s]+)", self.text, re.M)
+
+    @property
+    def routes(self) -> list[tuple[str, str]]:
+        """Destination and gateway of its static routes, including the default ones."""
+        routes = re.findall(r"^route\d+=([^,\s]+),([^,\s]+)", self.text, re.M)
+        pairs = re.findall(r"^(?:Destination=(.+)\n)?[Gg]ateway=(.+)", self.text, re.M)
+        for destination, gateway in pairs:
+            default = "::/0" if ":" in gateway else "0.0.0.0/0"
+            routes.append((destination or default, gateway))
+        return routes
 
 
 @dataclass(frozen=True)
@@ -185,6 +201,20 @@ def _made_anew(old: Device | None, new: Device) -> bool:
     if old is not None and old.kind != new.kind:
         return True
     return new.kind != "bridge" and (old is None or old.making != new.making)
+
+
+def restarts_networkd(
+    before: Mapping[str, Device], after: Mapping[str, Device], present: set[str]
+) -> bool:
+    """Return whether a reload is not enough, because networkd remembers how it created a device.
+
+    It also remembers the tag of a deleted VLAN, which matters unless the name contains the tag.
+    """
+    for name in after.keys() & activation(before, after).delete:
+        tag = _first(entries(after[name].making), "VLAN", "Id")
+        if name in present or name in before or (tag and not re.search(rf"\D{tag}$", name)):
+            return True
+    return False
 
 
 def lost_uplinks(

@@ -18,6 +18,8 @@ description:
   - Fails when another change waits for confirmation, when a NIC is missing, or when
     another program or file configures the same device.
   - Fails when running VMs would lose an uplink that OpenNebula has put into their bridge.
+  - Fails when the change would interrupt the last working link to another member of a running
+    cluster (Corosync, Heartbeat, DRBD, Galera, OpenNebula's Raft).
 author:
   - The b2ct maintainers
 version_added: "0.1.0"
@@ -82,6 +84,16 @@ changes:
   type: list
   elements: str
   returned: always
+cut_addresses:
+  description: This host's addresses on the cluster links that the change interrupts.
+  type: list
+  elements: str
+  returned: always
+needed_addresses:
+  description: The peers' addresses on the cluster links that must stay up meanwhile.
+  type: list
+  elements: str
+  returned: always
 """
 
 import contextlib
@@ -96,6 +108,7 @@ from pathlib import Path
 from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_links import Link, cluster_links
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
     NETWORKD,
     Activation,
@@ -103,9 +116,15 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
     devices,
     lost_uplinks,
     meaning,
+    restarts_networkd,
     shadowing,
 )
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_ifupdown import take_devices
+from ansible_collections.b2ct.cloud.plugins.module_utils.network_outage import (
+    interrupted_devices,
+    is_cut,
+    with_upper_devices,
+)
 
 ROOT = Path("/var/lib/b2ct/network")
 PENDING = ROOT / "pending"
@@ -113,6 +132,8 @@ RESOLV_CONF = "/etc/resolv.conf"
 _NETWORKD_FOLDERS = ("/etc/systemd/network", "/run/systemd/network", "/usr/lib/systemd/network")
 _MAC = re.compile(r"(?:permaddr|link/ether) ([0-9a-f:]{17})")
 _UNITS = {NETWORKD: "systemd-networkd.service", "NetworkManager": "NetworkManager.service"}
+#: Debian 13's networkd leaves bond ports up when it starts. Debian 12's takes them all down.
+_KEEPS_BOND_PORTS = 257
 
 
 class Host:
@@ -192,6 +213,30 @@ class Change:
         self.enable = not self.host.active(_UNITS[self.backend])
         # If the service does not run, no device was set up by its files.
         self.running = {} if self.enable else self.before
+        self.links = json.loads(self.host.run("ip", "-json", "link", "show") or "[]")
+        self.present = {link["ifname"] for link in self.links if "ifname" in link}
+        self.ifdown = [name for _before, _after, names in self.foreign.values() for name in names]
+        self.restarts = self.backend == NETWORKD and (
+            restarts_networkd(self.running, self.after, self.present)
+            or restarts_networkd(self.after, self.running, set())
+        )
+        self.cut, self.spare = self._cluster_links()
+
+    def _cluster_links(self) -> tuple[list[Link], list[Link]]:
+        """Return the links that the change interrupts, and the others to the same peers."""
+        if self.running == self.after and not self.ifdown:
+            return [], []
+        names = interrupted_devices(self.running, self.after) | set(self.ifdown)
+        if self.restarts:
+            version = re.search(r"\d+", self.host.run("networkctl", "--version"))
+            if not version or int(version[0]) < _KEEPS_BOND_PORTS:
+                names.update(name for name, device in self.after.items() if device.kind == "bond")
+        down = with_upper_devices(names & self.present, self.links)
+        links = cluster_links(self.host.run)
+        cut = [link for link in links if is_cut(link, down, self.running, self.after)]
+        peers = {(link.service, link.peer) for link in cut}
+        spare = [link for link in links if link not in cut and (link.service, link.peer) in peers]
+        return cut, spare
 
     def _ifupdown(self) -> dict[str, tuple[str, str, tuple[str, ...]]]:
         """Return (before, after, devices) of each file from which ifupdown loses devices."""
@@ -269,6 +314,7 @@ class Change:
                 f" {known or 'none'}: correct macs:, nics: or attach: of the node in site.yml"
             )
         self._refuse_lost_uplinks()
+        self._refuse_lost_peers()
         if self.backend != NETWORKD:
             return
         if self.host.active("NetworkManager.service"):
@@ -287,13 +333,27 @@ class Change:
     def _refuse_lost_uplinks(self) -> None:
         if self.running == self.after:
             return
-        links = json.loads(self.host.run("ip", "-json", "link", "show") or "[]")
-        lost = "; ".join(lost_uplinks(self.running, self.after, links))
+        lost = "; ".join(lost_uplinks(self.running, self.after, self.links))
         if lost:
             self.module.fail_json(
                 msg=f"the change would disconnect running VMs from {lost}. Undo it, or first move"
                 " these VMs off the host or detach their NICs; see"
                 " docs/reference/virtual-networks.md, Changing a network"
+            )
+
+    def _refuse_lost_peers(self) -> None:
+        reachable = {(link.service, link.peer) for link in self.spare}
+        lost = {
+            f"{link.service} ({link.device or 'on an unknown device'})"
+            for link in self.cut
+            if (link.service, link.peer) not in reachable
+        }
+        if lost:
+            self.module.fail_json(
+                msg=f"the change would interrupt the last working link of {', '.join(sorted(lost))}"
+                ", so members could be fenced or lose quorum. This host's network was not changed."
+                " Change one node at a time: move its VMs and services away, stop its cluster"
+                " services, and deploy only that node; see docs/how-to/change-a-cluster-link.md"
             )
 
     def _others(self) -> dict[str, str]:
@@ -319,10 +379,10 @@ class Change:
         does, undoes = activation(self.running, self.after), activation(self.after, self.running)
         _lists("apply", does)
         _lists("undo", undoes)
-        names = [name for _before, _after, found in self.foreign.values() for name in found]
-        _lines("apply.ifdown", names)
-        _lines("undo.ifup", names)
-        _lines("touched", sorted({*does.touched, *undoes.touched, *names}))
+        _lines("apply.ifdown", self.ifdown)
+        _lines("undo.ifup", self.ifdown)
+        _lines("method", ["restart" if self.restarts else "reload"])
+        _lines("touched", sorted({*does.touched, *undoes.touched, *self.ifdown}))
         _lines("paths", paths)
         _lines("backend", [self.backend])
         _lines("id", [ident])
@@ -360,6 +420,8 @@ def result(change: Change, ident: str | None) -> Mapping[str, Any]:
     return {
         "changed": bool(words),
         "changes": words,
+        "cut_addresses": sorted({link.local for link in change.cut}),
+        "needed_addresses": sorted({link.remote for link in change.spare}),
         "diff": change.diffs(),
         **({"id": ident} if ident else {}),
     }

@@ -30,6 +30,7 @@ RUNNER_ONLY = {
     "grid_cloud": _TUTORIAL,
     "growth": _TUTORIAL,
     "network": "tests which of the nodes' changing addresses the host can reach",
+    "network_ha": "changes the networks of its containers, and creates VXLAN devices",
     "opennebula_cloud": "adds a name to the host's /etc/hosts",
     "plain": "connects to the nodes' addresses from an Ansible installation of its own",
     "released": "runs earlier releases of b2ct, and replaces containers while it runs",

@@ -27,6 +27,7 @@ ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(renamed(
 APART = {
     "base": "alone",
     "lvs": "alone",
+    "network": "alone",
     "precheck": "alone",
     "known_hosts": "others",
     "opennebula_repository": "alone",

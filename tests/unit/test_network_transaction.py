@@ -48,7 +48,7 @@ systemd-run*)
     done
     set -C; echo "$@" >"$NODE/timers/$unit.timer" ;;
 "systemctl stop") shift; cd "$NODE/timers" && /bin/rm -f "$@" ;;
-"systemctl is-active") echo active ;;
+"systemctl is-active") [ "$2" = systemd-networkd.service ] && echo active ;;
 "systemctl is-enabled") [ "$2" != NetworkManager.service ] && echo enabled ;;
 "networkctl reconfigure")
     ip address flush dev "$2"

@@ -10,6 +10,7 @@ argument_specs:
         Starts a rollback timer on the host, then applies all changes as one transaction. If the controller cannot
         confirm over a new SSH connection in time, the timer restores the previous files and network, and the play
         fails.
+      - Refuses a change that would interrupt the last working link of a running cluster or HA pair.
       - If nothing differs, it changes nothing and starts no timer.
     examples: |
       - name: Set a static address; needs the Python package b2ct on the controller

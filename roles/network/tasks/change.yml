@@ -32,6 +32,10 @@
   register: __network_staged
   tags: [risk_network]
 
+- name: Check that the other members keep the remaining cluster links up
+  ansible.builtin.include_tasks: peers.yml
+  when: __network_staged.needed_addresses | length > 0
+
 - name: Change the network, and undo the change unless it is confirmed
   ansible.builtin.include_tasks: transaction.yml
   when:
