@@ -105,7 +105,7 @@ DECLARED: Final[dict[OnChange, list[str]]] = {
         *_in(f"{_DATASTORE}.attributes", "POOL_NAME ISCSI_HOST GLUSTER_VOLUME LVM_THIN_ENABLE"),
         *_in(f"{_DATASTORE}.attributes", "NFS_AUTO_ENABLE NFS_AUTO_HOST NFS_AUTO_PATH RSYNC_HOST"),
         *_in(f"{_DATASTORE}.attributes", "RESTIC_BACKEND RESTIC_SFTP_SERVER RESTIC_S3_BUCKET"),
-        *_in(f"{_DATASTORE}.attributes", "RESTIC_S3_ENDPOINT RESTIC_PASSWORD"),
+        *_in(f"{_DATASTORE}.attributes", "RESTIC_S3_ENDPOINT RESTIC_PASSWORD BRIDGE_LIST"),
     ],
     _fixed("Images"): _in(_IMAGE, "datastore path format persistent"),
     _fixed("Virtual networks", "network"): [

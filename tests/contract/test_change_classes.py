@@ -28,7 +28,7 @@ SAFE_BECAUSE = {
         DEFAULT_IMAGE_TYPE MAC_PREFIX VLAN_IDS VXLAN_IDS AUTOMATIC_OUTER_VLAN_ID
         RESTRICTED_DIRS SAFE_DIRS CONTEXT_RESTRICTED_DIRS CONTEXT_SAFE_DIRS""",
     "it names a place for temporary work or for copies": """
-        BRIDGE_LIST STAGING_DIR CACHE_PATH REPLICA_HOST RESTIC_TMP_DIR RSYNC_TMP_DIR""",
+        STAGING_DIR CACHE_PATH REPLICA_HOST RESTIC_TMP_DIR RSYNC_TMP_DIR""",
     "it is an option of a VM's port or bridge, and moves no interface of the host": """
         CONF BRIDGE_CONF OVS_BRIDGE_CONF IP_LINK_CONF QINQ_TYPE VLAN_TAGGED_ID OUTER_VLAN_ID""",
     "it configures a process of the front-end": """

@@ -44,6 +44,7 @@ def leave_pair(running: RunningSite, nodes: Collection[str]) -> None:
     members = running.seen_as(PairNodes)
     state = pair.status(members)
     if state.active is None or state.active.name in nodes:
+        running.wait_for_transfers(nodes)
         switch.switch(members, None, silent)
 
 

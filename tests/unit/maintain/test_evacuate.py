@@ -125,13 +125,14 @@ def test_after_a_loss_machines_start_only_after_fencing_and_from_shared_disks(ha
 
 def test_the_pair_switches_only_if_it_is_in_the_building(monkeypatch):
     switched, running = [], SimpleNamespace(seen_as=lambda _: None)
+    running.wait_for_transfers = switched.extend
     state = SimpleNamespace(active=SimpleNamespace(name="control1"))
     monkeypatch.setattr(evacuate.pair, "status", lambda _: state)
     monkeypatch.setattr(evacuate.switch, "switch", lambda *_: switched.append(True))
     evacuate.leave_pair(running, ["control2"])
     assert not switched
     evacuate.leave_pair(running, ["control1"])
-    assert switched
+    assert switched == ["control1", True]
 
 
 def test_check_notes_a_pair_in_one_building(tmp_path):
