@@ -306,6 +306,16 @@ def test_interrupted_steps_of_ceph_can_be_repeated(site):
     ]
 
 
+def test_a_volatile_disk_of_ceph_can_be_created_and_resized_again(site):
+    disk = f"node1:{site.vm('ceph')}/disk.0"
+    for _ in range(2):
+        assert_success(site.run("tm/ceph/mkimage", 1, "raw", disk, 0, 0))
+        (site.hosts / "pool").write_text("one-sys-0-0")
+    assert_success(disk_step(site, "ceph/resize", 1))
+    created = "front mkimage 1 raw node1:DS/0/0/disk.0 0 0"
+    assert site.calls() == [created, "node1 rbd rm one/one-sys-0-0", created]
+
+
 def test_a_missing_script_is_reported_in_one_line(site):
     site.vm("qcow2")
     (line,) = disk_step(site, "qcow2/delete", double="missing").stderr.splitlines()

@@ -34,6 +34,7 @@ _CEPH_ACTIONS = {
     "ln": ceph.clone,
     "mkimage": ceph.create_volatile,
     "mkswap": ceph.create_volatile,
+    "resize": ceph.resize,
     "snap_revert": ceph.revert,
 }
 _STAGED_IMPORTS = (("ceph", "cp"), ("ceph", "mkfs"), ("lvm", "cp"))

@@ -5,6 +5,7 @@ from contextlib import suppress
 
 from ...machines import size_of
 from ...user_text import text_of
+from .attempts import BlockVolume, creating
 from .bridges import bridges_of, choose, hosts_of
 from .hosts import StepError, run_on
 from .step import Step, location, oned
@@ -13,7 +14,7 @@ from .stored_vms import is_disk
 _OPTIONS = {"CEPH_USER": "--id", "CEPH_KEY": "--keyfile", "CEPH_CONF": "--conf"}
 
 
-class RbdDisk:
+class RbdDisk(BlockVolume):
     """The RBD image of a VM's disk, named as the scripts do."""
 
     def __init__(self, step: Step, argument: str) -> None:
@@ -23,6 +24,9 @@ class RbdDisk:
         prefix = self.source or f"{text_of(self.disk, 'POOL_NAME') or 'one'}/one-sys"
         is_copy = text_of(self.disk, "CLONE") != "NO"
         self.name = f"{prefix}-{step.vm.number}-{path.suffix[1:]}" if is_copy else self.source
+
+    def __str__(self) -> str:
+        return self.name
 
     def rbd(self, *arguments: object) -> str:
         """Run rbd on the host with the disk's credentials."""
@@ -34,6 +38,14 @@ class RbdDisk:
         """Return whether the image exists. An unreachable cluster is an error."""
         pool, image = self.name.split("/", 1)
         return image in self.rbd("ls", pool).split()
+
+    def remove(self) -> None:
+        """Remove the image."""
+        self.rbd("rm", self.name)
+
+    def size_mib(self) -> int:
+        """Return the image's size."""
+        return int(json.loads(self.rbd("info", "--format=json", self.name))["size"]) >> 20
 
 
 def clone(step: Step) -> int:
@@ -54,14 +66,25 @@ def clone(step: Step) -> int:
     if code or not is_enlarged:
         return code
     # The script takes an existing clone for finished.
-    if json.loads(image.rbd("info", "--format=json", image.name))["size"] < size << 20:
+    if image.size_mib() < size:
         image.rbd("resize", f"--size={size}", image.name)
     return 0
 
 
 def create_volatile(step: Step) -> int:
-    """Run ``mkimage`` or ``mkswap``. They remove the image of an earlier attempt, but then fail."""
-    return step.run() and step.run()
+    """Run ``mkimage`` or ``mkswap``, which fail at the image of an earlier attempt."""
+    image = RbdDisk(step, step.arguments[-3])
+    with creating(step, image):
+        if step.run():
+            raise StepError(f"the driver could not create {image}")
+    return 0
+
+
+def resize(step: Step) -> int:
+    """Run ``resize``, which fails if an earlier attempt has succeeded."""
+    if not step.mode and RbdDisk(step, step.arguments[0]).size_mib() == int(step.arguments[1]):
+        return 0
+    return step.run()
 
 
 def revert(step: Step) -> int:

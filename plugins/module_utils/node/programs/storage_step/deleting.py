@@ -1,11 +1,11 @@
 """Delete a disk or a VM's folder, together with what interrupted steps have left."""
 
 from . import ceph
+from .attempts import is_of_earlier_attempt
 from .hosts import FRONT_END, call, is_true_on
 from .lvm import volume_of
 from .step import Step
 from .stored_vms import Place, is_disk, place_of
-from .volumes import is_of_earlier_attempt
 
 
 def delete(step: Step) -> int:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from ...storage_drivers import lock_files
 from ...user_text import text_of
+from .attempts import BlockVolume
 from .hosts import StepError, run_on
 from .notes import Notes
 from .step import Step
@@ -16,7 +17,7 @@ MIB = 1 << 20
 _BORROWED = "active"
 
 
-class Volume:
+class Volume(BlockVolume):
     """A logical volume, which need not exist."""
 
     def __init__(self, host: str, group: str, name: str) -> None:

@@ -1,52 +1,15 @@
 """Create, grow and copy logical volumes without old data, in steps that can be repeated."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from ...machines import size_of
 from ...storage_drivers import is_thin
-from ...user_text import text_of
+from .attempts import creating
 from .hosts import StepError, call, run_on
 from .lvm import MIB, Volume, volume_of
 from .step import Step, location
 
-_UNFINISHED = "unfinished"
 _LUKS_MAGIC = b"LUKS\xba\xbe"
-
-
-def _placement(step: Step) -> str:
-    """Return what identifies the VM's present record of history."""
-    return f"{text_of(step.vm.last, 'SEQ')} {text_of(step.vm.last, 'STIME')}"
-
-
-def _note(volume: Volume) -> str:
-    return f"{volume.group}-{volume.name}"
-
-
-def is_of_earlier_attempt(step: Step, volume: Volume) -> bool:
-    """Return whether the guard has created a volume for the operation that is now repeated."""
-    return step.notes.get(_note(volume)) in (_UNFINISHED, _placement(step))
-
-
-@contextmanager
-def _creating(step: Step, volume: Volume) -> "Iterator[None]":
-    """Clear the way for a new volume, and remove that again after a failure."""
-    if volume.exists():
-        if not is_of_earlier_attempt(step, volume):
-            raise StepError(
-                f"the volume {volume} already exists, and may hold a disk's only copy. Save what"
-                " you need from it, remove it while OpenNebula is stopped, and try again"
-            )
-        volume.remove()
-    step.notes.set(_note(volume), _UNFINISHED)
-    try:
-        yield
-    except StepError:
-        with suppress(StepError):
-            volume.remove()
-        raise
-    step.notes.set(_note(volume), _placement(step))
 
 
 def create(step: Step) -> int:
@@ -58,7 +21,7 @@ def create(step: Step) -> int:
             return step.run()
     volume = volume_of(step, host, path)
     is_copy = step.action in ("clone", "ln")
-    with _creating(step, volume):
+    with creating(step, volume):
         if step.driver == "lvm" or (step.driver == "fs_lvm" and is_copy):
             code = step.run()  # a thin pool or qemu-img provides the zeros
         elif is_thin(step.disk(path)):
@@ -110,7 +73,7 @@ def resize(step: Step) -> int:
 
 def copy_to_group(step: Step, source: Volume, target: Volume) -> None:
     """Copy a thick volume with its zeros, which ``fs_lvm_ssh/mv`` would skip."""
-    with _creating(step, target), source.borrowed(step.notes):
+    with creating(step, target), source.borrowed(step.notes):
         target.create(source.size())
         run_on(
             target.host, "dd", f"if={source.device}", f"of={target.device}", "bs=1M", "conv=fsync"
