@@ -173,7 +173,9 @@ class Cloud:
         if storage.is_thin:
             fields["LVM_THIN_ENABLE"] = "yes"
         if disk == VOLATILE:
-            return element("DISK", TYPE="fs", TM_MAD=storage.system, DATASTORE_ID=0, **fields)
+            return element(
+                "DISK", TYPE="fs", ATTACH="YES", TM_MAD=storage.system, DATASTORE_ID=0, **fields
+            )
         fields |= {"IMAGE_ID": disk, "SOURCE": self.source(disk), "ORIGINAL_SIZE": 1}
         fields |= {"TYPE": kind, "TM_MAD": storage.images, "DATASTORE_ID": IMAGE_DATASTORE}
         if storage.images != storage.system:

@@ -143,6 +143,12 @@ class AttachVolatile(Operation):
         cloud = self.cloud
         return cloud.step("mkimage", 1, cloud.storage.format, self.disk(VOLATILE), disk=VOLATILE)
 
+    def recover(self):
+        self.cloud.history.append(("node1", 0))  # as each attach does
+        has_succeeded = self.run()
+        self.cloud.history.pop()
+        return has_succeeded
+
 
 class MigrateCold(Operation):
     lcm = 8

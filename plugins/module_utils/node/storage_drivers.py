@@ -26,6 +26,7 @@ SYSTEM_CLEARS_FOLDER = (*DISK_CLEARS_FOLDER, "ceph")
 #: Their disks are files or links in the VM's folder, which a move from a dead host does not bring.
 #: Ceph's disks need no link, and the mv of lvm and fs_lvm_ssh creates theirs again.
 _DISK_IN_FOLDER = ("local", "ssh", "dev", *NEED_SHARED_FOLDER)
+LOCK_FOLDER = Path("/var/lock/one")
 #: How the program storage_step begins its refusal, which oned keeps as the VM's error.
 REFUSED = "live migration is refused"
 
@@ -33,7 +34,7 @@ REFUSED = "live migration is refused"
 def lock_files(group: str) -> "list[Path]":
     """Return the files on the front-end that the LVM drivers lock to change a volume group."""
     names = (f"tm-fs_lvm-{group.rpartition('-')[2]}.lock", f"tm-onelvm-{group}.lock")
-    return [Path("/var/lock/one", name) for name in names]
+    return [LOCK_FOLDER / name for name in names]
 
 
 def stays_compressed(ds_mad: "str | None", path: str) -> bool:
@@ -78,7 +79,8 @@ def disks_left_behind(vm: Machine, *, is_shared: bool = False) -> "list[str]":
     """Return the IDs of the disks that a VM would lack if it were relaunched on another host.
 
     Their data, or the link to it, is in a folder that only the VM's host has. The ``SHARED`` of a
-    Ceph or LVM system datastore says nothing about that folder.
+    Ceph or LVM system datastore says nothing about that folder. Boot files from a datastore are
+    there, too, and are listed as ``kernel`` and ``initrd``.
 
     :param is_shared: the hosts are known to share its folder.
     """
@@ -86,7 +88,11 @@ def disks_left_behind(vm: Machine, *, is_shared: bool = False) -> "list[str]":
     if is_shared or system in NEED_SHARED_FOLDER:
         return []
     disks = vm.element.findall("TEMPLATE/DISK")
-    return [text_of(disk, "DISK_ID") for disk in disks if _is_in_folder(disk, system)]
+    numbers = [text_of(disk, "DISK_ID") for disk in disks if _is_in_folder(disk, system)]
+    boot_files = [
+        name for name in ("KERNEL", "INITRD") if text_of(vm.element, f"TEMPLATE/OS/{name}_DS")
+    ]
+    return numbers + [name.lower() for name in boot_files]
 
 
 def _is_in_folder(disk: Element, system: str) -> bool:

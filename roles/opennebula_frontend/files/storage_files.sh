@@ -116,14 +116,17 @@ flatten() {
     mv -T "$disk.flat" "$disk"
 }
 
-# Lets the files of a qcow2 chain find each other in a folder of any name.
+# Lets the files of a qcow2 chain find each other in their new folder. The driver qcow2 names them
+# with that folder as a prefix, which a link inside it also resolves.
 make_chain_relative() {
-    local file backing
-    find "$1" -type l -xtype d -delete
-    for file in "$1"/*; do
+    local folder=$1 prefix=$2 file backing wanted
+    find "$folder" -type l -xtype d -delete
+    [ -z "$prefix" ] || ln -s . "$folder/${prefix%/}"
+    for file in "$folder"/*; do
         [[ ${file##*/} =~ ^[0-9]+$ && -s $file ]] || continue
         backing=$(qemu-img info -f qcow2 "$file" | sed -n 's/^backing file: \([^ ]*\).*/\1/p')
-        [[ $backing != */* ]] || qemu-img rebase -u -f qcow2 -F qcow2 -b "${backing##*/}" "$file"
+        wanted=${backing:+$prefix${backing##*/}}
+        [ "$backing" = "$wanted" ] || qemu-img rebase -u -f qcow2 -F qcow2 -b "$wanted" "$file"
     done
 }
 
@@ -136,11 +139,11 @@ replace_link() {
 
 # Replaces an image with a staged disk: a file, or a link to the top of a qcow2 chain in DISK.snap.
 replace_image() {
-    local disk=$1 image=$2 staging=${1%/*} top=''
+    local disk=$1 image=$2 prefix=${3:-} staging=${1%/*} top=''
     if [ -L "$disk" ]; then
         top=$(basename "$(readlink "$disk")")
         [ -f "$disk.snap/$top" ] || fail "${disk##*/} does not lead into its folder of snapshots"
-        make_chain_relative "$disk.snap"
+        make_chain_relative "$disk.snap" "$prefix"
     fi
     sync_folder "$staging"
     rm -f "$image.md5sum"
@@ -170,18 +173,27 @@ remove_exports() {
     rm -f "$1".[[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]][[:alnum:]]
 }
 
-# Reverts a disk whose snapshots are whole copies. A persistent disk may be a link to its image.
-revert() {
-    local disk snapshot=$2 staging
-    disk=$(realpath -m "$1")
+# Replaces a disk with a copy of a file. A persistent disk may be a link to its image.
+replace_file() {
+    local source=$1 disk staging
+    disk=$(realpath -m "$2")
     staging=$(new_staging "$disk")
-    if ! cp --sparse=always "$disk.snap/$snapshot" "$staging/disk"; then
+    if ! cp --sparse=always "$source" "$staging/disk"; then
         clear_staging "$disk"
         exit 1
     fi
     sync "$staging/disk"
     mv -T "$staging/disk" "$disk"
     clear_staging "$disk"
+}
+
+# Without the guard, a revert puts a file in the place of the link to a persistent image.
+save_unlinked_disk() {
+    local disk=$1 image=$2
+    [[ -f $disk && ! -L $disk ]] || return 0
+    [ -e "$image" ] || fail "$image is missing. Mount its datastore, and try again"
+    replace_file "$disk" "$image"
+    rm "$disk"
 }
 
 link_disk() {

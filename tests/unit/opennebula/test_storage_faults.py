@@ -6,6 +6,9 @@ import subprocess
 
 import pytest
 
+from b2ct.node.machines import Machine
+from b2ct.node.storage_drivers import disks_left_behind
+from b2ct.node.user_text import read_xml
 from tests.storage.lvm_double import EXTENT
 from tests.unit.opennebula.storage_site import Site
 
@@ -176,6 +179,11 @@ def test_a_vm_leaves_a_dead_host_only_with_its_files(site):
     assert files_below(site.hosts) == {"node2/0/0/disk.0": "data"}
 
 
+def test_a_kernel_from_a_datastore_stays_on_a_dead_host():
+    vm = Machine(read_xml("<VM><TEMPLATE><OS><KERNEL_DS>a</KERNEL_DS></OS></TEMPLATE></VM>"))
+    assert disks_left_behind(vm) == ["kernel"]
+
+
 def test_a_relaunched_vm_gets_the_link_to_its_volume(site):
     site.vm("fs_lvm_ssh", "off")
     site.set_lcm(PROLOG_MIGRATE_UNKNOWN)
@@ -229,7 +237,8 @@ def test_a_missing_disk_does_not_count_as_saved(site, image, script):
     assert image.read_text() == "saved"
 
 
-def test_a_saved_qcow2_chain_does_not_depend_on_the_vm(site, image):
+@pytest.mark.parametrize("script", ["local/mvds", "qcow2/mvds.ssh"])
+def test_a_saved_qcow2_chain_does_not_depend_on_the_vm(site, image, script):
     site.vm("local")
     chain = site.hosts / "node1/0/0/disk.0.snap"
     chain.mkdir()
@@ -239,9 +248,11 @@ def test_a_saved_qcow2_chain_does_not_depend_on_the_vm(site, image):
     subprocess.run(["qemu-img", "convert", "-Oqcow2", original, chain / "0"], check=True)
     overlay = ["qemu-img", "create", "-qfqcow2", "-Fqcow2", "-b", chain / "0", chain / "1"]
     subprocess.run(overlay, check=True)
-    assert_success(disk_step(site, "local/mvds", image))
+    assert_success(disk_step(site, script, image))
     assert not chain.exists()
     assert subprocess.call(["qemu-img", "compare", original, image.resolve()]) == 0
+    if script == "qcow2/mvds.ssh":
+        assert subprocess.call(["qemu-img", "compare", original, image]) == 0
 
 
 def test_the_retry_for_an_undeployed_vm_finds_its_folder_on_the_front_end(site, image):
@@ -266,7 +277,7 @@ def test_the_script_that_would_remove_the_thin_pool_does_not_run_twice(site, has
 
 
 def test_a_revert_replaces_the_persistent_image_or_nothing(site, image):
-    site.vm("shared", FORMAT="raw")
+    site.vm("shared", FORMAT="raw", CLONE="NO", SOURCE=str(image))
     link = site.hosts / "node1/0/0/disk.0"
     link.symlink_to(image)
     assert disk_step(site, "shared/snap_revert", 0).returncode == 1
@@ -278,7 +289,7 @@ def test_a_revert_replaces_the_persistent_image_or_nothing(site, image):
 
 
 def test_an_interrupted_revert_of_a_thin_volume_is_repeated_under_the_lock(site):
-    site.vm("fs_lvm_ssh")
+    site.vm("fs_lvm_ssh", LVM_THIN_ENABLE="yes")
     site.add_volume(b"data", f"{VOLUME}_s0", pool="lv-one-0-pool")
     assert_success(disk_step(site, "fs_lvm_ssh/snap_revert", 0, double="remove-volume"))
     assert site.volumes() == {f"{VOLUME}_s0": b"data"}
@@ -321,3 +332,67 @@ def test_a_missing_script_is_reported_in_one_line(site):
     (line,) = disk_step(site, "qcow2/delete", double="missing").stderr.splitlines()
     assert line.startswith("b2ct: ")
     assert "tm/qcow2/delete" in line
+
+
+@pytest.mark.parametrize("driver", ["local", "fs_lvm_ssh"])
+def test_a_second_terminate_keeps_a_disk_that_could_not_be_saved(site, image, driver):
+    site.vm(driver, SAVE="YES")
+    site.add_volume(SPARSE)
+    (site.hosts / "node1/0/0/disk.0").symlink_to(site.lvm / "0")
+    break_tool(site, "mktemp")
+    assert disk_step(site, f"{driver}/mvds", image).returncode == 1
+    assert_refusal(disk_step(site, f"{driver}/delete"), "was not saved")
+    assert site.volumes() == {VOLUME: SPARSE}
+    assert not any(" delete " in call for call in site.calls())
+
+
+def test_a_persistent_disk_that_an_unguarded_revert_has_unlinked_is_saved(site, image):
+    site.vm("shared", FORMAT="raw", CLONE="NO", SOURCE=str(image))
+    (site.hosts / "node1/0/0/disk.0").write_text("data")
+    image.with_suffix(".snap").mkdir()
+    (image.with_suffix(".snap") / "0").write_text("older")
+    assert_success(disk_step(site, "shared/snap_revert", 0))
+    assert_success(disk_step(site, "shared/mvds", image))
+    assert files_below(image.parent) == {"image": "older", "image.snap/0": "older"}
+
+
+@pytest.mark.parametrize("is_attach", [True, False])
+def test_only_an_attach_is_repeated_in_a_new_record_of_history(site, image, is_attach):
+    site.vm("fs_lvm_ssh", ATTACH="YES" if is_attach else "NO")
+    assert_success(clone(site, image))
+    history = site.cloud.oned.world.get("vm", 0)["history"]
+    history.append(history[-1] | {"SEQ": 1})
+    assert (clone(site, image).returncode == 0) == is_attach
+
+
+def test_a_read_only_copy_is_refused_before_lvm_removes_its_image(site, image):
+    site.vm("lvm", TM_MAD="lvm", READONLY="YES", DATASTORE_ID="100", IMAGE_ID="3")
+    site.add_volume(b"data", "vg-one-100/img-one-3")
+    assert_refusal(clone(site, image, "lvm/clone"), "Remove READONLY")
+
+
+@pytest.mark.parametrize("driver", ["local", "fs_lvm"])
+def test_a_disk_is_not_saved_to_an_empty_mount_point(site, image, driver):
+    disk = vm_with_file(site, driver)
+    site.add_volume(SPARSE)
+    image.unlink()
+    assert_refusal(disk_step(site, f"{driver}/mvds", image), "Mount its datastore")
+    assert disk.exists()
+    assert site.volumes() == {VOLUME: SPARSE}
+
+
+def test_an_old_copy_does_not_pass_for_the_disk_on_a_dead_host(site):
+    vm_with_file(site, "ceph")
+    site.set_lcm(PROLOG_MIGRATE_UNKNOWN)
+    (site.hosts / "node1").replace(site.hosts / "node2")
+    assert_refusal(move(site, "ceph"), "only on node1")
+
+
+def test_the_next_step_removes_the_copy_of_an_interrupted_save(site, image):
+    site.vm("fs_lvm_ssh")
+    site.add_volume(SPARSE)
+    break_tool(site, "rm")
+    assert disk_step(site, "fs_lvm_ssh/cpds", image.with_name("first"), -1).returncode == 1
+    (site.folder / "bin/rm").unlink()
+    assert_success(disk_step(site, "fs_lvm_ssh/cpds", image.with_name("second"), -1))
+    assert sorted(files_below(image.parent)) == ["image", "second"]

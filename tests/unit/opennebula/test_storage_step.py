@@ -142,6 +142,7 @@ def test_a_persistent_volume_is_active_while_it_is_copied_back(site, driver):
     folder = site.vm(driver, "undeployed", bridges="node2")
     site.add_volume(b"data")
     image = site.folder / "image"
+    image.touch()
     assert site.run(f"tm/{driver}/mvds", f"front:{folder}/disk.0", image, 0, 1).returncode == 0
     assert image.read_text() == "data"
     assert site.calls() == [

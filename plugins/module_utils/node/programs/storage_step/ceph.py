@@ -74,7 +74,7 @@ def clone(step: Step) -> int:
 def create_volatile(step: Step) -> int:
     """Run ``mkimage`` or ``mkswap``, which fail at the image of an earlier attempt."""
     image = RbdDisk(step, step.arguments[-3])
-    with creating(step, image):
+    with creating(step, image, location(step.arguments[-3])[1]):
         if step.run():
             raise StepError(f"the driver could not create {image}")
     return 0

@@ -4,12 +4,14 @@ from . import ceph
 from .attempts import is_of_earlier_attempt
 from .hosts import FRONT_END, call, is_true_on
 from .lvm import volume_of
+from .saving import keep_unsaved_disk
 from .step import Step
 from .stored_vms import Place, is_disk, place_of
 
 
 def delete(step: Step) -> int:
     """Run ``delete``."""
+    keep_unsaved_disk(step)
     place = place_of(step)
     if step.driver in ("fs_lvm", "fs_lvm_ssh") and is_disk(place.path):
         return _delete_volume(step, place)
@@ -29,7 +31,9 @@ def _delete_volume(step: Step, place: Place) -> int:
     thin pool, with all other disks.
     """
     volume = volume_of(step, place.host, place.path)
-    if is_true_on(place.folder_host, "-L", place.path) or is_of_earlier_attempt(step, volume):
+    if is_true_on(place.folder_host, "-L", place.path) or is_of_earlier_attempt(
+        step, volume, place.path
+    ):
         if volume.exists():
             call(place.host, "link_disk", volume.device, place.path)
             code = step.run(host=place.host)

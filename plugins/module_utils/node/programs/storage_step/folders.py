@@ -26,10 +26,16 @@ class Folder(NamedTuple):
         """Return the names in it; none if it does not exist."""
         return set(call(self.host, "list", self.path).splitlines())
 
+    def is_on_shared_file_system(self) -> bool:
+        """Return whether it exists there. A folder on a host's own disk can be an old copy."""
+        if not self.files():
+            return False
+        return run_on(self.host, "stat", "-f", "-c", "%T", self.path) in ("nfs", "gfs/gfs2", "ceph")
+
 
 def disk_files(vm: Machine) -> "set[str]":
     """Return the names of the disks that only the VM's folder has."""
-    return {f"disk.{number}" for number in disks_left_behind(vm)}
+    return {f"disk.{name}" if name.isdigit() else name for name in disks_left_behind(vm)}
 
 
 def _volume_links(vm: Machine) -> "set[str]":

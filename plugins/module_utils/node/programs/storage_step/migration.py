@@ -126,7 +126,7 @@ def _move_folder(step: Step, source: Folder, target: Folder, *, has_source: bool
         if _runs_on(vm, target.host):
             raise _still_runs(vm, target.host)
         folders.move(vm, source, target)
-    elif not folders.disk_files(vm) <= target.files():
+    elif folders.disk_files(vm) and not target.is_on_shared_file_system():
         raise StepError(
             f"some of the VM's disks are only on {source.host}, which does not answer. Repair that"
             f" host, and then run: onevm recover --retry {vm.number}"
@@ -161,7 +161,7 @@ def _move_to_group(step: Step) -> None:
     if old.exists():
         if step.vm.lcm not in (*_FROM_UNKNOWN, *_FROM_FRONT_END):
             volume_of(step, source, source_path).deactivate()
-        copy_to_group(step, old, new)
+        copy_to_group(step, old, new, path)
         if step.driver == "fs_lvm":
             call(target, "link_disk", new.device, source_path)
         elif step.vm.lcm not in _FROM_UNKNOWN:

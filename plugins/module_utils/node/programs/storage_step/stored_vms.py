@@ -45,7 +45,7 @@ def place_of(step: Step) -> Place:
         is_stored = folder.is_dir() and not Folder(host, folder).files()
     if driver in SHARED_FOLDER and bridges_of(system):
         # A host that is dead or lacks its mount would leave the disks behind, too.
-        if is_front_end or (step.action == "delete" and obstacle(host, system)):
+        if is_front_end or (step.action != "cpds" and obstacle(host, system)):
             host = choose(system, bridges_of(system))
     elif is_front_end and driver in LVM and step.driver in LVM:
         host = choose(system, bridges_of(system) or hosts_of(system))

@@ -20,8 +20,11 @@ def create(step: Step) -> int:
         if step.action == "ln":
             return step.run()
     volume = volume_of(step, host, path)
+    if volume.name.startswith("img-"):
+        # The script would fail, and then remove the image.
+        raise StepError("the driver lvm cannot copy an image to a read-only disk. Remove READONLY")
     is_copy = step.action in ("clone", "ln")
-    with creating(step, volume):
+    with creating(step, volume, path):
         if step.driver == "lvm" or (step.driver == "fs_lvm" and is_copy):
             code = step.run()  # a thin pool or qemu-img provides the zeros
         elif is_thin(step.disk(path)):
@@ -71,9 +74,9 @@ def resize(step: Step) -> int:
     return 0
 
 
-def copy_to_group(step: Step, source: Volume, target: Volume) -> None:
+def copy_to_group(step: Step, source: Volume, target: Volume, path: Path) -> None:
     """Copy a thick volume with its zeros, which ``fs_lvm_ssh/mv`` would skip."""
-    with creating(step, target), source.borrowed(step.notes):
+    with creating(step, target, path), source.borrowed(step.notes):
         target.create(source.size())
         run_on(
             target.host, "dd", f"if={source.device}", f"of={target.device}", "bs=1M", "conv=fsync"

@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from ...storage_drivers import LOCK_FOLDER, lock_files
 from ..unpack import become
 from .extents import VolumeError
 
-_LOCKS = Path("/var/lock/one")
 #: The drivers wait as long for each other.
 _WAIT_S = 120
 #: A killed Ansible releases nothing.
@@ -26,16 +26,16 @@ def _locked(group: str) -> "Iterator[None]":
     """Hold the locks of fs_lvm (tm_mad/fs_lvm/clone) and of lvm (datastore_mad/remotes/lvm.rb)."""
     become("oneadmin")
     with ExitStack() as held:
-        for name in (f"tm-fs_lvm-{group.rpartition('-')[2]}.lock", f"tm-onelvm-{group}.lock"):
-            fcntl.flock(held.enter_context((_LOCKS / name).open("a")), fcntl.LOCK_EX)
+        for file in lock_files(group):
+            fcntl.flock(held.enter_context(file.open("a")), fcntl.LOCK_EX)
         yield
 
 
 def lock(group: str) -> int:
     """Hold the locks until standard input ends."""
     with suppress(FileExistsError, LookupError):
-        _LOCKS.mkdir(parents=True)
-        shutil.chown(str(_LOCKS), "oneadmin", "oneadmin")
+        LOCK_FOLDER.mkdir(parents=True)
+        shutil.chown(str(LOCK_FOLDER), "oneadmin", "oneadmin")
     with _locked(group):
         print("locked", flush=True)
         sys.stdin.read()
@@ -44,7 +44,7 @@ def lock(group: str) -> int:
 
 def lease(group: str) -> int:
     """Leave a process that holds the locks, and print the file for :func:`release`."""
-    if not _LOCKS.is_dir():  # no oned runs without it
+    if not LOCK_FOLDER.is_dir():  # no oned runs without it
         return 0
 
     def give_up(*_arguments: object) -> None:
@@ -54,7 +54,7 @@ def lease(group: str) -> int:
     signal.alarm(_WAIT_S)
     with _locked(group):
         signal.alarm(0)
-        token = tempfile.mkstemp(prefix="b2ct-lease-", dir=str(_LOCKS))[1]
+        token = tempfile.mkstemp(prefix="b2ct-lease-", dir=str(LOCK_FOLDER))[1]
         print(token, flush=True)
         # The SSH session may end before the child has left it.
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
