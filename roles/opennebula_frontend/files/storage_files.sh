@@ -196,6 +196,11 @@ save_unlinked_disk() {
     rm "$disk"
 }
 
+begins_with() {
+    local disk=$1 image=$2
+    cmp --bytes="$(stat -L -c %s "$image")" "$disk" "$image"
+}
+
 link_disk() {
     local device=$1 disk=$2
     mkdir -p "${disk%/*}"

@@ -396,3 +396,21 @@ def test_the_next_step_removes_the_copy_of_an_interrupted_save(site, image):
     (site.folder / "bin/rm").unlink()
     assert_success(disk_step(site, "fs_lvm_ssh/cpds", image.with_name("second"), -1))
     assert sorted(files_below(image.parent)) == ["image", "second"]
+
+
+@pytest.mark.parametrize(("content", "code"), [(b"data\0\0", 0), (b"da\0\0\0\0", 1)])
+def test_an_enlarged_copy_must_begin_with_its_image(site, content, code):
+    site.vm("shared", FORMAT="raw", SIZE="2", ORIGINAL_SIZE="1")
+    (site.hosts / "node1/1").mkdir()
+    (site.hosts / "node1/1/image").write_text("data")
+    (site.hosts / "node1/0/0/disk.0").write_bytes(content)
+    assert clone(site, site.datastores / "1/image", "shared/clone", "record").returncode == code
+
+
+def test_a_failed_deletion_leaves_no_volume_active_on_a_bridge(site):
+    folder = site.vm("fs_lvm", "undeployed", bridges="node1")
+    site.add_volume(b"data")
+    (site.hosts / "node1/0/0/disk.0").symlink_to(site.devices / VOLUME)
+    (site.hosts / "delete.fails").touch()
+    assert site.run("tm/fs_lvm/delete", f"front:{folder}/disk.0", 0, 1).returncode == 1
+    assert site.calls()[-1] == f"node1 lvchange -an {VOLUME}"

@@ -10,7 +10,20 @@ import sys
 from collections.abc import Callable
 
 from ...client import OneError
-from . import bridges, ceph, deleting, imports, lvm, market, migration, saving, snapshots, volumes
+from ...storage_drivers import SHARED_FOLDER
+from . import (
+    bridges,
+    ceph,
+    deleting,
+    imports,
+    lvm,
+    market,
+    migration,
+    saving,
+    shared_files,
+    snapshots,
+    volumes,
+)
 from .hosts import StepError
 from .step import Step
 
@@ -45,6 +58,8 @@ def _vm_action(step: Step) -> "Callable[[Step], int]":
         return _CEPH_ACTIONS[step.action]
     if step.driver == "fs_lvm_ssh" and step.action.startswith("snap_"):
         return snapshots.change_thin_volume
+    if step.driver in SHARED_FOLDER and step.action == "clone":
+        return shared_files.clone
     return _TRANSFER_ACTIONS[step.action]
 
 

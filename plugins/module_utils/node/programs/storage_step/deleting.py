@@ -1,5 +1,7 @@
 """Delete a disk or a VM's folder, together with what interrupted steps have left."""
 
+from contextlib import ExitStack
+
 from . import ceph
 from .attempts import is_of_earlier_attempt
 from .hosts import FRONT_END, call, is_true_on
@@ -31,12 +33,14 @@ def _delete_volume(step: Step, place: Place) -> int:
     thin pool, with all other disks.
     """
     volume = volume_of(step, place.host, place.path)
-    if is_true_on(place.folder_host, "-L", place.path) or is_of_earlier_attempt(
-        step, volume, place.path
-    ):
+    has_link = is_true_on(place.folder_host, "-L", place.path)
+    if has_link or is_of_earlier_attempt(step, volume, place.path):
         if volume.exists():
             call(place.host, "link_disk", volume.device, place.path)
-            code = step.run(host=place.host)
+            with ExitStack() as cleanup:
+                if place.is_stored:
+                    cleanup.enter_context(volume.borrowed(step.notes))
+                code = step.run(host=place.host)
             if code:
                 return code
         volume.remove()
