@@ -50,9 +50,9 @@ def command(
 ) -> Work:
     """Move services and VMs out of a building.
 
-    Each node's building is set in site.yml. The HA pair switches over first. Then the VMs migrate,
-    highest USER_PRIORITY first. Unlike b2ct node drain, this migrates every VM that it can, and
-    then reports those that remain.
+    Each node's building is set in site.yml. The HA pair switches over first, or last if oned is
+    busy. The VMs migrate, highest USER_PRIORITY first. Unlike b2ct node drain, this migrates every
+    VM that it can, and then reports those that remain.
 
     \b
     Example:

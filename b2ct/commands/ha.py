@@ -72,7 +72,9 @@ def switch(
       b2ct ha switch torino
       b2ct ha switch torino --to control1
     """
+    from b2ct.clusters import pair
     from b2ct.clusters.pair_nodes import open_pair
+    from b2ct.clusters.switch import refuse_unless_ready
     from b2ct.clusters.switch import switch as move
     from b2ct.deploy.session import locked
     from b2ct.opennebula.transfers import wait_for_transfers
@@ -83,10 +85,8 @@ def switch(
         ProgressPrinter(as_json=as_json, unit="s") as progress,
         locked(loaded, vault, login, command="ha switch"),
     ):
-        # A switch to the active node, or to an unknown one, is refused without a wait.
-        if target in (None, *nodes.names):
-            leaving = [name for name in nodes.names if name != target]
-            wait_for_transfers(nodes, fleet(loaded.path, leaving, vault, login).targets)
+        active, _ = refuse_unless_ready(pair.status(nodes), target)
+        wait_for_transfers(nodes, fleet(loaded.path, [active.name], vault, login).targets)
         done = move(nodes, target, progress)
     show(done, as_json=as_json)
 
@@ -131,7 +131,9 @@ def drill(
       b2ct ha drill torino --kind crash --consent --count 5 --json
     """
     from b2ct.clusters import drill as drills
+    from b2ct.clusters import pair
     from b2ct.clusters.pair_nodes import open_pair
+    from b2ct.clusters.switch import refuse_unless_ready
     from b2ct.deploy.session import locked
     from b2ct.opennebula.transfers import wait_for_transfers
 
@@ -150,7 +152,8 @@ def drill(
         disrupt = drills.disruption_of(drills.DrillKind(kind))
         targets = fleet(loaded.path, nodes.names, vault, login).targets
         for _ in range(count):
-            wait_for_transfers(nodes, targets)
+            active, _standby = refuse_unless_ready(pair.status(nodes), None)
+            wait_for_transfers(nodes, [one for one in targets if one.name == active.name])
             report = drills.drill(nodes, kind, disrupt, progress)
             reports.append(report)
             if not as_json:

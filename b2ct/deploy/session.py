@@ -47,6 +47,8 @@ _PATIENT = ("backup", "disk replace")
 _OF_PATIENT = re.compile(rf"\S+ ({'|'.join(_PATIENT)})( |$)")
 #: The playbooks that change nothing.
 _READ_ONLY = frozenset({"san_check"})
+#: These apply no setting, but rely on the fixed ones to find the data.
+_NEED_NO_CONSENT = frozenset({"database_restore"})
 #: Tells the precheck that the run can go on even if all the nodes that it sees are unreachable.
 _OTHERS_ANSWER = ("--extra-vars", '{"__b2ct_others_answer": true}')
 
@@ -84,7 +86,7 @@ class Session:
         """
         assert set(hosts) <= set(self.selected.hosts), "their secrets would get into the log"
         if name not in _READ_ONLY:
-            self.compare_settings()
+            self.compare_settings(consent=name in _NEED_NO_CONSENT)
         call = replace(self.call, extra=extra, limit=",".join(hosts) or self.call.limit)
         shown = view_for(sys.stdout, (name,), as_json=as_json)
         with self._runner(call, shown, interrupted) as runner:

@@ -35,8 +35,9 @@ def wait_for_transfers(
         if target.name not in hosts.site.with_role(Role.CONTROL):
             continue
         look = partial(_look, hosts, Frontend.of(target.name, target.variables))
+        timeout_s = _timeout_s(target) if limit_s is None else limit_s
         try:
-            wait(look, say, limit_s or _timeout_s(target), _ignored(target))
+            wait(look, say, timeout_s, _ignored(target))
         except BusyError as error:
             raise B2ctError(f"{target.name}: {error.message}", error.hint) from None
 

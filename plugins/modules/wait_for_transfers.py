@@ -13,6 +13,7 @@ description:
     for, and fails after O(timeout).
   - Returns at once in check mode, and where oned does not run. If oned does not answer, it waits
     for oned's driver scripts.
+  - Busy states do not count once oned's drivers have been idle for five seconds.
   - If it is delegated to another host that is unreachable, it only warns.
 options:
   timeout:

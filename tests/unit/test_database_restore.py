@@ -15,11 +15,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+import yaml
 from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.deploy import playbook
 from tests.oned import Oned, database
+from tests.oned.stage import Stage
 from tests.unit.site_texts import BASE
 
 pytestmark = pytest.mark.slow
@@ -94,6 +96,7 @@ class Machines:
         runs: str,
         mariadb_failover: bool = True,
         file: str = "a.sql.gz",
+        plays: Path = ROOT / "playbooks/database_restore.yml",
     ) -> tuple[int, str, list[str]]:
         """Run the playbook; give its exit code, its words, and what was called."""
         pair = {
@@ -126,7 +129,7 @@ class Machines:
             [
                 str(Path(sys.executable).with_name("ansible-playbook")),
                 *("-i", str(inventory), "-e", json.dumps(given)),
-                str(ROOT / "playbooks/database_restore.yml"),
+                str(plays),
             ],
             env=os.environ
             | {
@@ -308,3 +311,18 @@ def test_the_command(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Non
     called = (folder / "calls").read_text()
     assert called == f"--replace-database --discard-current {folder}/a.sql.gz\n"
     assert "control1: OpenNebula is stopped, as it was before the restore. Start it" in done.stderr
+
+
+def test_nothing_changes_while_oned_is_busy(machines: Machines) -> None:
+    auth_file, copy = machines.folder / "one_auth", machines.folder / "plays.json"
+    auth_file.write_text("oneadmin:correct-horse\n")
+    plays = yaml.safe_load((ROOT / "playbooks/database_restore.yml").read_text())
+    with Oned(auth_file) as oned:
+        Stage(oned, "node1").machine("node1", state="backup")
+        options = {"endpoint": oned.endpoint, "auth_file": str(auth_file)}
+        plays[1]["module_defaults"] = {"b2ct.cloud.wait_for_transfers": options}
+        plays[1]["vars"]["opennebula_frontend_transfer_timeout"] = 0
+        copy.write_text(json.dumps(plays))
+        code, output, calls = machines.restore("none", active="", runs="control1", plays=copy)
+    assert code != 0 and "busy with VM 0" in output, output
+    assert not calls and not list(machines.folder.glob("*.stopped"))

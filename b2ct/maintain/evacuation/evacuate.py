@@ -39,13 +39,21 @@ def hypervisors_of(site: Site, building: str) -> tuple[str, ...]:
     return tuple(one for one in nodes_of(site, building) if one in site.with_role(Role.HYPERVISOR))
 
 
-def leave_pair(running: RunningSite, nodes: Collection[str]) -> None:
+def leave_pair(running: RunningSite, nodes: Collection[str], limit_s: float | None = None) -> None:
     """Move the services of the failover pair, if they are on one of these nodes."""
     members = running.seen_as(PairNodes)
     state = pair.status(members)
     if state.active is None or state.active.name in nodes:
-        running.wait_for_transfers(nodes)
+        running.wait_for_transfers(nodes, limit_s)
         switch.switch(members, None, silent)
+
+
+def _is_idle(running: RunningSite, nodes: Collection[str]) -> bool:
+    try:
+        running.wait_for_transfers(nodes, 0)
+    except B2ctError:
+        return False
+    return True
 
 
 def evacuate(running: RunningSite, building: str, moving: drain.Moving) -> Work:
@@ -55,9 +63,14 @@ def evacuate(running: RunningSite, building: str, moving: drain.Moving) -> Work:
     work = drain.drain(running, hosts, moving, partly=True) if hosts else Work()
     inside = [name for name in site.ha_nodes if name in nodes]
     if len(inside) == 1:
-        # First, because it is quick, and no machine could be moved without the services.
         title = f"Move the services of the failover pair away from {inside[0]}"
-        work.steps.insert(0, Step(title, partial(leave_pair, running, inside)))
+        leave = Step(title, partial(leave_pair, running, inside, moving.limit_s))
+        if _is_idle(running, inside):
+            # First, because it is quick, and no machine could be moved without the services.
+            work.steps.insert(0, leave)
+        else:
+            work.steps.append(leave)
+            work.goes_on = True  # a VM that stays must not keep the services in the building
     lost = [service for _, service, _ in lost_with(site, nodes)]
     alone = {
         "OpenNebula's front-end": () if site.ha else site.with_role(Role.CONTROL)[:1],

@@ -178,7 +178,8 @@ class _Planner:
         if one.state is State.FAILED:
             return (
                 f"it has failed ({one.error or 'no reason is given'}); fix the cause, and run:"
-                f" onevm recover --retry {one.number} (--recreate and --delete erase its disks)"
+                f" onevm recover --retry {one.number}"
+                " (terminate, --recreate and --delete erase its disks)"
             )
         if one.state is State.UNKNOWN and one.host not in self.consents.fenced:
             return "OpenNebula does not know whether it runs, and a move could start it twice"

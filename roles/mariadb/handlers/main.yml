@@ -25,6 +25,7 @@
   when:
     - not mariadb_failover
     - not mariadb_galera or (__mariadb_was_primary | default(false))
+    - __mariadb_transfers | default({}) is not failed
   notify: Wait until this server is synchronized
 
 # Pacemaker must not count the restart as a failure, nor that of oned, which follows it.
@@ -38,12 +39,14 @@
   when:
     - mariadb_failover
     - __mariadb_here
+    - __mariadb_transfers | default({}) is not failed
 
 - name: Clear the pending restart of MariaDB
   ansible.builtin.file:
     path: "{{ __mariadb_pending_file }}"
     state: absent
   listen: Restart MariaDB
+  when: __mariadb_transfers | default({}) is not failed
 
 - name: Wait until this server is synchronized
   ansible.builtin.command:

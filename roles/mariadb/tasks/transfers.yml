@@ -6,3 +6,4 @@
     ignore: "{{ opennebula_frontend_ignored_transfers | default(omit) }}"
   delegate_to: "{{ item }}"
   loop: "{{ groups['control'] | default([inventory_hostname], true) }}"
+  register: __mariadb_transfers  # with --force-handlers, handlers run even after a failure

@@ -29,7 +29,9 @@
     stdin: "{{ lookup('b2ct.cloud.node_script', 'restart') }}"
   changed_when: true
   tags: [risk_restart]
-  when: opennebula_frontend_active and not ansible_check_mode and 'opennebula' in __opennebula_frontend_running
+  when:
+    - opennebula_frontend_active and not ansible_check_mode and 'opennebula' in __opennebula_frontend_running
+    - __opennebula_frontend_transfers | default({}) is not failed
 
 - name: Restart opennebula-scheduler
   ansible.builtin.command:
@@ -101,6 +103,7 @@
     path: "{{ __opennebula_frontend_pending_file }}"
     state: absent
   listen: Restart oned
+  when: __opennebula_frontend_transfers | default({}) is not failed
 
 - name: Copy the probes to the hypervisors
   ansible.builtin.command:

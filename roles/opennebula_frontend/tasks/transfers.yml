@@ -3,3 +3,4 @@
   b2ct.cloud.wait_for_transfers:
     timeout: "{{ opennebula_frontend_transfer_timeout }}"
     ignore: "{{ opennebula_frontend_ignored_transfers }}"
+  register: __opennebula_frontend_transfers  # with --force-handlers, handlers run even after a failure

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import shutil
+import sys
+from contextlib import nullcontext
 
 import pytest
 from ansible_collections.b2ct.cloud.plugins.filter.network_files import network_files
@@ -738,3 +740,17 @@ def test_san_grow_compares_too(site, stages, monkeypatch):
     done = CliRunner().invoke(main, ["san", "grow", str(site), "--vault-password-file", PASSWORD])
     assert done.exit_code == 2
     assert "cluster.name changes from reference to other" in done.output
+
+
+def test_a_database_restore_needs_no_consent_for_pending_edits(with_sbd, site, monkeypatch):
+    monkeypatch.setattr(Runner, "stage", lambda *_: sys.exit("Ansible has begun"))
+    monkeypatch.setattr("b2ct.maintain.backups.restore_dump.recorded", lambda *_: nullcontext())
+    units = with_sbd.node("node1").write("etc/systemd/system/sbd.service.d/b2ct.conf").parents[1]
+    link = units / "corosync.service.requires/sbd.service"
+    link.parent.mkdir()
+    link.symlink_to("/lib/systemd/system/sbd.service")
+    with_sbd.data = pair_site()
+    with_sbd.save()
+    words = ["database", "restore", str(site), "a.sql.gz", "--consent"]
+    done = CliRunner().invoke(main, [*words, "--vault-password-file", PASSWORD])
+    assert "Ansible has begun" in done.output

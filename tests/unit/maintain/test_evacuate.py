@@ -16,6 +16,7 @@ from b2ct.opennebula.machines.placement import Consents
 from b2ct.remote.hosts import CommandResult, RemoteHosts
 from tests.unit.check.clusters.test_check_ha import SITE as PAIR
 from tests.unit.maintain.conftest import MOVING, finish, with_kills
+from tests.unit.maintain.control import give_units
 from tests.unit.site_texts import notes
 
 IMPORTANT = "B2CT_RELAUNCH=YES"
@@ -125,7 +126,7 @@ def test_after_a_loss_machines_start_only_after_fencing_and_from_shared_disks(ha
 
 def test_the_pair_switches_only_if_it_is_in_the_building(monkeypatch):
     switched, running = [], SimpleNamespace(seen_as=lambda _: None)
-    running.wait_for_transfers = switched.extend
+    running.wait_for_transfers = lambda nodes, _: switched.extend(nodes)
     state = SimpleNamespace(active=SimpleNamespace(name="control1"))
     monkeypatch.setattr(evacuate.pair, "status", lambda _: state)
     monkeypatch.setattr(evacuate.switch, "switch", lambda *_: switched.append(True))
@@ -133,6 +134,26 @@ def test_the_pair_switches_only_if_it_is_in_the_building(monkeypatch):
     assert not switched
     evacuate.leave_pair(running, ["control1"])
     assert switched == ["control1", True]
+
+
+def test_a_busy_oned_delays_only_the_switch(halls, monkeypatch):
+    give_units(halls, "control1")
+    halls.data["nodes"]["control1"]["building"] = "hall-a"
+    halls.save()
+    halls.write(halls.folder / "group_vars/control.yml", "opennebula_frontend_transfer_timeout: 0")
+    state = SimpleNamespace(active=SimpleNamespace(name="control1"))
+    monkeypatch.setattr(evacuate.pair, "status", lambda _: state)
+    movable, too_big = halls.stage.machine("node1", 1), halls.stage.machine("node2", 12)
+    with halls.running() as running:
+        monkeypatch.setattr(type(running.site), "ha_nodes", property(lambda _: ("control1",)))
+        monkeypatch.setattr(evacuate, "lost_with", lambda *_: [])
+        assert "pair" in evacuate.evacuate(running, "hall-a", MOVING).steps[0].title
+        halls.stage.machine("node3", 8, state="backup")
+        work = evacuate.evacuate(running, "hall-a", replace(MOVING, limit_s=2))
+        work.perform()
+    assert halls.stage.places()[movable][0] == "node3"
+    assert any(f"VM {too_big} " in problem for problem in work.problems)
+    assert "busy with VM 2 (one-2) after 2 s" in work.problems[-1]
 
 
 def test_check_notes_a_pair_in_one_building(tmp_path):

@@ -11,6 +11,7 @@ import subprocess
 import sys
 from itertools import dropwhile, takewhile
 from pathlib import Path
+from types import SimpleNamespace
 from xml.etree.ElementTree import fromstring
 
 import pytest
@@ -93,6 +94,28 @@ def busy(bench):
     return bench
 
 
+@pytest.mark.parametrize(
+    ("driver", "script", "is_busy"),
+    [
+        ("one_tm.rb", "echo; read line", False),
+        ("one_tm.rb", "(echo; read line); :", True),
+        ("one_vmm_exec.rb", "(echo; read line); :", True),
+        ("unknown.rb", "echo; read line", True),
+    ],
+)
+def test_a_busy_state_counts_unless_the_drivers_are_seen_idle(
+    busy, tmp_path, monkeypatch, driver, script, is_busy
+):
+    # This process stands for oned.
+    busy.program(tmp_path / "systemd/systemctl", f"#!/bin/sh\necho {os.getpid()}\n")
+    monkeypatch.setenv("PATH", f"{tmp_path}/systemd:{os.defpath}")
+    monkeypatch.setattr(transfers, "_IDLE_SAMPLES", 2)
+    argv = ["sh", "-c", script, f"/usr/lib/one/mads/{driver}"]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        assert bool(transfers.find(busy.oned.endpoint, str(tmp_path / "one_auth"))) == is_busy
+
+
 def test_a_restore_stops_oned_only_once_the_stuck_vm_is_named(busy):
     with busy.running() as running, pytest.raises(B2ctError, match="busy with VM 0"):
         stop_opennebula(running)
@@ -148,7 +171,13 @@ def test_a_planned_failover_waits(busy, monkeypatch, command):
     monkeypatch.setattr("b2ct.clusters.cluster.open_members", open_nodes)
     monkeypatch.setattr("b2ct.clusters.fencing.refuse_unless_ready", lambda *_: None)
     options = ["--consent"] if command == "fence test" else []
+    nodes = [SimpleNamespace(name=name) for name in ("control2", "control1")]
+    pair = SimpleNamespace(site="site", nodes=nodes, active=nodes[0], problems=[])
+    monkeypatch.setattr("b2ct.clusters.pair.status", lambda _: pair)
     assert BUSY in busy.b2ct(command, *options, code=2).output
+    if command != "fence test":
+        pair.problems = ["control1 is down"]
+        assert "not ready for a switch" in busy.b2ct(command, code=2).output
 
 
 #: Enough for Ansible's module systemd_service and for the program restart. Every unit runs.
@@ -175,6 +204,7 @@ def play(busy, tmp_path):
         copy = tmp_path / "roles" / role
         shutil.copytree(collection_folder("roles") / role, copy, dirs_exist_ok=True)
         tasks = yaml.safe_load((copy / "tasks" / file).read_text())
+        tasks = tasks[0].get("block", tasks) if len(tasks) == 1 else tasks
         tasks = dropwhile(lambda task: task["name"] != first, tasks)
         tasks = takewhile(lambda task: "ansible.builtin.meta" not in task, tasks)
         change = {"debug": {}, "changed_when": True, "notify": notify}
@@ -228,6 +258,15 @@ def test_a_role_gives_up_and_restarts_in_its_next_run(play, tasks, handlers, var
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("tasks", "service"), [(FRONT_END, "oned"), (DATABASE, "MariaDB")])
+def test_forced_handlers_leave_the_restart_pending(play, tmp_path, tasks, service):
+    handlers = [f"Restart {service}"]
+    output, log = play(*tasks, "--force-handlers", notify=handlers, mariadb_failover=True)
+    assert BUSY in output and not log
+    assert (tmp_path / "pending").exists()
+
+
+@pytest.mark.slow
 def test_the_role_waits_before_it_stops_oned_and_b2ct_shows_for_what(play):
     variables = {"opennebula_frontend_active": False, "opennebula_frontend_transfer_timeout": 15}
     output, log = play(*FRONT_END, **variables)
@@ -246,4 +285,11 @@ def test_a_single_server_becomes_no_galera_member_while_oned_is_busy(play):
     output, log = play(
         *tasks, **single, __mariadb_seed="other", __mariadb_client=["echo", "Synced"]
     )
+    assert BUSY in output and not log
+
+
+@pytest.mark.slow
+def test_a_conversion_to_galera_waits(play):
+    tasks = ("mariadb", "convert.yml", "Start the single server")
+    output, log = play(*tasks, __mariadb_converted={"rc": 0})
     assert BUSY in output and not log

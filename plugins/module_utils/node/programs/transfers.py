@@ -31,6 +31,11 @@ _BUSY_APP = 2
 _NOUNS = {"vm": "VM", "image": "image", "marketapp": "appliance"}
 _DRIVER_SCRIPT = re.compile(r"/remotes/((?:tm|datastore|market|vmm)/\w+/(?!monitor)\w+)")
 _PROC = Path("/proc")
+#: These children of oned have a child for each action: a script, or ssh to a hypervisor.
+_DRIVERS = "/one_(tm|vmm|datastore|market)"
+#: They must be idle for five seconds, because no child runs between two steps of a transfer.
+_IDLE_SAMPLES = 25
+_SAMPLE_PAUSE_S = 0.2
 
 
 class BusyError(OneError):
@@ -78,6 +83,25 @@ def _oned_runs() -> bool:
     return subprocess.call(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) == 0
 
 
+def _output(*argv: str) -> str:
+    return subprocess.check_output(argv, stderr=subprocess.DEVNULL).decode().strip()
+
+
+def _drivers_are_idle() -> bool:
+    """Whether oned's drivers are known to run no action."""
+    try:
+        oned = _output("systemctl", "show", "--property=MainPID", "--value", "opennebula.service")
+        drivers = _output("pgrep", "--delimiter=,", "--parent", oned, "--full", _DRIVERS)
+    except (OSError, subprocess.CalledProcessError):
+        return False
+    for _ in range(_IDLE_SAMPLES):
+        # Only the exit code 1 means that there is no such process.
+        if subprocess.call(["pgrep", "--parent", drivers], stdout=subprocess.DEVNULL) != 1:
+            return False
+        time.sleep(_SAMPLE_PAUSE_S)
+    return True
+
+
 def find(endpoint: str, auth_file: str, ca_file: str = "") -> "dict[str, str]":
     """Return the names of the transfers by their labels.
 
@@ -95,6 +119,9 @@ def find(endpoint: str, auth_file: str, ca_file: str = "") -> "dict[str, str]":
         errors.append(error.reason)
     if errors:
         transfers.update(_driver_processes())
+    # A restored dump, or a killed oned, leaves busy states that no driver works on.
+    elif transfers and _drivers_are_idle():
+        return {}
     return transfers
 
 
