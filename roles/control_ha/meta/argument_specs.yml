@@ -27,7 +27,7 @@ argument_specs:
         type: list
         elements: str
         description: systemd units that run only on the active host, in start order. Units that are not yet installed on both
-          hosts are skipped; rerun the role after installing them.
+          hosts are skipped, and masked ones are not added; rerun the role after installing them.
       control_ha_volumes:
         type: list
         elements: dict
