@@ -84,6 +84,10 @@ changes:
   type: list
   elements: str
   returned: always
+interrupts_cluster:
+  description: The change would interrupt the last working link of a running cluster.
+  returned: when it fails for that reason
+  type: bool
 cut_addresses:
   description: This host's addresses on the cluster links that the change interrupts.
   type: list
@@ -353,7 +357,8 @@ class Change:
                 msg=f"the change would interrupt the last working link of {', '.join(sorted(lost))}"
                 ", so members could be fenced or lose quorum. This host's network was not changed."
                 " Change one node at a time: move its VMs and services away, stop its cluster"
-                " services, and deploy only that node; see docs/how-to/change-a-cluster-link.md"
+                " services, and deploy only that node; see docs/how-to/change-a-cluster-link.md",
+                interrupts_cluster=True,
             )
 
     def _others(self) -> dict[str, str]:

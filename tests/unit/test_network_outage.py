@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+import yaml
 from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_links import Link
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
     NETWORKD,
@@ -126,3 +127,33 @@ def test_the_module_finds_connected_peers(process, port, service, tmp_path):
     assert done.stdout, done.stderr
     result = json.loads(done.stdout)
     assert service in result["msg"] if service else result["changed"]
+
+
+@pytest.mark.parametrize("is_refused", [True, False])
+def test_other_hosts_keep_their_network_if_a_member_refuses(is_refused, tmp_path):
+    folder = Path(__file__).parents[2] / "roles/network/tasks"
+    tasks = yaml.safe_load((folder / "change.yml").read_text())
+    (stop,) = [task for task in tasks if task.get("ansible.builtin.include_tasks") == "refused.yml"]
+    (tmp_path / "refused.yml").symlink_to(folder / "refused.yml")
+    result = {"interrupts_cluster": True} if is_refused else {"failed": True}
+    hosts = {
+        "member": {"__network_staged": result},
+        "other": {"__network_staged": {"changed": True}},
+    }
+    (tmp_path / "hosts.yml").write_text(yaml.safe_dump({"all": {"hosts": hosts}}))
+    failure = {"ansible.builtin.fail": {}, "when": "inventory_hostname == 'member'"}
+    play = {"hosts": "all", "gather_facts": False, "tasks": [failure, stop]}
+    (tmp_path / "play.yml").write_text(yaml.safe_dump([play]))
+    argv = [
+        sys.executable,
+        "-m",
+        "ansible",
+        "playbook",
+        "--check",
+        "-clocal",
+        "-ihosts.yml",
+        "play.yml",
+    ]
+    done = subprocess.run(argv, cwd=tmp_path, input="", capture_output=True, text=True, check=False)
+    assert done.stdout.count("failed=1") == (2 if is_refused else 1), done.stdout
+    assert ("was not changed either" in done.stdout) == is_refused

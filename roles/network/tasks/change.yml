@@ -32,6 +32,12 @@
   register: __network_staged
   tags: [risk_network]
 
+- name: Stop if a cluster member has refused its change
+  ansible.builtin.include_tasks: refused.yml
+  when:
+    - __network_staged is changed
+    - ansible_play_hosts_all | map('extract', hostvars) | map(attribute='__network_staged.interrupts_cluster', default=false) is any
+
 - name: Check that the other members keep the remaining cluster links up
   ansible.builtin.include_tasks: peers.yml
   when: __network_staged.needed_addresses | length > 0

@@ -1,0 +1,12 @@
+---
+# A new VLAN tag or MTU on the other hosts alone would cut them off from the members.
+- name: Discard the change that the members have refused
+  ansible.builtin.file:
+    path: /var/lib/b2ct/network/pending
+    state: absent
+
+- name: Report the members' refusal
+  ansible.builtin.fail:
+    msg: >-
+      A cluster member has refused its network change, so this host's network was not changed either.
+      See docs/how-to/change-a-cluster-link.md
