@@ -14,6 +14,7 @@ import pytest
 from b2ct.lab.lab import Lab
 from b2ct.lab.open import create
 from b2ct.load import read_site
+from tests.lab.marker import fill_disks
 
 SITES = Path(__file__).parent / "sites"
 #: How a test asks for a lab: the name of a site below ``sites``.
@@ -51,6 +52,7 @@ def make_lab(tmp_path_factory: pytest.TempPathFactory, lab_clock: Clock) -> Iter
         before = _children_s()
         folder = tmp_path_factory.mktemp(name) / "lab"
         lab = create(read_site(SITES / name), folder, print)
+        fill_disks(lab)
         lab_clock.note(f"{name}: image and saved machine", begun, _children_s() - before)
         begun = time.monotonic()
         labs.append(lab)

@@ -30,6 +30,7 @@ from b2ct.load import read_site
 from b2ct.model import RELEASES, ReleaseId, Role, Site
 from iso_builder.progress import silent
 from tests.containers.vendor import Files
+from tests.lab.marker import fill_disks
 from tests.lab.runs import told
 from tests.opennebula import which
 
@@ -103,12 +104,14 @@ def new_lab(site: Path, folder: Path, disk: image.Image | None = None) -> Lab:
     make.require_memory(planned)
     disk = disk or site_image(loaded.site)
     accel = accelerator(disk.kernel, told)
-    return Lab(
+    lab = Lab(
         folder,
         make.make(
             loaded.site, loaded.path, planned, image=disk, folder=folder, accel=accel, saved={}
         ),
     )
+    fill_disks(lab)
+    return lab
 
 
 def add_repositories(inventory: Path, backups: Path, packages: str, authorities: list[str]) -> None:

@@ -19,9 +19,12 @@ import pytest
 from b2ct.errors import B2ctError
 from b2ct.lab.inventory import FOLDER
 from b2ct.lab.lab import Lab
-from b2ct.lab.open import up
+from b2ct.lab.open import create, lab_folder
+from b2ct.load import read_site
+from iso_builder.progress import silent
 from tests import waiting
 from tests.fast_ansible import FAST
+from tests.lab.marker import fill_disks
 
 ROOT = Path(__file__).resolve().parents[2]
 SITES = Path(__file__).with_name("sites")
@@ -44,8 +47,12 @@ def lab_of(site: Path, folder: Path) -> Iterator[Lab]:
     """Give the lab of a site's copy below ``folder``, up; it goes down at the end."""
     place = folder / site.name
     shutil.copytree(site, place)
-    lab = up(place, lambda told: print(told, file=sys.stderr), lambda *_: None).lab
+    loaded = read_site(place)
+    lab = create(loaded, lab_folder(loaded.path, loaded.site.site.name), told)
     try:
+        fill_disks(lab)
+        lab.start_keeper()
+        lab.begin(silent)
         yield lab
     finally:
         lab.down()

@@ -19,8 +19,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from b2ct.lab.make import LUNS
 from b2ct.lab.open import up
 from tests.contract.test_page_sites import DOCS, blocks, merged
+from tests.lab.marker import fill
 from tests.lab.runs import BOOT_ID, FIREWALL, b2ct, played, told, unplugged
 from tests.lab.sans import MOUNT, San, Writer, lost, until, writers
 from tests.unit.site_texts import SSH_KEY
@@ -59,11 +61,16 @@ def succeed(*arguments: str) -> str:
 def san(tmp_path_factory: pytest.TempPathFactory) -> Iterator[San]:
     kept = os.environ.get("B2CT_TEST_KEEP")
     folder = Path(kept or tmp_path_factory.mktemp("site")) / "buildings"
-    if not folder.exists():
+    is_new = not folder.exists()
+    if is_new:
         write_site(folder)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_STATE_HOME", str(folder.with_name("state")))
         lab = up(folder, told, lambda *_: None).lab
+        if is_new:
+            # The SBD disks stay blank, as the how-to expects. test_sbd.py has a used one.
+            lun = lab.folder / LUNS / "disk1.raw"
+            fill(lun, 0, lun.stat().st_size)
         yield San(lab)
         if not kept:
             lab.down()

@@ -14,6 +14,7 @@ import pytest
 
 from tests.lab import runs
 from tests.lab.conftest import MakeLab
+from tests.lab.marker import MARKER
 from tests.lab.runs import StorageLab, b2ct, changed
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-iscsi")]
@@ -27,8 +28,8 @@ until = partial(runs.until, limit_s=600.0)
 ARRAY = f"""\
 set -eu
 systemctl start tgt
-truncate -s 1G /srv/lun1
-truncate -s 512M /srv/lun2
+yes {MARKER} | head -c 128M >/srv/lun1
+yes {MARKER} | head -c 128M >/srv/lun2
 tgtadm --lld iscsi --op new --mode target --tid 1 --targetname {TARGET}
 tgtadm --lld iscsi --op new --mode logicalunit --tid 1 --lun 1 --backing-store /srv/lun1
 tgtadm --lld iscsi --op new --mode account --user b2ct --password {PASSWORD}
@@ -137,7 +138,7 @@ def test_another_disk_joins_while_all_is_in_use(san: Iscsi) -> None:
     assert grown.returncode == 0, grown.stdout + grown.stderr
     for name in NODES:
         now = float(san.said(name, f"vgs --noheadings --nosuffix --units m -o vg_free {GROUP}"))
-        assert now > free + 500
+        assert now > free + 120
 
 
 def test_checks_of_verify_accept_it(san: Iscsi) -> None:

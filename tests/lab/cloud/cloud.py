@@ -101,11 +101,11 @@ class Cloud(StorageLab):
 
         until("OpenNebula monitors the hosts", are_monitored)
 
-    def create_image(self, name: str, attributes: str) -> int:
-        """Create a data disk on the SAN, and return its ID."""
-        datastore = self.id_of("datastorepool", self.variant.images)
+    def create_image(self, name: str, attributes: str, datastore: str = "") -> int:
+        """Create a data disk, by default on the SAN, and return its ID."""
+        datastore_id = self.id_of("datastorepool", datastore or self.variant.images)
         template = f"NAME={name}-{time.time():.0f}\nTYPE=DATABLOCK\nDEV_PREFIX=vd\n{attributes}"
-        image: int = self.call("image.allocate", template, datastore)
+        image: int = self.call("image.allocate", template, datastore_id)
         self.await_image(image)
         return image
 

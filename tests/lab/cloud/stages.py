@@ -13,7 +13,7 @@ import pytest
 
 from b2ct.lab.lab import Lab
 from tests.lab import real
-from tests.lab.cloud import lost_volumes, machines, occi, vm_networks
+from tests.lab.cloud import interruptions, lost_volumes, machines, occi, old_data, vm_networks
 from tests.lab.cloud.cloud import Cloud, until
 from tests.lab.cloud.variants import GATEWAY, HOSTS, TEMPLATE, USER, VARIANTS
 from tests.lab.cloud.vm import DONE, POWEROFF, RUNNING, UNDEPLOYED, Beacons, Vm
@@ -30,6 +30,9 @@ test_redeploy = vm_networks.redeploy
 test_network_restart = vm_networks.network_restart
 test_last_vm = vm_networks.last_vm
 test_restore_volumes = lost_volumes.restore_volumes
+test_no_old_data = old_data.no_old_data
+test_retried_migration = interruptions.retried_migration
+test_retried_local_migration = interruptions.retried_local_migration
 
 
 @pytest.fixture
@@ -246,19 +249,6 @@ def test_terminate_undeployed(cloud: Cloud, vm: Vm) -> None:
     with vm.attached(image) as device:
         assert vm.shell(f"dd if={device} bs=1M skip=8 count=1 | head -c 32") == content
     cloud.delete_image(image)
-
-
-def test_no_old_data(cloud: Cloud, vm: Vm) -> None:
-    """A new image never holds the data of a deleted one."""
-    front_end = cloud.front_end()
-    cloud.said(front_end, "yes deleted-data | head -c 16M >/var/tmp/full.raw")
-    cloud.said(front_end, "echo new >/var/tmp/sparse.raw; truncate -s 16M /var/tmp/sparse.raw")
-    for attributes, expected in (("PATH=/var/tmp/sparse.raw", "new"), ("SIZE=16\nFORMAT=raw", "")):
-        cloud.delete_image(cloud.create_image("old", "PATH=/var/tmp/full.raw"))
-        image = cloud.create_image("new", attributes)
-        with vm.attached(image) as device:
-            assert vm.shell(f"tr -d '\\0' <{device} | head -c 100") == expected
-        cloud.delete_image(image)
 
 
 def test_no_leftovers(cloud: Cloud, vm: Vm) -> None:

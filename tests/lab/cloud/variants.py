@@ -21,6 +21,7 @@ REFERENCE = ROOT / "inventories/reference"
 GATEWAY = "10.20.0.1"
 HOSTS = ("node1", "node2")
 USER = "grace"
+WWID = "350000b2c70000001"
 #: The name of the image, and of the template, that `b2ct new` writes.
 TEMPLATE = "debian-13"
 SiteData = dict[str, Any]
@@ -47,7 +48,7 @@ class Variant:
 
     def lab_settings(self) -> dict[str, Any]:
         # With two emulated processors of QEMU 7.2, Debian 13's kernel can die in "Oops: int3".
-        luns = {"disk1": {"size": "16GiB", "nodes": list(HOSTS)}} if "san" in self.site() else {}
+        luns = {"disk1": {"size": "4GiB", "nodes": list(HOSTS)}} if "san" in self.site() else {}
         memory = 2560 if "rocci" in self.site() else 1536
         return {"memory": memory, "cpus": 1, "self_test": 15, "luns": luns}
 
@@ -55,7 +56,7 @@ class Variant:
 def _fit_into_lab(site: SiteData, images: str) -> None:
     """Use QEMU's disks and name server, small volumes, long timeouts and a small guest."""
     site["site"] |= {"dns": {"servers": ["10.0.2.3"]}, "time_servers": [HOST]}
-    site["san"]["luns"]["disk1"]["wwid"] = "350000b2c70000001"
+    site["san"]["luns"]["disk1"]["wwid"] = WWID
     site["san"]["filesystem"] = {"journal_size": "32MiB"}
     site["cluster"]["token"] = 30000
     site["ha"]["deadtime"] = 60
@@ -142,6 +143,7 @@ def _use_fs_lvm_ssh(site: SiteData) -> None:
 
 _START = ("deploy", "verify", "boot")
 _DISKS = ("host_power_cut", "persistent_disk", "no_old_data")
+_INTERRUPTIONS = ("retried_migration", "retried_local_migration")
 _END = (*_DISKS, "no_leftovers")
 _LVM_END = (*_DISKS, "restore_volumes", "terminate_undeployed", "no_leftovers")
 VARIANTS = {
@@ -159,7 +161,9 @@ VARIANTS = {
         images="san_images",
     ),
     "fs_lvm_ssh": Variant(
-        _use_fs_lvm_ssh, (*_START, "live_migration", *_LVM_END), images="san_images"
+        _use_fs_lvm_ssh,
+        (*_START, "live_migration", *_INTERRUPTIONS, *_LVM_END),
+        images="san_images",
     ),
     "heartbeat": Variant(
         _unchanged,
