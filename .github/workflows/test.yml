@@ -84,9 +84,11 @@ jobs:
           - mariadb
           - monitoring
           - network
+          - network_ha
           - opennebula
           - opennebula_classic
           - opennebula_cloud
+          - pacemaker
           - plain
           - precheck
           - qdevice

@@ -48,6 +48,8 @@ _NETWORK: Final = "opennebula.virtual_networks.NAME"
 _IMAGE: Final = "opennebula.images.NAME"
 
 #: ``NAME`` is any name. ``section.*`` is a section with all its settings that have no own entry.
+#: Bonds, MTUs, addresses and routes are safe because the role network refuses to interrupt a
+#: running cluster's last link. Only the node knows which of its links work.
 # fmt: off
 DECLARED: Final[dict[OnChange, list[str]]] = {
     OnChange(ChangeClass.SAFE): [
@@ -103,7 +105,7 @@ DECLARED: Final[dict[OnChange, list[str]]] = {
         *_in(f"{_DATASTORE}.attributes", "POOL_NAME ISCSI_HOST GLUSTER_VOLUME LVM_THIN_ENABLE"),
         *_in(f"{_DATASTORE}.attributes", "NFS_AUTO_ENABLE NFS_AUTO_HOST NFS_AUTO_PATH RSYNC_HOST"),
         *_in(f"{_DATASTORE}.attributes", "RESTIC_BACKEND RESTIC_SFTP_SERVER RESTIC_S3_BUCKET"),
-        *_in(f"{_DATASTORE}.attributes", "RESTIC_S3_ENDPOINT RESTIC_PASSWORD"),
+        *_in(f"{_DATASTORE}.attributes", "RESTIC_S3_ENDPOINT RESTIC_PASSWORD BRIDGE_LIST"),
     ],
     _fixed("Images"): _in(_IMAGE, "datastore path format persistent"),
     _fixed("Virtual networks", "network"): [

@@ -103,6 +103,19 @@ def test_a_package_that_masks_libvirtd_leaves_a_daemon(bench, modular_runs):
     assert ("node1 restarts libvirtd.service" in bench.log()) is not modular_runs
 
 
+def test_a_new_datastore_directory_is_refused_before_the_first_step(site):
+    install(site, "7.0.2")
+    site.put("control1", "etc/one/oned.conf", "# Changed by b2ct\n")
+    site.put("control1", "var/lib/one/.one/oneflow_auth")
+    site.put("control1", "var/lib/one/vms/0/deployment.0")
+    assert "Migrate the database" in site.b2ct("upgrade", "--dry-run").stdout
+    site.data["opennebula"]["settings"] = {"DATASTORE_LOCATION": "/srv/datastores"}
+    site.save()
+    before = state(site)
+    assert "DATASTORE_LOCATION changes from" in site.b2ct("upgrade", code=2).output
+    assert state(site) == before
+
+
 def set_version(bench, line):
     bench.data["opennebula"]["version"] = line
     bench.save()
@@ -429,7 +442,7 @@ def test_nothing_stops_while_something_is_wrong(site):
         publish(site, "7.4.0")
         site.stage.machine("node1", state="backup")
         before = state(site)
-        assert "VM 1 (one-1, of oneadmin) is busy" in problem()
+        assert "busy with VM 1 (one-1)" in problem()
         with contextlib.closing(sqlite3.connect(site.nodes / "database")) as database:
             database.executescript("UPDATE versions SET shared = '7.4'")
         before = state(site)
