@@ -94,11 +94,12 @@ install_folder() {
 
 # Writes standard input, or a device, to a sparse file. Nobody knows beforehand how much is holes.
 dump() {
-    local file=$1 size=$2 device=${3:-} written=0 part
+    local file=$1 size=$2 device=${3:-} written=0 blocks part
     [ -z "$device" ] || exec <"$device"
     while [ "$written" -lt "$size" ]; do
         require_room "${file%/*}" 128
-        part=$(($(room "${file%/*}") / 128 * 65536))
+        blocks=$(($(room "${file%/*}") / 128)) # half of the room
+        part=$((blocks * 65536))
         part=$((part < size - written ? part : size - written))
         dd of="$file" bs=64k seek="$written" count="$part" status=none \
             iflag=fullblock,count_bytes oflag=seek_bytes conv=sparse

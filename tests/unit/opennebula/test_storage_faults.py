@@ -414,3 +414,17 @@ def test_a_failed_deletion_leaves_no_volume_active_on_a_bridge(site):
     (site.hosts / "delete.fails").touch()
     assert site.run("tm/fs_lvm/delete", f"front:{folder}/disk.0", 0, 1).returncode == 1
     assert site.calls()[-1] == f"node1 lvchange -an {VOLUME}"
+
+
+def test_a_retried_deletion_removes_the_link_that_a_bridge_got(site):
+    folder = site.vm("fs_lvm_ssh", "undeployed", bridges="node2")
+    site.set_lcm(EPILOG)
+    site.add_volume(b"data")
+    folder.mkdir(parents=True)
+    (folder / "disk.0").symlink_to(site.devices / VOLUME)
+    (site.hosts / "delete.fails").touch()
+    assert site.run("tm/fs_lvm_ssh/delete", f"front:{folder}/disk.0", 0, 1).returncode == 1
+    (site.hosts / "delete.fails").unlink()
+    assert_success(disk_step(site, "fs_lvm_ssh/delete"))
+    assert site.volumes() == {}
+    assert not (site.hosts / "node2/0/0").exists()

@@ -73,7 +73,7 @@ def _run(step: Step) -> int:
     # Oned does not repeat the deletion that follows a cancelled step.
     with step.notes.locked(wait=step.action == "delete"):
         lvm.clean_up_after_earlier_step(step.notes)
-        saving.remove_unfinished_copy(step.notes)
+        step.notes.run_due_cleanup()
         return _vm_action(step)(step)
 
 

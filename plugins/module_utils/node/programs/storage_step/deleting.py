@@ -4,8 +4,8 @@ from contextlib import ExitStack
 
 from . import ceph
 from .attempts import is_of_earlier_attempt
-from .hosts import FRONT_END, call, is_true_on
-from .lvm import volume_of
+from .hosts import FRONT_END, StepError, call, is_true_on
+from .lvm import Volume, volume_of
 from .saving import keep_unsaved_disk
 from .step import Step
 from .stored_vms import Place, is_disk, place_of
@@ -36,15 +36,22 @@ def _delete_volume(step: Step, place: Place) -> int:
     has_link = is_true_on(place.folder_host, "-L", place.path)
     if has_link or is_of_earlier_attempt(step, volume, place.path):
         if volume.exists():
-            call(place.host, "link_disk", volume.device, place.path)
-            with ExitStack() as cleanup:
-                if place.is_stored:
-                    cleanup.enter_context(volume.borrowed(step.notes))
-                code = step.run(host=place.host)
-            if code:
-                return code
+            _run_with_link(step, place, volume)
         volume.remove()
-    if place.folder_host == FRONT_END:
-        call(place.host, "remove_link_and_empty_folder", place.path)
     call(place.folder_host, "unlink_disk", place.path)
     return 0
+
+
+def _run_with_link(step: Step, place: Place, volume: Volume) -> None:
+    unlink = (place.host, "remove_link_and_empty_folder", place.path)
+    is_link_temporary = place.folder_host == FRONT_END
+    with ExitStack() as cleanup:
+        if is_link_temporary:
+            cleanup.enter_context(step.notes.cleanup_if_interrupted(*unlink))
+        if place.is_stored:
+            cleanup.enter_context(volume.borrowed(step.notes))
+        call(place.host, "link_disk", volume.device, place.path)
+        if step.run(host=place.host):
+            raise StepError(f"the driver could not delete {volume}")
+        if is_link_temporary:
+            call(*unlink)

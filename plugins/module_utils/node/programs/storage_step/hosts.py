@@ -61,7 +61,7 @@ def is_true_on(host: str, *condition: object) -> bool:
 
 def fetch(host: str, sender: "Sequence[object]", receiver: "Sequence[object]") -> None:
     """Pipe the output of a command on a host into one on the front-end. Both must succeed."""
-    with tempfile.TemporaryFile("w+", encoding="utf-8", errors="replace") as errors:
+    with tempfile.TemporaryFile() as errors:
         with subprocess.Popen(
             _argv(host, sender), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors
         ) as sending:
@@ -69,7 +69,7 @@ def fetch(host: str, sender: "Sequence[object]", receiver: "Sequence[object]") -
         errors.seek(0)
         results = (
             (FRONT_END, received.returncode, received.stderr),
-            (host, sending.returncode, errors.read()),
+            (host, sending.returncode, errors.read().decode("utf-8", "replace")),
         )
     # Either can be the cause of the other's failure.
     reasons = [str(_failure(place, code, text)) for place, code, text in results if code]

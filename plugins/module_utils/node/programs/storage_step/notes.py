@@ -9,7 +9,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from .hosts import StepError
+from .hosts import StepError, call
+
+_CLEANUP = "cleanup"
 
 
 class Notes:
@@ -40,6 +42,21 @@ class Notes:
         """Remove a note, if it exists."""
         with suppress(FileNotFoundError):
             self._path(name).unlink()
+
+    @contextmanager
+    def cleanup_if_interrupted(self, host: str, function: str, path: Path) -> "Iterator[None]":
+        """Let the VM's next step call a function of storage_files.sh, unless this block ends."""
+        self.set(_CLEANUP, f"{host} {function} {path}")
+        yield
+        self.remove(_CLEANUP)
+
+    def run_due_cleanup(self) -> None:
+        """Clean up after an interrupted step. A dead host must not block the VM for ever."""
+        note = self.get(_CLEANUP)
+        if note:
+            with suppress(StepError):
+                call(*note.split(" ", 2))
+            self.remove(_CLEANUP)
 
     @contextmanager
     def locked(self, *, wait: bool) -> "Iterator[None]":

@@ -1,6 +1,6 @@
 """Save a disk as an image. The drivers would overwrite the last saved version in place."""
 
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 from ...storage_drivers import SHARED_FOLDER
@@ -8,13 +8,10 @@ from ...user_text import text_of
 from .attempts import forget
 from .hosts import FRONT_END, StepError, call, fetch, function, is_true_on, staging_folder
 from .lvm import Volume, volume_of
-from .notes import Notes
 from .step import Step, location
 from .stored_vms import Place, place_of
 
 _VOLUME_TO_FILE = ("fs_lvm", "fs_lvm_ssh")
-#: The note with the image whose staging folder may remain.
-_STAGED = "staged"
 
 
 def release(step: Step) -> int:
@@ -48,16 +45,6 @@ def keep_unsaved_disk(step: Step) -> None:
             f"{step.arguments[0]} is kept, because it was not saved to its image. Create an image"
             " from it, and then remove the VM's files and volumes"
         )
-
-
-def remove_unfinished_copy(notes: Notes) -> None:
-    """Remove what a killed ``cpds`` has staged. Its next attempt is for another image."""
-    note = notes.get(_STAGED)
-    if note:
-        host, image = location(note)
-        with suppress(StepError):
-            call(host, "clear_staging", image)
-        notes.remove(_STAGED)
 
 
 def save_as(step: Step) -> int:
@@ -116,8 +103,9 @@ def _release_volume(step: Step, place: Place) -> None:
 def _dump(step: Step, volume: Volume, *, is_unused: bool) -> None:
     image_host = volume.host if step.driver == "fs_lvm" else FRONT_END
     _require_mounted(image_host, _image(step) if step.action == "mvds" else _image(step).parent)
-    step.notes.set(_STAGED, f"{image_host}:{_image(step)}")
-    with ExitStack() as cleanup:
+    # The next attempt of cpds is for another image, and would not find this staging folder.
+    due = step.notes.cleanup_if_interrupted(image_host, "clear_staging", _image(step))
+    with due, ExitStack() as cleanup:
         if is_unused:
             cleanup.enter_context(volume.borrowed(step.notes))
         else:
@@ -128,7 +116,6 @@ def _dump(step: Step, volume: Volume, *, is_unused: bool) -> None:
         else:
             call(image_host, "dump", staged, volume.size(), volume.device)
         call(image_host, "replace_image", staged, _image(step))
-    step.notes.remove(_STAGED)
 
 
 def _require_mounted(host: str, path: Path) -> None:
