@@ -179,7 +179,7 @@ class _Planner:
             return (
                 f"it has failed ({one.error or 'no reason is given'}); fix the cause, and run:"
                 f" onevm recover --retry {one.number}"
-                " (terminate, --recreate and --delete erase its disks)"
+                " (terminate, recover --recreate and recover --delete erase its disks)"
             )
         if one.state is State.UNKNOWN and one.host not in self.consents.fenced:
             return "OpenNebula does not know whether it runs, and a move could start it twice"

@@ -519,7 +519,7 @@ def test_a_role_that_reads_the_groups_runs_when_they_change(again: Again, exampl
     )
     groups = {**example.groups, "batch": ("node1",)}
     rerun = shown(again(replace(example, targets=targets, groups=groups)))
-    assert rerun == {"base/base": "node1", "base/tls": "node1"}
+    assert rerun == {"base/base": "node1", "base/tls": "node1", "storage/san": "node1 node2"}
     groups = {**example.groups, "ha": ("control1",)}
     assert (
         shown(again(replace(example, groups=groups))).items()
