@@ -22,7 +22,8 @@ def delete(step: Step) -> int:
     else:
         code = step.run(host=place.host, bridge=place.host)
     if code == 0 and not is_disk(place.path):
-        call(place.folder_host, "discard", place.path)
+        with step.notes.cleanup_if_interrupted(place.folder_host, "clear_staging", place.path):
+            call(place.folder_host, "discard", place.path)
     return code
 
 
