@@ -45,7 +45,7 @@ class Device:
     @property
     def addresses(self) -> list[str]:
         """Its static addresses, with their prefix lengths."""
-        return re.findall(r"^[Aa]ddress\d*=([^,\s]+)", self.text, re.M)
+        return re.findall(r"^(?:Address|address\d+)=([^,\s]+)", self.text, re.M)
 
     @property
     def routes(self) -> list[tuple[str, str]]:
