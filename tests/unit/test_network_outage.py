@@ -140,7 +140,8 @@ def test_other_hosts_keep_their_network_if_a_member_refuses(is_refused, tmp_path
         "member": {"__network_staged": result},
         "other": {"__network_staged": {"changed": True}},
     }
-    (tmp_path / "hosts.yml").write_text(yaml.safe_dump({"all": {"hosts": hosts}}))
+    group = {"hosts": hosts, "vars": {"ansible_python_interpreter": sys.executable}}
+    (tmp_path / "hosts.yml").write_text(yaml.safe_dump({"all": group}))
     failure = {"ansible.builtin.fail": {}, "when": "inventory_hostname == 'member'"}
     play = {"hosts": "all", "gather_facts": False, "tasks": [failure, stop]}
     (tmp_path / "play.yml").write_text(yaml.safe_dump([play]))
