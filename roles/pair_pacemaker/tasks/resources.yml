@@ -23,7 +23,7 @@
     __pair_pacemaker_configuration: "{{ lookup('ansible.builtin.template', 'resources.json.j2') | from_json }}"
 
 # Pacemaker restarts all members of the group that follow a new or changed one.
-- name: Wait until no VM or image is being copied
+- name: Wait until no VM or image is being copied # noqa: no-handler - it must precede the change
   b2ct.cloud.wait_for_transfers:
     timeout: "{{ opennebula_frontend_transfer_timeout | default(omit) }}"
     ignore: "{{ opennebula_frontend_ignored_transfers | default(omit) }}"
