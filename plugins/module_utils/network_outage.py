@@ -19,7 +19,7 @@ _LIVE_SECTIONS = frozenset({"ipv4", "ipv6", "Route", "DHCPv4", "IPv6AcceptRA", "
 _LIVE_KEYS = frozenset(
     {
         *("Address", "Gateway", "DHCP", "IPv6AcceptRA", "LinkLocalAddressing"),
-        *("VLAN", "KeepMaster", "RequiredForOnline"),
+        *("VLAN", "KeepMaster", "RequiredForOnline", "KeepConfiguration", "IgnoreCarrierLoss"),
     }
 )
 

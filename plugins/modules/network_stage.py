@@ -108,6 +108,7 @@ import re
 import shutil
 import stat
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -116,6 +117,7 @@ from ansible_collections.b2ct.cloud.plugins.module_utils.cluster_links import Li
 from ansible_collections.b2ct.cloud.plugins.module_utils.network_files import (
     NETWORKD,
     Activation,
+    Device,
     activation,
     devices,
     lost_uplinks,
@@ -382,6 +384,14 @@ class Change:
         for path, (_before, after, _names) in self.foreign.items():
             _write(PENDING / "new", path, after, stat.S_IMODE(Path(path).stat().st_mode))
         does, undoes = activation(self.running, self.after), activation(self.after, self.running)
+        # VMs may be on a bridge that existed before b2ct took it over.
+        adopted = {name for name in self.present if Path(f"/sys/class/net/{name}/bridge").exists()}
+        undoes = replace(
+            undoes, delete=tuple(sorted({*undoes.delete} - (adopted - {*does.delete})))
+        )
+        _settings("apply", self.running, self.after)
+        _settings("undo", self.after, self.running)
+        _lines("addresses.own", sorted(_addresses(self.running) | _addresses(self.after)))
         _lists("apply", does)
         _lists("undo", undoes)
         _lines("apply.ifdown", self.ifdown)
@@ -398,6 +408,19 @@ def _lists(what: str, found: Activation) -> None:
     _lines(f"{what}.delete", list(found.delete))
     _lines(f"{what}.links", [f"{name} {uuid}".strip() for name, uuid in found.links])
     _lines(f"{what}.released", list(found.released))
+
+
+def _settings(step: str, before: Mapping[str, Device], after: Mapping[str, Device]) -> None:
+    _lines(f"{step}.addresses", sorted(_addresses(after)))
+    _lines(f"{step}.former-routes", sorted(_routes(before) - _routes(after)))
+
+
+def _addresses(by_name: Mapping[str, Device]) -> set[str]:
+    return {f"{name} {address}" for name, device in by_name.items() for address in device.addresses}
+
+
+def _routes(by_name: Mapping[str, Device]) -> set[str]:
+    return {" ".join((name, *route)) for name, device in by_name.items() for route in device.routes}
 
 
 def _lines(name: str, lines: list[str]) -> None:

@@ -237,6 +237,9 @@ def _ip(ip: Ip) -> list[str]:
         lines.append(f"Address={ip.ipv4}")
         if ip.gateway4:
             lines.append(f"Gateway={ip.gateway4}")
+        # Otherwise networkd removes VIPs when it restarts, and makes one the source address of all
+        # connections after a loss of carrier.
+        lines += ["KeepConfiguration=static", "IgnoreCarrierLoss=yes"]
     listens = ip.ipv6 == "auto" or (ip.ipv6 is not None and not ip.gateway6 and ip.default6)
     if ip.ipv6 and ip.ipv6 != "auto":
         lines.append(f"Address={ip.ipv6}")

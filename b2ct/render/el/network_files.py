@@ -24,7 +24,15 @@ _SCRIPTS: Final = "/etc/sysconfig/network-scripts"
 UNUSED_CARDS_DOWN: Final = TargetFile(
     "/etc/NetworkManager/conf.d/10-b2ct.conf",
     "0644",
-    ("[main]", "# Cards that site.yml does not use stay down.", "no-auto-default=*"),
+    (
+        "[main]",
+        "# Cards that site.yml does not use stay down.",
+        "no-auto-default=*",
+        "",
+        "[device-b2ct]",
+        "# VIPs survive a short loss of carrier.",
+        "carrier-wait-timeout=15000",
+    ),
 )
 
 

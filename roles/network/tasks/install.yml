@@ -14,11 +14,12 @@
 
 - name: Install network-transaction
   ansible.builtin.copy:
-    src: network-transaction
-    dest: "{{ __network_program }}"
+    src: "{{ item }}"
+    dest: /usr/libexec/b2ct/{{ item }}
     owner: root
     group: root
     mode: "0755"
+  loop: [network-runtime, network-transaction]
 
 - name: Write the unit that undoes an unconfirmed change at boot
   ansible.builtin.template:
