@@ -51,12 +51,16 @@ _QUESTIONS: Final = {
     "backup": f"stat --format=%Y {BACKUP_NOTE}",
     "backup note": f"cat {BACKUP_NOTE} 2>/dev/null",
     "held": HELD,
+    "security": "PATH=$PATH:/usr/local/sbin b2ct-held-packages security 2>/dev/null",
 }
 
 
 @dataclass(frozen=True)
 class NodeState:
-    """A node. ``certificates`` are their ends, ``backup`` is the time of the last one it knows."""
+    """A node. ``certificates`` are their ends, ``backup`` is the time of the last one it knows.
+
+    ``security_updates`` are those of held packages, which no nightly update installs.
+    """
 
     error: str = ""
     system: str = ""
@@ -68,6 +72,7 @@ class NodeState:
     degraded: tuple[str, ...] = ()
     certificates: dict[str, int] = field(default_factory=dict)
     backup: int | None = None
+    security_updates: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -184,6 +189,12 @@ def status(running: RunningSite) -> Status:
     if behind := [name for name, one in report.nodes.items() if one.updates or one.restart]:
         count = human_count(len(behind), "node")
         report.notes.append(f"updates or a restart are due on {count}: {running.command('update')}")
+    report.notes += [
+        f"{name} has security updates that only b2ct update installs:"
+        f" {short_list(node.security_updates)}"
+        for name, node in report.nodes.items()
+        if node.security_updates
+    ]
     return report
 
 
@@ -204,6 +215,7 @@ def _node(answer: CommandResult) -> NodeState:
         # One that cannot be read counts as ended.
         certificates={name: ssl.cert_time_to_seconds(*end) if end else 0 for name, *end in ends},
         backup=int(said["backup"]) if said["backup"] else None,
+        security_updates=tuple(said["security"].split()),
     )
 
 

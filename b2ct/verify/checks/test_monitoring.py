@@ -164,7 +164,7 @@ def test_no_alert_is_raised(host: Host, warn: Callable[[str], None]) -> None:
     problems = []
     for alert in alerts:
         labels, summary = alert["labels"], alert["annotations"]["summary"]
-        if labels["alertname"] in _OF_USERS:
+        if labels["alertname"] in (*_OF_USERS, "SecurityUpdateDue"):
             warn(summary)
         else:
             cause = next((cause for cause in Cause if cause == labels.get("cause")), Cause.SITE)

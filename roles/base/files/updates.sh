@@ -9,13 +9,19 @@ skipped=/var/lib/b2ct/skipped-kernel
 # Third-party modules that were installed before an update, which may remove them from every kernel.
 before_update=/run/b2ct-modules
 
+# The role package_hold keeps some packages from everybody else.
+with_held() {
+    if [ -x /usr/local/sbin/b2ct-held-packages ]; then set -- /usr/local/sbin/b2ct-held-packages allow "$@"; fi
+    "$@"
+}
+
 apt_upgrade() {
     pins=$(mktemp)
     trap 'rm -f "$pins"' EXIT
     printf 'Package: opennebula*\nPin: release *\nPin-Priority: -1\n\n' >"$pins"
     [ ! -e /etc/apt/preferences ] || cat /etc/apt/preferences >>"$pins"
     # Unlike dist-upgrade, this removes no package.
-    apt-get upgrade --with-new-pkgs --yes --quiet -o Dir::Etc::Preferences="$pins" -o DPkg::Lock::Timeout=1800 \
+    with_held apt-get upgrade --with-new-pkgs --yes --quiet -o Dir::Etc::Preferences="$pins" -o DPkg::Lock::Timeout=1800 \
         -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
 }
 
@@ -24,7 +30,7 @@ pending() {
         said=$(apt_upgrade --simulate) || return
         printf '%s\n' "$said" | sed -n 's/^Inst \([^ ]*\).*/\1/p'
     else
-        dnf repoquery --quiet --cacheonly --upgrades --latest-limit=1 --exclude='opennebula*' --queryformat='%{name}'
+        with_held dnf repoquery --quiet --cacheonly --upgrades --latest-limit=1 --exclude='opennebula*' --queryformat='%{name}'
     fi
 }
 
@@ -115,7 +121,7 @@ install)
         dpkg --configure --pending --force-confdef --force-confold || :
         apt_upgrade
     else
-        dnf upgrade --assumeyes --exclude='opennebula*'
+        with_held dnf upgrade --assumeyes --exclude='opennebula*'
     fi
     choose_kernel
     ;;

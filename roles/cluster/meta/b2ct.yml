@@ -1,5 +1,5 @@
 hosts: together
-includes: [dnf_repositories, fence]
+includes: [dnf_repositories, fence, package_hold]
 packages:
   __cluster_packages: true
   __cluster_lock_packages: cluster_locks

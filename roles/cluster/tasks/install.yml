@@ -5,6 +5,14 @@
     state: present
   register: __cluster_installed
 
+# Their scripts restart the daemons, which stops all resources and kills the VMs on GFS2. sbd uses Pacemaker's libraries.
+- name: Leave the updates of the cluster to b2ct update
+  ansible.builtin.include_role:
+    name: b2ct.cloud.package_hold
+  vars:
+    package_hold_name: cluster
+    package_hold_sources: "{{ ['corosync', 'corosync-qdevice', 'pacemaker', 'sbd'] + (['dlm', 'lvm2'] if cluster_locks else []) }}"
+
 - name: Let dlm recover while a fenced member stays dead
   ansible.builtin.import_tasks: fence_library.yml
   when: cluster_locks

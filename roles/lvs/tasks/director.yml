@@ -7,6 +7,14 @@
     name: "{{ __lvs_packages }}"
     state: present
 
+# Its scripts restart the daemon, which moves the service addresses.
+- name: Leave the updates of keepalived to b2ct update
+  ansible.builtin.include_role:
+    name: b2ct.cloud.package_hold
+  vars:
+    package_hold_name: lvs
+    package_hold_sources: [keepalived]
+
 # Without it, keepalived may check only web servers and a few other ports.
 - name: Allow keepalived in SELinux to check the servers
   b2ct.cloud.selinux:

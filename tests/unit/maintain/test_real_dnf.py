@@ -20,6 +20,7 @@ import pytest
 from ansible_collections.b2ct.cloud.plugins.modules import package_source
 
 from b2ct.check.el import MAJORS, repository
+from b2ct.data import role_program
 from b2ct.maintain.site import step_of
 from tests.debs import unpack_with_needs
 
@@ -303,3 +304,31 @@ def test_a_disabled_repository_hides_a_later_one_of_its_name(node):
     assert "\nrt " in node.run("dnf repolist")
     node.put("etc/yum.repos.d/almalinux-rt.repo", f"[rt]\nbaseurl={node.url}/1\nenabled=0\n")
     assert "\nrt " not in node.run("dnf repolist")
+
+
+def test_only_b2ct_update_replaces_held_packages(model, node):
+    """kernel and openssl have the source package kernel here."""
+    advisory = """<updates><update type="security"><id>SA-1</id><pkglist><collection>
+        <package name="openssl" version="2" release="1.el9" epoch="0" arch="noarch"/>
+        </collection></pkglist></update></updates>"""
+    model.put("tmp/updateinfo.xml", advisory)
+    model.run("""cp -r /srv/2 /srv/security && cd /srv/security/repodata &&
+        modifyrepo_c /tmp/updateinfo.xml . && gpg --yes --armor --detach-sign repomd.xml""")
+    node.put("opt/plugins/b2ct_hold.py", role_program("package_hold", "b2ct_hold.py"))
+    node.put("opt/sbin/b2ct-held-packages", role_program("package_hold", "held-packages.sh"))
+    (node.root / "opt/sbin/b2ct-held-packages").chmod(0o755)
+    node.put("etc/dnf/plugins/b2ct-hold-test", "Package: src:kern*\nPackage: src:glibc\n")
+
+    def run(script, code=0):
+        return node.run(f"mount -n --bind /opt/sbin /usr/local/sbin && {script}", code)
+
+    run("dnf reinstall -y openssl", code=1)
+    node.use("security", "system")
+    run("dnf upgrade -y && dnf upgrade -y --security && dnf install -y glibc")
+    assert node.has("openssl") == ["openssl-1"]
+    assert run("/opt/sbin/b2ct-held-packages security") == "openssl"
+    assert run(updates("list")).split() == ["kernel", "openssl"]
+    run(updates("install"))
+    assert node.has("openssl") == ["openssl-2"]
+    assert not run("/opt/sbin/b2ct-held-packages security")
+    assert run("/opt/sbin/b2ct-held-packages plugin-folder").endswith("/dnf-plugins")

@@ -39,6 +39,15 @@ def test_a_site_that_is_well(bench):
     assert lines[-1] == "unit is healthy." and bench.oned.changes() == []
 
 
+def test_a_security_update_of_a_held_package_is_named(bench):
+    script = '#!/bin/sh\n[ "$1" != security ] || cat $NODE/security\n'
+    bench.program(bench.nodes / "bin/b2ct-held-packages", script)
+    bench.put("node2", "security", "corosync\n")
+    report = json.loads(bench.b2ct("status", "--json").stdout)
+    assert "node2 has security updates that only b2ct update installs: corosync" in report["notes"]
+    assert report["nodes"]["node1"]["security_updates"] == []
+
+
 def test_every_problem_is_named(bench):
     bench.data["backup"] = {"repository": "sftp:backup.example.org:/b2ct"}
     bench.save()

@@ -1,0 +1,3 @@
+---
+package_hold_name: site
+package_hold_sources: []

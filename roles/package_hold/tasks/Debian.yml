@@ -1,0 +1,8 @@
+---
+- name: Install apt's hook for held packages
+  ansible.builtin.copy:
+    src: 53b2ct-hold
+    dest: /etc/apt/apt.conf.d/53b2ct-hold
+    owner: root
+    group: root
+    mode: "0644"
