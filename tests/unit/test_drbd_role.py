@@ -442,3 +442,25 @@ def test_the_kernel_tells_the_status_and_the_agent_does_the_rest(
     assert done.stdout.strip() == said, done.stderr
     # What LSB says of a service that does not run.
     assert done.returncode == (3 if said == "stopped" else 0)
+
+
+@pytest.mark.parametrize(
+    ("reported", "expected"),
+    [
+        ('in_ccm="0" crmd="0"', 'in_ccm="false" crmd="offline"'),
+        ('in_ccm="1798940010" crmd="1798940012"', 'in_ccm="true" crmd="online"'),
+        ('in_ccm="true" crmd="offline"', 'in_ccm="true" crmd="offline"'),
+    ],
+)
+def test_the_fence_handler_gets_node_states_as_words(tmp_path, reported, expected):
+    (tmp_path / "handler").write_text("cibadmin -Ql")
+    (tmp_path / "cibadmin").write_text(f"#!/bin/sh\necho '<node_state {reported}>'; exit 7")
+    (tmp_path / "cibadmin").chmod(0o755)
+    variables = {"drbd_nodes": NODES, "inventory_hostname": "control1", "__drbd_peer": NODES[1]}
+    template = ROLE / "templates/usr/local/sbin/b2ct-drbd-cluster.j2"
+    script = rendered(template, variables | {"ansible_managed": ""})
+    argv = ["bash", "-c", script.replace("/usr/lib/drbd", str(tmp_path)), "wrapper", "handler"]
+    done = subprocess.run(
+        argv, env={"PATH": f"{tmp_path}:/usr/bin"}, capture_output=True, text=True, check=False
+    )
+    assert (done.stdout, done.returncode) == (f"<node_state {expected}>\n", 7)
