@@ -17,3 +17,9 @@
     - __pair_heartbeat_started is not changed
     - not ansible_check_mode
   changed_when: true  # it starts services that do not run yet
+
+- name: Restart the watcher of the VIP
+  ansible.builtin.systemd_service:
+    name: b2ct-ha-vip
+    state: restarted
+  when: not ansible_check_mode

@@ -1,2 +1,3 @@
 hosts: together
+includes: [package_hold]
 packages: {__pair_heartbeat_packages: true}

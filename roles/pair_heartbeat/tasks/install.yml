@@ -4,6 +4,14 @@
     name: "{{ __pair_heartbeat_packages }}"
     state: present
 
+# Its scripts stop Heartbeat, which moves the services.
+- name: Leave the updates of Heartbeat to b2ct update
+  ansible.builtin.include_role:
+    name: b2ct.cloud.package_hold
+  vars:
+    package_hold_name: heartbeat
+    package_hold_sources: [heartbeat]
+
 - name: Check whether Heartbeat is installed
   ansible.builtin.stat:
     path: "{{ __pair_heartbeat_program }}"

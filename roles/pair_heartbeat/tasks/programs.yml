@@ -29,6 +29,15 @@
     - usr/local/sbin/b2ct-ha-wait
     - usr/local/sbin/b2ct-ha-alone
 
+- name: Install the watcher of the VIP
+  b2ct.cloud.config_file:
+    src: usr/local/sbin/b2ct-ha-vip.j2
+    dest: /usr/local/sbin/b2ct-ha-vip
+    owner: root
+    group: root
+    mode: "0755"
+  notify: Restart the watcher of the VIP
+
 - name: Write Heartbeat's systemd drop-in, which waits for the other machine
   ansible.builtin.template:
     src: etc/systemd/system/{{ item }}.j2
@@ -36,5 +45,5 @@
     owner: root
     group: root
     mode: "0644"
-  loop: [heartbeat.service.d/b2ct.conf, b2ct-ha-alone.service]
+  loop: [heartbeat.service.d/b2ct.conf, b2ct-ha-alone.service, b2ct-ha-vip.service]
   register: __pair_heartbeat_drop_in

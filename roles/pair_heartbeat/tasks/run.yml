@@ -36,6 +36,13 @@
   register: __pair_heartbeat_started
   when: __pair_heartbeat_installed.stat.exists
 
+- name: Start the watcher of the VIP and enable it at boot
+  ansible.builtin.systemd_service:
+    name: b2ct-ha-vip
+    enabled: true
+    state: started
+  when: not (ansible_check_mode and __pair_heartbeat_drop_in is changed)
+
 - name: Reload Heartbeat now if its configuration changed
   ansible.builtin.meta: flush_handlers
 
