@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from b2ct.commands._options import consent_option
 from b2ct.commands._work import checked, power_options
 
 if TYPE_CHECKING:
@@ -16,7 +17,10 @@ if TYPE_CHECKING:
 @click.command()
 @checked
 @power_options
-def command(running: RunningSite, *, is_off: tuple[str, ...], limit_s: float) -> Work:
+@consent_option("If a node of the HA pair is off, fence it and start the other one alone.")
+def command(
+    running: RunningSite, *, is_off: tuple[str, ...], limit_s: float, consent: bool
+) -> Work:
     """Start the nodes, services and VMs that b2ct shutdown stopped.
 
     Nodes with a BMC in site.yml are powered on through it; power on the others yourself. Services
@@ -27,7 +31,8 @@ def command(running: RunningSite, *, is_off: tuple[str, ...], limit_s: float) ->
     Example:
       b2ct startup torino
       b2ct startup torino --is-off node3
+      b2ct startup torino --is-off control2 --consent
     """
     from b2ct.maintain.switching.startup import startup
 
-    return startup(running, running.known(is_off), limit_s)
+    return startup(running, running.known(is_off), limit_s, consent=consent)

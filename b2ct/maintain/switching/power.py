@@ -97,8 +97,8 @@ def _alerts(site: Site, its: Variables) -> Sequence[str] | None:
 _SERVERS: Final = _both("the database", in_turn=True)
 # Not for the HA pair, whose remaining node may have the older data.
 _ALONE: Final = Action("start-alone", "Stop waiting for the other member", without_peer=True)
-#: What virtual machines need, in the order of starting.
-BELOW_MACHINES: Final = (
+#: What a front-end outside the HA pair needs, in the order of starting.
+BELOW_FRONTEND: Final = (
     Part("nfs_client", "nfs_client", [Action("start", "Mount the NFS datastores")], words=_nfs),
     _cluster("cluster", "the shared storage", _ALONE),
     Part("san", "san", [Action("start", "Wait for the shared file system")], words=_gfs2),
@@ -125,8 +125,10 @@ BELOW_MACHINES: Final = (
         _address,
     ),
     _cluster("pair_pacemaker", "the services of the HA pair"),
-    Part("opennebula_frontend", "control", *_both("OpenNebula"), _lone_frontend),
 )
+FRONTEND: Final = Part("opennebula_frontend", "control", *_both("OpenNebula"), _lone_frontend)
+#: What virtual machines need, in the order of starting.
+BELOW_MACHINES: Final = (*BELOW_FRONTEND, FRONTEND)
 #: What starts after the machines, in that order.
 ABOVE_MACHINES: Final = (
     Part("batch", "batch", *_both("the batch queue")),

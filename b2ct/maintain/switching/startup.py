@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
+from typing import Final
 
 from b2ct.check.report import short_list
 from b2ct.deploy.unfinished import reminders
@@ -13,7 +14,8 @@ from b2ct.errors import B2ctError
 from b2ct.load import VAULT_FILE, Secrets, load_secrets
 from b2ct.maintain.access.rotate import finish_writing
 from b2ct.maintain.site import RunningSite, until_none
-from b2ct.maintain.switching.power import ABOVE_MACHINES, BELOW_MACHINES, Power
+from b2ct.maintain.switching.alone import start_alone, survivor
+from b2ct.maintain.switching.power import ABOVE_MACHINES, BELOW_FRONTEND, FRONTEND, Power
 from b2ct.maintain.switching.power_machines import open_zone, start_machines
 from b2ct.maintain.switching.volumes import activate_volumes
 from b2ct.maintain.work import Step, Work
@@ -21,9 +23,17 @@ from b2ct.model import Role
 from b2ct.remote.life import against_off
 from b2ct.text.console import say
 
+#: The areas of checks that must pass with half an HA pair. Failures in the others become notes.
+_NEEDED_ALONE: Final = ("mariadb", "san")
 
-def startup(running: RunningSite, without: Collection[str], limit_s: float) -> Work:
-    """Plan to start all nodes but those ``without``, and their machines."""
+
+def startup(
+    running: RunningSite, without: Collection[str], limit_s: float, *, consent: bool = False
+) -> Work:
+    """Plan to start all nodes but those ``without``, and their machines.
+
+    :param consent: one node of the HA pair may start without the other.
+    """
     names = [name for name in running.site.nodes if name not in without]
     power, work = (
         Power(running, names, limit_s),
@@ -39,9 +49,15 @@ def startup(running: RunningSite, without: Collection[str], limit_s: float) -> W
     details = [f"through their BMCs: {', '.join(by_board)}"] if by_board else []
     if by_hand := [name for name in silent if name not in by_board]:
         details.append(f"switch on yourself, after network and storage: {', '.join(by_hand)}")
+    alone = survivor(running.site, without)
+    if alone and not consent:
+        details.append(f"{alone} waits for its HA peer; to start it alone, add --consent")
     switch = partial(_switch_on, power, by_board, secrets, work)
     work.steps.append(Step("Switch the nodes on, and wait until all answer", switch, details))
-    work.steps += power.starting(BELOW_MACHINES)
+    work.steps += power.starting(BELOW_FRONTEND)
+    if alone and consent:
+        work.steps.append(start_alone(running, alone, limit_s))
+    work.steps += power.starting([FRONTEND])
     # One machine that fails must not keep the batch queue and the alerts from starting.
     failed: list[str] = []
     if running.site.with_role(Role.HYPERVISOR):
@@ -52,7 +68,8 @@ def startup(running: RunningSite, without: Collection[str], limit_s: float) -> W
     work.steps += power.starting(ABOVE_MACHINES)
     job = running.job("startup")
     work.steps[1:] = [replace(step, job=job) for step in work.steps[1:]]
-    checks = partial(until_none, partial(running.check, names), limit_s)
+    check = partial(running.check, names, _NEEDED_ALONE) if alone else partial(running.check, names)
+    checks = partial(until_none, check, limit_s)
     work.steps.append(Step("Check the site", lambda: failed or checks(), looks=True, job=job))
     if without:
         again = running.command("startup")

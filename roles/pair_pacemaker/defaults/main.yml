@@ -6,3 +6,4 @@ pair_pacemaker_volumes: []
 pair_pacemaker_units: []
 pair_pacemaker_fence_delay: 5
 pair_pacemaker_timeout: 900
+pair_pacemaker_timeout_factor: 1

@@ -71,6 +71,11 @@ argument_specs:
         description: >-
           Seconds that the standby waits before fencing the active host. If only their connection is lost, the active
           host therefore fences first.
+      pair_pacemaker_timeout_factor:
+        type: int
+        description: >-
+          Multiplies the timeouts of all operations, such as the 60 s of DRBD's monitors. The factor is at least
+          C(drbd_deadtime) divided by 20 s, rounded up.
       pair_pacemaker_timeout:
         type: int
         description: Seconds within which all resources must start.

@@ -1,2 +1,2 @@
 hosts: together
-reads: [opennebula_frontend_ignored_transfers, opennebula_frontend_transfer_timeout]
+reads: [drbd_deadtime, opennebula_frontend_ignored_transfers, opennebula_frontend_transfer_timeout]

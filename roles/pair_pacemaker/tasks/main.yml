@@ -8,6 +8,9 @@
 - name: Compare the settings with what is deployed
   ansible.builtin.include_tasks: protect.yml
 
+- name: Install the program that starts one node alone
+  ansible.builtin.import_tasks: programs.yml
+
 - name: Disable the units that Pacemaker starts
   ansible.builtin.include_tasks: units.yml
 

@@ -8,6 +8,12 @@
   check_mode: false
   when: pair_pacemaker_units | length > 0
 
+- name: Find the services that are installed, but not set up yet
+  ansible.builtin.find:
+    paths: /var/lib/b2ct
+    patterns: unconfigured-*
+  register: __pair_pacemaker_marks
+
 - name: List the units that Pacemaker manages
   ansible.builtin.command:
     argv: [cibadmin, --query, --xpath, "//primitive[@class='systemd']"]
@@ -16,12 +22,12 @@
   # 105: there are none.
   failed_when: __pair_pacemaker_managed.rc not in [0, 105] and not ansible_check_mode
   check_mode: false
-  when: __pair_pacemaker_masked | length > 0
+  when: __pair_pacemaker_unready | length > 0
 
 # A masked unit is listed even without its package. It would fail to start, and move the group.
 - name: Set the list of installed units
   ansible.builtin.set_fact:
-    __pair_pacemaker_here: "{{ __pair_pacemaker_listed | reject('in', __pair_pacemaker_masked | difference(__pair_pacemaker_in_group)) | list }}"
+    __pair_pacemaker_here: "{{ __pair_pacemaker_listed | reject('in', __pair_pacemaker_unready | difference(__pair_pacemaker_in_group)) | list }}"
   vars:
     __pair_pacemaker_listed: "{{ __pair_pacemaker_known.stdout_lines | default([]) | map('split') | map('first') | list }}"
     __pair_pacemaker_in_group: >-

@@ -427,6 +427,14 @@ def test_one_of_two_members_does_not_wait_for_one_that_is_off(site, members, off
     assert lines(site, "quorum") == ["-s quorum.cancel_wait_for_all u8 1"] * goes_on_alone
 
 
+def test_one_node_of_the_pair_starts_alone_only_with_consent(site):
+    site.put("control1", "down")
+    arguments = ("startup", "--is-off", "control1", "--dry-run")
+    plan = site.b2ct(*arguments).stdout
+    assert "add --consent" in plan and "Fence control1" not in plan
+    assert "Fence control1" in site.b2ct(*arguments, "--consent").stdout
+
+
 def test_a_node_that_is_silent_before_its_turn_does_not_count_as_switched_off(site):
     with site.running() as running:
         work = shutdown(running, (), PATIENT, 60)
