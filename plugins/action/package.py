@@ -12,6 +12,11 @@ _QUERIES = {
     "apt": "s=$(dpkg-query -Wf '${{Status}}\\n' {}) && ! echo \"$s\" | grep -qv 'ok installed$'",
     "dnf": "rpm --quiet -q {}",
 }
+#: After a power cut or fencing during an installation, apt refuses to work until this has run.
+_FINISH_DPKG = (
+    '[ -z "$(ls /var/lib/dpkg/updates)" ] || DEBIAN_FRONTEND=noninteractive'
+    " dpkg --configure --pending --force-confdef --force-confold"
+)
 
 
 class ActionModule(package.ActionModule):
@@ -30,5 +35,7 @@ class ActionModule(package.ActionModule):
             asked = self._low_level_execute_command(query.format(" ".join(names)))
             if asked["rc"] == 0:
                 return {"changed": False}
+        if query == _QUERIES["apt"] and not self._task.check_mode:
+            self._low_level_execute_command(_FINISH_DPKG)
         result: dict[str, Any] = super().run(tmp, task_vars)
         return result

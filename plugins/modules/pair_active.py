@@ -15,6 +15,10 @@ options:
     description: The VIP of the HA pair, without a prefix length.
     type: str
     required: true
+  expected:
+    description: Whether this host was active earlier. The task fails if that has changed.
+    type: bool
+    version_added: "0.6.0"
 extends_documentation_fragment: [b2ct.cloud.attributes.no_diff]
 author:
   - The b2ct maintainers
@@ -39,10 +43,17 @@ from ansible.module_utils.basic import AnsibleModule
 
 def main() -> None:
     """Run the module."""
-    module = AnsibleModule({"address": {"type": "str", "required": True}}, supports_check_mode=True)
+    options = {"address": {"type": "str", "required": True}, "expected": {"type": "bool"}}
+    module = AnsibleModule(options, supports_check_mode=True)
     query = ["ip", "-oneline", "address", "show", "to", module.params["address"]]
     _, shown, _ = module.run_command(query, check_rc=True)
-    module.exit_json(changed=False, active=bool(shown.strip()))
+    active = bool(shown.strip())
+    if module.params["expected"] not in (None, active):
+        module.fail_json(
+            msg="the services of the HA pair have moved during this run. Wait until one node has"
+            " the VIP (b2ct ha status), then run the same command again"
+        )
+    module.exit_json(changed=False, active=active)
 
 
 if __name__ == "__main__":

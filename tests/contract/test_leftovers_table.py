@@ -26,6 +26,8 @@ def text_of(role: str) -> str:
     text = "".join(
         f"{path}\n{path.read_text()}" for path in files if path.suffix in {".yml", ".j2"}
     )
+    for name in re.findall(r"^    package_hold_name: (\S+)$", text, re.MULTILINE):
+        text += text_of("package_hold").replace("{{ package_hold_name }}", name)
     names = re.findall(r"^    companion_name: (\S+)$", text, re.MULTILINE)
     return text + "".join(text_of("companion").replace("{{ companion_name }}", it) for it in names)
 

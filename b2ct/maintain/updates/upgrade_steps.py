@@ -17,6 +17,7 @@ from typing import Final
 from b2ct.check.report import short_list
 from b2ct.clusters import switch
 from b2ct.clusters.pair_nodes import PairNodes
+from b2ct.derived.pair import address_query
 from b2ct.errors import B2ctError
 from b2ct.maintain.services import start_opennebula, stop_opennebula
 from b2ct.maintain.site import RunningSite, cause, step_of, until_none
@@ -186,6 +187,7 @@ class Upgrade:
     def apply_settings(self) -> list[str]:
         """Close what onecfg has opened, before anything listens."""
         if not (failed := self.play("upgrade_settings", self.control)):
+            self._refuse_moved_services()
             self._note(Fact.READY)
         return failed
 
@@ -250,6 +252,8 @@ class Upgrade:
             raise
         except B2ctError as error:
             problems = ["; ".join(filter(None, (error.message, error.hint)))]
+        # After a failover, a step has missed the replicated volumes, and so would a roll-back.
+        self._refuse_moved_services()
         if not problems:
             return []
         say(f"  {problems[0]}\n  Going back to OpenNebula {self.plan.old}.")
@@ -274,6 +278,7 @@ class Upgrade:
                 stop_opennebula(self.running)
                 old = f"{_packages('old-packages')} && {_frontend('old-configuration')}"
                 self._as_units("restore the old release", dict.fromkeys(self.control, old))
+                self._refuse_moved_services()
                 if self.has_migrated():
                     self._load_dump()
                 self._note(Fact.READY)
@@ -297,6 +302,15 @@ class Upgrade:
     def is_on_its_node(self) -> bool:
         """Whether the control node is active on which the upgrade began."""
         return self.running.frontend().name == self.plan.front
+
+    def _refuse_moved_services(self) -> None:
+        front = self.plan.front
+        vip = self.running.targets[front].variables["opennebula_frontend_failover_address"]
+        if vip and not self.running.run(front, "be asked", address_query(vip)):
+            raise B2ctError(
+                f"the services of the HA pair have left {front}",
+                "when b2ct ha status shows an active node, run the command again",
+            )
 
     def move_back(self) -> list[str]:
         """Make that node the active one."""

@@ -11,6 +11,8 @@ from urllib.parse import urlsplit
 import pytest
 from testinfra.host import Host
 
+from b2ct.check.report import short_list
+from b2ct.data import role_program
 from b2ct.model import Role, ports
 from b2ct.model.opennebula.lines import line_of
 from b2ct.model.paths import ONEADMIN_HOME
@@ -97,6 +99,22 @@ def _setting(host: Host, name: str) -> str:
     """Return a single value of oned.conf, which also holds a password; empty if it is not set."""
     script = rf's/^[[:space:]]*{name}[[:space:]]*=[[:space:]]*"?([^"[:space:]]*).*/\1/p'
     return str(host.check_output("sed -nE %s %s", script, ONED_CONF)).partition("\n")[0]
+
+
+@pytest.mark.usefixtures("active")
+def test_drivers(host: Host, variables: Mapping[str, Any], warn: Callable[[str], None]) -> None:
+    """The HA pair's drivers are those of the installed OpenNebula"""
+    if not variables["opennebula_frontend_failover_address"]:
+        pytest.skip("this front-end is not in an HA pair")
+    script = role_program("opennebula_frontend", "drivers.sh")
+    differences = host.check_output("sh -c %s drivers.sh check", script).splitlines()
+    remedy = "run b2ct deploy, or see docs/how-to/repair-the-failover-pair.md, Missing drivers"
+    other_release = f"changed {ONEADMIN_HOME}/remotes/VERSION"
+    assert other_release not in differences, f"they are of another release; {remedy}"
+    missing = [line for line in differences if line.startswith("missing")]
+    assert not missing, f"{short_list(missing)}; {remedy}"
+    if differences:
+        warn(f"an upgrade will overwrite edited drivers: {short_list(differences)}")
 
 
 def test_services(host: Host, variables: Mapping[str, Any], units: tuple[str, ...]) -> None:

@@ -81,6 +81,11 @@ class Named(NamedTuple):
     blocked: str = ""
 
 
+def _holds(name: str) -> tuple[str, str]:
+    """Return the files of a list of the role package_hold."""
+    return f"/etc/apt/preferences.d/b2ct-hold-{name}", f"/etc/dnf/plugins/b2ct-hold-{name}"
+
+
 # fmt: off
 SERVICES = {
     # The settings of sshd stay: without them, keys in the homes would count.
@@ -143,7 +148,7 @@ SERVICES = {
     "lvs-director": Service(
         "lvs", f"{_UNITS}/keepalived.service.d/b2ct.conf", units=("keepalived.service",),
         files=("/etc/keepalived/keepalived.conf", "/etc/modules-load.d/b2ct-lvs.conf",
-               "/usr/libexec/keepalived/b2ct-lvs-mark")),
+               "/usr/libexec/keepalived/b2ct-lvs-mark", *_holds("lvs"))),
     "lvs": Service(
         "lvs", "/etc/sysctl.d/65-b2ct-lvs.conf", units=("b2ct-lvs-held.service",),
         files=("/etc/b2ct/lvs",)),
@@ -264,7 +269,8 @@ SERVICES = {
     "database": Service(
         "database", "/usr/local/sbin/b2ct-database-backup", by_prune=True,
         units=("b2ct-database-backup.timer", "mariadb.service"), data="/var/lib/mysql",
-        files=("/etc/mysql/mariadb.conf.d/60-b2ct.cnf", "/etc/my.cnf.d/z-b2ct.cnf"),
+        files=("/etc/mysql/mariadb.conf.d/60-b2ct.cnf", "/etc/my.cnf.d/z-b2ct.cnf",
+               *_holds("mariadb")),
         stays=("/var/backups/b2ct/database",),
         busy=(_DRBD, ("/var/lib/mysql/gvwstate.dat", ".",
                       "it has not left Galera; stop mariadb when the other members are synced"),
@@ -276,11 +282,12 @@ SERVICES = {
         busy=((_PROCESSES, "^garbd$", "Galera counts its vote; stop it when all servers run"),)),
     "heartbeat": Service(
         "pair_heartbeat", f"{_UNITS}/b2ct-ha-alone.service", by_prune=True, busy=(_HEARTBEAT,),
-        units=("heartbeat.service",), files=(_RESOURCES, "/etc/ha.d/ha.cf", "/etc/ha.d/authkeys")),
+        units=("heartbeat.service", "b2ct-ha-vip.service"),
+        files=(_RESOURCES, "/etc/ha.d/ha.cf", "/etc/ha.d/authkeys", *_holds("heartbeat"))),
     "cluster": Service(
         "cluster pair_pacemaker", "/etc/corosync/corosync.conf", "no\n    timestamp: off\n}",
         by_prune=True, units=("pacemaker.service", "corosync.service"),
-        files=("/etc/corosync/authkey",), data="/var/lib/pacemaker/cib",
+        files=("/etc/corosync/authkey", *_holds("cluster")), data="/var/lib/pacemaker/cib",
         busy=((_PROCESSES, "^corosync$", "the other members count on it; move what runs here,"
                " then run systemctl stop pacemaker corosync"),)),
     "qdevice": Service(

@@ -1,4 +1,5 @@
 hosts: together
+includes: [package_hold]
 reads: [groups, opennebula_frontend_ignored_transfers, opennebula_frontend_transfer_timeout]
 packages:
   __mariadb_packages: mariadb_member == 'server'

@@ -18,3 +18,15 @@
     - ansible_play_hosts | map('extract', hostvars, '__mariadb_here') | select | list | length == 0
     - groups['ha'] is defined and groups['ha'] | difference(ansible_play_hosts) | length == 0
     - not ansible_check_mode
+
+# After a failover during the installation, the package has created them below the mount point.
+- name: Create the system tables on the replicated volume
+  ansible.builtin.command:
+    argv: [mariadb-install-db, --user=mysql, --skip-test-db, --skip-name-resolve, "--datadir={{ __mariadb_data }}"]
+    creates: "{{ __mariadb_data }}/mysql/user.frm"
+  when: __mariadb_here and __mariadb_package_creates_tables | default(false)
+
+- name: Let the pair start MariaDB
+  ansible.builtin.file:
+    path: "{{ __mariadb_unconfigured }}"
+    state: absent

@@ -4,6 +4,23 @@
     path: "{{ __mariadb_program }}"
   register: __mariadb_installed
 
+# While it is marked, the pair skips the service. It would fail on an empty volume, and take the group down on both nodes.
+- name: Mark MariaDB as not set up yet
+  ansible.builtin.command:
+    argv: [install, -D, --mode=0644, /dev/null, "{{ __mariadb_unconfigured }}"]
+    creates: "{{ __mariadb_program }}"
+  when: mariadb_failover
+
+- name: Keep it from starting while it is marked
+  ansible.builtin.copy:
+    src: mariadb.service.d/b2ct-unconfigured.conf
+    dest: /etc/systemd/system/{{ __mariadb_service }}.service.d/
+    owner: root
+    group: root
+    mode: "0644"
+    directory_mode: "0755"
+  when: mariadb_failover and not __mariadb_installed.stat.exists
+
 # Debian starts a service when its package is installed, but in a pair only one server may run.
 - name: Mask the service during its installation
   ansible.builtin.file:
@@ -19,6 +36,15 @@
   b2ct.cloud.package:
     name: "{{ __mariadb_packages + (__mariadb_galera_packages if mariadb_galera else []) }}"
     state: present
+
+# Its scripts stop the server behind the pair's back. Debian's do not start a disabled unit again.
+- name: Leave the updates of MariaDB to b2ct update
+  ansible.builtin.include_role:
+    name: b2ct.cloud.package_hold
+  vars:
+    package_hold_name: mariadb
+    package_hold_sources: [mariadb, "mariadb[0-9]*"]
+  when: mariadb_failover
 
 # Also after a run that was killed during the installation.
 - name: Unmask the service

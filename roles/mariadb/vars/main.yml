@@ -18,3 +18,4 @@ __mariadb_least_password: 12
 # Printable ASCII without quotes, backslash and backquote, because the password is written into SQL and oned.conf.
 __mariadb_good_password: '^[ !#-&(-\[\]-_a-~]{12,}$'
 __mariadb_pending_file: /run/b2ct-restart-mariadb
+__mariadb_unconfigured: /var/lib/b2ct/unconfigured-mariadb

@@ -19,6 +19,9 @@
   when: opennebula_frontend_active
   no_log: "{{ opennebula_frontend_secure_logging }}"
 
+- name: Check that they were read on the active machine
+  ansible.builtin.import_tasks: not_moved.yml
+
 - name: Write them to the standby machine
   ansible.builtin.copy:
     content: "{{ item.content | b64decode }}"

@@ -9,6 +9,12 @@
 - name: Check the settings, and install the packages
   ansible.builtin.import_tasks: install.yml
 
+- name: Check that the same machine is active as before the installation
+  ansible.builtin.import_tasks: not_moved.yml
+
+- name: Complete the replicated volume
+  ansible.builtin.import_tasks: drivers.yml
+
 - name: Refuse changes that would lose data
   ansible.builtin.import_tasks: protect.yml
 
@@ -72,3 +78,6 @@
 
 - name: Set up nginx as reverse proxy
   ansible.builtin.import_tasks: nginx.yml
+
+- name: Check that all files have reached the replicated volume
+  ansible.builtin.import_tasks: not_moved.yml

@@ -4,6 +4,23 @@
     path: /etc/one/oned.conf
   register: __opennebula_frontend_installed
 
+# While it is marked, the pair skips the services. After a failover, oned would start with the package's database.
+- name: Mark OpenNebula as not set up yet
+  ansible.builtin.command:
+    argv: [install, -D, --mode=0644, /dev/null, "{{ __opennebula_frontend_unconfigured }}"]
+    creates: /etc/one/oned.conf
+  when: opennebula_frontend_failover_address | length > 0
+
+- name: Keep it from starting while it is marked
+  ansible.builtin.copy:
+    src: opennebula.service.d/b2ct-unconfigured.conf
+    dest: /etc/systemd/system/opennebula.service.d/
+    owner: root
+    group: root
+    mode: "0644"
+    directory_mode: "0755"
+  when: opennebula_frontend_failover_address | length > 0 and not __opennebula_frontend_installed.stat.exists
+
 # Debian starts a service when its package is installed: oned must not run before it is configured.
 - name: Mask the services during their installation
   ansible.builtin.shell: touch {{ __opennebula_frontend_masked }} && systemctl mask --runtime {{ __opennebula_frontend_all_units }}

@@ -47,6 +47,14 @@
     - Restart opennebula-sunstone
     - Reload oneadmin's ssh agent
 
+- name: Check that oned belongs on the same machine as before
+  ansible.builtin.import_tasks: not_moved.yml
+
+- name: Let the pair start OpenNebula
+  ansible.builtin.file:
+    path: "{{ __opennebula_frontend_unconfigured }}"
+    state: absent
+
 - name: Wait for transfers before oned stops
   ansible.builtin.include_tasks: transfers.yml
   when: not opennebula_frontend_active and 'opennebula' in __opennebula_frontend_running
@@ -82,7 +90,7 @@
   ansible.builtin.wait_for:
     path: "{{ __opennebula_frontend_started }}"
     timeout: 60
-    msg: "oned wrote no {{ __opennebula_frontend_started }}; see /var/log/one/oned.log"
+    msg: "oned wrote no {{ __opennebula_frontend_started }}; see /var/log/one/oned.log. If only the HA peer has it, run b2ct ha switch"
   when:
     - opennebula_frontend_active
     - not ansible_check_mode
@@ -96,6 +104,9 @@
 
 - name: Restart the other services now if their account has changed
   ansible.builtin.meta: flush_handlers
+
+- name: Check that the other services belong on the same machine as before
+  ansible.builtin.import_tasks: not_moved.yml
 
 - name: Start the other services, or keep them stopped
   ansible.builtin.systemd_service:

@@ -21,6 +21,9 @@
 - name: Load the variables of this distribution
   ansible.builtin.include_vars: "{{ ansible_facts['os_family'] }}.yml"
 
+- name: Complete the replicated volume
+  ansible.builtin.import_tasks: drivers.yml
+
 - name: Set up the guard between the services and oned
   ansible.builtin.import_tasks: guard.yml
   when: __opennebula_frontend_installed.stat.exists

@@ -8,6 +8,7 @@ __opennebula_frontend_others: "{{ ['opennebula-hem'] + __opennebula_frontend_lin
 __opennebula_frontend_all_units: "{{ (__opennebula_frontend_core + __opennebula_frontend_others) | join(' ') }}"
 # It tells b2ct's masks from an admin's.
 __opennebula_frontend_masked: /run/b2ct-opennebula-masked
+__opennebula_frontend_unconfigured: /var/lib/b2ct/unconfigured-opennebula
 __opennebula_frontend_pending_file: /run/b2ct-restart-oned
 
 __opennebula_frontend_home: /var/lib/one

@@ -413,6 +413,27 @@ def test_a_pair_from_6_10_migrates_once_also_after_a_failover(site, monkeypatch,
     assert engine == "heartbeat" or "scheduler" not in (site.nodes / "group").read_text()
 
 
+@pytest.mark.slow
+def test_a_failover_during_a_step_stops_the_upgrade_until_it_is_run_again(site, monkeypatch):
+    make_pair(site, "heartbeat", "6.10")
+    install(site, "6.10.5")
+    holder = site.nodes / "holder"
+
+    def hand_over(_nodes, _active, name):
+        holder.unlink()
+        holder.symlink_to(name)
+
+    monkeypatch.setattr(upgrade_steps.switch, "hand_over", hand_over)
+    with site.running() as running:
+        with monkeypatch.context() as patch:
+            patch.setattr(upgrade_steps.Upgrade, "install", lambda _: hand_over(0, 0, "control1"))
+            work = upgrade(running, 1)
+            work.perform()
+        assert "have left control2" in work.problems[0]
+        finish(upgrade(running, 1))
+    assert_upgraded(site, front="control2")
+
+
 @LONG
 def test_nothing_stops_while_something_is_wrong(site):
     install(site, "7.0.2")

@@ -19,13 +19,14 @@ from .nagios import judged
 from .probe import CONFIGURATION, MetricsError, complain
 from .proxy import squid, squid_log
 from .samples import Sample, text
-from .system import backups, certificates, companions, units
+from .system import backups, certificates, companions, held_updates, units
 
 COLLECTORS: "dict[str, Callable[[dict[str, Any]], Iterable[Sample]]]" = {
     "units": units,
     "certificates": certificates,
     "backups": backups,
     "companions": companions,
+    "held_updates": held_updates,
     "squid": squid,
     "squid_log": squid_log,
     "libvirt": libvirt,

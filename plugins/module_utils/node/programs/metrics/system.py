@@ -1,4 +1,4 @@
-"""The collectors of failed units, certificates, backups and the programs beside oned."""
+"""The collectors of failed units, updates, certificates, backups and the programs beside oned."""
 
 import calendar
 import contextlib
@@ -13,6 +13,9 @@ from .cloud import stands_by
 from .probe import CONFIGURATION, run
 from .samples import Sample
 
+#: b2ct-held-packages writes a checksum, and then a package on each line.
+HELD_UPDATES = Path("/var/cache/b2ct-held-updates")
+
 
 def units(_: "dict[str, Any]") -> "Iterable[Sample]":
     """Yield the failed units."""
@@ -21,6 +24,13 @@ def units(_: "dict[str, Any]") -> "Iterable[Sample]":
     yield "failed_units", {}, len(names)
     for name in names:
         yield "failed_unit", {"unit": name, "cause": causes.of_unit(name).value}, 1
+
+
+def held_updates(_: "dict[str, Any]") -> "Iterable[Sample]":
+    """Yield how many held packages have a security update."""
+    if HELD_UPDATES.exists():
+        _checksum, _newline, names = HELD_UPDATES.read_text("utf-8").partition("\n")
+        yield "held_security_updates", {}, len(names.split())
 
 
 def companions(_: "dict[str, Any]") -> "Iterable[Sample]":

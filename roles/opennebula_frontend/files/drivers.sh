@@ -1,0 +1,63 @@
+#!/bin/sh
+# Compare OpenNebula's files in /var/lib/one with the installed packages.
+# If that folder is a volume of an HA pair, a package that is installed on the standby puts its files below the mount point.
+# Usage: drivers.sh check     prints "missing PATH" or "changed PATH" for each difference
+#        drivers.sh repair    copies them from below the mount point to the volume, and prints their paths
+set -eu
+export LC_ALL=C
+home=/var/lib/one
+version=$home/remotes/VERSION
+
+differences() {
+    if [ -e /etc/debian_version ]; then verify='dpkg --verify'; else verify='rpm --verify --nodeps --noscripts'; fi
+    # The drivers' settings are the admin's to change.
+    $verify opennebula opennebula-common | sed -n -e "s|^missing .* \($home/\)|missing \1|p" \
+        -e "\| $home/remotes/etc/|d" -e "s|^..5[^ ]*  *\($home/remotes/\)|changed \1|p" | sed "\| $home/datastores|d"
+}
+
+copy() {
+    original=$below/one${1#"$home"}
+    [ -e "$original" ] || [ -L "$original" ] || return 0
+    # oneadmin could have replaced a folder by a link.
+    case $(realpath --canonicalize-missing "${1%/*}")/ in "$home"/*) ;; *) return 0 ;; esac
+    if [ -d "$original" ] && [ ! -L "$original" ]; then
+        [ ! -L "$1" ] || return 0
+        mkdir -p "$1"
+        chown --reference="$original" "$1"
+        chmod --reference="$original" "$1"
+    else
+        mkdir -p "${1%/*}"
+        cp --archive --no-target-directory --remove-destination "$original" "$1.b2ct-new"
+        mv --no-target-directory "$1.b2ct-new" "$1"
+    fi
+    echo "$1"
+}
+
+repair() {
+    mountpoint -q $home || return 0
+    listing=$(differences)
+    # Within one release, a changed driver is an admin's edit.
+    case $listing in *" $version"*) ;; *) listing=$(printf '%s\n' "$listing" | sed '/^changed/d') ;; esac
+    [ -n "$listing" ] || return 0
+    below=$(mktemp --directory /run/b2ct-drivers.XXXXXX)
+    # A bind mount leaves out the mounts below it.
+    mount --bind --make-private ${home%/*} "$below"
+    trap 'umount "$below" && rmdir "$below"' EXIT
+    # After an upgrade on the active node, the files below the mount point are those of the old release.
+    installed=$(dpkg-query --show --showformat='${Version}' opennebula 2>/dev/null || rpm -q --queryformat '%{VERSION}' opennebula)
+    case $installed in "$(cat "$below/one/remotes/VERSION" 2>/dev/null)"*) ;; *) return 0 ;; esac
+    printf '%s\n' "$listing" | while read -r _ path; do
+        [ "$path" = $version ] || copy "$path"
+    done
+    # The package's script writes this one.
+    [ -e $home/.ssh/config ] || { copy $home/.ssh >/dev/null; copy $home/.ssh/config; }
+    # Last, so that an interrupted repair is repeated.
+    sync --file-system $home
+    case $listing in *" $version"*) copy $version ;; esac
+}
+
+case $1 in
+check) differences ;;
+repair) repair ;;
+*) exit 64 ;;
+esac
