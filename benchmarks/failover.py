@@ -7,7 +7,7 @@ node while a client writes data. `kill` kills its QEMU process, like a power cut
 and `switch` are those of `b2ct ha drill`. The result is a table with the time of each step, in
 seconds after the last write before the outage (median and maximum), and the number of acknowledged
 writes that were lost. `--running` uses a lab that is already running. Without KVM the machines are
-emulated, so compare only the rows of one run.
+emulated, so compare only the rows of one run. With B2CT_LAB_DEBIAN=13, they have Debian 13.
 """
 
 from __future__ import annotations
@@ -27,8 +27,7 @@ from b2ct.clusters import drill as drills  # noqa: E402
 from b2ct.clusters.drill import Disruption, DrillReport  # noqa: E402
 from b2ct.lab.lab import Lab  # noqa: E402
 from b2ct.lab.open import find  # noqa: E402
-from tests.lab.pairs import MOUNT, PATIENCE_S, LabPair, install_unit, open_lab_pair  # noqa: E402
-from tests.lab.runs import lab_of  # noqa: E402
+from tests.lab.pairs import MOUNT, PATIENCE_S, LabPair, install_unit, open_lab_pair, pair_lab  # noqa: E402
 
 _STEPS = (
     *("detected", "fenced", "promoting", "mounting", "address", "starting", "complete"),
@@ -103,7 +102,7 @@ def main() -> None:
         return
     with (
         tempfile.TemporaryDirectory(prefix="b2ct-failover-") as temporary,
-        lab_of(options.site, Path(temporary)) as lab,
+        pair_lab(options.site, Path(temporary)) as lab,
     ):
         install_unit(lab)
         with open_lab_pair(lab) as pair:

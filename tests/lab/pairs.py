@@ -6,6 +6,7 @@ import base64
 import json
 import os
 import re
+import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -18,9 +19,12 @@ from b2ct.clusters.pair_nodes import PairNodes, open_pair
 from b2ct.clusters.recorder import FOLDER
 from b2ct.lab.inventory import write_inventory
 from b2ct.lab.lab import Lab
+from b2ct.lab.open import lab_folder
 from b2ct.load import VaultOptions, read_site
 from b2ct.remote.fleet import Login
-from tests.lab.runs import ROOT, played, until
+from iso_builder.progress import silent
+from tests.lab import real
+from tests.lab.runs import ROOT, lab_of, played, until
 
 #: What moves besides address and volume: something small that answers, and has a state of its own.
 UNIT = """\
@@ -107,6 +111,27 @@ class LabPair:
         """Give the numbers of a recorder's records that the active node has."""
         told = self.nodes.run(self.active(), f"cat {MOUNT}/{FOLDER}/{name}").text
         return {int(word) for word in told.split() if word.isdigit()}
+
+
+@contextmanager
+def pair_lab(site: Path, folder: Path) -> Iterator[Lab]:
+    """Start the lab of a pair: with Debian 12, or with Debian 13 if B2CT_LAB_DEBIAN is 13."""
+    if os.environ.get("B2CT_LAB_DEBIAN") != "13":
+        with lab_of(site, folder) as lab:
+            yield lab
+        return
+    copy = shutil.copytree(site, folder / site.name)
+    # See sites/ha2one/lab.yml for the number of CPUs.
+    edits = (("site.yml", "debian-12", "debian-13"), ("lab.yml", "cpus: 2", "cpus: 1"))
+    for name, old, new in edits:
+        (copy / name).write_text((copy / name).read_text().replace(old, new))
+    lab = real.new_lab(copy, lab_folder(copy / "site.yml", site.name), real.pair_image())
+    try:
+        lab.start_keeper()
+        lab.begin(silent)
+        yield lab
+    finally:
+        lab.down()
 
 
 @contextmanager

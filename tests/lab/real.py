@@ -27,7 +27,7 @@ from b2ct.lab.plan import plan
 from b2ct.lab.running import HOST
 from b2ct.lab.settings import read_settings
 from b2ct.load import read_site
-from b2ct.model import RELEASES, ReleaseId, Role, Site
+from b2ct.model import RELEASES, HaEngine, ReleaseId, Role, Site
 from iso_builder.progress import silent
 from tests.containers.vendor import Files
 from tests.lab.marker import fill_disks
@@ -44,6 +44,7 @@ _UNUSED = re.compile(
 #: The same for a site with hypervisors.
 _UNUSED_BY_CLOUD = re.compile(r"tgt|ipvsadm|keepalived|nginx-light|mariadb-server")
 _OF_FRONT_END = ("opennebula", "opennebula-fireedge", "opennebula-flow", "opennebula-gate")
+_OF_PACEMAKER = {"corosync", "pacemaker", "pacemaker-cli-utils"}
 _OF_MARIADB = ("mariadb-server-core", "galera-4", "gawk", "libdbi-perl", "lsof")
 
 
@@ -74,7 +75,19 @@ def site_image(site: Site) -> image.Image:
     if site.with_role(Role.HYPERVISOR):
         wanted |= {*_dependencies(site, "opennebula-node-kvm"), "thin-provisioning-tools"}
         unused = _UNUSED_BY_CLOUD
-    packages = sorted(name for name in wanted if not unused.fullmatch(name))
+    packages = {name for name in wanted if not unused.fullmatch(name)}
+    if site.ha and site.ha.engine is HaEngine.PACEMAKER:
+        packages |= _OF_PACEMAKER
+    return _image_with(sorted(packages))
+
+
+def pair_image() -> image.Image:
+    """Return a disk for an HA pair of either engine, without OpenNebula."""
+    packages = {name for name in image.packages() if not _UNUSED.fullmatch(name)}
+    return _image_with(sorted(packages | _OF_PACEMAKER))
+
+
+def _image_with(packages: list[str]) -> image.Image:
     digest = hashlib.sha256(f"{image.recipe_hash()} {packages}".encode()).hexdigest()
     folder = image.cache_folder() / f"image-{RELEASE.suite}-{digest[:16]}"
     if not folder.is_dir():

@@ -3,7 +3,8 @@
 The tests build on each other and run in their order: each leaves a whole pair to the next one.
 ``-k heartbeat`` and ``-k pacemaker`` choose an engine; ``B2CT_LAB_DRILLS`` says how many drills
 are done in a row. ``B2CT_LAB_DRBD9`` names a folder with modules of DRBD 9 that were built for the
-guests' kernel; the Pacemaker pair then uses them, as on Enterprise Linux.
+guests' kernel; the Pacemaker pair then uses them, as on Enterprise Linux. With
+``B2CT_LAB_DEBIAN=13``, the nodes have Debian 13.
 """
 
 from __future__ import annotations
@@ -22,11 +23,21 @@ from b2ct.clusters import drill as drills
 from b2ct.clusters.pair import status
 from b2ct.clusters.recorder import Recorder
 from b2ct.clusters.switch import switch
+from b2ct.derived.pair import address_query
 from b2ct.errors import B2ctError
 from b2ct.model import HaEngine
+from tests.lab import nightly
 from tests.lab.life import life_of
-from tests.lab.pairs import MOUNT, PATIENCE_S, LabPair, install_drbd9, install_unit, open_lab_pair
-from tests.lab.runs import SITES, b2ct, lab_of, unplugged
+from tests.lab.pairs import (
+    MOUNT,
+    PATIENCE_S,
+    LabPair,
+    install_drbd9,
+    install_unit,
+    open_lab_pair,
+    pair_lab,
+)
+from tests.lab.runs import SITES, b2ct, unplugged
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-ha")]
 
@@ -46,7 +57,7 @@ def _progress(*_: object) -> None:
 def pair(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[LabPair]:
-    with lab_of(SITES / request.param, tmp_path_factory.mktemp("pair")) as lab:
+    with pair_lab(SITES / request.param, tmp_path_factory.mktemp("pair")) as lab:
         install_unit(lab)
         options = install_drbd9(lab, Path(DRBD9)) if DRBD9 and request.param == "ha2p" else ()
         with open_lab_pair(lab, *options) as found:
@@ -106,6 +117,42 @@ def test_the_active_node_s_plug_is_pulled_under_load(pair: LabPair) -> None:
     assert pair.starts(source) == starts + 1, "the fencing has switched it on again, once"
     assert pair.active() == report.target, "nothing moves back by itself"
     assert pair.answer() == "one"
+
+
+def test_nightly_updates_move_nothing(pair: LabPair) -> None:
+    active = pair.active()
+    nightly.set_up_firewall(pair.inventory, active)
+    pair.wait_whole()
+    process = "systemctl show --property=MainPID answer.service"
+    before = pair.nodes.run(active, process).text
+    with Recorder(pair.nodes, pair.nodes.other(active), "nightly", 2) as recorder:
+        assert recorder.wait(2, PATIENCE_S), recorder.error
+        nightly.reinstall(pair.lab, active, held=pair.nodes.pair.engine.value)
+        assert recorder.wait(2, PATIENCE_S), recorder.error
+    assert pair.nodes.run(active, process).text == before
+    assert pair.active() == active
+    assert {number for number, _ in recorder.acknowledged} <= pair.kept("nightly")
+
+
+def test_a_lost_vip_is_restored(pair: LabPair) -> None:
+    active, vip = pair.active(), pair.nodes.pair.address
+    assert pair.nodes.run(active, f"ip address delete {vip} dev lan0").code == 0
+    pair.wait_whole(300)
+    assert pair.active() == active
+    assert pair.answer() == "one"
+
+
+def test_a_vip_that_cannot_be_restored_moves(pair: LabPair) -> None:
+    active, vip = pair.active(), address_query(pair.nodes.pair.address.ip)
+    standby = pair.nodes.other(active)
+    assert pair.nodes.run(active, "ip address flush dev lan0; ip link set lan0 down").code == 0
+    pair.wait("the standby has the VIP", lambda: bool(pair.nodes.run(standby, vip).text), 300)
+    pair.nodes.run(
+        active, "ip link set lan0 up; networkctl reconfigure lan0; crm_resource --cleanup"
+    )
+    pair.wait_whole()
+    assert pair.active() == standby
+    assert not pair.nodes.run(active, vip).text
 
 
 def test_a_broken_replication_moves_nothing(pair: LabPair) -> None:
@@ -331,3 +378,46 @@ def test_the_pair_is_shut_down_under_load_and_started(pair: LabPair, tmp_path: P
     assert "Primary -> Secondary" in of_active and "Primary" not in of_standby
     assert status(pair.nodes).good
     assert {number for number, _ in recorder.acknowledged} <= pair.kept("shutdown")
+
+
+def cut_the_power(pair: LabPair, survivor: str) -> None:
+    """Both nodes lose their power, and one boots again."""
+    for name in pair.nodes.names:
+        pair.nodes.run(name, "sync")
+    for name in pair.nodes.names:
+        pair.lab.power(name, "off")
+    pair.lab.power(survivor, "on")
+    pair.lab.await_ssh(pair.lab.running.guest(survivor), PATIENCE_S)
+
+
+def test_an_outdated_copy_never_starts_alone(pair: LabPair, tmp_path: Path) -> None:
+    active = pair.active()
+    standby = pair.nodes.other(active)
+    with unplugged(pair.lab, standby, "lan1"):
+        pair.wait_volume(active, r"UpToDate/Outdated")
+        cut_the_power(pair, standby)
+    with life_of(pair.lab, tmp_path, "ha") as life:
+        before = life.switched()
+        assert "has newer data" in life.b2ct("startup", "--is-off", active, "--consent", code=1)
+        assert life.switched() == before
+        assert pair.nodes.run(standby, f"mountpoint -q {MOUNT}").code != 0
+        pair.lab.power(active, "on")
+        life.b2ct("startup", "--timeout", "15")
+    pair.wait_whole()
+
+
+def test_one_node_starts_alone_after_a_power_cut(pair: LabPair, tmp_path: Path) -> None:
+    dead = pair.active()
+    survivor = pair.nodes.other(dead)
+    assert pair.nodes.run(dead, f"echo last >{MOUNT}/name").code == 0
+    cut_the_power(pair, survivor)
+    starts = pair.starts(dead)
+    # Fencing switches it on again, but without its cables it does not return.
+    with life_of(pair.lab, tmp_path, "ha") as life, unplugged(pair.lab, dead, "lan0", "lan1"):
+        life.b2ct("startup", "--is-off", dead, "--consent", "--timeout", "15")
+        assert pair.starts(dead) > starts, "it was fenced"
+        assert pair.nodes.run(survivor, f"cat {MOUNT}/name").text == "last"
+        assert pair.nodes.run(survivor, f"echo alone >{MOUNT}/name && sync").code == 0
+    pair.wait_whole()
+    assert pair.active() == survivor
+    assert pair.answer() == "alone"

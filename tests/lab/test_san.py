@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import runs
+from tests.lab import nightly, runs
 from tests.lab.conftest import MakeLab
 from tests.lab.life import life_of
 from tests.lab.runs import b2ct, changed
@@ -234,6 +234,11 @@ DOMAIN = f"""\
       <source file='{MOUNT}/tick/disk'/>
       <target dev='vda' bus='virtio'/>
     </disk>
+    <interface type='bridge'>
+      <source bridge='br-tick'/>
+      <model type='virtio'/>
+      <rom enabled='no'/>
+    </interface>
     <memballoon model='none'/>
   </devices>
 </domain>
@@ -258,6 +263,7 @@ truncate -s 4M {MOUNT}/tick/disk
 #: OpenNebula lets its virtual machines run as oneadmin; here root does.
 AS_ROOT = """\
 printf 'user = "root"\\ngroup = "root"\\nsecurity_driver = "none"\\n' >>/etc/libvirt/qemu.conf
+ip link add br-tick up type bridge
 modprobe kvm_amd && systemctl restart libvirtd
 """
 
@@ -296,4 +302,15 @@ def test_a_running_machine_is_migrated_while_it_ticks(san: San) -> None:
     until("it ticks on", lambda: len(ticks(san, "node3")) > seen + 5)
     found = ticks(san, "node3")
     assert found == list(range(1, len(found) + 1)), "it went on where it was, and missed nothing"
+
+
+def test_nightly_updates_leave_the_running_machine_alone(san: San) -> None:
+    nightly.set_up_firewall(san.site, "node2")
+    process = san.said("node2", "pgrep qemu-system")
+    nightly.reinstall(san.lab, "node2", held="corosync")
+    seen = len(ticks(san, "node3"))
+    until("it ticks on", lambda: len(ticks(san, "node3")) > seen + 5)
+    assert san.said("node2", "pgrep qemu-system") == process
+    found = ticks(san, "node3")
+    assert found == list(range(1, len(found) + 1))
     san.said("node2", "virsh -q destroy tick")
