@@ -175,6 +175,16 @@ def test_without_confirmation_even_what_was_set_by_hand_comes_back(node: Node) -
     node.assert_has(OLD)
 
 
+def test_a_vip_does_not_stay_on_a_device_that_has_lost_its_subnet(node: Node) -> None:
+    for address in ("198.51.100.2/24", "198.51.100.5/24"):
+        node.run(f"ip address add {address} dev switch")
+    (node.folder / "lib/b2ct/network/pending/touched").write_text("eth0\nswitch\n")
+    node.do("begin")
+    node.do("apply")
+    assert node.addresses == {"198.51.100.1/24", "198.51.100.5/24"}
+    assert "198.51.100.5" not in node.run("ip address show dev switch").stdout
+
+
 def test_a_restart_before_the_confirmation_undoes_the_change(node: Node) -> None:
     node.do("begin")
     node.do("apply")

@@ -991,7 +991,7 @@ write 0644 /etc/yum.repos.d/epel.repo \
     'gpgkey=https://epel.example.org/KEY-9'
 write 0440 /etc/sudoers.d/b2ct-ada 'ada ALL=(ALL) NOPASSWD: ALL'
 write 0600 /etc/ssh/sshd_config.d/01-b2ct.conf 'PasswordAuthentication no' 'KbdInteractiveAuthentication no' 'PermitRootLogin prohibit-password'
-write 0644 /etc/NetworkManager/conf.d/10-b2ct.conf '[main]' '# Cards that site.yml does not use stay down.' 'no-auto-default=*'
+write 0644 /etc/NetworkManager/conf.d/10-b2ct.conf '[main]' '# Cards that site.yml does not use stay down.' 'no-auto-default=*' '' '[device-b2ct]' '# VIPs survive a short loss of carrier.' 'carrier-wait-timeout=15000'
 
 CONSOLES='console=tty0 console=ttyS0,115200n8'
 [kernel-arguments.sh]

@@ -262,7 +262,7 @@ if ! {
     fail 'sshd_config could not be written'
 fi
 rm -f /etc/ssh/sshd_config.b2ct
-write 0644 /etc/NetworkManager/conf.d/10-b2ct.conf '[main]' '# Cards that site.yml does not use stay down.' 'no-auto-default=*'
+write 0644 /etc/NetworkManager/conf.d/10-b2ct.conf '[main]' '# Cards that site.yml does not use stay down.' 'no-auto-default=*' '' '[device-b2ct]' '# VIPs survive a short loss of carrier.' 'carrier-wait-timeout=15000'
 
 mkdir -p /usr/libexec/b2ct || fail '/usr/libexec/b2ct could not be created'
 cat >/usr/libexec/b2ct/check-scrub <<'B2CT_END'

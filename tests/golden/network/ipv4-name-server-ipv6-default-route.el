@@ -69,3 +69,7 @@ gateway=2001:db8:40::1
 # Cards that site.yml does not use stay down.
 no-auto-default=*
 
+[device-b2ct]
+# VIPs survive a short loss of carrier.
+carrier-wait-timeout=15000
+

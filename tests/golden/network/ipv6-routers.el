@@ -54,3 +54,7 @@ address1=2001:db8:40::21/64
 # Cards that site.yml does not use stay down.
 no-auto-default=*
 
+[device-b2ct]
+# VIPs survive a short loss of carrier.
+carrier-wait-timeout=15000
+

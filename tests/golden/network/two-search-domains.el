@@ -27,3 +27,7 @@ method=disabled
 # Cards that site.yml does not use stay down.
 no-auto-default=*
 
+[device-b2ct]
+# VIPs survive a short loss of carrier.
+carrier-wait-timeout=15000
+

@@ -107,7 +107,7 @@ def test_a_short_loss_of_carrier_keeps_them():
 
 def test_an_edit_keeps_them_and_removes_what_b2ct_had_set(site, tmp_path):
     let_heartbeat_own_the_vip()
-    site["networks"]["service"]["routes"] = [{"to": "10.55.0.0/24", "via": "10.89.0.1"}]
+    site["networks"]["service"]["ipv4"]["routes"] = [{"to": "10.55.0.0/24", "via": "10.89.0.2"}]
     site["networks"]["service"]["mtu"] = 1480
     for host, number in NUMBERS.items():
         site["nodes"][host]["addresses"]["private"]["ipv4"] = f"10.30.0.1{number}"
