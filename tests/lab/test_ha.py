@@ -421,3 +421,26 @@ def test_one_node_starts_alone_after_a_power_cut(pair: LabPair, tmp_path: Path) 
     pair.wait_whole()
     assert pair.active() == survivor
     assert pair.answer() == "alone"
+
+
+def test_an_abandoned_newer_copy_does_not_take_over(pair: LabPair, tmp_path: Path) -> None:
+    """The survivor has lost its power first, and does not know that its peer went on."""
+    dead = pair.active()
+    survivor = pair.nodes.other(dead)
+    with unplugged(pair.lab, survivor, "lan0", "lan1"):
+        pair.lab.power(survivor, "off")
+        pair.wait_volume(dead, r"UpToDate/Outdated")
+        assert pair.nodes.run(dead, f"echo abandoned >{MOUNT}/name && sync").code == 0
+        pair.lab.power(dead, "off")
+    pair.lab.power(survivor, "on")
+    with life_of(pair.lab, tmp_path, "ha") as life, unplugged(pair.lab, dead, "lan0", "lan1"):
+        life.b2ct("startup", "--is-off", dead, "--consent", "--timeout", "15")
+        assert pair.nodes.run(survivor, f"echo kept >{MOUNT}/name && sync").code == 0
+    pair.wait_volume(dead, "StandAlone")
+    time.sleep(2 * DEADTIME_S)
+    assert pair.nodes.run(survivor, f"cat {MOUNT}/name").text == "kept"
+    # As in docs/how-to/repair-the-failover-pair.md, Split brain.
+    assert pair.nodes.run(dead, "drbdadm connect --discard-my-data database").code == 0
+    pair.nodes.run(survivor, "drbdadm connect database")
+    pair.wait_whole()
+    assert pair.answer() == "kept"

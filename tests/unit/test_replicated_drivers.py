@@ -64,7 +64,7 @@ def test_the_volume_gets_what_was_installed_on_the_standby(node):
 def test_drivers_of_another_release_are_replaced_but_not_their_settings(node):
     node.install("7.2.0", active=True)
     node.install("7.4.0", active=False)
-    assert "changed /var/lib/one/remotes/VERSION" in node.run(CHECK)
+    assert "release 7.2.0" in node.run(CHECK)
     node.run(REPAIR)
     assert node.contents() == ["7.4.0", "7.4.0", "7.2.0"]
 
@@ -73,8 +73,16 @@ def test_an_edited_driver_is_reported_and_kept(node):
     node.install("7.4.0", active=False)
     node.run(REPAIR)
     (node.drivers / "tm/local/mv").write_text("edited")
+    (node.drivers / "VERSION").write_text("7.4.0.1")
     assert node.run(REPAIR) == []
-    assert node.run(CHECK) == ["changed /var/lib/one/remotes/tm/local/mv"]
+    assert [line.split()[0] for line in node.run(CHECK)] == ["changed", "changed"]
+
+
+def test_newer_drivers_are_reported_and_kept(node):
+    node.install("7.4.0", active=True)
+    node.install("7.2.0", active=False)
+    assert node.run(REPAIR) == []
+    assert "release 7.4.0" in node.run(CHECK)
 
 
 def test_an_old_release_below_the_mount_point_is_never_copied(node):

@@ -68,7 +68,9 @@ def startup(
     work.steps += power.starting(ABOVE_MACHINES)
     job = running.job("startup")
     work.steps[1:] = [replace(step, job=job) for step in work.steps[1:]]
-    check = partial(running.check, names, _NEEDED_ALONE) if alone else partial(running.check, names)
+    check = partial(running.check, names)
+    if alone and consent:
+        check = partial(check, _NEEDED_ALONE)
     checks = partial(until_none, check, limit_s)
     work.steps.append(Step("Check the site", lambda: failed or checks(), looks=True, job=job))
     if without:

@@ -109,8 +109,8 @@ def test_drivers(host: Host, variables: Mapping[str, Any], warn: Callable[[str],
     script = role_program("opennebula_frontend", "drivers.sh")
     differences = host.check_output("sh -c %s drivers.sh check", script).splitlines()
     remedy = "run b2ct deploy, or see docs/how-to/repair-the-failover-pair.md, Missing drivers"
-    other_release = f"changed {ONEADMIN_HOME}/remotes/VERSION"
-    assert other_release not in differences, f"they are of another release; {remedy}"
+    releases = [line for line in differences if line.startswith("release")]
+    assert not releases, f"they are of {releases[0]}; {remedy}"
     missing = [line for line in differences if line.startswith("missing")]
     assert not missing, f"{short_list(missing)}; {remedy}"
     if differences:

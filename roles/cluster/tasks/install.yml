@@ -11,7 +11,7 @@
     name: b2ct.cloud.package_hold
   vars:
     package_hold_name: cluster
-    package_hold_sources: "{{ ['corosync', 'corosync-qdevice', 'pacemaker', 'sbd'] + (['dlm', 'lvm2'] if cluster_locks else []) }}"
+    package_hold_sources: "{{ __cluster_held_sources + (__cluster_held_lock_sources if cluster_locks else []) }}"
 
 - name: Let dlm recover while a fenced member stays dead
   ansible.builtin.import_tasks: fence_library.yml

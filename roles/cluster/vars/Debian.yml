@@ -6,3 +6,5 @@ __cluster_repositories: []
 __cluster_foreign_units: [dlm.service, lvmlockd.service]
 __cluster_sbd_packages: [sbd]
 __cluster_sbd_file: /etc/default/sbd
+__cluster_held_sources: [corosync, corosync-qdevice, pacemaker, sbd]
+__cluster_held_lock_sources: [dlm, lvm2]

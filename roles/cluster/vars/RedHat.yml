@@ -8,3 +8,6 @@ __cluster_sbd_packages: [sbd]
 __cluster_sbd_file: /etc/sysconfig/sbd
 __cluster_sctp_packages: >-
   {{ [ansible_facts.kernel, __cluster_newest_kernel.stdout] | select | unique | map("regex_replace", "^", "kernel-modules-extra-") | list }}
+# ELRepo's package restarts drbd.service. lvm2's leaves lvmlockd alone.
+__cluster_held_sources: [corosync, corosync-qdevice, pacemaker, sbd, "drbd*-utils"]
+__cluster_held_lock_sources: [dlm]

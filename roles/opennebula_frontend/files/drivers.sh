@@ -1,12 +1,18 @@
 #!/bin/sh
 # Compare OpenNebula's files in /var/lib/one with the installed packages.
 # If that folder is a volume of an HA pair, a package that is installed on the standby puts its files below the mount point.
-# Usage: drivers.sh check     prints "missing PATH" or "changed PATH" for each difference
+# Usage: drivers.sh check     prints "missing PATH" or "changed PATH" for each difference, and "release X" for another release
 #        drivers.sh repair    copies them from below the mount point to the volume, and prints their paths
 set -eu
 export LC_ALL=C
 home=/var/lib/one
 version=$home/remotes/VERSION
+
+installed=$(dpkg-query --show --showformat='${Version}' opennebula 2>/dev/null || rpm -q --queryformat '%{VERSION}' opennebula)
+# OpenNebula's manual tells admins who edit a probe to append a fourth number to VERSION.
+three_numbers() { grep --no-messages --only-matching --max-count=1 -E '^[0-9]+\.[0-9]+\.[0-9]+' "$@" || :; }
+installed=$(echo "$installed" | three_numbers)
+on_volume=$(three_numbers $version)
 
 differences() {
     if [ -e /etc/debian_version ]; then verify='dpkg --verify'; else verify='rpm --verify --nodeps --noscripts'; fi
@@ -35,17 +41,19 @@ copy() {
 
 repair() {
     mountpoint -q $home || return 0
+    # If the other node has newer packages, this one needs them too.
+    printf '%s\n' "$on_volume" "$installed" | sort --version-sort --check=quiet || return 0
     listing=$(differences)
     # Within one release, a changed driver is an admin's edit.
-    case $listing in *" $version"*) ;; *) listing=$(printf '%s\n' "$listing" | sed '/^changed/d') ;; esac
+    [ "$on_volume" != "$installed" ] || listing=$(printf '%s\n' "$listing" | sed '/^changed/d')
     [ -n "$listing" ] || return 0
     below=$(mktemp --directory /run/b2ct-drivers.XXXXXX)
     # A bind mount leaves out the mounts below it.
     mount --bind --make-private ${home%/*} "$below"
     trap 'umount "$below" && rmdir "$below"' EXIT
     # After an upgrade on the active node, the files below the mount point are those of the old release.
-    installed=$(dpkg-query --show --showformat='${Version}' opennebula 2>/dev/null || rpm -q --queryformat '%{VERSION}' opennebula)
-    case $installed in "$(cat "$below/one/remotes/VERSION" 2>/dev/null)"*) ;; *) return 0 ;; esac
+    hidden=$(three_numbers "$below/one/remotes/VERSION")
+    [ "${hidden:-$installed}" = "$installed" ] || return 0
     printf '%s\n' "$listing" | while read -r _ path; do
         [ "$path" = $version ] || copy "$path"
     done
@@ -57,7 +65,10 @@ repair() {
 }
 
 case $1 in
-check) differences ;;
+check)
+    differences
+    [ "${on_volume:-$installed}" = "$installed" ] || echo "release $on_volume"
+    ;;
 repair) repair ;;
 *) exit 64 ;;
 esac

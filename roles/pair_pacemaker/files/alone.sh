@@ -29,6 +29,18 @@ refuse_old_copies() {
     done
 }
 
+# The constraint that DRBD's handler places in a failover, and removes when the other copy is current again.
+forbid_peer() {
+    clone=b2ct-drbd-$1-clone prefix=drbd-fence-by-handler-$1
+    cibadmin --modify --allow-create --scope constraints --xml-pipe <<END
+<rsc_location rsc="$clone" id="$prefix-$clone">
+  <rule role="Promoted" score="-INFINITY" id="$prefix-rule-$clone">
+    <expression attribute="#uname" operation="ne" value="$(crm_node --name)" id="$prefix-expr-$clone"/>
+  </rule>
+</rsc_location>
+END
+}
+
 crm_mon --output-as=xml | grep -q '<current_dc present="true"' || fail 'Pacemaker is stopped, or still starting'
 peer=$(values uname //nodes/node | grep -vxF "$(crm_node --name)")
 resources=$(values value "//nvpair[@name='drbd_resource']")
@@ -55,8 +67,11 @@ until maintenance --query 2>/dev/null; do sleep 1; done
 crm_resource --wait --timeout=600
 # Fencing may have restarted the other node.
 refuse_old_copies
+# The other node's CIB may be newer, and name its abandoned copy as the only current one. It must lose when that node returns.
+cibadmin --modify --xml-text "<cib admin_epoch=\"$(($(values admin_epoch /cib) + 1))\"/>"
 for resource in $resources; do
     case $(drbdadm dstate "$resource") in UpToDate*) continue ;; esac
+    forbid_peer "$resource"
     # Pacemaker promotes only an UpToDate copy, and this is how DRBD is told that it is one.
     drbdadm primary --force "$resource"
     drbdadm secondary "$resource"
