@@ -10,7 +10,7 @@ import subprocess
 import dnf
 
 
-class Hold(dnf.Plugin):
+class Hold(dnf.Plugin):  # type: ignore[misc]  # dnf has no types
     """Active unless B2CT_UPDATE is set."""
 
     name = "b2ct-hold"
