@@ -35,7 +35,6 @@ _PACKAGES: Final = (
     "ruby-activejob",
     "ruby-json-schema",
     "ruby-nokogiri",
-    "ruby-rack-attack",
     "ruby-rack-cors",
     "ruby-railties",
     "ruby-responders",

@@ -5,8 +5,11 @@ from __future__ import annotations
 import re
 import time
 import uuid
+from pathlib import Path
 from typing import Any
 from xmlrpc.client import ServerProxy
+
+ROOT = Path(__file__).parents[2]
 
 
 class Cloud:
@@ -59,3 +62,9 @@ class Cloud:
                 time.sleep(1)
             else:
                 raise AssertionError(f"{kind} {number} cannot be removed")
+
+
+def request_of_the_how_to(cloud: Cloud) -> str:
+    page = (ROOT / "docs/how-to/set-up-rocci-server.md").read_text()
+    request = page.split("```text\n")[1].partition("```")[0]
+    return request.replace("Category: 6;", f"Category: {cloud.template};")

@@ -24,7 +24,7 @@ from b2ct.image import rocci
 from b2ct.node.programs.guard.relay import SIGNATURE
 from b2ct.verify import clients
 from tests.filter_calls import filter_before
-from tests.occi.cloud import Cloud
+from tests.occi.cloud import Cloud, request_of_the_how_to
 from tests.oned import Oned
 
 ROOT = Path(__file__).parents[2]
@@ -181,6 +181,12 @@ def test_users_who_see_several_groups_are_refused(ask: Ask, cloud: Cloud) -> Non
     assert ask("/-/", user=name, secret=password)[0] == 401
 
 
+def test_a_busy_client_is_neither_throttled_nor_banned(ask: Ask) -> None:
+    """Upstream allows 360 requests a minute, and 120 without credentials."""
+    assert {ask("/-/", secret=None)[0] for _ in range(750)} == {401}
+    assert ask("/-/")[0] == 200
+
+
 def test_verify_passes(socket: Path, cloud: Cloud, guard: str, tmp_path: Path) -> None:
     verify(socket, cloud, guard, tmp_path)
 
@@ -196,12 +202,6 @@ def test_verify_fails_if_it_cannot_reach_oned(
             pytest.raises(AssertionError, match="GET /-/ answers 500"),
         ):
             verify(socket, cloud, guard, tmp_path)
-
-
-def request_of_the_how_to(cloud: Cloud) -> str:
-    page = (ROOT / "docs/how-to/set-up-rocci-server.md").read_text()
-    request = page.split("```text\n")[1].partition("```")[0]
-    return request.replace("Category: 6;", f"Category: {cloud.template};")
 
 
 def test_the_filter_refuses_an_unsafe_value(ask: Ask, cloud: Cloud) -> None:

@@ -9,7 +9,7 @@ require 'rails'
 require 'action_controller/railtie'
 # OpenNebula 7.2 and later load this only with the first client; rOCCI-server needs it at startup.
 require 'xmlrpc/client'
-%w[rack/attack rack/cors responders occi/infrastructure-ext opennebula].each { |name| require name }
+%w[rack/cors responders occi/infrastructure-ext opennebula].each { |name| require name }
 
 module Bundler
   def self.require(*); end

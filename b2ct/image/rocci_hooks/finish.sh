@@ -17,6 +17,8 @@ cp "$hooks/production.rb" "$rocci/server/config/environments/production.rb"
 cp "$hooks/sizes.rb" "$rocci/server/lib/open_nebula/resource_document_pool.rb"
 install -D -m 0644 "$hooks/disk_size.rb" "$rocci/server/config/initializers/disk_size.rb"
 rm "$rocci/server/lib/open_nebula/resource_document.rb" "$rocci"/server/Gemfile*
+# nginx limits the rate. Upstream's limits are lower, and ban an address for a day.
+rm "$rocci/server/config/initializers/rack_attack.rb"
 # The library loads OneFlow's classes, which need further gems, and which rOCCI-server does not use.
 mkdir "$rocci/lib/opennebula"
 : >"$rocci/lib/opennebula/flow.rb"

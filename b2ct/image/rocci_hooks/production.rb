@@ -8,7 +8,7 @@ Rails.application.configure do
   config.eager_load = true
   config.consider_all_requests_local = false
   config.force_ssl = true
-  # It only counts requests, for rack-attack.
+  # Nothing is cached, so it needs no memcached.
   config.cache_store = :memory_store
   # Signs nothing that outlives the process.
   config.secret_key_base = SecureRandom.hex(64)

@@ -44,3 +44,9 @@
     chdir: "{{ __rocci_home }}"
     creates: "{{ __rocci_root }}"
   when: not ansible_check_mode
+
+- name: Remove upstream's rate limits from a system that an earlier b2ct built
+  ansible.builtin.file:
+    path: "{{ __rocci_root }}/opt/rocci/server/config/initializers/rack_attack.rb"
+    state: absent
+  notify: Restart rOCCI-server

@@ -36,6 +36,7 @@ FILES = {
     "rOCCI-server": {
         "app/models/backend_proxy.rb": b"class BackendProxy; end",
         "config/environments/production.rb": b"for another Rails",
+        "config/initializers/rack_attack.rb": b"rate limits",
         "lib/open_nebula/resource_document.rb": b"documents",
         "Gemfile": b"gems",
     },
@@ -88,6 +89,7 @@ def test_the_archive_has_the_sources_as_adapted() -> None:
     assert files[f"{server}/app/models/backend_proxy.rb"] == b"class BackendProxy; end"
     assert b"Rails 6.0" in files[f"{server}/config/environments/production.rb"]
     assert f"{server}/lib/open_nebula/resource_document.rb" not in files
+    assert f"{server}/config/initializers/rack_attack.rb" not in files
     assert b"restricted attribute SIZE" in files[f"{server}/config/initializers/disk_size.rb"]
     assert files["opt/rocci/lib/occi/core.rb"] == b"module Occi; end"
     assert files["opt/rocci/lib/opennebula/flow.rb"] == b""
