@@ -18,8 +18,7 @@ from b2ct.model.types import Role
 #: 2**31: ipvsadm writes larger ones as negative numbers.
 FIRST_MARK: Final = 0x0B2C7001
 #: Path and status of a healthy server. squid answers 400 (Bad Request) to a request without a
-#: server name, rOCCI-server 401 (Unauthorized) to one without a login; for this path, nginx asks
-#: it only if oned runs on the same node.
+#: server name, and rOCCI's nginx 401 (Unauthorized) if rOCCI-server and oned run on its node.
 _HEALTH_CHECKS: Final[dict[LvsKind, tuple[str, int | None]]] = {
     LvsKind.SQUID: ("/", 400),
     LvsKind.FIREEDGE: ("/fireedge/sunstone", None),

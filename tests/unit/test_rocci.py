@@ -180,4 +180,4 @@ def test_with_keystorm_clients_are_sent_there(tmp_path: Path) -> None:
     keystone = "https://keystorm.example.org:5000/"
     unit, front = written(tmp_path, rocci_keystone=keystone)
     assert f"Environment=ROCCI_SERVER_KEYSTONE_URI={keystone}" in unit.splitlines()
-    assert "WWW-Authenticate" not in front
+    assert "Basic realm" not in front

@@ -13,12 +13,13 @@ from b2ct.opennebula.frontend import is_active
 from b2ct.verify import clients
 
 GROUPS = ("control",)
-UNITS = ("rocci", "nginx")
+UNITS = ("rocci", "b2ct-rocci-gate", "nginx")
 OF_OTHERS = ("test_user_logs_in",)
 SOCKET = "/run/rocci/puma.sock"
+GATE_SOCKET = "/run/b2ct-rocci-gate/socket"
 DISK_SIZE_PATCH = "/opt/rocci/server/config/initializers/disk_size.rb"
 
-#: Asks at the socket that nginx uses, and prints the status.
+#: Asks at a socket that nginx uses, and prints the status.
 ASK = r"""
 import socket, sys
 connection = socket.socket(socket.AF_UNIX)
@@ -35,6 +36,15 @@ def test_asks_for_a_login(host: Host, variables: Mapping[str, Any]) -> None:
         pytest.skip("the site has no rOCCI-server here")
     assert host.service("rocci").is_running, "start it: systemctl start rocci"
     status = host.check_output("python3 -c %s %s", ASK, SOCKET)
+    assert status == "401", f"it answers with status {status}"
+
+
+def test_gate_answers(host: Host, variables: Mapping[str, Any]) -> None:
+    """The gate that checks logins for rOCCI-server refuses a request without credentials."""
+    if not variables["rocci_enabled"]:
+        pytest.skip("the site has no rOCCI-server here")
+    assert host.service("b2ct-rocci-gate").is_running, "b2ct-rocci-gate is not running: deploy"
+    status = host.check_output("python3 -c %s %s", ASK, GATE_SOCKET)
     assert status == "401", f"it answers with status {status}"
 
 

@@ -15,10 +15,16 @@
       ansible.builtin.shell:
         cmd: >-
           mkdir -p root/usr root/tmp root/var/tmp root/proc root/sys root/dev root/run root/opt/rocci/server/tmp root/opt/rocci/server/log
+          && install -D /dev/null root/opt/rocci/server/config/initializers/rack_attack.rb
           && ln -s usr/bin usr/lib usr/lib64 root
           && tar --create --gzip --owner=0 --group=0 --directory=root --file=system.tar.gz .
         chdir: "{{ test_folder }}"
         creates: system.tar.gz
+
+    - name: Pack the mock of oned
+      ansible.builtin.command:
+        argv: [python, -m, zipfile, --create, "{{ test_folder }}/oned.zip", "{{ playbook_dir }}/../../../tests/oned"]
+        creates: "{{ test_folder }}/oned.zip"
 
 - name: Put the stand-in in the place of rOCCI-server
   hosts: all
@@ -58,3 +64,10 @@
         - {src: "{{ test_folder }}/fullchain.pem", dest: /etc/b2ct/tls/opennebula/fullchain.pem, mode: "0644"}
         - {src: "{{ test_folder }}/clients.pem", dest: /etc/b2ct/tls/clients.pem, mode: "0644"}
         - {src: puma, dest: /usr/bin/puma, mode: "0755"}
+        - {src: "{{ test_folder }}/oned.zip", dest: /opt/oned.zip, mode: "0644"}
+        - {src: oned.service, dest: /etc/systemd/system/oned.service, mode: "0644"}
+
+    - name: Start the mock of oned
+      ansible.builtin.systemd_service:
+        name: oned.service
+        state: started

@@ -137,9 +137,10 @@ SERVICES = {
         doors=("/etc/nginx/conf.d/b2ct-wpad.conf",), reload=_NGINX),
     "rocci": Service(
         "control", "/opt/b2ct/rocci", switches=("rocci_enabled",),
-        units=("rocci.service", "b2ct-rocci-firewall.service"),
+        units=("rocci.service", "b2ct-rocci-gate.service", "b2ct-rocci-firewall.service"),
         doors=("/etc/nginx/conf.d/b2ct-rocci.conf",), reload=_NGINX,
-        files=(f"{_UNITS}/rocci.service", "/etc/b2ct/rocci.nft")),
+        files=(f"{_UNITS}/rocci.service", "/etc/b2ct/rocci.nft",
+               "/usr/local/sbin/b2ct-rocci-gate")),
     "lvs-director": Service(
         "lvs", f"{_UNITS}/keepalived.service.d/b2ct.conf", units=("keepalived.service",),
         files=("/etc/keepalived/keepalived.conf", "/etc/modules-load.d/b2ct-lvs.conf",

@@ -9,6 +9,12 @@
     state: restarted
   when: not ansible_check_mode
 
+- name: Restart rOCCI-server's gate
+  ansible.builtin.systemd_service:
+    name: b2ct-rocci-gate.service
+    state: restarted
+  when: not ansible_check_mode
+
 - name: Restart rOCCI-server
   ansible.builtin.systemd_service:
     name: rocci.service

@@ -9,7 +9,7 @@ argument_specs:
         --rocci) builds on the workstation.
       - >-
         It listens only on a Unix socket; nginx serves it over TLS. It stores no OpenNebula credentials; each request
-        carries its user's.
+        carries its user's. nginx forwards only requests with valid credentials and an OCCI content type.
     examples: |
       # Run the role opennebula_frontend first.
       - name: Offer the OCCI API

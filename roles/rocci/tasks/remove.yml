@@ -10,7 +10,7 @@
     path: "{{ __rocci_unit_file }}"
   register: __rocci_left
 
-- name: Stop rOCCI-server
+- name: Stop rOCCI-server, and with it the gate
   ansible.builtin.systemd_service:
     name: rocci.service
     enabled: false

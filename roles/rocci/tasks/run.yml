@@ -20,6 +20,24 @@
     - Reload systemd
     - Load rOCCI-server's firewall
 
+- name: Install the gate that checks logins
+  b2ct.cloud.node_program:
+    name: rocci_gate
+    dest: /usr/local/sbin/b2ct-rocci-gate
+  notify: Restart rOCCI-server's gate
+
+- name: Write the unit of the gate
+  b2ct.cloud.config_file:
+    src: etc/systemd/system/b2ct-rocci-gate.service.j2
+    dest: /etc/systemd/system/b2ct-rocci-gate.service
+    owner: root
+    group: root
+    mode: "0644"
+  register: __rocci_gate_unit
+  notify:
+    - Reload systemd
+    - Restart rOCCI-server's gate
+
 - name: Write rOCCI-server's unit
   b2ct.cloud.config_file:
     src: etc/systemd/system/rocci.service.j2
@@ -41,6 +59,12 @@
     enabled: true
     state: started
   when: not (ansible_check_mode and __rocci_unit.changed)
+
+- name: Start the gate
+  ansible.builtin.systemd_service:
+    name: b2ct-rocci-gate.service
+    state: started
+  when: not (ansible_check_mode and __rocci_gate_unit.changed)
 
 - name: Find the systems of earlier versions
   ansible.builtin.find:

@@ -100,10 +100,6 @@ def front(
     """Run it; ``change`` alters nginx's configuration, ``consoles`` is a setting of Sunstone."""
     (home / ".one").mkdir()
     (home / ".one/one_auth").write_text(f"oneadmin:{PASSWORD}\n")
-    make = ["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-subj", f"/CN={NAME}"]
-    make += ["-pkeyopt", "ec_paramgen_curve:P-256", "-addext", f"subjectAltName=DNS:{NAME}"]
-    make += ["-keyout", str(home / "key.pem"), "-out", str(home / "fullchain.pem")]
-    subprocess.run(make, check=True, capture_output=True)
     with contextlib.ExitStack() as stack:
         oned = stack.enter_context(Oned(home / ".one/one_auth", auth_folder=home / ".one"))
         filter_port = stack.enter_context(filter_before(oned.endpoint))
@@ -123,10 +119,21 @@ def front(
             lambda found: f"{found[1]}127.0.0.1:{ports[int(found[2])]}",
             text,
         )
-        (home / "front.conf").write_text(text)
-        kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
-        temporary = "".join(f"{kind}_temp_path {home}/{kind};" for kind in kinds)
-        (home / "nginx.conf").write_text(_MAIN.format(folder=home, temporary=temporary))
-        options = ["-p", str(home), "-c", str(home / "nginx.conf"), "-e", "stderr"]
-        stack.enter_context(serving([str(nginx), *options, "-g", "daemon off;"], ports[443]))
+        stack.enter_context(serving_nginx(nginx, home, text, ports[443]))
         yield Front(version, home, oned, ports)
+
+
+def serving_nginx(
+    nginx: Path, home: Path, text: str, port: int
+) -> contextlib.AbstractContextManager[object]:
+    """Run nginx with the servers in ``text``, and a new certificate in ``home``."""
+    make = ["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-subj", f"/CN={NAME}"]
+    make += ["-pkeyopt", "ec_paramgen_curve:P-256", "-addext", f"subjectAltName=DNS:{NAME}"]
+    make += ["-keyout", str(home / "key.pem"), "-out", str(home / "fullchain.pem")]
+    subprocess.run(make, check=True, capture_output=True)
+    (home / "front.conf").write_text(text)
+    kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+    temporary = "".join(f"{kind}_temp_path {home}/{kind};" for kind in kinds)
+    (home / "nginx.conf").write_text(_MAIN.format(folder=home, temporary=temporary))
+    options = ["-p", str(home), "-c", str(home / "nginx.conf"), "-e", "stderr"]
+    return serving([str(nginx), *options, "-g", "daemon off;"], port)

@@ -65,7 +65,7 @@ def server(
             self.end_headers()
             self.wfile.write(body.encode())
 
-        do_HEAD = do_GET  # noqa: N815
+        do_HEAD = do_POST = do_GET  # noqa: N815
 
         def log_message(self, format: str, *args: object) -> None:
             """Say nothing."""
