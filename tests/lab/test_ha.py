@@ -382,12 +382,15 @@ def test_the_pair_is_shut_down_under_load_and_started(pair: LabPair, tmp_path: P
 
 def cut_the_power(pair: LabPair, survivor: str) -> None:
     """Both nodes lose their power, and one boots again."""
-    for name in pair.nodes.names:
+    for name in filter(pair.lab.process, pair.nodes.names):
         pair.nodes.run(name, "sync")
     for name in pair.nodes.names:
         pair.lab.power(name, "off")
     pair.lab.power(survivor, "on")
     pair.lab.await_ssh(pair.lab.running.guest(survivor), PATIENCE_S)
+    pair.wait(
+        "its network is up", lambda: "inet" in pair.nodes.run(survivor, "ip -4 a show lan1").text
+    )
 
 
 def test_an_outdated_copy_never_starts_alone(pair: LabPair, tmp_path: Path) -> None:
@@ -412,8 +415,8 @@ def test_one_node_starts_alone_after_a_power_cut(pair: LabPair, tmp_path: Path) 
     assert pair.nodes.run(dead, f"echo last >{MOUNT}/name").code == 0
     cut_the_power(pair, survivor)
     starts = pair.starts(dead)
-    # Fencing switches it on again, but without its cables it does not return.
-    with life_of(pair.lab, tmp_path, "ha") as life, unplugged(pair.lab, dead, "lan0", "lan1"):
+    # Fencing switches it on again, so it must not reach the survivor.
+    with life_of(pair.lab, tmp_path, "ha") as life, unplugged(pair.lab, survivor, "lan0", "lan1"):
         life.b2ct("startup", "--is-off", dead, "--consent", "--timeout", "15")
         assert pair.starts(dead) > starts, "it was fenced"
         assert pair.nodes.run(survivor, f"cat {MOUNT}/name").text == "last"
@@ -427,13 +430,13 @@ def test_an_abandoned_newer_copy_does_not_take_over(pair: LabPair, tmp_path: Pat
     """The survivor has lost its power first, and does not know that its peer went on."""
     dead = pair.active()
     survivor = pair.nodes.other(dead)
-    with unplugged(pair.lab, survivor, "lan0", "lan1"):
-        pair.lab.power(survivor, "off")
+    pair.lab.power(survivor, "off")
+    with unplugged(pair.lab, dead, "lan0", "lan1"):
         pair.wait_volume(dead, r"UpToDate/Outdated")
         assert pair.nodes.run(dead, f"echo abandoned >{MOUNT}/name && sync").code == 0
-        pair.lab.power(dead, "off")
-    pair.lab.power(survivor, "on")
-    with life_of(pair.lab, tmp_path, "ha") as life, unplugged(pair.lab, dead, "lan0", "lan1"):
+        pair.lab.power(survivor, "off")
+    cut_the_power(pair, survivor)
+    with life_of(pair.lab, tmp_path, "ha") as life, unplugged(pair.lab, survivor, "lan0", "lan1"):
         life.b2ct("startup", "--is-off", dead, "--consent", "--timeout", "15")
         assert pair.nodes.run(survivor, f"echo kept >{MOUNT}/name && sync").code == 0
     pair.wait_volume(dead, "StandAlone")
