@@ -393,6 +393,13 @@ def cut_the_power(pair: LabPair, survivor: str) -> None:
     )
 
 
+def discard_copy(pair: LabPair, name: str) -> None:
+    """As in docs/how-to/repair-the-failover-pair.md, Split brain."""
+    discard = "drbdadm disconnect database; drbdadm connect --discard-my-data database"
+    assert pair.nodes.run(name, discard).code == 0
+    pair.nodes.run(pair.nodes.other(name), "drbdadm connect database")
+
+
 def test_an_outdated_copy_never_starts_alone(pair: LabPair, tmp_path: Path) -> None:
     active = pair.active()
     standby = pair.nodes.other(active)
@@ -421,6 +428,10 @@ def test_one_node_starts_alone_after_a_power_cut(pair: LabPair, tmp_path: Path) 
         assert pair.starts(dead) > starts, "it was fenced"
         assert pair.nodes.run(survivor, f"cat {MOUNT}/name").text == "last"
         assert pair.nodes.run(survivor, f"echo alone >{MOUNT}/name && sync").code == 0
+    if pair.nodes.pair.engine is HaEngine.PACEMAKER:
+        # After the forced promotion, DRBD may report a split brain.
+        pair.wait_volume(dead, "StandAlone|Connected")
+        discard_copy(pair, dead)
     pair.wait_whole()
     assert pair.active() == survivor
     assert pair.answer() == "alone"
@@ -442,8 +453,6 @@ def test_an_abandoned_newer_copy_does_not_take_over(pair: LabPair, tmp_path: Pat
     pair.wait_volume(dead, "StandAlone")
     time.sleep(2 * DEADTIME_S)
     assert pair.nodes.run(survivor, f"cat {MOUNT}/name").text == "kept"
-    # As in docs/how-to/repair-the-failover-pair.md, Split brain.
-    assert pair.nodes.run(dead, "drbdadm connect --discard-my-data database").code == 0
-    pair.nodes.run(survivor, "drbdadm connect database")
+    discard_copy(pair, dead)
     pair.wait_whole()
     assert pair.answer() == "kept"
