@@ -29,7 +29,7 @@ def fsck(volume: Path) -> str:
     """Check a volume without repairing it; anything that fsck would mend is a failure."""
     report = run("fsck.vfat", "-n", "-v", volume)
     for complaint in ("differ", "Wrong", "wrong", "bad", "Orphan", "Reclaim", "Truncat", "should"):
-        assert complaint not in report, report
+        assert complaint not in report.replace(str(volume), ""), report
     return report
 
 

@@ -288,7 +288,12 @@ def test_own_account_is_kept(cloud: Cloud) -> None:
 # -- templates -----------------------------------------------------------------------------------
 
 _TEXT = st.text(
-    st.characters(exclude_categories=("Cs", "Cc"), include_characters="\n\t"), max_size=30
+    st.characters(
+        exclude_categories=("Cs", "Cc"),
+        include_characters="\n\t",
+        exclude_characters="\ufffe\uffff",
+    ),
+    max_size=30,
 ).filter(lambda text: "]]>" not in text)
 _KEY = st.from_regex(r"[A-Z][A-Z0-9_]{0,8}", fullmatch=True)
 _VECTOR = st.dictionaries(_KEY, _TEXT, min_size=1, max_size=3)
