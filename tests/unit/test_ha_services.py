@@ -38,6 +38,15 @@ def test_a_deployment_starts_the_gateway_on_the_active_node(variables, is_active
     assert evaluate(start["ansible.builtin.systemd_service"]["enabled"], known) is False
 
 
+@pytest.mark.parametrize("had_vip", [True, False])
+def test_a_restore_is_not_taken_for_a_failover(had_vip):
+    """A restore installs OpenNebula on both nodes as on a standby."""
+    query, _ = load(abroad.ROLES / "opennebula_frontend/tasks/failover.yml")
+    (check,) = load(abroad.ROLES / "opennebula_frontend/tasks/not_moved.yml")
+    known = {query["register"]: {"active": had_vip}, "opennebula_frontend_active": False}
+    assert evaluate(check["b2ct.cloud.pair_active"]["expected"], known) is had_vip
+
+
 def test_pacemaker_starts_the_gateway_itself(tmp_path):
     text = SITE.read_text().replace("\nha:\n", "\nha:\n  engine: pacemaker\n")
     (tmp_path / "site.yml").write_text(text)
