@@ -428,10 +428,6 @@ def test_one_node_starts_alone_after_a_power_cut(pair: LabPair, tmp_path: Path) 
         assert pair.starts(dead) > starts, "it was fenced"
         assert pair.nodes.run(survivor, f"cat {MOUNT}/name").text == "last"
         assert pair.nodes.run(survivor, f"echo alone >{MOUNT}/name && sync").code == 0
-    if pair.nodes.pair.engine is HaEngine.PACEMAKER:
-        # After the forced promotion, DRBD may report a split brain.
-        pair.wait_volume(dead, "StandAlone|Connected")
-        discard_copy(pair, dead)
     pair.wait_whole()
     assert pair.active() == survivor
     assert pair.answer() == "alone"

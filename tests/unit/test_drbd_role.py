@@ -464,3 +464,28 @@ def test_the_fence_handler_gets_node_states_as_words(tmp_path, reported, expecte
         argv, env={"PATH": f"{tmp_path}:/usr/bin"}, capture_output=True, text=True, check=False
     )
     assert (done.stdout, done.returncode) == (f"<node_state {expected}>\n", 7)
+
+
+@pytest.mark.parametrize(
+    ("handler", "is_locked", "code"),
+    [
+        ("crm-fence-peer.sh", True, 7),
+        ("crm-fence-peer.sh", False, 5),
+        ("crm-unfence-peer.sh", True, 5),
+    ],
+)
+def test_the_peer_counts_as_fenced_only_during_a_lone_start(tmp_path, handler, is_locked, code):
+    (tmp_path / handler).write_text("exit 5")
+    lock = tmp_path / "b2ct-peer-fenced"
+    lock.touch()
+    variables = {
+        "drbd_nodes": NODES,
+        "inventory_hostname": "control1",
+        "__drbd_peer": NODES[1],
+        "ansible_managed": "managed",
+    }
+    script = rendered(ROLE / "templates/usr/local/sbin/b2ct-drbd-cluster.j2", variables)
+    for folder in ("/usr/lib/drbd/", "/run/"):
+        script = script.replace(folder, f"{tmp_path}/")
+    holder = ["flock", lock] if is_locked else []
+    assert subprocess.call([*holder, "bash", "-c", script, "b2ct-drbd-cluster", handler]) == code

@@ -59,8 +59,9 @@ until peer_state | grep -q ' unclean="false"'; do
 done
 crm_resource --wait --timeout=600
 
-# A monitor would count the forced promotion as a failure.
-trap 'maintenance --delete' EXIT
+# A monitor would count the promotion as a failure.
+fenced=/run/b2ct-peer-fenced
+trap 'rm -f $fenced; maintenance --delete' EXIT
 trap 'exit 1' HUP INT TERM
 maintenance --update true
 until maintenance --query 2>/dev/null; do sleep 1; done
@@ -73,7 +74,8 @@ for resource in $resources; do
     case $(drbdadm dstate "$resource") in UpToDate*) continue ;; esac
     forbid_peer "$resource"
     # Pacemaker promotes only an UpToDate copy, and this is how DRBD is told that it is one.
-    drbdadm primary --force "$resource"
+    # Under this lock, the fence handler reports the peer as fenced. With --force, DRBD may later see a split brain.
+    (umask 077 && flock $fenced drbdadm primary "$resource") || drbdadm primary --force "$resource"
     drbdadm secondary "$resource"
 done
 echo "$peer is fenced; this node takes over alone"
