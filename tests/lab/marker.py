@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import subprocess
 from pathlib import Path
 
 from b2ct.lab.lab import Lab
@@ -18,6 +20,15 @@ def fill(file: Path, start: int, end: int) -> None:
         disk.seek(start)
         for offset in range(start, end, len(_MEBIBYTE)):
             disk.write(_MEBIBYTE[: end - offset])
+
+
+def fill_free_blocks(image: Path) -> None:
+    """Fill an ext4 image as if it had been created on a used disk."""
+    layout = subprocess.check_output(["/sbin/dumpe2fs", image], text=True, env={"LC_ALL": "C"})
+    (block_size,) = map(int, re.findall(r"^Block size: +(\d+)", layout, re.M))
+    ranges = " ".join(re.findall(r"^  Free blocks: (.*)", layout, re.M))
+    for first, last in re.findall(r"(\d+)(?:-(\d+))?", ranges):
+        fill(image, int(first) * block_size, (int(last or first) + 1) * block_size)
 
 
 def luns(lab: Lab) -> list[Path]:

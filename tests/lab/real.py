@@ -30,7 +30,7 @@ from b2ct.load import read_site
 from b2ct.model import RELEASES, HaEngine, ReleaseId, Role, Site
 from iso_builder.progress import silent
 from tests.containers.vendor import Files
-from tests.lab.marker import fill_disks
+from tests.lab.marker import MARKER, fill_disks, fill_free_blocks
 from tests.lab.runs import told
 from tests.opennebula import which
 
@@ -88,7 +88,7 @@ def pair_image() -> image.Image:
 
 
 def _image_with(packages: list[str]) -> image.Image:
-    digest = hashlib.sha256(f"{image.recipe_hash()} {packages}".encode()).hexdigest()
+    digest = hashlib.sha256(f"{image.recipe_hash()} {packages} {MARKER}".encode()).hexdigest()
     folder = image.cache_folder() / f"image-{RELEASE.suite}-{digest[:16]}"
     if not folder.is_dir():
         folder.parent.mkdir(parents=True, exist_ok=True)
@@ -106,6 +106,7 @@ def _image_with(packages: list[str]) -> image.Image:
             argv = mmdebstrap(str(RELEASE.suite), "apt", packages, *hooks)
             packing, archive = image.pack_argv(result), read_archive(RELEASE)
             bootstrap("the lab", argv, packing, archive, place=place, progress=silent)
+            fill_free_blocks(image.Image(result).root)
             result.rename(folder)
     return image.Image(folder)
 

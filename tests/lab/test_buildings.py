@@ -19,10 +19,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from b2ct.lab.make import LUNS
 from b2ct.lab.open import up
 from tests.contract.test_page_sites import DOCS, blocks, merged
-from tests.lab.marker import fill
+from tests.lab.marker import fill_disks
 from tests.lab.runs import BOOT_ID, FIREWALL, b2ct, played, told, unplugged
 from tests.lab.sans import MOUNT, San, Writer, lost, until, writers
 from tests.unit.site_texts import SSH_KEY
@@ -68,9 +67,7 @@ def san(tmp_path_factory: pytest.TempPathFactory) -> Iterator[San]:
         patch.setenv("XDG_STATE_HOME", str(folder.with_name("state")))
         lab = up(folder, told, lambda *_: None).lab
         if is_new:
-            # The SBD disks stay blank, as the how-to expects. test_sbd.py has a used one.
-            lun = lab.folder / LUNS / "disk1.raw"
-            fill(lun, 0, lun.stat().st_size)
+            fill_disks(lab)
         yield San(lab)
         if not kept:
             lab.down()

@@ -1,11 +1,12 @@
 #!/bin/sh
 # Starts Ceph with one OSD, and creates it first if necessary. See ceph_server.py.
-# Usage: ceph-cluster.sh FOLDER FSID ADDRESS
+# Usage: ceph-cluster.sh FOLDER FSID ADDRESS MARKER
 set -eu
 data=$1/data
 libraries=$1/packages/usr/lib/x86_64-linux-gnu
 fsid=$2
 address=$3
+marker=$4
 # /run is the session's own.
 run=/run/b2ct-ceph
 mkdir -p $run
@@ -44,9 +45,11 @@ osd_class_dir = $libraries/rados-classes
 osd_pool_default_size = 1
 osd_crush_chooseleaf_type = 0
 osd_memory_target = 1G
-# A sparse file. It is larger than the hosts' disks, so that the scheduler prefers Ceph.
-bluestore_block_size = 100G
 END
+# A used disk, which BlueStore fills from the start. With its sparse rest it is larger than the hosts' disks,
+# so that the scheduler prefers Ceph.
+yes "$marker" | head -c 2G >"$data/osd/block"
+truncate --size=100G "$data/osd/block"
 ceph-authtool --create-keyring "$data/keyring" --gen-key --name mon. --cap mon 'allow *'
 for name in client.admin mgr.a osd.0; do
     ceph-authtool "$data/keyring" --gen-key --name $name --cap mon 'allow *' --cap mgr 'allow *' --cap osd 'allow *'

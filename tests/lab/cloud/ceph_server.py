@@ -11,6 +11,7 @@ from tests.debs import unpack_with_needs
 from tests.lab.cloud.cloud import PATIENCE_S
 from tests.lab.cloud.datastore_variants import FSID
 from tests.lab.cloud.variants import GATEWAY
+from tests.lab.marker import MARKER
 
 _PACKAGES = ("ceph-base", "ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd", "librados2", "librbd1")
 _SCRIPT = Path(__file__).with_name("ceph-cluster.sh")
@@ -30,7 +31,7 @@ class CephServer:
     def start(self) -> None:
         """Start the daemons that do not run yet."""
         self.unpack()
-        self._run("sh", str(_SCRIPT), str(self.folder), FSID, GATEWAY)
+        self._run("sh", str(_SCRIPT), str(self.folder), FSID, GATEWAY, MARKER)
 
     def key(self) -> str:
         return self._run("ceph", "auth", "get-key", "client.libvirt").strip()
