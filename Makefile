@@ -59,7 +59,7 @@ QUICK_LAB := $(foreach name,$(QUICK_PAIR),'tests/lab/test_ha.py::test_$(name)[he
 LAB_TEST := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(PYTEST) --durations=10 --durations-min=20 -m lab
 REAL_CLOUD := B2CT_LAB_CACHE=$${B2CT_LAB_CACHE:-$(CURDIR)/build/lab} $(QUICK_PYTHON) $(BIN)/python -m tests.lab.cloud
 
-.PHONY: help system setup setup-test update demo demo-server check workflow-test fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-growth-test real-grid-test real-sites-test real-starts-test real-filter-test real-showback-test real-san-test real-datastore-test real-networks-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
+.PHONY: help system setup setup-test update demo demo-server check workflow-test fuzz test integration-test one-boot-test coverage test-all real-test real-year-test real-services-test real-growth-test real-grid-test real-sites-test real-starts-test real-filter-test real-showback-test real-san-test real-datastore-test real-networks-test real-pair-test reference-site-test real-cvmfs-test real-rocci-test boot-test slow-test chosen-slow-test rehearsal-test role-test side-by-side-test lab-own-test lab-quick-test install-test el-test selinux-test lab-test molecule bench docs docs-serve pictures collection format clean
 
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -256,6 +256,9 @@ real-datastore-test: setup-test ## Run VMs on other datastores, as root: DRIVER=
 
 real-networks-test: setup-test ## Run VMs on fw, 802.1Q and VXLAN networks with the same packages, as root
 	$(REAL_CLOUD) networks
+
+real-pair-test: setup-test ## Fail over, update and restore an HA pair with the same packages: ENGINE=heartbeat or pacemaker
+	B2CT_TEST_ENGINE=$(ENGINE) $(QUICK_PYTHON) $(BIN)/python -m pytest -m lab -x -s tests/lab/test_ha_opennebula.py
 
 reference-site-test: setup-test ## Run the reference site with the same packages, as root: ENGINE=heartbeat or pacemaker
 	$(REAL_CLOUD) $(or $(ENGINE),heartbeat)

@@ -2,7 +2,7 @@
 
 The tests build on each other and run in their order. They need the packages that
 tests/opennebula/README.md describes. With B2CT_TEST_KEEP=FOLDER the lab stays in that folder, and
-the next run goes on with it.
+the next run goes on with it. B2CT_TEST_ENGINE=pacemaker replaces Heartbeat.
 """
 
 from __future__ import annotations
@@ -11,7 +11,9 @@ import json
 import os
 import shlex
 import shutil
+import signal
 import subprocess
+import sys
 import time
 import xmlrpc.client
 from collections.abc import Iterator
@@ -23,13 +25,15 @@ from xml.etree import ElementTree
 
 import pytest
 
+from b2ct.clusters.switch import GROUP
 from b2ct.lab.inventory import FOLDER
 from b2ct.lab.lab import Lab
 from tests.lab import real
+from tests.lab.cloud import machines
 from tests.lab.life import offer_update
 from tests.lab.pairs import PATIENCE_S
-from tests.lab.runs import BOOT_ID, SITES, b2ct, told, until, with_vault
-from tests.opennebula import patience, which
+from tests.lab.runs import ANSIBLE, BOOT_ID, SITES, b2ct, told, until, with_vault
+from tests.opennebula import which
 
 pytestmark = [
     pytest.mark.lab,
@@ -37,6 +41,13 @@ pytestmark = [
     pytest.mark.skipif(not which.is_real(), reason=f"{which.VARIABLE} is not set"),
 ]
 
+ENGINE = os.environ.get("B2CT_TEST_ENGINE") or "heartbeat"
+#: Moves the services away from a node, without the lock that `b2ct ha switch` takes.
+MOVE = {
+    "heartbeat": "/usr/share/heartbeat/hb_standby all",
+    "pacemaker": f"crm_resource -r {GROUP} --move && crm_resource --wait"
+    f" && crm_resource -r {GROUP} --clear",
+}
 NODES = ("control1", "control2")
 FRONT = "https://10.77.0.5"
 ADMIN, USER = "oneadmin:of-the-admin-123", "grace:of-the-user-1234"
@@ -77,6 +88,9 @@ class Cloud:
         done = self.lab.run(node, command, stdin=stdin, limit_s=600)
         assert done.returncode == 0, f"{node}: {command}: {done.stdout}{done.stderr}"
         return done.stdout.strip()
+
+    def succeeds(self, node: str, command: str) -> bool:
+        return self.lab.run(node, command, limit_s=600).returncode == 0
 
     def roles(self) -> tuple[str, str]:
         """Return the node on which oned runs, and the other one."""
@@ -166,10 +180,9 @@ def installed(folder: Path) -> Lab:
     """Return a lab whose machines run, and are as after their installation."""
     lab = real.new_lab(folder / "site", folder / "lab")
     lab.start_keeper(with_me="B2CT_TEST_KEEP" not in os.environ)
-    lab.begin(lambda *_: None)
+    machines.boot(lab)
     for node in NODES:
-        done = lab.run(node, "sh -e", stdin=patience.script())
-        assert done.returncode == 0, done.stderr
+        machines.prepare(lab, node)
     return lab
 
 
@@ -178,6 +191,8 @@ def cloud(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cloud]:
     kept = os.environ.get("B2CT_TEST_KEEP")
     folder = Path(kept).absolute() if kept else tmp_path_factory.mktemp("pair")
     shutil.copytree(SITES / "ha2one", folder / "site", dirs_exist_ok=True)
+    site_file = folder / "site/site.yml"
+    site_file.write_text(site_file.read_text().replace("\nha:\n", f"\nha:\n  engine: {ENGINE}\n"))
     with ExitStack() as stack:
         stack.enter_context(with_vault(folder / "site", folder, VAULT))
         patch = stack.enter_context(pytest.MonkeyPatch.context())
@@ -221,17 +236,44 @@ def test_the_active_node_hangs_and_is_fenced(cloud: Cloud) -> None:
     client.make("after-the-failover")
 
 
+def test_the_active_node_loses_its_power(cloud: Cloud) -> None:
+    active, standby = cloud.roles()
+    cloud.lab.power(active, "off")
+    cloud.wait_whole()
+    assert cloud.roles() == (standby, active)
+    Client(cloud, active).finds("first", "after-the-failover")
+
+
 def test_both_nodes_are_updated(cloud: Cloud) -> None:
     for node in NODES:
         offer_update(cloud.lab, node, alone=False)
     boots = {cloud.said(node, BOOT_ID) for node in NODES}
-    machines = [cloud.lab.process(node) for node in NODES]
+    processes = [cloud.lab.process(node) for node in NODES]
     cloud.b2ct("update", "--timeout", "30")
     for node in NODES:
         assert cloud.said(node, "dpkg-query -W -f '${Version}' offer") == "2"
         assert cloud.said(node, BOOT_ID) not in boots
-    assert all(one and one.alive for one in machines), "no node was fenced"
+    assert all(process and process.alive for process in processes), "no node was fenced"
     Client(cloud, cloud.roles()[1]).finds("first", "after-the-failover")
+
+
+def test_one_node_starts_alone_after_a_shutdown(cloud: Cloud) -> None:
+    dead, survivor = cloud.roles()
+    cloud.b2ct("shutdown", "--consent")
+    until("both are off", lambda: not any(map(cloud.lab.process, NODES)), PATIENCE_S)
+    cloud.lab.power(survivor, "on")
+    cloud.b2ct("startup", "--is-off", dead, "--consent")
+    assert cloud.lab.process(dead), "fencing has switched it on"
+    assert not cloud.succeeds(dead, f"systemctl is-active {ENGINE}")
+    assert cloud.roles() == (survivor, dead)
+    Client(cloud, survivor).finds("first", "after-the-failover")
+
+
+def test_its_peer_returns(cloud: Cloud) -> None:
+    before = cloud.roles()
+    cloud.b2ct("startup")
+    cloud.wait_whole()
+    assert cloud.roles() == before
 
 
 def test_it_is_backed_up(cloud: Cloud) -> None:
@@ -244,6 +286,33 @@ def test_both_nodes_are_lost_and_installed_again(cloud: Cloud) -> None:
     cloud.lab.down()
     cloud.lab = installed(cloud.folder)
     (cloud.site / "site.yml").write_text(site)
+
+
+def test_a_restore_meets_a_failover_and_is_killed(cloud: Cloud) -> None:
+    """The services move while OpenNebula's packages are installed."""
+    argv = [Path(sys.executable).with_name("b2ct"), "restore", cloud.site]
+    environment = os.environ | {"ANSIBLE_TIMEOUT": ANSIBLE["ANSIBLE_TIMEOUT"]}
+    has_volume = "mountpoint /var/lib/one"
+    with subprocess.Popen(argv, env=environment, start_new_session=True) as restore:
+
+        def is_installing() -> bool:
+            assert restore.poll() is None
+            return cloud.succeeds(NODES[0], "test -e /var/lib/b2ct/unconfigured-opennebula")
+
+        def has_installed() -> bool:
+            has_files = (cloud.succeeds(node, "test -e /etc/one/oned.conf") for node in NODES)
+            return restore.poll() is not None or all(has_files)
+
+        try:
+            until("the installation begins", is_installing, 6 * PATIENCE_S, pause_s=15)
+            standby, active = sorted(NODES, key=lambda node: cloud.succeeds(node, has_volume))
+            cloud.said(active, MOVE[ENGINE])
+            until("the volume has moved", lambda: cloud.succeeds(standby, has_volume), PATIENCE_S)
+            until("the installation ends", has_installed, PATIENCE_S, pause_s=5)
+        finally:
+            if restore.poll() is None:
+                os.killpg(restore.pid, signal.SIGKILL)
+    assert not any(cloud.succeeds(node, "pgrep -x oned") for node in NODES)
 
 
 def test_it_is_restored(cloud: Cloud) -> None:

@@ -120,7 +120,7 @@ def boot(lab: Lab) -> None:
     lab.begin(silent)
 
 
-def _prepare(lab: Lab, name: str) -> None:
+def prepare(lab: Lab, name: str) -> None:
     """Adapt a new guest to emulation."""
     commands = [*FEWER_PROCESSES]
     if which.folder():
@@ -158,7 +158,7 @@ def start(variant: Variant, folder: Path) -> None:
     boot(guests)
     if "deploy" not in passed(folder):
         for guest in guests.running.guests:
-            _prepare(lab, guest.name)
+            prepare(lab, guest.name)
     if variant.native_front_end:
         until("the front-end answers", lambda: lab.run(_FRONT_END, "true").returncode == 0)
 
