@@ -140,6 +140,10 @@ def test_deploy(san: San) -> None:
     assert "survives the loss of hall-a or hall-b unattended" in succeed("check", str(san.site))
     played(san.site, FIREWALL, "--extra-vars=firewalled=all")
     code, output = san.play()
+    assert code == 2, output
+    assert [disk for disk in DISKS.values() if f"{disk}: 'data " not in output] == []
+    san.consent("    disks:\n")
+    code, output = san.play()
     assert code == 0, output
 
 

@@ -19,6 +19,7 @@ from b2ct.load import read_site
 from b2ct.model import ReleaseId, Site
 from b2ct.render.debian.network import network_files
 from b2ct.render.el.network_files import keyfiles
+from tests.lab.marker import fill_disks
 from tests.lab.runs import told
 from tests.opennebula.build import VENDOR
 from tests.opennebula.content import packages
@@ -70,7 +71,9 @@ def new_lab(site: Path, policy: Path, folder: Path) -> Lab:
         _use_network_manager(loaded.site, guest, folder / guest.name / make.IDENTITY_FILE)
     made = dataclasses.replace(made, guests=tuple(map(_with_selinux, made.guests)))
     running.write(folder, made)
-    return Lab(folder, made)
+    lab = Lab(folder, made)
+    fill_disks(lab)
+    return lab
 
 
 def _with_selinux(guest: running.RunningGuest) -> running.RunningGuest:

@@ -45,6 +45,9 @@ osd_class_dir = $libraries/rados-classes
 osd_pool_default_size = 1
 osd_crush_chooseleaf_type = 0
 osd_memory_target = 1G
+# Each snapshot that is created or removed would wait a second for the monitor.
+paxos_propose_interval = 0.01
+paxos_min_wait = 0.001
 END
 # A used disk, which BlueStore fills from the start. With its sparse rest it is larger than the hosts' disks,
 # so that the scheduler prefers Ceph.
