@@ -1,4 +1,4 @@
 """Containers with systemd in which the roles are tested.
 
-docs/developers/developing.md, "Roles and their scenarios", tells how.
+README.md tells how.
 """

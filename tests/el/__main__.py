@@ -1,7 +1,7 @@
 """``make el-test ISO=FILE``: from a vendor's boot ISO to checked servers, in QEMU.
 
 It installs servers of the example site from the ISO in one of the ways of ``cases.py``, deploys the
-stage ``base`` to them and runs ``b2ct verify --only base``. See docs/developers/el-test.md.
+stage ``base`` to them and runs ``b2ct verify --only base``. See README.md.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The example site as QEMU can carry it.
 
-docs/developers/el-test.md lists what is changed, and why.
+tests/el/README.md lists what is changed, and why.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""A seeded simulation of a site's life. docs/developers/simulated-lives.md describes it."""
+"""A seeded simulation of a site's life. README.md describes it."""

@@ -1,6 +1,6 @@
 """Deploy sites on guests that enforce a policy, verify them, restart them, and verify them again.
 
-docs/developers/selinux-test.md describes it.
+README.md describes it.
 """
 
 from __future__ import annotations

@@ -66,7 +66,7 @@ def entries(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
 
 
 def test_little_of_the_example_is_changed() -> None:
-    """docs/developers/el-test.md lists exactly these."""
+    """tests/el/README.md lists exactly these."""
     example = yaml.safe_load(EXAMPLE.read_text())
     site = derive(example, ReleaseId.ALMALINUX_9, "ssh-ed25519 AAAA", "time.example.org", "")
     changed = {place for place, _ in set(entries(example)) ^ set(entries(site))}
