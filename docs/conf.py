@@ -13,7 +13,7 @@ from b2ct import __version__  # noqa: E402
 project = "b2ct"
 author = "The b2ct maintainers"
 release = __version__
-extensions = ["myst_parser", "sphinx_click", "sphinx_antsibull_ext", "command_help", "index_lists"]
+extensions = ["myst_parser", "sphinx_antsibull_ext", "index_lists", "outside_links", "redirects"]
 exclude_patterns = ["extensions"]
 
 # Options keep their two dashes.

@@ -1,7 +1,7 @@
 """Copy the collection as it is published: the documentation of each role has its defaults.
 
-In the source they are in the role's defaults/main.yml only. ansible-doc, antsibull-docs and
-aar-doc look for them in meta/argument_specs.yml.
+In the source they are in the role's defaults/main.yml only. ansible-doc and antsibull-docs look
+for them in meta/argument_specs.yml.
 Usage: python tools/collection_files.py FOLDER
 """
 
@@ -10,6 +10,7 @@ from __future__ import annotations
 import shutil
 import sys
 from pathlib import Path
+from typing import Any
 
 import yaml
 
@@ -23,17 +24,18 @@ def copy(target: Path) -> None:
         shutil.copytree(ROOT / name, target / name, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copy(ROOT / "galaxy.yml", target)
     for role in (target / "roles").iterdir():
-        _document_defaults(role)
+        text = yaml.safe_dump(documentation(role), allow_unicode=True, sort_keys=False, width=120)
+        (role / "meta" / "argument_specs.yml").write_text(text, encoding="utf-8")
 
 
-def _document_defaults(role: Path) -> None:
+def documentation(role: Path) -> dict[str, Any]:
+    """Return a role's argument_specs.yml, with the defaults."""
     file = role / "meta" / "argument_specs.yml"
-    specs = yaml.safe_load(file.read_text(encoding="utf-8"))
+    specs: dict[str, Any] = yaml.safe_load(file.read_text(encoding="utf-8"))
     defaults = yaml.safe_load((role / "defaults" / "main.yml").read_text(encoding="utf-8"))
     for name, value in defaults.items():
         specs["argument_specs"]["main"]["options"][name]["default"] = value
-    text = yaml.safe_dump(specs, allow_unicode=True, sort_keys=False, width=120)
-    file.write_text(text, encoding="utf-8")
+    return specs
 
 
 if __name__ == "__main__":

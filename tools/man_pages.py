@@ -14,7 +14,7 @@ ROOT = Path(__file__).resolve().parents[1]
 
 def write(folder: Path) -> list[Path]:
     """Write ``b2ct.1`` and one page for each command, such as ``b2ct-usb.1``."""
-    sys.path[:0] = [str(ROOT), str(ROOT / "docs" / "extensions")]
+    sys.path[:0] = [str(ROOT), str(ROOT / "tools")]
     import click
     from sphinx.application import Sphinx
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 import pytest
 
-from b2ct.cli import GROUPS, main
+from b2ct.cli import main
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -87,13 +87,3 @@ def test_commands_in_pages_and_messages_need_no_checkout() -> None:
     call = r"ansible-playbook\b[^`\n]* b2ct\.cloud\.(\w+)"
     named = {name for text in texts.values() for name in re.findall(call, text)}
     assert {"site"} < named <= {file.stem for file in (ROOT / "playbooks").glob("*.yml")}
-
-
-def test_the_overview_has_every_command() -> None:
-    text = (ROOT / "docs" / "reference" / "commands.md").read_text()
-    rows = re.findall(r"\|\s(\w*) ?\| `b2ct ([a-z-]+)` \|", text)
-    assert rows == [
-        ("" if at else group, name)
-        for group, names in GROUPS.items()
-        for at, name in enumerate(names)
-    ]

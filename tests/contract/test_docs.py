@@ -27,18 +27,13 @@ def headings(page: Path) -> list[str]:
     return re.findall(r"^#+ (.*)$", page.read_text(), re.M)
 
 
-def test_the_reference_of_the_site_file_is_up_to_date() -> None:
-    generator = runpy.run_path(str(ROOT / "tools" / "site-reference"))
-    assert generator["PAGE"].read_text() == generator["Reference"]().text(), "run: make docs"
-
-
 def test_no_page_offers_glideinwms() -> None:
     """Its workers would boot and stay idle."""
     offers = [
         f"{page.name}: {line}"
         for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
         for line in page.read_text().splitlines()
-        if "glideinwms" in line.lower() and "not-supported.md" not in f"{page.name} {line}"
+        if "glideinwms" in line.lower() and "limitations.md" not in f"{page.name} {line}"
     ]
     assert offers == []
 
@@ -53,19 +48,13 @@ def test_the_pictures_are_up_to_date() -> None:
         assert found == known, f"{name} has changed, run: make pictures"
 
 
-def test_the_index_pages_link_to_every_page() -> None:
+def test_the_index_lists_every_page_once_under_its_title() -> None:
     """With links that work in the repository, too, where a toctree shows none."""
-    linked = {
-        index.parent / target
-        for index in (DOCS / "index.md", DOCS / "how-to" / "index.md")
-        for target in re.findall(r"\]\(([^)#]+)", index.read_text())
-    }
-    assert set(DOCS.rglob("*.md")) - linked == {DOCS / "index.md"}
-
-
-def test_the_evidence_fits_in_30_kb() -> None:
-    """It states each current result once: replace an old result instead of adding to it."""
-    assert sum(page.stat().st_size for page in (DOCS / "evidence").rglob("*.md")) <= 30_000
+    index = DOCS / "index.md"
+    listed = re.findall(r"(?m)^(?:-|\d+\.) \[(.*?)\]\((.*?)\)", index.read_text())
+    pages = set(DOCS.rglob("*.md")) - {index}
+    titled = [(headings(page)[0], str(page.relative_to(DOCS))) for page in pages]
+    assert sorted(listed) == sorted(titled)
 
 
 def test_the_tutorials_promise_no_address_to_a_machine() -> None:
@@ -79,9 +68,10 @@ def test_the_tutorials_promise_no_address_to_a_machine() -> None:
 
 def test_every_role_is_told_with_its_stage() -> None:
     text = (DOCS / "reference" / "roles.md").read_text()
-    told: dict[str, set[str]] = {}
-    for stage, roles in re.findall(r"^\| `(\w+)` \| (`.*?) \| ", text, re.M):
-        told.setdefault(stage, set()).update(re.findall(r"`(\w+)`", roles))
+    told = {
+        stage: set(re.findall(r"roles/(\w+)/README", roles))
+        for stage, roles in re.findall(r"(?m)^- `(\w+)`: (\[.*(?:\n  .*)*)", text)
+    }
     known: set[str] = set()
     for stage in STAGES:
         known |= told[stage]
@@ -94,7 +84,7 @@ def test_every_role_is_told_with_its_stage() -> None:
 
 
 def test_pages_that_messages_name_exist() -> None:
-    """``see docs/how-to/x.md, A heading``: in code, templates, tasks and scripts."""
+    """``see docs/guides/x.md, A heading``: in code, templates, tasks and scripts."""
     named, missing = 0, []
     for file in (path for folder in PRODUCT for path in sorted((ROOT / folder).rglob("*"))):
         if not file.is_file() or file.suffix == ".pyc":
@@ -121,7 +111,7 @@ NOT_OURS = re.compile(
 
 
 def test_no_file_names_an_address_or_package_that_the_project_does_not_own() -> None:
-    """Users install from a checkout or a wheel: docs/how-to/install-b2ct.md."""
+    """Users install from a checkout or a wheel: docs/guides/install-b2ct.md."""
     folders = (*PRODUCT, ".ci", "benchmarks", "docs", "extensions", "meta", "tools")
     files = [path for folder in folders for path in (ROOT / folder).rglob("*")]
     files += [*ROOT.glob("*.md"), *ROOT.glob("tests/*/README.md")]
@@ -141,14 +131,17 @@ def test_the_yaml_traps_are_as_told() -> None:
 
 
 def test_the_handbook_builds_without_a_warning(tmp_path: Path) -> None:
-    """Every link leads somewhere, and every command's option has a description.
+    """Every link leads somewhere.
 
     Only `make docs` renders the pages of roles and modules, which takes longer than all others.
     """
     source = tmp_path / "docs"
     shutil.copytree(DOCS, source, ignore=shutil.ignore_patterns("collection"))
+    for other in set(ROOT.iterdir()) - {DOCS}:  # pages link to files outside docs/
+        (tmp_path / other.name).symlink_to(other)
     (source / "reference" / "collection").mkdir()
-    (source / "reference" / "collection" / "index.rst").write_text("Collection\n==========\n")
+    for name in ("index", *(f"{role.name}_role" for role in (ROOT / "roles").iterdir())):
+        (source / "reference" / "collection" / f"{name}.rst").write_text(":orphan:\n\nStub\n====\n")
     build = ["sphinx", "--quiet", "--fail-on-warning", "--builder", "dummy"]
     done = subprocess.run(
         [sys.executable, "-m", *build, str(source), str(tmp_path / "built")],

@@ -1,4 +1,4 @@
-"""Pages are readable as source text: prose is wrapped, and table cells are short."""
+"""Pages are readable as source text: prose is wrapped, cells are short, names match titles."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-GENERATED = {"docs/reference/site.md", "docs/reference/old-names.md"}
+GENERATED = {f"docs/reference/{name}.md" for name in ("commands", "old-names", "site")}
 PAGES = [
     name
     for page in sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
@@ -47,6 +47,15 @@ def problems(text: str) -> Iterator[str]:
 @pytest.mark.parametrize("page", PAGES)
 def test_prose_is_wrapped_and_table_cells_are_short(page):
     assert list(problems((ROOT / page).read_text())) == []
+
+
+def test_file_names_match_titles():
+    wrong = {}
+    for page in (ROOT / name for name in PAGES if "/" in name and name != "docs/index.md"):
+        title = page.read_text().partition("\n")[0]
+        if page.stem != re.sub(r"[^a-z0-9]+", "-", title.lower()).strip("-"):
+            wrong[str(page.relative_to(ROOT))] = title
+    assert wrong == {}
 
 
 def test_only_code_and_single_links_may_be_long():

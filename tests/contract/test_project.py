@@ -213,9 +213,8 @@ def test_galaxy_shows_a_readme_of_each_role(tmp_path: Path) -> None:
         }
     for role in (path.name for path in (ROOT / "roles").iterdir()):
         assert f"`b2ct.cloud.{role}`" in texts["README.md"]
-        text = texts[f"roles/{role}/README.md"]
-        specs = yaml.safe_load((ROOT / "roles" / role / "meta/argument_specs.yml").read_text())
-        assert f"```yaml\n{specs['argument_specs']['main']['examples'].strip()}\n```" in text
+        readme = f"roles/{role}/README.md"
+        assert texts[readme] == (ROOT / readme).read_text()
 
 
 def test_links_of_the_documents_lead_somewhere() -> None:

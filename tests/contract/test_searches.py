@@ -55,12 +55,3 @@ def test_a_search_matches_a_heading(search, page):
 def test_prose_comments_and_parts_of_words_do_not_match():
     text = "# Pilots\n\niLO\n\n```sh\n# iLO\n```\n\n## Redfish and ILO\n"
     assert matching_headings("iLO", text) == ["Redfish and ILO"]
-
-
-@pytest.mark.parametrize("index", ["index.md", "how-to/index.md"])
-def test_an_index_lists_each_page_under_its_title(index):
-    page = DOCS / index
-    entries = re.findall(r"^- \[(.*)\]\((.*)\)$", page.read_text(), re.M)
-    assert len(entries) > 20
-    for text, target in entries:
-        assert re.search(r"^# (.*)", (page.parent / target).read_text(), re.M)[1] == text

@@ -1,4 +1,4 @@
-"""The help of b2ct's commands for Sphinx: as text that is not reStructuredText, and complete."""
+"""The help of b2ct's commands for the manual pages: as text that is not reStructuredText."""
 
 from __future__ import annotations
 
@@ -10,9 +10,7 @@ from typing import Any
 
 import click
 from sphinx.application import Sphinx
-from sphinx.util import logging
 
-LOG = logging.getLogger(__name__)
 #: What sphinx-click writes before the help of an option, escaped and as it was.
 _REQUIRED = (r"\*\*Required\*\*", "**Required**")
 
@@ -40,11 +38,8 @@ def describe(_app: Sphinx, ctx: click.Context, lines: list[str]) -> None:
     lines[:] = paragraphs(ctx.command.help or "")
 
 
-def demand_help(_app: Sphinx, ctx: click.Context, lines: list[str]) -> None:
-    """Warn of each option without a help text, which ends the build."""
-    for param in ctx.command.params:
-        if isinstance(param, click.Option) and not (param.help or param.hidden):
-            LOG.warning("%s %s has no help text", ctx.command_path, param.opts[-1])
+def escape_options(_app: Sphinx, _ctx: click.Context, lines: list[str]) -> None:
+    """Keep the help of the options from being read as markup."""
     lines[:] = [
         line if line.startswith(".. option::") else escaped(line).replace(*_REQUIRED)
         for line in lines
@@ -59,6 +54,6 @@ def leave_out(_app: Sphinx, _ctx: click.Context, lines: list[str]) -> None:
 def setup(app: Sphinx) -> dict[str, Any]:
     """Connect to sphinx-click."""
     app.connect("sphinx-click-process-description", describe)
-    app.connect("sphinx-click-process-options", demand_help)
+    app.connect("sphinx-click-process-options", escape_options)
     app.connect("sphinx-click-process-arguments", leave_out)
     return {"version": "1", "parallel_read_safe": True}

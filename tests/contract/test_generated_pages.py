@@ -1,0 +1,95 @@
+"""The generated reference is committed, complete and up to date."""
+
+from __future__ import annotations
+
+import re
+import runpy
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from b2ct.cli import COMMANDS
+
+ROOT = Path(__file__).resolve().parents[2]
+REFERENCE = ROOT / "docs" / "reference"
+
+
+def tool(name: str) -> dict[str, Any]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(ROOT / "tools")
+        return runpy.run_path(str(ROOT / "tools" / name))
+
+
+def test_the_reference_of_the_site_file_is_up_to_date() -> None:
+    text = tool("site-reference")["Reference"]().text()
+    assert (REFERENCE / "site.md").read_text() == text, "run: make docs"
+
+
+def test_a_setting_links_to_its_own_section_or_says_that_it_is_like_another() -> None:
+    """The disks of SBD have the settings of the SAN's LUNs, but have nothing to do with them."""
+    text = (REFERENCE / "site.md").read_text()
+    assert "| `luns` | by name: [san.luns.NAME](#sanlunsname) |" in text
+    assert "| `disk` | like [hardware.NAME.disk](#hardwarenamedisk) |" in text
+    for section in re.split(r"(?m)^##+ ", text)[1:]:
+        heading = section.partition("\n")[0]
+        for key, target in re.findall(r"(?m)^\| `(\w+)` \|[^|]*(?<!like) \[([\w.]+)\]\(#", section):
+            assert target.removesuffix(".NAME") == f"{heading}.{key}"
+
+
+def test_the_reference_of_the_commands_is_up_to_date() -> None:
+    text = tool("command-reference")["page"]()
+    assert (REFERENCE / "commands.md").read_text() == text, "run: make docs"
+
+
+def test_every_command_is_there_and_every_option_has_help() -> None:
+    text = (REFERENCE / "commands.md").read_text()
+    assert re.findall(r"(?m)^### b2ct (.*)", text) == list(COMMANDS)
+    assert "\n#### b2ct usb write\n" in text
+    # click adds remarks such as [required] to the help, even to an empty one.
+    assert re.findall(r"(?m)^\| `-[^`]*` \| (?:\[.*\])? \|$", text) == []
+
+
+def test_help_is_not_read_as_markdown() -> None:
+    table = tool("command-reference")["table"]
+    row = table([("--to [a|b]", "Such as *.iso,\n <name>, _x, a_b or `c*`.")]).splitlines()[-1]
+    assert row == r"| `--to [a\|b]` | Such as \*.iso, \<name>, \_x, a_b or `c*`. |"
+
+
+def test_the_readmes_of_the_roles_are_up_to_date() -> None:
+    stale = [
+        str(file.relative_to(ROOT))
+        for file, text in tool("role-reference")["files"]().items()
+        if not file.exists() or file.read_text() != text
+    ]
+    assert stale == [], "run: make docs"
+
+
+def test_a_readme_has_defaults_and_nested_keys_and_keeps_its_end(tmp_path: Path) -> None:
+    generator = tool("role-reference")
+    files = {
+        "meta/argument_specs.yml": """
+argument_specs:
+  main:
+    short_description: Logs
+    description: [Sends logs.]
+    examples: "- hosts: all"
+    options:
+      log_servers:
+        type: list
+        elements: dict
+        description: Written to C(/etc/log).
+        options:
+          via: {type: str, required: true, choices: [tcp, udp], description: [One., Two.]}
+""",
+        "defaults/main.yml": "log_servers: []",
+        "README.md": f"Stale\n{generator['END']}\n## Notes\n",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    text = generator["readme"](tmp_path)
+    assert "| `log_servers` | list of dict | `[]` | Written to `/etc/log`. |\n" in text
+    assert "| `log_servers[].via` | str: `tcp`, `udp` | required | One. Two. |\n" in text
+    assert text.endswith(f"```yaml\n- hosts: all\n```\n\n{generator['END']}\n## Notes\n")
+    assert "Stale" not in text
