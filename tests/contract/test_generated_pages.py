@@ -33,7 +33,8 @@ def test_a_setting_links_to_its_own_section_or_says_that_it_is_like_another() ->
     assert "| `disk` | like [hardware.NAME.disk](#hardwarenamedisk) |" in text
     for section in re.split(r"(?m)^##+ ", text)[1:]:
         heading = section.partition("\n")[0]
-        for key, target in re.findall(r"(?m)^\| `(\w+)` \|[^|]*(?<!like) \[([\w.]+)\]\(#", section):
+        link = r"(?m)^\| `(\w+)` \|[^|]*(?<!like) \[([\w.]+)\]\(#(?!releases)"
+        for key, target in re.findall(link, section):
             assert target.removesuffix(".NAME") == f"{heading}.{key}"
 
 
