@@ -276,11 +276,11 @@ real-rocci-test: setup-test ## Build the real rOCCI-server from its sources, and
 install-test: setup-test ## Run the long tests in QEMU: all media, Debian's own installer, images, rehearsals
 	$(PYTEST) -s -m install
 
-# docs/developers/el-test.md describes its variables.
+# For its variables, see docs/developers/run-the-long-tests.md, Test with real Enterprise Linux.
 el-test: setup-test ## Install and check two servers from your ISO of Enterprise Linux: ISO=FILE
 	@$(BIN)/python -m tests.el
 
-# docs/developers/selinux-test.md describes the folder.
+# For the folder, see docs/developers/run-the-long-tests.md, Test with SELinux enforcing.
 selinux-test: setup-test ## Run the roles for Enterprise Linux in guests that enforce its policy: POLICY=FOLDER
 	@$(QUICK_PYTHON) $(BIN)/python -m tests.selinux $(POLICY)
 

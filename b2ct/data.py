@@ -33,7 +33,7 @@ def _first(name: str, *roots: Path) -> Path:
             return folder
     raise B2ctError(
         f"this installation of b2ct is incomplete: the folder {name} is missing",
-        "install b2ct again, see docs/how-to/install-b2ct.md",
+        "install b2ct again, see docs/guides/install-b2ct.md",
     )
 
 

@@ -18,7 +18,7 @@ from b2ct.compat.old_names import Kind, renamed
 
 ROOT = Path(__file__).resolve().parents[1]
 ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(renamed(Kind.ROLE)))
-HOW_TO = (ROOT / "docs/how-to/use-a-plain-inventory.md").read_text()
+HOW_TO = (ROOT / "docs/guides/use-plain-ansible.md").read_text()
 INSTALL, PASSWORD, DEPLOY, START_VM, VERIFY, ROLE_DOC = re.findall(r"(?s)```sh\n(.*?)```", HOW_TO)
 
 

@@ -115,7 +115,9 @@ def judge(node: ResolvedNode, server: Server, connection: Connection, consents: 
     if system.machines:
         raise B2ctError(
             f"it runs {human_count(system.machines, 'virtual machine')}",
-            "move them away first: see docs/how-to/empty-a-hypervisor.md",
+            "move them away first:"
+            " see docs/core/operate-the-site.md, Drain a hypervisor with live migration"
+            " (maintenance mode)",
         )
     if system.node and (node.disk is None or node.disk.erase is Erase.BLANK):
         raise B2ctError(

@@ -53,8 +53,7 @@ class ClusterMembers(RemoteHosts):
             reason = f"{name}: {answer.reason}"
         raise B2ctError(
             f"no member of the cluster answers: {reason}",
-            "see docs/explanation/shared-storage.md, or set it up with: b2ct deploy SITE"
-            " --stage storage",
+            "see docs/core/set-up-the-san.md, or set it up with: b2ct deploy SITE --stage storage",
         )
 
 
@@ -68,7 +67,7 @@ def open_members(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Itera
     if not site.cluster_nodes:
         raise B2ctError(
             f"the site {site.site.name} has neither a section cluster nor san",
-            "add them to site.yml; see docs/explanation/shared-storage.md",
+            "add them to site.yml; see docs/core/set-up-the-san.md",
         )
     with open_hosts(ClusterMembers, loaded, site.cluster_nodes, vault, login) as members:
         yield members

@@ -136,7 +136,7 @@ def _power(nodes: PairNodes, active: str, standby: str) -> None:
         raise B2ctError(
             f"{standby} cannot switch {active} off: {done.reason}",
             "fencing must work before anything else: see"
-            " docs/how-to/repair-the-failover-pair.md, Fencing does not work",
+            " docs/guides/repair-the-ha-pair.md, Fencing does not work",
         )
 
 

@@ -121,13 +121,13 @@ def _check_place(nodes: Nodes) -> Iterator[str]:
     if all(node.holds_anything for node in nodes):
         yield (
             "both nodes have the VIP or volumes of the HA pair:"
-            " see docs/how-to/repair-the-failover-pair.md, Split brain"
+            " see docs/guides/repair-the-ha-pair.md, Split brain"
         )
     elif not any(node.active for node in nodes):
         yield "the services run on no node" + (
             " that answers"
             if any(node.error for node in nodes)
-            else ": see docs/how-to/repair-the-failover-pair.md"
+            else ": see docs/guides/repair-the-ha-pair.md"
         )
 
 
@@ -142,7 +142,7 @@ def _check_engine(nodes: Nodes) -> Iterator[str]:
         if node.engine == "activating":
             yield (
                 f"{node.name} waits for the other node to start,"
-                " see docs/how-to/repair-the-failover-pair.md, Both nodes off"
+                " see docs/guides/repair-the-ha-pair.md, Both nodes off"
             )
         elif node.engine != "active" and not node.error:
             yield f"{node.name}: the engine does not run ({node.engine})"
@@ -172,7 +172,7 @@ def _check_copies(nodes: Nodes) -> Iterator[str]:
             if volume.connection == "StandAlone":
                 yield (
                     f"{node.name}: the volume {name} refuses the other copy (StandAlone),"
-                    " see docs/how-to/repair-the-failover-pair.md, Split brain"
+                    " see docs/guides/repair-the-ha-pair.md, Split brain"
                 )
             elif volume.connection not in _CONNECTED:
                 yield f"{node.name}: the volume {name} is {volume.connection}"

@@ -66,7 +66,7 @@ def open_pair(loaded: LoadedSite, vault: VaultOptions, login: Login) -> Iterator
     if pair(loaded.site) is None:
         raise B2ctError(
             f"the site {loaded.site.site.name} has no failover pair",
-            "add the section ha to site.yml; see docs/how-to/run-a-failover-pair.md",
+            "add the section ha to site.yml; see docs/core/set-up-high-availability.md",
         )
     with open_hosts(PairNodes, loaded, loaded.site.ha_nodes, vault, login) as nodes:
         yield nodes

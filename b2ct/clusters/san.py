@@ -173,7 +173,7 @@ def _check_mount(site: Site, member: MemberStatus) -> Iterator[str]:
     if member.waits_for_quorum:
         yield (
             f"{member.name} has not mounted {san.filesystem.mount}, because it waits for other"
-            " members; see docs/how-to/repair-shared-storage.md, A member waits for quorum"
+            " members; see docs/guides/repair-the-san.md, A member waits for quorum"
         )
     elif not member.mounted:
         yield f"{member.name} has not mounted {san.filesystem.mount}"
@@ -187,7 +187,7 @@ def _check_room(site: Site, member: MemberStatus) -> Iterator[str]:
         shared = san.driver is SanDriver.GFS2
         what = san.filesystem.mount if shared else f"the volume group {san.volume_group}"
         used = f"{format_size(member.used)} of {format_size(member.size)} are used"
-        yield f"{what} is full: {used}; see docs/how-to/repair-shared-storage.md, Full datastore"
+        yield f"{what} is full: {used}; see docs/guides/repair-the-san.md, Full datastore"
 
 
 #: The checks of a member by their titles; each function returns the problems that it finds.

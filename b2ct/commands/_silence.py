@@ -1,4 +1,4 @@
-"""How all commands end when no node answers. docs/reference/interface.md has the exit codes."""
+"""How all commands end when no node answers. docs/reference/compatibility.md has the exit codes."""
 
 from __future__ import annotations
 

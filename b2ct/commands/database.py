@@ -129,7 +129,7 @@ def _with_database(site: Path) -> LoadedSite:
     if not database_members(loaded.site):
         raise B2ctError(
             f"the site {loaded.site.site.name} has no MariaDB, and so no dumps",
-            "see docs/how-to/back-up-and-restore.md, The control node",
+            "see docs/core/operate-the-site.md, Take a first backup",
         )
     return loaded
 

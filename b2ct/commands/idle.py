@@ -33,7 +33,8 @@ def command(site: Path, *, as_json: bool, login: Login, vault: VaultOptions) -> 
     loaded = read_site(site)
     if loaded.site.idle is None:
         raise B2ctError(
-            f"{loaded.path} has no section idle", "see docs/how-to/reclaim-idle-machines.md"
+            f"{loaded.path} has no section idle",
+            "see docs/optional/track-usage-and-idle-vms.md, Reclaim capacity from idle VMs",
         )
     with open_cloud(loaded, vault, login) as (hosts, frontend):
         report = read_idle(hosts, frontend.name)

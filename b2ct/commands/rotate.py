@@ -35,8 +35,8 @@ def command(running: RunningSite, *, what: str, nodes: tuple[str, ...]) -> Work:
     are rotated; the default is all.
 
     Other passwords, the EC2 and site-to-site VPN keys, and VM secrets are in the vault.
-    docs/how-to/rotate-secrets.md explains how to apply each one: b2ct deploy does not change the
-    passwords of root, the admins, the boot menu or the backups.
+    docs/guides/manage-secrets-and-certificates.md explains how to apply each one: b2ct deploy does
+    not change the passwords of root, the admins, the boot menu or the backups.
 
     \b
     Example:

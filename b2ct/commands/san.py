@@ -103,6 +103,6 @@ def _with_san(site: Path) -> LoadedSite:
         name = loaded.site.site.name
         raise B2ctError(
             f"the site {name} has no section san",
-            "add one to site.yml; see docs/explanation/shared-storage.md",
+            "add one to site.yml; see docs/core/set-up-the-san.md",
         )
     return loaded

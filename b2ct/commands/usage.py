@@ -86,7 +86,8 @@ def command(
     if loaded.site.usage is None:
         raise B2ctError(
             f"{loaded.path} has no section usage, so nothing is counted",
-            "add the line usage: {} and deploy; see docs/how-to/report-usage.md",
+            "add the line usage: {} and deploy;"
+            " see docs/optional/track-usage-and-idle-vms.md, Report usage",
         )
     with open_cloud(loaded, vault, login) as (hosts, frontend):
         report = fetch(hosts, frontend.name)

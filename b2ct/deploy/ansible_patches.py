@@ -1,8 +1,8 @@
 """All changes that b2ct makes to private parts of Ansible and Mitogen.
 
 No setting or plugin interface can replace them. Each function checks whether its patch applies,
-and otherwise changes nothing and returns False. docs/developers/ansible-releases.md lists the
-fallbacks.
+and otherwise changes nothing and returns False. For the fallbacks, see
+docs/developers/working-on-b2ct.md, ansible-core releases.
 """
 
 # Ansible has no types.

@@ -2,7 +2,8 @@
 
 Ansible reloads a service only in the run that changes its file. So in the next run a task counts
 as changed once more if the unfinished run has written its file: its handlers and the tasks that
-look at its result then do what they would have done. docs/explanation/unchanged-roles.md has more.
+look at its result then do what they would have done.
+See docs/reference/deployment.md, Unchanged roles.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Find the roles that need not run, because nothing that they depend on has changed.
 
 Each host keeps a receipt of every role that has run there without failure.
-docs/explanation/unchanged-roles.md tells what is in it, and when a role runs again.
+docs/reference/deployment.md, Unchanged roles, tells what is in it, and when a role runs again.
 """
 
 from __future__ import annotations

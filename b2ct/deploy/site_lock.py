@@ -1,7 +1,7 @@
 """The lock of a site on its nodes, which holds for every admin and every copy of its folder.
 
 Up to three nodes keep it, as a lease that :mod:`b2ct.deploy.lock_keeper` renews.
-docs/reference/deploy.md, The site lock, tells what an admin sees of it.
+docs/reference/deployment.md, The site lock, tells what an admin sees of it.
 """
 
 from __future__ import annotations

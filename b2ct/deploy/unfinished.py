@@ -1,4 +1,4 @@
-"""What may run beside which unfinished work. docs/reference/unfinished-work.md has the reasons."""
+"""What may run beside which unfinished work. See docs/reference/unfinished-operations.md."""
 
 from __future__ import annotations
 

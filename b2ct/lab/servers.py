@@ -120,7 +120,7 @@ def with_debian(site: Site, say: Say) -> tuple[str, ...]:
         raise B2ctError(
             f"no node of site {site.site.name} has Debian, and only such nodes can be rehearsed",
             "servers with Enterprise Linux need the distribution's ISO; see "
-            "docs/developers/el-test.md",
+            "docs/developers/run-the-long-tests.md, Test with real Enterprise Linux",
         )
     for node in others:
         say(f"{node.name} is left out: it runs {node.release.title}, not Debian")

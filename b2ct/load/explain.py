@@ -272,7 +272,9 @@ def _meant(word: str, known: list[str]) -> str:
     if word.startswith("nfs") and "xfs" in known:
         return "a volume is on the node's own disk: list NFS mounts in the section nfs"
     if "condor" in word.lower() and "slurm" in known:
-        return "HTCondor starts workers through EC2: write ec2 (see docs/how-to/offer-ec2.md)"
+        return (
+            "HTCondor starts workers through EC2: write ec2 (see docs/optional/offer-an-ec2-api.md)"
+        )
     if usual := own_word(word, known):
         return f"write {usual}"
     near = misspelt(word, known)
@@ -349,7 +351,7 @@ def _out_of_bounds(kind: str, shown: str, context: Mapping[str, Any]) -> tuple[s
     return (
         describe()
         if describe
-        else (f"{shown} is not valid here", "see docs/reference/site-file.md")
+        else (f"{shown} is not valid here", "see docs/reference/the-site-file.md")
     )
 
 

@@ -48,7 +48,7 @@ _MIN_ADDRESSES: Final = 16
 #: The number of control nodes that are a failover pair.
 _PAIR: Final = "2"
 BEST_TESTED: Final = ReleaseId.DEBIAN_13.value
-#: What the other releases lack, as docs/evidence/index.md has it.
+#: What the other releases lack, as docs/test-evidence.md has it.
 OTHER_RELEASES: Final = (
     "debian-12 was installed, but never ran with the real OpenNebula.",
     "Enterprise Linux (almalinux-9, rocky-9 and others) was never installed, and b2ct rehearse"

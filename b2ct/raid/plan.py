@@ -84,7 +84,8 @@ class _Group:
                 f"{self.title} is a RAID in site.yml, but its volume group {group.name} lies on"
                 f" {', '.join(sorted(devices)) or 'nothing that runs'}",
                 "if the node was installed without this RAID, install it again; if the RAID has"
-                " lost too many disks, see docs/how-to/replace-a-disk.md, If the command refuses",
+                " lost too many disks,"
+                " see docs/guides/replace-and-remove-nodes.md, If the command refuses",
             )
         (self.main,) = running
         self.own = {member.disk for member in self.main.members if member.works}
@@ -183,7 +184,7 @@ class _Group:
             raise B2ctError(
                 f"{self.title}: {disk} has data to keep on: {content.kept}",
                 "no value of erase: allows that. If nobody needs this copy, erase the disk"
-                " yourself: see docs/how-to/replace-a-disk.md, If the command refuses",
+                " yourself: see docs/guides/replace-and-remove-nodes.md, If the command refuses",
             )
         if erase is not Erase.ANYTHING and (erase, content.kind) != (Erase.OWN, "own"):
             consent = Erase.OWN if content.kind == "own" else Erase.ANYTHING
@@ -200,7 +201,8 @@ class _Group:
                 return member
         raise B2ctError(
             f"{self.title}: {array.describe()}, and none of the disks that stay has its data",
-            "save the data now; see docs/how-to/replace-a-disk.md, If the command refuses",
+            "save the data now;"
+            " see docs/guides/replace-and-remove-nodes.md, If the command refuses",
         )
 
     def _numbers(self, arrays: list[Array]) -> tuple[tuple[str, int], ...]:

@@ -1,4 +1,4 @@
-"""The record of a site's unfinished work. docs/reference/unfinished-work.md has its format.
+"""The record of a site's unfinished work. docs/reference/unfinished-operations.md has its format.
 
 Every node has a copy, and the one with the highest serial counts. So it survives the loss of any
 node, and a node that was down brings no ended work back.

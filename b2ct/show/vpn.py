@@ -40,7 +40,8 @@ def handover(loaded: LoadedSite, vault: VaultOptions) -> Handover:
     if site.vpn is None or network is None:
         raise B2ctError(
             f"{loaded.path} has no {'section vpn' if network else 'network with nat'}",
-            "add it; see docs/how-to/join-two-sites.md",
+            "add it;"
+            " see docs/optional/connect-to-other-clouds.md, Connect two sites with a WireGuard VPN",
         )
     file, key = loaded.path.with_name(VAULT_FILE), load_secrets(loaded.path, site, vault).vpn_key
     if key is None or any(check_secret((VPN,), key.get_secret_value(), str(file))):

@@ -81,7 +81,10 @@ def is_used(area: Area, target: Target) -> bool:
 def prepared(fleet: Fleet) -> Fleet:
     """Return the hosts with what the inventory plugin would have provided."""
     if not fleet.targets:
-        raise B2ctError("the inventory has no hosts", "see docs/how-to/use-a-plain-inventory.md")
+        raise B2ctError(
+            "the inventory has no hosts",
+            "see docs/guides/use-plain-ansible.md, Use a plain inventory",
+        )
     groups = {"control": (), "hypervisor": (), **fleet.groups}
     targets = tuple(_prepared(target, groups) for target in fleet.targets)
     return replace(fleet, targets=targets, groups=groups)

@@ -1,6 +1,6 @@
 ---
 # What all scenarios share; a scenario's molecule.yml says only what differs.
-# Run one with `molecule test -s NAME`: see docs/how-to/run-molecule-scenarios.md.
+# Run one with `molecule test -s NAME`: see docs/guides/test-with-molecule.md, Test b2ct's roles.
 prerun: false
 dependency:
   name: galaxy

@@ -1,6 +1,6 @@
 ---
 # The reference site: OpenNebula on an HA pair with Heartbeat and DRBD, two KVM hosts on a GFS2 SAN, squid and rOCCI.
-# docs/tutorial/reference-site.md reaches it from `b2ct new`, and `make reference-site-test` runs it in the lab.
+# docs/tutorial/the-reference-site.md reaches it from `b2ct new`, and `make reference-site-test` runs it in the lab.
 plugin: b2ct.cloud.site
 
 site:

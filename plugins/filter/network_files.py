@@ -78,7 +78,7 @@ def network_files(
     if MISSING is not None:
         raise AnsibleFilterError(
             f"the role network needs the Python package b2ct ({MISSING});"
-            " use the Ansible that comes with b2ct, see docs/how-to/install-b2ct.md"
+            " use the Ansible that comes with b2ct, see docs/guides/install-b2ct.md"
         )
     try:
         interfaces = interfaces_of(host, variables, servers, search)

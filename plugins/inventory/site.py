@@ -172,7 +172,7 @@ class InventoryModule(BaseInventoryPlugin):
         if MISSING is not None:
             raise AnsibleError(
                 f"the inventory plugin {self.NAME} needs the Python package b2ct ({MISSING});"
-                " use the Ansible that comes with b2ct, see docs/how-to/install-b2ct.md"
+                " use the Ansible that comes with b2ct, see docs/guides/install-b2ct.md"
             )
         try:
             site = load_site(Path(path))

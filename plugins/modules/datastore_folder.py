@@ -114,7 +114,7 @@ def main() -> None:
         if reason := obstacle(path, volume):
             module.warn(
                 f"OpenNebula does not use the volume at {volume}: {reason}"
-                " (see docs/reference/hypervisors.md, A volume that is mounted elsewhere)"
+                " (see docs/reference/opennebula.md, A volume that is mounted elsewhere)"
             )
         elif not module.check_mode:
             link(path, target)

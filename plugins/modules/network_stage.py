@@ -359,7 +359,8 @@ class Change:
                 msg=f"the change would interrupt the last working link of {', '.join(sorted(lost))}"
                 ", so members could be fenced or lose quorum. This host's network was not changed."
                 " Change one node at a time: move its VMs and services away, stop its cluster"
-                " services, and deploy only that node; see docs/how-to/change-a-cluster-link.md",
+                " services, and deploy only that node;"
+                " see docs/guides/configure-networks.md, Change a cluster link",
                 interrupts_cluster=True,
             )
 

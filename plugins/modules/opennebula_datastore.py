@@ -216,7 +216,7 @@ class Datastore(Clustered):
             self.directory.warn(
                 f"{self.label} keeps the driver {present} instead of {wanted}, because there are"
                 f" images or VMs in {', '.join(self._used)}. {remedy}; first see"
-                " docs/explanation/shared-storage.md, Change a datastore that is in use"
+                " docs/reference/storage-guard.md, Change a datastore that is in use"
             )
         return bool(self._used)
 
@@ -256,7 +256,7 @@ class Datastore(Clustered):
         if images and password and requested.get("RESTIC_PASSWORD", password) != password:
             raise OneError(
                 f"{self.label} has backups that only its present RESTIC_PASSWORD opens",
-                "undo the edit, or see docs/how-to/change-a-fixed-setting.md, Datastores",
+                "undo the edit, or see docs/guides/change-settings.md, Datastores",
             )
         self._refuse_stranding(element)
 

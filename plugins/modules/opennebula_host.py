@@ -231,7 +231,7 @@ def _refuse_renamed(subject: Kind) -> None:
     if new_names:
         raise OneError(
             "; ".join(f"{new} has the address of the host {old}" for old, new in new_names.items()),
-            "see docs/how-to/change-a-fixed-setting.md, Rename a node",
+            "see docs/guides/change-settings.md, Rename a node",
         )
 
 

@@ -66,7 +66,7 @@ def check_host(scenario: str) -> None:
     if missing := [program for program in programs if not shutil.which(program)]:
         raise ScenarioError(
             f"The scenario {scenario} needs {', '.join(missing)} on the PATH;"
-            " see docs/how-to/run-molecule-scenarios.md"
+            " see docs/guides/test-with-molecule.md, Test b2ct's roles"
         )
 
 

@@ -16,7 +16,7 @@ from tests.containers.engine import (
 )
 from tests.containers.places import ROOT, SCENARIOS
 
-PAGE = (ROOT / "docs/how-to/run-molecule-scenarios.md").read_text()
+PAGE = (ROOT / "docs/guides/test-with-molecule.md").read_text()
 
 
 def node(**fields):

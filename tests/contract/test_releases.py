@@ -1,7 +1,7 @@
 """What each release offered, and what users stored with it, still works.
 
-To add a release, see docs/developers/developing.md, Releases and old names. The passwords and keys
-in tests/releases protect nothing.
+To add a release, see docs/developers/working-on-b2ct.md, Releases and old names. The passwords
+and keys in tests/releases protect nothing.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ LEFT_OUT = {
     "pair_heartbeat": "b2ct check refuses Heartbeat on Enterprise Linux",
     **dict.fromkeys(
         ("companion", "ec2", "machine_secrets", "jail", "ban_list", "vpn"),
-        "not tried with the policy, as docs/evidence/index.md says",
+        "not tried with the policy, as docs/test-evidence.md says",
     ),
     "marketplace": "not tried with the policy, as its how-to says",
     "heartbeat": "the old name of pair_heartbeat",

@@ -15,7 +15,7 @@ from tests.containers import runner
 
 ROOT = Path(__file__).resolve().parents[2]
 TEXTS = {file.name: file.read_text() for file in sorted(ROOT.glob(".github/workflows/*"))}
-HOW_TO = (ROOT / "docs/how-to/test-your-own-roles.md").read_text()
+HOW_TO = (ROOT / "docs/guides/test-with-molecule.md").read_text()
 (TEXTS["how-to"],) = re.findall(r"```yaml\n(# \.github/.*?)```", HOW_TO, re.S)
 
 
@@ -51,7 +51,7 @@ def test_a_hosted_job_runs_plain_molecule_with_the_official_images() -> None:
     assert all("el9" in runner.images_of(name) for name in matrix["scenario"])
     assert "B2CT_IMAGE" not in TEXTS["test.yml"]
     commands = job["steps"][-1]["run"].replace("${{ matrix.scenario }}", "squid")
-    assert commands in (ROOT / "docs/how-to/run-molecule-scenarios.md").read_text()
+    assert commands in (ROOT / "docs/guides/test-with-molecule.md").read_text()
 
 
 def test_each_target_of_the_ci_script_has_a_job() -> None:

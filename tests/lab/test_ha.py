@@ -273,7 +273,7 @@ def test_a_full_volume_refuses_writes_and_moves_nothing(pair: LabPair) -> None:
 
 
 def test_the_weekly_verification_waits_and_differing_blocks_are_repaired(pair: LabPair) -> None:
-    """The repair is the one that docs/how-to/repair-the-failover-pair.md gives for this version."""
+    """The repair is the one that docs/guides/repair-the-ha-pair.md gives for this version."""
     active = pair.active()
     standby = pair.nodes.other(active)
 
@@ -394,7 +394,7 @@ def cut_the_power(pair: LabPair, survivor: str) -> None:
 
 
 def discard_copy(pair: LabPair, name: str) -> None:
-    """As in docs/how-to/repair-the-failover-pair.md, Split brain."""
+    """As in docs/guides/repair-the-ha-pair.md, Split brain."""
     discard = "drbdadm disconnect database; drbdadm connect --discard-my-data database"
     assert pair.nodes.run(name, discard).code == 0
     pair.nodes.run(pair.nodes.other(name), "drbdadm connect database")

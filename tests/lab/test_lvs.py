@@ -34,8 +34,8 @@ RATE = 100
 #: What is demanded: fewer failures than one in this many requests.
 ONE_IN = 1000
 #: From a failure to the last request that may suffer from it: interval + 2 tries of 2 s + 1 s
-#: between them (docs/explanation/service-addresses.md), and three signs of life of a director;
-#: doubled for emulation.
+#: between them (docs/optional/use-galera-and-lvs.md, Load balancing with LVS and keepalived),
+#: and three signs of life of a director; doubled for emulation.
 HEALTH_S = 14.0
 TAKE_OVER_S = 8.0
 PATIENCE_S = 600.0

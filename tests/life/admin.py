@@ -31,7 +31,7 @@ def heal(life):
         told = output if "error: no node answers" in output else told
         lines, tried = [*_advice(life, told)], set()
         if not is_own and "b2ct restore" not in told:
-            # docs/how-to/back-up-and-restore.md
+            # docs/guides/back-up-and-restore.md
             lines.insert(0, f"restore SITE --backup {life.good[-1]}")
         state = told, tuple(lines)
         while lines := [one for one in lines if one not in tried]:

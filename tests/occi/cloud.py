@@ -65,6 +65,6 @@ class Cloud:
 
 
 def request_of_the_how_to(cloud: Cloud) -> str:
-    page = (ROOT / "docs/how-to/set-up-rocci-server.md").read_text()
+    page = (ROOT / "docs/core/set-up-rocci.md").read_text()
     request = page.split("```text\n")[1].partition("```")[0]
     return request.replace("Category: 6;", f"Category: {cloud.template};")

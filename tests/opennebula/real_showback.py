@@ -131,7 +131,7 @@ def costs(counted, tmp_path, monkeypatch):
     )
     assert new.exit_code == 0, new.output
     written = site.read_text()
-    how_to = yaml.safe_load(next(iter(blocks(ROOT / "docs/how-to/report-costs.md"))))
+    how_to = yaml.safe_load(next(iter(blocks(ROOT / "docs/optional/track-usage-and-idle-vms.md"))))
 
     def open_cloud(loaded, *_):
         answer = CommandResult(0, counted.sums)

@@ -163,7 +163,10 @@ def main() -> int:
     options = parser.parse_args()
     policy = options.policy.resolve()
     if not ((policy / "base.pp").is_file() and (policy / "contexts").is_dir()):
-        parser.error(f"{policy} lacks base.pp or contexts/; see docs/developers/selinux-test.md")
+        parser.error(
+            f"{policy} lacks base.pp or contexts/;"
+            " see docs/developers/run-the-long-tests.md, Test with SELinux enforcing"
+        )
     os.environ.setdefault("B2CT_LAB_CACHE", str(ROOT / "build/lab"))
     failed = []
     for name in options.site or SITES:

@@ -228,7 +228,7 @@ def test_the_last_copy_is_not_formatted_though_it_is_not_whole(pair: Pair, node:
     assert called == []
     assert code == 2, words
     assert f"Neither copy of database is whole, and the one of {node} has held data" in words
-    assert "See docs/how-to/repair-the-failover-pair.md, Neither copy is whole" in words
+    assert "See docs/guides/repair-the-ha-pair.md, Neither copy is whole" in words
     # What the runbook says for data that are given up makes the copy a new one.
     new = "control2" if node == "control1" else "control1"
     pair.metadata(node, "create-md")

@@ -354,6 +354,6 @@ def test_openssh_agrees_about_options_and_blocks(tmp_path: Path) -> None:
 
 
 def test_the_reference_has_the_limits() -> None:
-    page = (Path(__file__).parents[2] / "docs/reference/site-file.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/reference/the-site-file.md").read_text()
     for limit in (f"{MAX_BYTES >> 20} MiB", f"{MAX_DEPTH} levels", f"{MAX_VALUES:,}"):
         assert re.search(rf"\| {limit} \|", page)

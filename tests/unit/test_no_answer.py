@@ -1,4 +1,4 @@
-"""When no node answers, each command says just that, as docs/reference/interface.md has it."""
+"""When no node answers, each command says just that, as docs/reference/compatibility.md has it."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ NEEDS = {
     "image stage": "worker",
     "fence test": "--consent",
 }
-PAGE = (ROOT / "docs/reference/interface.md").read_text()
+PAGE = (ROOT / "docs/reference/compatibility.md").read_text()
 TABLE = [
     (f"{name}{option}", int(code), "short" in report)
     for names, real, dry, report in re.findall(r"(?m)^\| (`.*`) \| (\d) \| ?(\d?) \|(.*)", PAGE)

@@ -116,7 +116,7 @@ def test_check_says_that_the_batch_queue_does_not_fail_over(tmp_path):
 
 def test_the_how_to_sends_an_ssh_key():
     """rOCCI-server blanks the template's key, and accepts the attribute only with its mixin."""
-    page = (ROOT / "docs/how-to/set-up-rocci-server.md").read_text()
+    page = (ROOT / "docs/core/set-up-rocci.md").read_text()
     request = page.split("```text\n")[1].partition("```")[0]
     assert 'ssh_key; scheme="http://schemas.ogf.org/occi/infrastructure/credentials#"' in request
     assert 'X-OCCI-Attribute: occi.credentials.ssh.publickey="ssh-' in request
@@ -124,6 +124,6 @@ def test_the_how_to_sends_an_ssh_key():
 
 def test_the_how_to_says_who_can_import_from_a_marketplace():
     settings = with_restrictions(load_site(ROOT / "inventories/example"), {})
-    page = (ROOT / "docs/how-to/share-images-of-virtual-machines.md").read_text()
+    page = (ROOT / "docs/optional/share-images-and-volumes.md").read_text()
     restricted = "FORMAT" in settings["IMAGE_RESTRICTED_ATTR"]
     assert restricted == ("Ordinary users cannot" in " ".join(page.split()))

@@ -132,7 +132,7 @@ def fenced(report: Report) -> None:
                 ("nodes", name),
                 f"no fencing: the members of the {what} cannot switch {name} off, so its data "
                 "would stay locked, or two nodes would write to it",
-                "add fence: with its BMC (docs/explanation/shared-storage.md), or"
+                "add fence: with its BMC (docs/core/set-up-the-san.md), or"
                 " remove the section"
                 f" {what}",
                 depends_on=[(what,), ("hardware",)],

@@ -335,7 +335,7 @@ def datastores(report: Report) -> None:
         f"the front-end's files of {short_list([repr(name) for name in local])} in {location(site)}"
         " are not replicated: after a failover, those images and undeployed VMs are unavailable",
         f"add a volume of purpose drbd with mount: {mount}; on a deployed site, see"
-        " docs/how-to/run-a-failover-pair.md, Replicate the datastores of a deployed site",
+        " docs/guides/repair-the-ha-pair.md, Replicate the datastores of a deployed site",
         depends_on=[("opennebula",), ("nfs",), ("san",), ("nodes",)],
     )
 

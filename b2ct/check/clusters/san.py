@@ -155,8 +155,7 @@ def driver(report: Report) -> None:
             report.problem(
                 ("san", "driver"),
                 f"{name} has {node.release.title}, which ships no GFS2",
-                "use lvm: OpenNebula's LVM drivers on the same disks"
-                " (docs/explanation/shared-storage.md)",
+                "use lvm: OpenNebula's LVM drivers on the same disks (docs/core/set-up-the-san.md)",
                 depends_on=[("nodes", name), ("install", "release"), ("cluster",)],
             )
             break
@@ -175,7 +174,7 @@ def _lvm(report: Report, san: San) -> None:
             ("san", "volume_group"),
             "OpenNebula's LVM drivers look for vg-one-<number of the datastore>",
             "write vg-one-0 to put OpenNebula's built-in system datastore on the SAN"
-            " (docs/explanation/shared-storage.md)",
+            " (docs/core/set-up-the-san.md)",
             depends_on=[("san", "driver")],
         )
     if "filesystem" in san.model_fields_set:
@@ -245,6 +244,6 @@ def datastores(report: Report) -> None:
             ("san", "driver"),
             f"no OpenNebula datastore has the transfer driver {' or '.join(drivers)}, so its"
             " VMs do not use the SAN",
-            "add one under opennebula.datastores (docs/explanation/shared-storage.md)",
+            "add one under opennebula.datastores (docs/core/set-up-the-san.md)",
             depends_on=[("opennebula",)],
         )

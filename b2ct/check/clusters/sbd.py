@@ -46,7 +46,7 @@ def _agent(report: Report, path: YamlPath, options: list[str], *, alone: bool) -
         report.problem(
             (*path, "agent"),
             f"{SBD_AGENT} needs a disk that all members of the cluster share",
-            "describe it under cluster: sbd: {disks: …} (docs/explanation/shared-storage.md)",
+            "describe it under cluster: sbd: {disks: …} (docs/core/set-up-the-san.md)",
             depends_on=[("cluster",)],
         )
     for option in options:

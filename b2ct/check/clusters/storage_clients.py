@@ -90,7 +90,7 @@ def _clashes(site: Site, name: str, path: str) -> Iterator[tuple[str, str]]:
                     f"{mount} moves with the HA pair, and would hide {path} or be hidden",
                     "write DATASTORE_LOCATION: /srv/datastores under opennebula.settings, and"
                     " mount there"
-                    " (see docs/how-to/use-nfs-for-datastores.md, With an HA pair)",
+                    " (see docs/optional/use-nfs-or-ceph.md, With an HA pair)",
                 )
 
 
@@ -125,7 +125,7 @@ def ceph(report: Report) -> None:
         report.note(
             ("ceph",),
             "no datastore of OpenNebula uses this cluster",
-            "add one with ds_mad: ceph (see docs/how-to/use-ceph-for-datastores.md)",
+            "add one with ds_mad: ceph (see docs/optional/use-nfs-or-ceph.md, Ceph RBD)",
             depends_on=[("opennebula",)],
         )
     el = [
@@ -141,6 +141,6 @@ def ceph(report: Report) -> None:
             ("ceph",),
             f"Enterprise Linux has no package ceph-common for {short_list(el)}",
             "add Ceph's repository to install.repositories (see"
-            " docs/how-to/use-ceph-for-datastores.md, Enterprise Linux)",
+            " docs/optional/use-nfs-or-ceph.md, Enterprise Linux)",
             depends_on=[("install",), ("nodes",)],
         )

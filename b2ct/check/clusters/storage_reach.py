@@ -27,7 +27,7 @@ class _Kind:
 
 _NFS: Final = _Kind(
     "if the export includes their addresses, root in any of them can read and change all its files",
-    "export it to the addresses of the nodes only (see docs/how-to/use-nfs-for-datastores.md)",
+    "export it to the addresses of the nodes only (see docs/optional/use-nfs-or-ceph.md, NFS)",
 )
 _ISCSI: Final = _Kind(
     "whoever gives the name of a node's initiator can read and change all disks",

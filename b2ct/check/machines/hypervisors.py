@@ -11,7 +11,7 @@ from b2ct.model import Family, Role
 from b2ct.model.opennebula.cloud import DatastoreType
 
 _CLOUD: Final = "opennebula"
-_PAGE: Final = "docs/reference/hypervisors.md"
+_PAGE: Final = "docs/reference/opennebula.md"
 
 
 def datastore_volumes(report: Report) -> None:

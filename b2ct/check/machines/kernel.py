@@ -10,7 +10,7 @@ from b2ct.documents.yaml_path import YamlPath
 from b2ct.model import Role
 from b2ct.model.machines.kernel import argument_name
 
-_PAGE: Final = "docs/how-to/pass-a-card-through.md"
+_PAGE: Final = "docs/reference/opennebula.md, PCI and GPU passthrough"
 _NO_IOMMU: Final = re.compile(r"(intel_|amd_)?iommu=(.*,)?off(,.*)?")
 #: With it the kernel opens no IPv6 socket (Documentation/networking/ipv6.rst of Linux).
 _NO_IPV6: Final = re.compile(r"ipv6\.disable=0*[1-9][0-9]*")
@@ -93,7 +93,7 @@ def network_disks(report: Report) -> None:
             path,
             "a system disk on iSCSI, FCoE or NVMe over Fabrics is not supported: the installer"
             " does not get these arguments, and logs in to no target",
-            "install on a disk of the server (see docs/reference/not-supported.md)",
+            "install on a disk of the server (see docs/reference/limitations.md)",
         )
 
 

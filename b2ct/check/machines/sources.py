@@ -159,7 +159,7 @@ def drbd(report: Report) -> None:
             ("ha", "volumes"),
             f"{short_list(names)} will look for DRBD in ELRepo, which install.repositories does"
             " not name",
-            f"add {ELREPO}; for Secure Boot see docs/how-to/run-a-failover-pair.md, DRBD on"
+            f"add {ELREPO}; for Secure Boot see docs/core/set-up-high-availability.md, DRBD on"
             " Enterprise Linux",
             depends_on=[_REPOSITORIES, *RELEASE_PATHS],
         )

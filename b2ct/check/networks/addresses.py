@@ -144,7 +144,7 @@ def _usable(
     if reason:
         hint = "choose a free address inside"
         if address not in side.subnet and side.network in report.site.service_networks:
-            hint += ", or see docs/how-to/use-a-second-subnet.md"
+            hint += ", or see docs/guides/configure-networks.md, Add a routed subnet"
         report.problem(path, reason, hint, depends_on=[subnet])
     elif address == side.gateway:
         line = report.line((*side.path, "gateway"))

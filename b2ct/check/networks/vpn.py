@@ -139,7 +139,8 @@ def sites(report: Report) -> None:
         report.problem(
             (_VPN, "sites"),
             "the VPN connects a network with nat: true, and the site has none",
-            "add one; see docs/how-to/join-two-sites.md",
+            "add one;"
+            " see docs/optional/connect-to-other-clouds.md, Connect two sites with a WireGuard VPN",
             depends_on=_NETWORKS,
         )
         return

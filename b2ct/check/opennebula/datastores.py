@@ -131,8 +131,7 @@ def _subscription_driver(report: Report, path: YamlPath, store: Datastore) -> No
         (*path, "tm_mad" if store.section.tm_mad else "ds_mad"),
         f"the public packages of OpenNebula {cloud.version} lack the driver {store.tm_mad!r}, and"
         " those of the subscription do not lock the volume group",
-        "use tm_mad: fs_lvm_ssh with ds_mad: fs, or OpenNebula 7.4"
-        " (docs/explanation/shared-storage.md)",
+        "use tm_mad: fs_lvm_ssh with ds_mad: fs, or OpenNebula 7.4 (docs/core/set-up-the-san.md)",
         depends_on=[*_VERSION, (_CLOUD, "repository")],
     )
 

@@ -173,7 +173,7 @@ def servers(report: Report) -> None:
         report.note(
             path,
             f"lets the administrators of the group {led[0]} act as oneadmin",
-            "remove it, or the groups' admins; see docs/explanation/guard.md",
+            "remove it, or the groups' admins; see docs/reference/api-filter.md, Token checks",
             depends_on=[("opennebula", "groups")],
         )
 
@@ -252,7 +252,7 @@ def login_drivers(report: Report) -> None:
         if driver not in known and (driver, path[-1]) != ("default", "DEFAULT_AUTH"):
             hint = did_you_mean(driver, [one for one in known if not one.startswith("server")])
             if re.search("oidc|openid|oauth|iam|token", driver, re.IGNORECASE):
-                hint = "OpenID Connect is not supported, see docs/reference/not-supported.md"
+                hint = "OpenID Connect is not supported, see docs/reference/limitations.md"
             report.note(
                 path,
                 f"AUTH_MAD of OpenNebula {report.site.opennebula.version} has no driver {driver!r},"
@@ -270,7 +270,7 @@ def saml(report: Report) -> None:
                 path,
                 "OpenNebula's SAML driver looks unsafe: it does not check that an assertion"
                 " belongs to the user who logs in",
-                "use identity.ldap or identity.x509; see docs/reference/not-supported.md",
+                "use identity.ldap or identity.x509; see docs/reference/limitations.md",
             )
 
 
@@ -303,7 +303,7 @@ def standby(report: Report) -> None:
             " but stopped, and does not take over",
             "an HA pair has two nodes, and b2ct does not set up OpenNebula's Raft"
             if found
-            else "for a failover of two control nodes, see docs/how-to/run-a-failover-pair.md",
+            else "for a failover of two control nodes, see docs/core/set-up-high-availability.md",
             depends_on=[("ha",), ("nodes",), ("networks",)],
         )
 

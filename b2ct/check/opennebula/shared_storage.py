@@ -44,7 +44,7 @@ def reachable(report: Report) -> None:
                 f"{store.tm_mad!r} needs {what} on all of its hosts, and the site gives"
                 f" {short_list(hosts)} none",
                 f"add a san with driver: {'gfs2' if is_folder else 'lvm'}, {other}or set it up"
-                " yourself (docs/explanation/shared-storage.md)",
+                " yourself (docs/core/set-up-the-san.md)",
                 depends_on=[("san",), ("nfs",), ("cluster",), (_CLOUD, "hosts"), path],
             )
         sharing = placements(site)[name].sharing
@@ -106,7 +106,7 @@ def moving_drivers(report: Report) -> None:
             " its image datastores"
             if has_files
             else "use one mount for each datastore that needs the shared file system"
-            " (see docs/how-to/use-nfs-for-datastores.md, Together with Ceph or LVM)"
+            " (see docs/optional/use-nfs-or-ceph.md, Together with Ceph or LVM)"
         )
         sharing = max(placement.on_nfs, placement.on_gfs2, key=len)
         is_on_export = has_files and sharing == placement.on_nfs and not store.mounts_nfs

@@ -59,7 +59,7 @@ def workers(report: Report) -> None:
             report.note(
                 ("workers", name, "network"),
                 "it is quarantined, so a worker's user data runs before it reaches its servers",
-                "use another network, or see docs/how-to/jail-new-machines.md, User data",
+                "use another network, or see docs/optional/protect-vms.md, User data",
             )
 
 

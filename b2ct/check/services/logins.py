@@ -121,7 +121,8 @@ def subjects(report: Report) -> None:
             report.problem(
                 path,
                 "no CA is trusted to sign it",
-                "add identity.x509; see docs/how-to/log-in-with-certificates.md",
+                "add identity.x509;"
+                " see docs/optional/manage-logins-and-bans.md, X.509 certificates",
                 depends_on=[("identity",)],
             )
 

@@ -90,7 +90,7 @@ def ban(
         look_at_machines()
     work.notes += [
         f"{printable(user.name)} is in the group oneadmin, and may know the secrets of other"
-        " accounts; see docs/how-to/rotate-secrets.md"
+        " accounts; see docs/guides/manage-secrets-and-certificates.md"
         for user in known
         if user.is_admin
     ]
@@ -145,7 +145,9 @@ def _unknown(running: RunningSite, name: str, users: Collection[str], more: str 
 
 def _refuse(running: RunningSite, name: str, users: Collection[str], *, in_advance: bool) -> None:
     if name in OWN_USERS:
-        raise B2ctError(f"OpenNebula needs {name} itself", "see docs/how-to/rotate-secrets.md")
+        raise B2ctError(
+            f"OpenNebula needs {name} itself", "see docs/guides/manage-secrets-and-certificates.md"
+        )
     if name in users:
         return
     for_grid = f" ({_GRID_BANS})" if running.site.grid else ""

@@ -102,7 +102,8 @@ def open_restic(loaded: LoadedSite, vault: VaultOptions) -> Restic:
     if site.backup is None:
         raise B2ctError(
             f"the site {site.site.name} has no section backup",
-            "add backup: {repository: sftp:HOST:/FOLDER}; see docs/how-to/back-up-and-restore.md",
+            "add backup: {repository: sftp:HOST:/FOLDER};"
+            " see docs/core/operate-the-site.md, Take a first backup",
         )
     password = load_secrets(folder, site, vault).backup_password
     if password is None:

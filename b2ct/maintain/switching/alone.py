@@ -33,7 +33,7 @@ def start_alone(running: RunningSite, name: str, limit_s: float) -> Step:
         answer = running.hosts.run(name, address_query(ha_pair.address.ip))
         if answer.code == 0 and answer.text:
             return []
-        return [f"{name} has not taken over; see docs/how-to/repair-the-failover-pair.md"]
+        return [f"{name} has not taken over; see docs/guides/repair-the-ha-pair.md"]
 
     def take_over() -> list[str]:
         if not missing_vip():

@@ -210,7 +210,7 @@ class Power:
         if len(last := [name for name in servers if states[name] == "last"]) != 1:
             raise B2ctError(
                 f"it is unknown which of {short_list(list(servers))} has the newest database",
-                "see docs/how-to/restart-the-database-cluster.md",
+                "see docs/optional/use-galera-and-lvs.md, Restart Galera after a full outage",
             )
         return self.run("mariadb", {last[0]: [_BOOTSTRAP]})
 

@@ -75,7 +75,7 @@ def overdue(backup: Backup | None, hours: int | None, note: str = "") -> str:
     :param note: the text of :data:`BACKUP_NOTE`. Earlier releases wrote a date there.
     """
     if backup is None:
-        return "the site has no backup: see docs/how-to/back-up-and-restore.md"
+        return "the site has no backup: see docs/core/operate-the-site.md, Take a first backup"
     if hours is None:
         return "no backup was made since the front-end was installed: run b2ct backup"
     try:

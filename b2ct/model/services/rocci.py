@@ -13,7 +13,7 @@ from b2ct.model.types import NOT_A_BOOLEAN, HostName, HttpsUrl, Model
 class Rocci(Model):
     """rOCCI-server 2.0 of 2017, on the front-end; off unless enabled.
 
-    Most sites should not use it: see docs/explanation/rocci.md.
+    Most sites should not use it: see docs/core/set-up-rocci.md.
     """
 
     enabled: bool = Field(False, description="Whether to set up rOCCI-server")

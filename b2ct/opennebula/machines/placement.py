@@ -20,7 +20,7 @@ from b2ct.opennebula.machines.state import AT_REST, Cloud, Host, Machine, State,
 
 #: By machine, the hosts to which it may go.
 Goal = Mapping[int, Collection[int]]
-DEAD_HOST_HELP = "see docs/how-to/recover-vms-of-a-dead-host.md"
+DEAD_HOST_HELP = "see docs/guides/replace-and-remove-nodes.md, Recover the VMs of a dead host"
 
 
 class How(StrEnum):

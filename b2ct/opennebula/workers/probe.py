@@ -198,7 +198,8 @@ def _ask(access: Access, user: str, method: str, *arguments: int) -> ElementTree
         if isinstance(cause := error.__cause__, ssl.SSLCertVerificationError):
             raise B2ctError(
                 f"the certificate of {access.endpoint} is not valid: {cause.verify_message}",
-                "run the stage base again; see docs/explanation/certificates.md",
+                "run the stage base again;"
+                " see docs/guides/manage-secrets-and-certificates.md, The site CA",
             ) from None
         raise B2ctError(
             f"{access.endpoint} does not answer: {cause}" if cause else error.message,

@@ -33,7 +33,7 @@ from iso_builder.progress import Progress
 
 _PORT: Final = 8080
 _PAUSE_S: Final = 1.0
-_PAGE: Final = "docs/how-to/overflow-into-other-clouds.md"
+_PAGE: Final = "docs/optional/connect-to-other-clouds.md, Set up cloud bursting"
 
 
 @dataclass(frozen=True)
@@ -102,7 +102,7 @@ def send(site: Site, cloud: OpenNebula, source: Source, limit_s: float, progress
             _download(cloud, name, image.system, source, limit_s, progress=progress)
         return Sent(where, name, changed, *_remove_others(site, cloud, name))
     except OneError as error:
-        hint = f"{_PAGE} says what its operator must allow"
+        hint = f"for what its operator must allow, see {_PAGE}"
         raise B2ctError(f"{where}: {error.reason}", hint) from None
 
 

@@ -34,7 +34,10 @@ CVMFS_HTTP_PROXY="auto;DIRECT"
 CVMFS_PAC_URLS="http://grid-wpad/wpad.dat;http://wpad/wpad.dat;\
 http://cernvm-wpad.cern.ch/wpad.dat;http://cernvm-wpad.fnal.gov/wpad.dat"
 """
-_NO_CLIENT: Final = "its image has no CVMFS client: see docs/how-to/build-an-image-for-workers.md"
+_NO_CLIENT: Final = (
+    "its image has no CVMFS client:"
+    " see docs/optional/run-workers-and-batch-jobs.md, Build a worker image"
+)
 
 
 @dataclass(frozen=True)

@@ -373,7 +373,7 @@ def test_security_updates(host: Host, variables: Variables, warn: Callable[[str]
 def test_next_kernel(host: Host, warn: Callable[[str], None]) -> None:
     """The kernel of the next boot has each module that the node needs"""
     script = shlex.join(["sh", "-c", role_program("base", "updates.sh"), "updates.sh"])
-    page = "see docs/how-to/update.md, A new kernel lacks a module"
+    page = "see docs/core/operate-the-site.md, A new kernel lacks a module"
     if skipped := host.check_output(f"{script} skipped-kernel"):
         warn(f"an older kernel boots, because {', '.join(skipped.splitlines())}; {page}")
     missing = host.check_output(f"{script} missing-modules")

@@ -85,7 +85,8 @@ def test_volumes_are_as_described(host: Host, variables: Variables, warn: Warn) 
         if [group_name(key), name] not in present:
             warn(
                 f"there is no volume {name} in the volume group {group_name(key)}; only an"
-                " installation creates it, see docs/how-to/use-further-disks.md"
+                " installation creates it,"
+                " see docs/optional/customise-the-installation.md, Add data disks"
             )
     for mount, options in (variables.get("base_mount_options") or {}).items():
         line = host.run("findmnt --fstab --noheadings --output OPTIONS --mountpoint %s", mount)

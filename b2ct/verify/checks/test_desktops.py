@@ -53,7 +53,8 @@ def test_imported_templates(oned: Oned, job: Job, warn: Callable[[str], None]) -
     lacking = [f"{name} {one.reason}".strip() for name, one in answers.items() if one.code]
     words = (
         f"imported VMs need UEFI, which was not found on: {', '.join(lacking)}. Install the"
-        " package ovmf (Debian) or edk2-ovmf there: see docs/how-to/install-further-packages.md"
+        " package ovmf (Debian) or edk2-ovmf there:"
+        " see docs/optional/customise-the-installation.md, Install additional packages"
     )
     # Users can write the mark of an import into their own templates.
     own = {it.findtext("TEMPLATE/OS/FIRMWARE") for it in templates if it.findtext("UID") == "0"}

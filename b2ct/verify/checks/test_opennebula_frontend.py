@@ -108,7 +108,7 @@ def test_drivers(host: Host, variables: Mapping[str, Any], warn: Callable[[str],
         pytest.skip("this front-end is not in an HA pair")
     script = role_program("opennebula_frontend", "drivers.sh")
     differences = host.check_output("sh -c %s drivers.sh check", script).splitlines()
-    remedy = "run b2ct deploy, or see docs/how-to/repair-the-failover-pair.md, Missing drivers"
+    remedy = "run b2ct deploy, or see docs/guides/repair-the-ha-pair.md, Missing drivers"
     releases = [line for line in differences if line.startswith("release")]
     assert not releases, f"they are of {releases[0]}; {remedy}"
     missing = [line for line in differences if line.startswith("missing")]
@@ -319,7 +319,7 @@ def test_objects_are_untampered(host: Host, active: None, warn: Callable[[str], 
     if suspects := done.stdout.splitlines():
         warn(
             f"{len(suspects)} suspect: {printable('; '.join(suspects[:10]), 2000)};"
-            " see docs/explanation/guard.md, Existing objects"
+            " see docs/reference/api-filter.md, Existing objects"
         )
 
 
@@ -337,7 +337,7 @@ def test_server_accounts(variables: Mapping[str, Any], guard: Mapping[str, Any])
     ]
     assert not others, (
         f"not named there: {', '.join(others[:20])}; disable each, or name it:"
-        " see docs/how-to/upgrade-b2ct.md, A portal's account"
+        " see docs/guides/upgrade-b2ct.md, A portal's account"
     )
     if names := guard["without_web"]:
         pytest.skip(f"none, but these names cannot log in to the web services: {names[:20]}")

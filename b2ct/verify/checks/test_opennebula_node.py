@@ -104,7 +104,7 @@ def test_datastore_volume(
     if volume not in mounts:
         warn(
             f"{folder} is not on the volume at {volume}"
-            " (see docs/reference/hypervisors.md, A volume that is mounted elsewhere)"
+            " (see docs/reference/opennebula.md, A volume that is mounted elsewhere)"
         )
 
 

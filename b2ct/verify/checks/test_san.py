@@ -87,7 +87,7 @@ def test_mount_point(host: Host, shared: str, warn: Callable[[str], None]) -> No
     if hidden:
         warn(
             f"{hidden} is on the member's own disk, hidden by the mount"
-            " (see docs/how-to/repair-shared-storage.md, Files hidden by the GFS2 mount)"
+            " (see docs/guides/repair-the-san.md, Files hidden by the GFS2 mount)"
         )
     assert state == "protected", (
         f"{shared} is open to oneadmin while GFS2 is not mounted: run the stage storage"

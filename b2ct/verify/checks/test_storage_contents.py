@@ -99,5 +99,5 @@ def test_vms_can_migrate_live(job: Job, oned: Oned, warn: Callable[[str], None])
     for risk, numbers in vms_at_risk(job.site, oned.info("one.datastorepool.info"), vms).items():
         warn(
             f"{risk}: {' '.join(map(str, numbers))}"
-            " (see docs/explanation/shared-storage.md, VMs at risk)"
+            " (see docs/reference/storage-guard.md, VMs at risk)"
         )

@@ -107,7 +107,8 @@ def test_authority_is_trusted(host: Host) -> None:
     trusted = host.run("openssl verify %s", f"{TLS_FOLDER}/ca.pem")
     assert trusted.rc == 0, "the system does not trust the site CA"
     assert not _is_within(host, f"{TLS_FOLDER}/ca.pem", AUTHORITY_DAYS), (
-        "the site CA expires within a year: plan for a new one (docs/how-to/rotate-secrets.md)"
+        "the site CA expires within a year: plan for a new one"
+        " (docs/guides/manage-secrets-and-certificates.md, Replace a key or the CA certificate)"
     )
 
 
@@ -119,7 +120,10 @@ def test_authority_is_limited(host: Host, job: Job) -> None:
     assert certificate.rc == 0, f"{TLS_FOLDER}/ca.pem cannot be read: {certificate.stderr.strip()}"
     # Advice, not a failure: the authority of an older version of b2ct still works.
     if "X509v3 Name Constraints" not in certificate.stdout:
-        pytest.skip("it can sign for any name; docs/how-to/rotate-secrets.md says how to limit it")
+        pytest.skip(
+            "it can sign for any name; to limit it,"
+            " see docs/guides/manage-secrets-and-certificates.md, Name constraints"
+        )
 
 
 def test_authority_key_is_where_it_belongs(

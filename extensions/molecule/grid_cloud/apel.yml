@@ -1,5 +1,5 @@
 ---
-- name: Install what docs/how-to/report-usage.md asks of the admin
+- name: Install what docs/optional/track-usage-and-idle-vms.md asks of the admin
   hosts: control
   become: true
   gather_facts: false

@@ -65,7 +65,7 @@ class Stranding:
         """What the admin can do instead."""
         return (
             f"keep {self.old}, and add another datastore"
-            " (see docs/explanation/shared-storage.md, Change a datastore that is in use)"
+            " (see docs/reference/storage-guard.md, Change a datastore that is in use)"
         )
 
 

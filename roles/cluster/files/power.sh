@@ -27,7 +27,7 @@ start-alone)
     # With an arbitrator, it waits for that vote instead.
     start corosync-qdevice || :
     corosync-quorumtool -s | grep -q '^Quorate: *Yes' && exit
-    echo 'no quorum: start the arbitrator, or see "After a loss" in docs/how-to/survive-the-loss-of-a-building.md'
+    echo 'no quorum: start the arbitrator, or see "After a loss" in docs/optional/span-two-buildings.md'
     exit 1
     ;;
 start-pacemaker) start pacemaker ;;

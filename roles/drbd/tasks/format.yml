@@ -18,7 +18,7 @@
     quiet: true
     fail_msg: >-
       Neither copy of {{ __drbd_new.item.name }} is whole, and the one of {{ __drbd_used | join(' and ') }} has held data. It may be the last
-      copy, so nothing is formatted. See docs/how-to/repair-the-failover-pair.md, Neither copy is whole
+      copy, so nothing is formatted. See docs/guides/repair-the-ha-pair.md, Neither copy is whole
   vars:
     __drbd_used: "{{ __drbd_generations.results | rejectattr('stdout', 'match', '0{15}4:') | map(attribute='item') | list }}"
 

@@ -37,7 +37,7 @@
   ansible.builtin.fail:
     msg: >-
       The running kernel {{ ansible_facts['kernel'] }} has no DRBD module. If DRBD's package has installed a newer kernel, reboot this node
-      and run the stage again. Otherwise see docs/how-to/update.md, A new kernel lacks a module.
+      and run the stage again. Otherwise see docs/core/operate-the-site.md, A new kernel lacks a module.
   when: __drbd_module.rc | default(0) != 0
 
 # With Secure Boot this fails until the module's key is enrolled; the next run must try again.

@@ -69,7 +69,7 @@
     fail_msg: >-
       {{ item.item.item.mount }} holds {{ item.files | default([]) | map(attribute='path') | map('basename') | sort | join(', ') | truncate(80) }},
       which the new volume {{ item.item.item.name }} would hide. Save the files that you need, remove the package that uses them
-      (a later stage installs it again), and move the folder away: see docs/how-to/repair-the-failover-pair.md, A node already has a database
+      (a later stage installs it again), and move the folder away: see docs/guides/repair-the-ha-pair.md, A node already has a database
   loop: "{{ __drbd_hidden.results }}"
   loop_control:
     label: "{{ item.item.item.name }}"

@@ -9,5 +9,6 @@
 
 - name: Stop before a virtual machine can take what the node needs
   ansible.builtin.fail:
-    msg: "{{ __hardware_devices.refused | join('\n') }}\nChange passthrough in site.yml (hardware_passthrough); see docs/how-to/pass-a-card-through.md"
+    msg: "{{ __hardware_devices.refused | join('\n') }}\nChange passthrough in site.yml (hardware_passthrough);
+      see docs/reference/opennebula.md, PCI and GPU passthrough"
   when: __hardware_devices.refused | length > 0

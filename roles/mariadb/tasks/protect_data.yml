@@ -18,7 +18,7 @@
     msg: >-
       {{ inventory_hostname }} may lack the latest commits: it is a member of a Galera cluster, but is neither synchronized nor
       the last one that stopped. Let it join the cluster again before you make it the single server. If it does have the newest
-      data, add -e mariadb_galera_bootstrap_from={{ inventory_hostname }}; see docs/reference/database.md, Change the mode
+      data, add -e mariadb_galera_bootstrap_from={{ inventory_hostname }}; see docs/optional/use-galera-and-lvs.md, Change the mode
   when:
     - not mariadb_galera
     - not mariadb_failover  # the data are on the replicated volume
@@ -66,7 +66,7 @@
           {{ __mariadb_at_risk | join(', ') }} holds data that are not part of the Galera cluster, and the cluster would replace
           them. No database was changed. To keep them, that node must be a server (mariadb.nodes in site.yml,
           mariadb_galera_servers in the role), the only one with data, and the one to bootstrap from.
-          Servers with data: {{ __mariadb_filled | join(', ') or 'none' }}; see docs/reference/database.md, Change the mode
+          Servers with data: {{ __mariadb_filled | join(', ') or 'none' }}; see docs/optional/use-galera-and-lvs.md, Change the mode
       vars:
         # An unsynced server has only an old or partial copy, if the others are members.
         __mariadb_kinds: "{{ ['standalone'] if __mariadb_members else ['standalone', 'unsynced'] }}"

@@ -18,4 +18,4 @@
         msg: >-
           The change would interrupt the cluster link of {{ __network_staged.cut_addresses | join(', ') }} while another
           member interrupts that of {{ __network_lost_peers | join(', ') }}. This host's network was not changed.
-          Deploy one node at a time; see docs/how-to/change-a-cluster-link.md
+          Deploy one node at a time; see docs/guides/configure-networks.md, Change a cluster link

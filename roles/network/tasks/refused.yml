@@ -9,4 +9,4 @@
   ansible.builtin.fail:
     msg: >-
       A cluster member has refused its network change, so this host's network was not changed either.
-      See docs/how-to/change-a-cluster-link.md
+      See docs/guides/configure-networks.md, Change a cluster link

@@ -10,7 +10,7 @@
   ansible.builtin.fail:
     msg: >-
       {{ __nfs_client_mounted[0][2] }} is mounted at {{ __nfs_client_mounted[0][0] }}, where {{ __nfs_client_mount.source }} belongs.
-      Unmount it when nothing uses it, or choose another mount point (see docs/how-to/use-nfs-for-datastores.md, Change or remove a mount).
+      Unmount it when nothing uses it, or choose another mount point (see docs/optional/use-nfs-or-ceph.md, Change or remove a mount).
   when: __nfs_client_foreign
 
 - name: Prepare the bare mount point
@@ -28,7 +28,7 @@
       ansible.builtin.fail:
         msg: >-
           {{ __nfs_client_mount.source }} would hide {{ __nfs_client_hidden.stdout }}. Move the files to the server first
-          (see docs/how-to/use-nfs-for-datastores.md, On a running site).
+          (see docs/optional/use-nfs-or-ceph.md, On a running site).
       when: __nfs_client_hidden.stdout | length > 0
 
     # So oneadmin cannot fill the local disk even if somebody stops the units.

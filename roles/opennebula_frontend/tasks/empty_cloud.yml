@@ -19,7 +19,7 @@
     msg: >-
       {{ inventory_hostname }} would start an empty cloud, but there are VMs or a front-end on
       {{ __opennebula_frontend_busy | unique | join(', ') }}. Undo the edit or run b2ct restore;
-      see docs/how-to/change-a-fixed-setting.md, The front-end and the CA
+      see docs/guides/change-settings.md, The front-end and the CA
   vars:
     __opennebula_frontend_nodes: "{{ __opennebula_frontend_seen.results | default([]) }}"
     __opennebula_frontend_former: "{{ __opennebula_frontend_nodes | selectattr('has_cloud') | map(attribute='item') | list }}"

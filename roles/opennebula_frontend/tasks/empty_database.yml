@@ -15,6 +15,6 @@
   ansible.builtin.fail:
     msg: >-
       OpenNebula's database would move from {{ __opennebula_frontend_deployed.database_server }} to {{ opennebula_frontend_db_server }},
-      but its tables were not found there. Undo the edit, or see docs/how-to/change-a-fixed-setting.md, The database
+      but its tables were not found there. Undo the edit, or see docs/guides/change-settings.md, The database
   when: __opennebula_frontend_tables.results | default([]) | rejectattr('exists') | list | length > 0
   any_errors_fatal: true

@@ -1,5 +1,5 @@
 ---
-# docs/explanation/guard.md tells what it is for. The first call starts it, so a failover pair need not manage it.
+# docs/reference/api-filter.md tells what it is for. The first call starts it, so a failover pair need not manage it.
 - name: Install the library with which the guard opens tokens, and the packet filter
   b2ct.cloud.package:
     name: [python3-cryptography, nftables]

@@ -10,7 +10,7 @@
     msg: >-
       {{ inventory_hostname }}: these accounts have a driver for acting as other users, and cannot log in:
       {{ shut_out | map('join', ' with ') | join(', ') }}. Disable each of them, or name it in opennebula.server_accounts;
-      see docs/how-to/upgrade-b2ct.md, A portal's account
+      see docs/guides/upgrade-b2ct.md, A portal's account
   vars:
     shut_out: >-
       {{ __opennebula_frontend_serveradmin.servers | default({}) | items | map('list')

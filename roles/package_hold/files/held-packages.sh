@@ -68,7 +68,7 @@ refuse)
     refused=$(held | grep -xF "$names" | xargs)
     [ -n "$refused" ] || exit 0
     echo "b2ct holds $refused: replacing it could kill VMs or move services." >&2
-    echo 'Run b2ct update, or see docs/how-to/update.md, Held packages.' >&2
+    echo 'Run b2ct update, or see docs/core/operate-the-site.md, Held packages.' >&2
     exit 1
     ;;
 plugin-folder)

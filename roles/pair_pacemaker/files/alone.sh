@@ -53,7 +53,7 @@ corosync-cmapctl -s quorum.cancel_wait_for_all u8 1
 echo "waiting until $peer is fenced"
 waited=0
 until peer_state | grep -q ' unclean="false"'; do
-    [ $waited -lt 300 ] || fail "$peer could not be fenced; see docs/how-to/repair-the-failover-pair.md, Fencing does not work"
+    [ $waited -lt 300 ] || fail "$peer could not be fenced; see docs/guides/repair-the-ha-pair.md, Fencing does not work"
     sleep 2
     waited=$((waited + 2))
 done

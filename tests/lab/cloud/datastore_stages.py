@@ -28,7 +28,7 @@ from tests.lab.cloud.datastore_variants import (
 from tests.lab.cloud.variants import TEMPLATE
 from tests.lab.cloud.vm import DONE, POWEROFF
 
-HOW_TO = ROOT / "docs/how-to/use-nfs-for-datastores.md"
+HOW_TO = ROOT / "docs/optional/use-nfs-or-ceph.md"
 _BEFORE_THE_MOVE = "written-on-a-local-disk"
 #: It is behind the guest's own files, and before the records of writer.sh.
 _SECTOR = 131000

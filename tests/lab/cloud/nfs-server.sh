@@ -1,5 +1,5 @@
 #!/bin/sh
-# Exports a folder as docs/how-to/use-nfs-for-datastores.md says; root_squash is the default.
+# Exports a folder as docs/optional/use-nfs-or-ceph.md, NFS, says; root_squash is the default.
 # Usage: nfs-server.sh FOLDER
 set -eu
 # sftp-server, through which the front-end reaches the files, needs an account for its UID.

@@ -250,7 +250,8 @@ ADDRESSES = [
         "{service: 10.20.0.21}",
         "{service: 10.21.0.21} #!",
         "nodes.node1.addresses.service: 10.21.0.21 is outside of the subnet 10.20.0.0/24;"
-        " choose a free address inside, or see docs/how-to/use-a-second-subnet.md",
+        " choose a free address inside, or"
+        " see docs/guides/configure-networks.md, Add a routed subnet",
     ),
     Apple(
         "address_is_gateway",

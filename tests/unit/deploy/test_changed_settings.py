@@ -229,7 +229,7 @@ def test_plan_shows_line_values_users_procedure_and_risk(site, b2ct):
     assert done.stdout.splitlines() == [
         f"{site}/site.yml:{line}: ha.engine changes from heartbeat to pacemaker, but the old value"
         " is in use by the running HA pair on control1 and the running HA pair on control2; this"
-        " is fixed while in use: see docs/how-to/change-a-fixed-setting.md, The HA pair  [data]",
+        " is fixed while in use: see docs/guides/change-settings.md, The HA pair  [data]",
         "A deployment is refused. Highest risk: data (data may be lost).",
     ]
     plan = json.loads(b2ct("plan", "--json").stdout)

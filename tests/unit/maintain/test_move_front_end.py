@@ -1,4 +1,7 @@
-"""Follow docs/how-to/move-the-front-end.md, with the real tar and SQLite, and without Ansible."""
+"""Follow docs/guides/replace-and-remove-nodes.md, Move the front-end to another server.
+
+With the real tar and SQLite, and without Ansible.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from b2ct.deploy.session import Session
 from b2ct.maintain.site import RunningSite
 from tests.unit.maintain.test_restore import STORES, Day, Shelf, restored
 
-PAGE = Path(__file__).parents[3] / "docs/how-to/move-the-front-end.md"
+PAGE = Path(__file__).parents[3] / "docs/guides/replace-and-remove-nodes.md"
 
 
 @pytest.mark.slow

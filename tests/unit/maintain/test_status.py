@@ -35,7 +35,10 @@ def test_a_site_that_is_well(bench):
     ]
     assert "certificates: the first ends in 99 days" in lines
     assert any(line.startswith("VMs:") and "1 running" in line for line in lines)
-    assert "note: the site has no backup: see docs/how-to/back-up-and-restore.md" in lines
+    assert (
+        "note: the site has no backup: see docs/core/operate-the-site.md, Take a first backup"
+        in lines
+    )
     assert lines[-1] == "unit is healthy." and bench.oned.changes() == []
 
 

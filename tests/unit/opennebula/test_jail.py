@@ -300,7 +300,7 @@ def test_the_pages_check_scans_all_ports_and_notices_a_broken_scanner(tmp_path):
         (tmp_path / "nmap").chmod(0o755)
         return script.run_script(check, {"PATH": f"{tmp_path}:/usr/bin:/bin"}, 60)
 
-    page = (role_settings.ROLES.parent / "docs/how-to/jail-new-machines.md").read_text()
+    page = (role_settings.ROLES.parent / "docs/optional/protect-vms.md").read_text()
     check = yaml.safe_load(page.split("```")[1].removeprefix("yaml"))["jail"]["check"]
     assert verdict("echo 22/open") == ""
     assert "22 6379" in verdict('echo 22/open; case "$*" in *-p-*) echo 6379/open; esac')

@@ -235,7 +235,7 @@ def test_the_how_to_unblocks_the_agent_of_an_el_guest(
         pytest.raises(RuntimeError, match="guest-exec has been disabled"),
     ):
         deliver("1", GRANT)
-    page = Path(__file__).parents[3] / "docs/how-to/give-a-secret-to-a-machine.md"
+    page = Path(__file__).parents[3] / "docs/optional/protect-vms.md"
     (command,) = re.findall(r"(?m)^(sed .*) /etc/sysconfig/qemu-ga$", page.read_text())
     subprocess.run([*shlex.split(command), sysconfig], check=True)
     with real_agent(agent_package, sysconfig, option) as (deliver, _):

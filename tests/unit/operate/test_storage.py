@@ -218,7 +218,7 @@ def test_a_san_that_is_well() -> None:
          "node2 has /var/lib/one/datastores read-only: see its kernel log (dmesg)"),
         (member(used=950000),
          "/var/lib/one/datastores is full: 927.7 KiB of 976.6 KiB are used; see"
-         " docs/how-to/repair-shared-storage.md, Full datastore"),
+         " docs/guides/repair-the-san.md, Full datastore"),
         (member(mount=""), "node2 has not mounted /var/lib/one/datastores"),
         (member(group=" "), f"node2 does not see the volume group {SECTION.volume_group}"),
         (member(group=GROUP.format(missing=1, lock=f"dlm,1.0.0:{CLUSTER.name}")),

@@ -30,7 +30,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
         )
     )
     assert file.read_text() != text
-    # As docs/reference/database.md tells: a server leaves first.
+    # A server leaves first: see docs/optional/use-galera-and-lvs.md, Galera.
     node("node1").check_output("systemctl disable --now mariadb")
     done = subprocess.run(
         ["ansible-playbook", "--inventory", str(folder), str(SCENARIO / "converge.yml")],

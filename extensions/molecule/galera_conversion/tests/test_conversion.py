@@ -97,7 +97,7 @@ def test_an_unreachable_server_is_not_taken_for_empty(site):
 
 
 def test_the_how_to_keeps_the_data_of_a_stopped_server_that_is_not_listed_first(site):
-    page = (ROOT / "docs/how-to/convert-the-database-to-galera.md").read_text()
+    page = (ROOT / "docs/optional/use-galera-and-lvs.md").read_text()
     assert f"mariadb: {EMPTY_FIRST}" in page
     node("control1").check_output("systemctl stop mariadb")
     deploy(site(EMPTY_FIRST))
@@ -141,7 +141,7 @@ def test_a_server_with_its_own_data_does_not_join_a_running_cluster(site):
 
 
 def test_it_joins_after_its_data_were_moved_away(site):
-    """The commands are those of docs/reference/database.md."""
+    """The commands are those of docs/optional/use-galera-and-lvs.md, Change the mode."""
     node("control1").check_output(
         "systemctl stop mariadb && mv /var/lib/mysql /var/lib/mysql.old"
         " && mariadb-install-db --user=mysql"

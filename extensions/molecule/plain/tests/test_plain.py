@@ -1,4 +1,4 @@
-"""Follow docs/how-to/use-a-plain-inventory.md. The tests run in their order."""
+"""Follow docs/guides/use-plain-ansible.md, Use a plain inventory. The tests run in their order."""
 
 from __future__ import annotations
 

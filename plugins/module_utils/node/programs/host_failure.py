@@ -116,7 +116,7 @@ def refuse_if_isolated(oned: Client, name: str) -> None:
         return
     raise OneError(
         f"{name} was not fenced: {sign}, so this node's own network may be the cause; see"
-        ' "Hypervisor failures" in docs/explanation/failover-pair.md'
+        ' "Hypervisor failures" in docs/core/set-up-high-availability.md'
     )
 
 

@@ -151,7 +151,7 @@ def wait(
             raise BusyError(
                 f"oned keeps running, because it is busy with {listing} after {timeout_s:g} s",
                 "run this again later. List what is stuck in opennebula_frontend_ignored_transfers;"
-                " see docs/how-to/wait-for-transfers.md",
+                " see docs/core/operate-the-site.md, Wait for transfers",
             )
         if listing != shown:
             show(f"{WAITING}, up to {remaining_s:.0f} s: {listing}")

@@ -229,7 +229,7 @@ APPLES = [
         "  transport: attached\n",
         "  transport: attached\n  driver: gfs2 #!\n",
         "san.driver: node1 has AlmaLinux 10, which ships no GFS2; use lvm: OpenNebula's LVM drivers"
-        " on the same disks (docs/explanation/shared-storage.md)",
+        " on the same disks (docs/core/set-up-the-san.md)",
     ),
     Apple(
         "group_of_the_system",
@@ -244,7 +244,7 @@ APPLES = [
         "  transport: attached\n  driver: lvm\n  volume_group: vg-san #!\n",
         "san.volume_group: OpenNebula's LVM drivers look for vg-one-<number of the datastore>;"
         " write vg-one-0 to put OpenNebula's built-in system datastore on the SAN"
-        " (docs/explanation/shared-storage.md)",
+        " (docs/core/set-up-the-san.md)",
     ),
     Apple(
         "file_system_without_gfs2",
@@ -289,7 +289,7 @@ def test_fault_is_told_with_its_line(apple: Apple, tmp_path: Path) -> None:
         assert told(tmp_path, text) == [
             f"{lines.index(f'  {name}:') + 1}: nodes.{name}: no fencing: the members of the cluster"
             f" cannot switch {name} off, so its data would stay locked, or two nodes would write"
-            " to it; add fence: with its BMC (docs/explanation/shared-storage.md), or"
+            " to it; add fence: with its BMC (docs/core/set-up-the-san.md), or"
             " remove the section cluster"
             for name in ("node1", "node2")
         ]
@@ -345,7 +345,7 @@ def test_a_good_site_has_no_advice(tmp_path: Path) -> None:
             "system: {tm_mad: dummy}\n    default: {tm_mad: dummy}",
             "san.driver: no OpenNebula datastore has the transfer driver shared or qcow2, so its"
             " VMs do not use the SAN; add one under opennebula.datastores"
-            " (docs/explanation/shared-storage.md)",
+            " (docs/core/set-up-the-san.md)",
         ),
         (
             SAN,

@@ -164,7 +164,7 @@ ELSEWHERE = {
     "agent_without_disks": (
         "      - {agent: fence_sbd}",
         "hardware.box.fence[1].agent: fence_sbd needs a disk that all members of the cluster share;"
-        " describe it under cluster: sbd: {disks: …} (docs/explanation/shared-storage.md)",
+        " describe it under cluster: sbd: {disks: …} (docs/core/set-up-the-san.md)",
     ),
     "disks_without_agent": (
         "  sbd:",

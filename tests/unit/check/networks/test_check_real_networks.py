@@ -98,7 +98,10 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
         "routes are for nodes, and a network with NAT has none",
     ),
     ({ROUTES: [route("10.0.0.0/8")], **CENTOS}, "does not support the routes of 'service'"),
-    ({"nodes.node1.addresses.service": "10.21.0.21"}, "docs/how-to/use-a-second-subnet.md"),
+    (
+        {"nodes.node1.addresses.service": "10.21.0.21"},
+        "docs/guides/configure-networks.md, Add a routed subnet",
+    ),
     (TWO_HALLS | {"networks.hall2.ipv4.gateway": None}, "has no router to 10.20.0.0/24"),
     (
         TWO_HALLS | {"networks.hall2.ipv6": {"subnet": "2001:db8::/64", "gateway": "fe80::1"}},

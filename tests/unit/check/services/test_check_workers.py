@@ -54,7 +54,7 @@ PROBLEMS = [
         HERE,
         workers("started_by: htcondor #!"),
         "workers.belle.started_by: 'htcondor' is not a valid value; HTCondor starts workers"
-        " through EC2: write ec2 (see docs/how-to/offer-ec2.md)",
+        " through EC2: write ec2 (see docs/optional/offer-an-ec2-api.md)",
     ),
     Apple(
         "group_of_the_administrators",

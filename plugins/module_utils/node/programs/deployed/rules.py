@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from ...network_drivers import NAT_BRIDGE
 from . import numbers, state
 
-PROCEDURES = "docs/how-to/change-a-fixed-setting.md"
+PROCEDURES = "docs/guides/change-settings.md"
 #: In the path of a setting, the name of this node.
 THIS_NODE = "NODE"
 _PAIR = "the running HA pair"

@@ -32,7 +32,8 @@ def make_authority(options: argparse.Namespace) -> "dict[str, Any]":
             if public_key("x509", current) != public_key("pkey", key.read_text()):
                 raise TlsError(f"{key} is not the key of {certificate}; restore them from a backup")
             # An authority without limits may have signed certificates for any name. It is kept
-            # until the admin removes its certificate (docs/how-to/rotate-secrets.md).
+            # until the admin removes its certificate
+            # (docs/guides/manage-secrets-and-certificates.md).
             if not options.permit or not limits_of(current):
                 return {"changed": False, "certificate": current}
         elif options.check:

@@ -7,7 +7,7 @@ from ...client import OneError
 
 STORE = "/var/lib/one/b2ct/usage.db"
 FORMAT = 1
-#: Described in docs/reference/usage.md.
+#: Described in docs/optional/track-usage-and-idle-vms.md, Report usage.
 SCHEMA = f"""
 BEGIN;
 CREATE TABLE meta(key TEXT PRIMARY KEY, value);
