@@ -15,10 +15,11 @@ import yaml
 from packaging.requirements import Requirement
 
 from b2ct.compat.old_names import Kind, renamed
+from tests.pages import section
 
 ROOT = Path(__file__).resolve().parents[1]
 ROLES = sorted({path.name for path in (ROOT / "roles").iterdir()} - set(renamed(Kind.ROLE)))
-HOW_TO = (ROOT / "docs/guides/use-plain-ansible.md").read_text()
+HOW_TO = section("guides/use-plain-ansible.md", "Use a plain inventory")
 INSTALL, PASSWORD, DEPLOY, START_VM, VERIFY, ROLE_DOC = re.findall(r"(?s)```sh\n(.*?)```", HOW_TO)
 
 

@@ -11,11 +11,10 @@ import subprocess
 
 import pytest
 
-from tests.containers.places import ROOT
 from tests.containers.session import Session
 from tests.containers.workstation import Workstation
+from tests.pages import section
 
-HOW_TO = ROOT / "docs/how-to"
 ENGINES = ("podman", "docker")
 SQUID = "molecule test -s squid"
 
@@ -76,7 +75,7 @@ def refusal(workstation, command):
 
 
 def run_documented_scenario(workstation, command):
-    assert f"\n{command}\n" in (HOW_TO / "run-molecule-scenarios.md").read_text()
+    assert f"\n{command}\n" in section("guides/test-with-molecule.md", "Test b2ct's roles")
     output = workstation.output(command)
     assert re.search(r"\b\d+ passed in ", output)
     assert "Images: almalinux:9, debian:13." in output
@@ -130,7 +129,7 @@ def unpack_podman_collection(folder):
 
 
 def test_the_how_to_on_testing_your_own_roles(workstation):
-    page = (HOW_TO / "test-your-own-roles.md").read_text()
+    page = section("guides/test-with-molecule.md", "Test your own roles")
     _install, create_site, run_test = re.findall(r"```sh\n(.*?)```", page, re.S)
     unpack_podman_collection(workstation.files)
     script = [

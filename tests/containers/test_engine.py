@@ -14,9 +14,10 @@ from tests.containers.engine import (
     ScenarioError,
     chosen_engine,
 )
-from tests.containers.places import ROOT, SCENARIOS
+from tests.containers.places import SCENARIOS
+from tests.pages import section
 
-PAGE = (ROOT / "docs/guides/test-with-molecule.md").read_text()
+PAGE = section("guides/test-with-molecule.md", "Test b2ct's roles")
 
 
 def node(**fields):

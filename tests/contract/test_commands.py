@@ -73,7 +73,7 @@ PRODUCT = ("b2ct", "inventories/example", "iso_builder", "playbooks", "plugins",
 
 
 def test_commands_in_pages_and_messages_need_no_checkout() -> None:
-    files = [page for page in PAGES if page.parent.name not in {"developers", "evidence"}]
+    files = [page for page in PAGES if page.parent.name != "developers"]
     files += [file for top in PRODUCT for file in (ROOT / top).rglob("*") if file.is_file()]
     texts = {file: file.read_text(errors="replace") for file in files if file.suffix != ".pyc"}
     assert [
@@ -82,7 +82,7 @@ def test_commands_in_pages_and_messages_need_no_checkout() -> None:
         for pattern, instead in NOT_EVERYWHERE.items()
         if (found := re.search(pattern, text))
         # That page's readers have Ansible, and may not have b2ct.
-        if (file.name, instead) != ("use-a-plain-inventory.md", "b2ct vault")
+        if (file.name, instead) != ("use-plain-ansible.md", "b2ct vault")
     ] == []
     call = r"ansible-playbook\b[^`\n]* b2ct\.cloud\.(\w+)"
     named = {name for text in texts.values() for name in re.findall(call, text)}

@@ -1,6 +1,7 @@
 """The YAML of each page, put into a site from `b2ct new`, passes `b2ct check`.
 
-The blocks of a page are added one after the other, as its reader would do.
+The blocks of a page are added one after the other, as its reader would do. A page on several
+subjects is read section by section.
 """
 
 from __future__ import annotations
@@ -20,11 +21,11 @@ from b2ct.cli import main
 from b2ct.errors import Fault, ProblemsError
 from b2ct.load import read_site
 from b2ct.model import Site
+from tests.pages import DOCS, section, sections
 from tests.unit.identity.pki import authority
 from tests.unit.site_texts import HEAD, SSH_KEY
 
 ROOT = Path(__file__).resolve().parents[2]
-DOCS = ROOT / "docs"
 
 
 @dataclass(frozen=True)
@@ -75,27 +76,24 @@ workers:
 PAIR = "--controls 2"
 NAT = "--vm-range none"
 EL = "--release almalinux-9"
-ONE_LINK = "watch each other over one network"
+#: By page, or by page and `##` heading: then each section of that page starts from a new site.
+#: By page, or by "page, heading": then each `##` section of that page starts from a new site.
 READINGS = {
-    "explanation/service-addresses.md": Reading(PAIR, CACHE + TWO_OF_EACH),
-    "explanation/shared-storage.md": Reading(
-        notes={
-            "its volumes are thin": "The VM has thin LVM volumes",
-        }
+    "core/set-up-high-availability.md": Reading(f"{PAIR} {EL}"),
+    "core/set-up-squid.md": Reading(given=CACHE),
+    "core/set-up-the-san.md": Reading(
+        "--hypervisors 4", notes={"its volumes are thin": "Its thin volumes cannot live-migrate"}
     ),
-    "how-to/accept-grid-jobs.md": Reading(NAT, QUEUE),
-    "how-to/back-up-and-restore.md": Reading(
+    "guides/back-up-and-restore.md": Reading(
         notes={"does not set up ssh logins": "b2ct does not manage that server"}
     ),
-    "how-to/install-further-packages.md": Reading(
-        notes={"no node is of this family": "notes an entry for a family that no node has"}
+    "guides/configure-networks.md, Add a routed subnet": Reading(
+        notes={"is missing on node9": "lacks the bridge of the first subnet"}
     ),
-    "how-to/install-with-pxe-foreman-or-cobbler.md": Reading(
-        EL, notes={"erased without a question": "erases its disks at every boot, without a check"}
+    "guides/configure-networks.md, Bonding and LACP": Reading(
+        notes={"(LACP)": "groups these ports with LACP"}
     ),
-    "how-to/join-two-sites.md": Reading(NAT),
-    "how-to/overflow-into-other-clouds.md": Reading(NAT, QUEUE),
-    "how-to/repair-shared-storage.md": Reading(
+    "guides/repair-the-san.md": Reading(
         given="""
         cluster: {name: torino}
         san: {transport: fc, luns: {disk1: {wwid: "3600508b400105e210000900000490000", paths: 4}}}
@@ -106,38 +104,48 @@ READINGS = {
             system: {tm_mad: qcow2}
         """
     ),
-    "how-to/report-usage.md": Reading(
-        notes={"the site has no backup": "Have [a backup](back-up-and-restore.md) first"}
+    "optional/connect-to-other-clouds.md, Connect two sites with a WireGuard VPN": Reading(NAT),
+    "optional/connect-to-other-clouds.md, Set up cloud bursting": Reading(NAT, QUEUE),
+    "optional/customise-the-installation.md, Install additional packages": Reading(
+        notes={"no node is of this family": "notes an entry for a family that no node has"}
     ),
-    "how-to/run-a-batch-queue.md": Reading(
+    "optional/customise-the-installation.md, Install with your own PXE server, Foreman or Cobbler": Reading(
+        EL, notes={"erased without a question": "erases its disks at every boot, without a check"}
+    ),
+    "optional/run-workers-and-batch-jobs.md, Accept grid jobs with an ARC-CE": Reading(NAT, QUEUE),
+    "optional/run-workers-and-batch-jobs.md, Run a Slurm batch queue": Reading(
         notes={"the users' home directories are in": "a note until you give them a volume"}
     ),
-    "how-to/run-a-failover-pair.md": Reading(f"{PAIR} {EL}", notes={ONE_LINK: "With one link,"}),
-    "how-to/set-bond-options.md": Reading(notes={"(LACP)": "groups these ports with LACP"}),
-    "how-to/share-images-of-virtual-machines.md": Reading(given=CACHE),
-    "how-to/survive-the-loss-of-a-building.md": Reading(
+    "optional/share-images-and-volumes.md, Share signed VM images between sites": Reading(
+        given=CACHE
+    ),
+    "optional/span-two-buildings.md": Reading(
         notes={"GFS2 survives the loss of hall-a or hall-b": "which losses GFS2 survives"}
     ),
-    "how-to/use-a-second-subnet.md": Reading(
-        notes={"is missing on node9": "lacks the bridge of the first subnet"}
+    "optional/track-usage-and-idle-vms.md, Report usage": Reading(
+        notes={
+            "the site has no backup": ("Have [a backup](../guides/back-up-and-restore.md) first")
+        }
     ),
-    "how-to/use-ceph-for-datastores.md": Reading(
+    "optional/use-galera-and-lvs.md, Galera": Reading(
+        given=f"{CACHE}  control2:"
+        " {roles: [control], serial: C2, addresses: {service: 10.20.0.12}}",
+        notes={"does not take over": "runs on one control node"},
+    ),
+    "optional/use-galera-and-lvs.md, Load balancing with LVS and keepalived": Reading(
+        PAIR, CACHE + TWO_OF_EACH
+    ),
+    "optional/use-nfs-or-ceph.md, Ceph RBD": Reading(
         notes={
             "are on the network over which": "VMs are on the nodes' storage network",
             "no node is of this family": "Debian has Ceph's client",
         }
     ),
-    "how-to/use-nfs-for-datastores.md": Reading(
+    "optional/use-nfs-or-ceph.md, NFS": Reading(
         notes={
             "are on the network over which": "VMs are on the nodes' storage network",
             "does not use the volume": "that OpenNebula no longer uses",
         }
-    ),
-    "reference/cache.md": Reading(given=CACHE),
-    "reference/database.md": Reading(
-        given=f"{CACHE}  control2:"
-        " {roles: [control], serial: C2, addresses: {service: 10.20.0.12}}",
-        notes={"does not take over": "runs on one control node"},
     ),
     "reference/opennebula-objects.md": Reading(
         notes={
@@ -146,7 +154,7 @@ READINGS = {
         }
     ),
     "reference/repositories.md": Reading(EL),
-    "reference/virtual-networks.md": Reading(
+    "reference/virtual-networks.md, Bridges, VLAN and VXLAN": Reading(
         given="""
         networks:
           public: {purpose: public, ipv4: {subnet: 192.0.2.128/25, gateway: 192.0.2.129,
@@ -159,7 +167,7 @@ READINGS = {
             attach: {public: {device: eno2, bridge: br-public}, external: {device: eno2}}
         """
     ),
-    "tutorial/reference-site.md": Reading(
+    "tutorial/the-reference-site.md": Reading(
         PAIR, "hardware: {server: {disk: {rule: {min_size: 400GB}, size: 480GB}}}"
     ),
 }
@@ -183,9 +191,9 @@ FILES = {
 }
 
 
-def blocks(page: Path) -> Iterator[str]:
+def blocks(page: str) -> Iterator[str]:
     """Iterate over the blocks of YAML that have a section of site.yml."""
-    for _, block in re.findall(r"(?ms)^( *)```yaml\n(.*?)^\1```$", page.read_text()):
+    for _, block in re.findall(r"(?ms)^( *)```yaml\n(.*?)^\1```$", page):
         text = textwrap.dedent(block)
         if Site.model_fields.keys() & re.findall(r"(?m)^(\w+):", text):
             yield text
@@ -198,11 +206,24 @@ def filled(block: str) -> str:
 
 
 PAGES = {
-    str(page.relative_to(DOCS if page.is_relative_to(DOCS) else ROOT)): page
+    str(page.relative_to(DOCS if page.is_relative_to(DOCS) else ROOT)): page.read_text()
     for page in (ROOT / "README.md", *sorted(DOCS.rglob("*.md")))
     # These show a service that b2ct does not have, and lab.yml.
-    if page.name not in {"add-a-service.md", "lab.md"} and any(blocks(page))
+    if page.name not in {"add-a-service.md", "rehearse-a-site.md"}
 }
+
+
+def subjects() -> Iterator[tuple[str, str]]:
+    """Iterate over the name and text of each page, or of its sections if READINGS names one."""
+    for page, text in PAGES.items():
+        if any(name.startswith(f"{page}, ") for name in READINGS):
+            for heading, body in sections(text).items():
+                yield f"{page}, {heading}", body
+        else:
+            yield page, text
+
+
+SUBJECTS = {name: text for name, text in subjects() if any(blocks(text))}
 
 
 def merged(old: yaml.Node | None, new: yaml.Node) -> yaml.Node:
@@ -261,23 +282,36 @@ def new_site(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], yaml.N
     return written
 
 
-@pytest.mark.parametrize("page", PAGES)
+@pytest.mark.parametrize("subject", SUBJECTS)
 def test_the_lines_of_a_page_pass_in_a_new_site(
-    page: str, new_site: Callable[[str], yaml.Node], folder: Path
+    subject: str, new_site: Callable[[str], yaml.Node], folder: Path
 ) -> None:
-    reading = READINGS.get(page, Reading())
-    prose = " ".join(PAGES[page].read_text().split())
+    reading = READINGS.get(subject, Reading())
+    prose = " ".join(PAGES[subject.partition(", ")[0]].split())
     assert [words for words in reading.notes.values() if words not in prose] == []
     site = merged(new_site(reading.options), yaml.compose(reading.given or "{}"))
     found = []
-    for block in map(filled, blocks(PAGES[page])):
+    for block in map(filled, blocks(SUBJECTS[subject])):
         site = merged(None if block.startswith("plugin:") else site, yaml.compose(block))
         found += findings(site, folder, list(reading.notes))
     assert not found, "\n".join(found)
 
 
+@pytest.mark.parametrize("transport", ["Fibre Channel", "iSCSI"])
+@pytest.mark.parametrize("with_ha", [False, True])
+def test_each_example_of_a_san_is_complete(
+    transport: str, with_ha: bool, new_site: Callable[[str], yaml.Node], folder: Path
+) -> None:
+    (san,) = blocks(section("core/set-up-the-san.md", transport))
+    site = merged(new_site(f"--hypervisors 4 {PAIR if with_ha else ''}"), yaml.compose(san))
+    if with_ha:
+        ha = next(blocks(section("core/set-up-high-availability.md", "Describe the HA pair")))
+        site = merged(site, yaml.compose(ha))
+    assert findings(site, folder, []) == []
+
+
 def test_the_lines_of_the_readme_need_only_the_section_site(folder: Path) -> None:
-    (block,) = blocks(ROOT / "README.md")
+    (block,) = blocks(PAGES["README.md"])
     assert findings(yaml.compose(HEAD + block), folder, []) == []
 
 
@@ -292,4 +326,4 @@ def test_a_problem_and_a_note_are_found(
     lines: str, words: str, new_site: Callable[[str], yaml.Node], folder: Path
 ) -> None:
     assert words in "".join(findings(merged(new_site(""), yaml.compose(lines)), folder, []))
-    assert READINGS.keys() < PAGES.keys()
+    assert READINGS.keys() < SUBJECTS.keys()

@@ -9,11 +9,12 @@ from click.testing import CliRunner
 
 from b2ct.cli import main
 from b2ct.load import read_site
-from tests.contract.test_page_sites import DOCS, blocks, merged
+from tests.contract.test_page_sites import blocks, merged
 from tests.lab.cloud import stages
 from tests.lab.cloud.variants import REFERENCE, VARIANTS
+from tests.pages import DOCS
 
-PAGE = DOCS / "tutorial/reference-site.md"
+PAGE = (DOCS / "tutorial/the-reference-site.md").read_text()
 
 
 def test_the_reference_site_has_no_problems_and_no_notes():
@@ -22,7 +23,7 @@ def test_the_reference_site_has_no_problems_and_no_notes():
 
 def test_the_tutorial_reaches_the_reference_site(tmp_path):
     expected = read_site(REFERENCE).site
-    (command,) = re.findall(r"(?s)b2ct new torino (.*?)\n```", PAGE.read_text())
+    (command,) = re.findall(r"(?s)b2ct new torino (.*?)\n```", PAGE)
     options = shlex.split(command.replace("\\\n", ""))
     answers = ["--yes", "--admin", "ada", "--ssh-key", expected.site.admins[0].ssh_keys[0]]
     answers += ["--vm-range", "10.20.0.200-10.20.0.249"]

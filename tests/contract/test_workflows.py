@@ -12,10 +12,11 @@ import yaml
 from packaging.requirements import Requirement
 
 from tests.containers import runner
+from tests.pages import section
 
 ROOT = Path(__file__).resolve().parents[2]
 TEXTS = {file.name: file.read_text() for file in sorted(ROOT.glob(".github/workflows/*"))}
-HOW_TO = (ROOT / "docs/guides/test-with-molecule.md").read_text()
+HOW_TO = section("guides/test-with-molecule.md", "Test your own roles")
 (TEXTS["how-to"],) = re.findall(r"```yaml\n(# \.github/.*?)```", HOW_TO, re.S)
 
 
@@ -51,7 +52,7 @@ def test_a_hosted_job_runs_plain_molecule_with_the_official_images() -> None:
     assert all("el9" in runner.images_of(name) for name in matrix["scenario"])
     assert "B2CT_IMAGE" not in TEXTS["test.yml"]
     commands = job["steps"][-1]["run"].replace("${{ matrix.scenario }}", "squid")
-    assert commands in (ROOT / "docs/guides/test-with-molecule.md").read_text()
+    assert commands in section("guides/test-with-molecule.md", "Test b2ct's roles")
 
 
 def test_each_target_of_the_ci_script_has_a_job() -> None:

@@ -23,12 +23,16 @@ from b2ct.opennebula.workers import software
 from tests.boot.qemu import Drive, Machine, MachineSpec
 from tests.boot.test_worker_image import MAC, context
 from tests.containers.vendor import run
-from tests.contract.test_page_sites import DOCS, blocks, merged
+from tests.contract.test_page_sites import blocks, merged
 from tests.cvmfs import real
 from tests.cvmfs.world import CACHE, NAME_SERVER, World, cache_log
+from tests.pages import section
 from tests.unit.site_texts import SSH_KEY
 from tests.waiting import until
 
+HOW_TO = section(
+    "optional/run-workers-and-batch-jobs.md", "Provide DIRAC workers to a virtual organisation (VO)"
+)
 #: Like a job, it goes on running: DIRAC switches a worker off when its pilot has ended.
 PILOT = """\
 cksum </cvmfs/belle.cern.ch/data/000
@@ -79,7 +83,7 @@ def site_with_image(folder: Path, mirror: str) -> Path:
         },
     }
     text = yaml.compose((site / "site.yml").read_text())
-    for lines in (yaml.safe_dump(own), *blocks(DOCS / "how-to/give-workers-to-an-organisation.md")):
+    for lines in (yaml.safe_dump(own), *blocks(HOW_TO)):
         text = merged(text, yaml.compose(lines))
     (site / "site.yml").write_text(yaml.serialize(text))
     b2ct("check", str(site))

@@ -20,15 +20,16 @@ import pytest
 import yaml
 
 from b2ct.lab.open import up
-from tests.contract.test_page_sites import DOCS, blocks, merged
+from tests.contract.test_page_sites import blocks, merged
 from tests.lab.marker import fill_disks
 from tests.lab.runs import BOOT_ID, FIREWALL, b2ct, played, told, unplugged
 from tests.lab.sans import MOUNT, San, Writer, lost, until, writers
+from tests.pages import section
 from tests.unit.site_texts import SSH_KEY
 
 pytestmark = [pytest.mark.lab, pytest.mark.xdist_group("lab-buildings")]
 
-HOW_TO = DOCS / "how-to/survive-the-loss-of-a-building.md"
+HOW_TO = section("optional/span-two-buildings.md", "Keep the SAN running: quorum device and SBD")
 MEMBERS = ("node1", "node2")
 #: The SBD disk in the building of each node.
 DISKS = {"node1": "sbd_a", "node2": "sbd_b", "control1": "sbd_c"}

@@ -6,6 +6,7 @@ import yaml
 
 from tests.opennebula import first_site
 from tests.opennebula.first_site import block, on
+from tests.pages import section
 
 SMALL = {
     "size": {"cpu": 1, "memory": "768MiB", "disk": "4GiB"},
@@ -26,7 +27,8 @@ EXPORT { Export_Id = 1; Path = /srv/batch; Pseudo = /srv/batch; FSAL { Name = VF
 def add_queue(site: dict) -> None:
     site["networks"]["service"]["ipv4"]["vm_ranges"] = ["10.89.0.200-10.89.0.209"]
     site["hardware"]["server"]["attach"]["service"]["bridge"] = "br-service"
-    queue = yaml.safe_load(block("run-a-batch-queue.md", "yaml"))
+    how_to = section("optional/run-workers-and-batch-jobs.md", "Run a Slurm batch queue")
+    queue = yaml.safe_load(block(how_to, "yaml"))
     site["opennebula"] |= {"images": queue["opennebula"]["images"], "templates": {}}
     site["workers"] = {
         "jobs": queue["workers"]["jobs"] | SMALL | {"number": 1, "network": "service"}

@@ -12,7 +12,6 @@ from pathlib import Path
 
 import yaml
 
-from tests.containers.places import ROOT
 from tests.containers.session import ADMIN, admin_public_key
 from tests.opennebula import which
 
@@ -60,8 +59,7 @@ def on(node: str, script: str, feed: str | None = None) -> str:
     return run("podman", "exec", "-i", node, "sh", "-ec", script, feed=feed)
 
 
-def block(page: str, language: str, number: int = 0) -> str:
-    text = (ROOT / "docs/how-to" / page).read_text()
+def block(text: str, language: str, number: int = 0) -> str:
     return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)[number]
 
 

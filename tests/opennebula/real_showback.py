@@ -22,9 +22,9 @@ from b2ct.node.client import Client
 from b2ct.node.machines import ALL
 from b2ct.node.programs.usage import Count, open_store, sums
 from b2ct.remote.hosts import CommandResult
-from tests.containers.places import ROOT
 from tests.contract.test_page_sites import blocks
 from tests.opennebula.alone import RealCloud, isolate
+from tests.pages import section
 from tests.unit.site_texts import SSH_KEY
 from tests.waiting import until
 
@@ -131,7 +131,8 @@ def costs(counted, tmp_path, monkeypatch):
     )
     assert new.exit_code == 0, new.output
     written = site.read_text()
-    how_to = yaml.safe_load(next(iter(blocks(ROOT / "docs/optional/track-usage-and-idle-vms.md"))))
+    text = section("optional/track-usage-and-idle-vms.md", "Set prices and report costs (showback)")
+    how_to = yaml.safe_load(next(blocks(text)))
 
     def open_cloud(loaded, *_):
         answer = CommandResult(0, counted.sums)

@@ -12,6 +12,7 @@ from b2ct.inventory import inventory
 from b2ct.inventory.restricted import with_restrictions
 from b2ct.load import load_site
 from b2ct.verify.checks import test_lvs
+from tests.pages import section
 from tests.unit.site_texts import notes
 
 ROOT = Path(__file__).parents[2]
@@ -124,6 +125,6 @@ def test_the_how_to_sends_an_ssh_key():
 
 def test_the_how_to_says_who_can_import_from_a_marketplace():
     settings = with_restrictions(load_site(ROOT / "inventories/example"), {})
-    page = (ROOT / "docs/optional/share-images-and-volumes.md").read_text()
+    page = section("optional/share-images-and-volumes.md", "Share signed VM images between sites")
     restricted = "FORMAT" in settings["IMAGE_RESTRICTED_ATTR"]
     assert restricted == ("Ordinary users cannot" in " ".join(page.split()))

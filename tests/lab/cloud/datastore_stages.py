@@ -12,7 +12,6 @@ import yaml
 
 from b2ct.lab.lab import Lab
 from b2ct.model.paths import DATASTORES
-from tests.containers.places import ROOT
 from tests.lab import real
 from tests.lab.cloud import lifecycle, machines, nfs_server, stages
 from tests.lab.cloud.ceph_server import CephServer
@@ -27,8 +26,9 @@ from tests.lab.cloud.datastore_variants import (
 )
 from tests.lab.cloud.variants import TEMPLATE
 from tests.lab.cloud.vm import DONE, POWEROFF
+from tests.pages import section
 
-HOW_TO = ROOT / "docs/optional/use-nfs-or-ceph.md"
+HOW_TO = section("optional/use-nfs-or-ceph.md", "NFS")
 _BEFORE_THE_MOVE = "written-on-a-local-disk"
 #: It is behind the guest's own files, and before the records of writer.sh.
 _SECTOR = 131000
@@ -78,7 +78,7 @@ def _store_ceph_key(vault: Path, key: str) -> None:
 
 def documented(start: str) -> str:
     """Return the command of the how-to page that starts with some words."""
-    lines = map(str.strip, HOW_TO.read_text().splitlines())
+    lines = map(str.strip, HOW_TO.splitlines())
     (command,) = (line for line in lines if line.startswith(start))
     return command
 

@@ -49,7 +49,7 @@ def refusal(b2ct, monkeypatch):
         done = b2ct("deploy", "--stage", "base", *words)
         assert done.exit_code == (0 if begun else 2), (done.output, done.exception)
         assert "is not compared" not in done.output
-        assert begun or "change-a-fixed-setting.md" in done.output, done.output
+        assert begun or "change-settings.md" in done.output, done.output
         return "" if begun else done.output
 
     return deploy

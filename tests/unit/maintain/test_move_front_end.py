@@ -7,21 +7,21 @@ from __future__ import annotations
 
 import re
 import shutil
-from pathlib import Path
 
 import pytest
 
 from b2ct.deploy.run import Outcome, Runner
 from b2ct.deploy.session import Session
 from b2ct.maintain.site import RunningSite
+from tests.pages import section
 from tests.unit.maintain.test_restore import STORES, Day, Shelf, restored
 
-PAGE = Path(__file__).parents[3] / "docs/guides/replace-and-remove-nodes.md"
+HOW_TO = section("guides/replace-and-remove-nodes.md", "Move the front-end to another server")
 
 
 @pytest.mark.slow
 def test_the_new_front_end_has_the_ca_the_images_and_the_vm(bench, failing_checks, monkeypatch):
-    assert re.findall(r"(?m)^ +b2ct (.*)", PAGE.read_text()) == ["backup torino", "restore torino"]
+    assert re.findall(r"(?m)^ +b2ct (.*)", HOW_TO) == ["backup torino", "restore torino"]
     real_deploy = RunningSite.deploy
     del bench.data["nodes"]["node2"], bench.data["nodes"]["node3"]
     day = Day(bench, monkeypatch)

@@ -21,6 +21,7 @@ from b2ct.node.programs.jail import checks, gate, script, warden
 from b2ct.node.programs.jail.warden import NOTE, Warden
 from b2ct.node.user_text import read_xml
 from tests import role_settings
+from tests.pages import section
 from tests.unit.opennebula.client import LOGIN, Client
 
 DAY = 86400
@@ -300,7 +301,7 @@ def test_the_pages_check_scans_all_ports_and_notices_a_broken_scanner(tmp_path):
         (tmp_path / "nmap").chmod(0o755)
         return script.run_script(check, {"PATH": f"{tmp_path}:/usr/bin:/bin"}, 60)
 
-    page = (role_settings.ROLES.parent / "docs/optional/protect-vms.md").read_text()
+    page = section("optional/protect-vms.md", "Quarantine new VMs")
     check = yaml.safe_load(page.split("```")[1].removeprefix("yaml"))["jail"]["check"]
     assert verdict("echo 22/open") == ""
     assert "22 6379" in verdict('echo 22/open; case "$*" in *-p-*) echo 6379/open; esac')

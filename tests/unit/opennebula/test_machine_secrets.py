@@ -28,6 +28,7 @@ from b2ct.node.programs import machine_secrets
 from b2ct.node.programs.machine_secrets import Courier, archive, on_host
 from tests import role_settings
 from tests.debs import unpack_with_needs
+from tests.pages import section
 from tests.unit.opennebula.client import Client
 from tests.waiting import until
 
@@ -235,8 +236,8 @@ def test_the_how_to_unblocks_the_agent_of_an_el_guest(
         pytest.raises(RuntimeError, match="guest-exec has been disabled"),
     ):
         deliver("1", GRANT)
-    page = Path(__file__).parents[3] / "docs/optional/protect-vms.md"
-    (command,) = re.findall(r"(?m)^(sed .*) /etc/sysconfig/qemu-ga$", page.read_text())
+    page = section("optional/protect-vms.md", "Deliver secrets to a VM")
+    (command,) = re.findall(r"(?m)^(sed .*) /etc/sysconfig/qemu-ga$", page)
     subprocess.run([*shlex.split(command), sysconfig], check=True)
     with real_agent(agent_package, sysconfig, option) as (deliver, _):
         assert deliver("1", GRANT)

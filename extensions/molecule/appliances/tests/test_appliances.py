@@ -19,9 +19,11 @@ from tests.opennebula import first_site, small_guest
 from tests.opennebula.first_site import FOLDER, FRONT, attempt, block, edit_site, on, oneadmin, run
 from tests.opennebula.reader import accept_host_key, enter, use_ssh
 from tests.opennebula.steps import in_order
+from tests.pages import section
 from tests.waiting import until
 
-MARKET, VOLUMES = "publish-appliances.md", "use-persistent-volumes.md"
+MARKET = section("optional/share-images-and-volumes.md", "Let users publish appliances")
+VOLUMES = section("optional/share-images-and-volumes.md", "Keep data on a persistent volume")
 PUBLISH, ENDORSE, BOOT, TRY = (block(MARKET, "sh", number) for number in range(4))
 FILES = "/var/lib/one/marketplace"
 GROUPS = {"anna": ["physics", "users"], "bob": ["users"]}

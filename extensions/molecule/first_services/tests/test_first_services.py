@@ -33,8 +33,16 @@ from tests.opennebula.first_site import (
     oneadmin,
     run,
 )
+from tests.pages import DOCS, section
 from tests.waiting import until
 
+EC2_PAGE = (DOCS / "optional/offer-an-ec2-api.md").read_text()
+SERVICES = (
+    EC2_PAGE,
+    section("optional/protect-vms.md", "Deliver secrets to a VM"),
+    section("optional/protect-vms.md", "Quarantine new VMs"),
+    section("optional/manage-logins-and-bans.md", "Take bans from a list"),
+)
 MIRROR = "10.89.0.5"
 KEYTAB = bytes(range(128, 192))
 KEY = "not-a-real-host-key-" * 3
@@ -84,8 +92,8 @@ def fill_vault(users, of_ec2) -> None:
 
 def describe_site(site: dict) -> None:
     cloud = site["opennebula"]
-    for page in ("offer-ec2", "give-a-secret-to-a-machine", "jail-new-machines", "ban-a-user"):
-        given = yaml.safe_load(block(f"{page}.md", "yaml"))
+    for text in SERVICES:
+        given = yaml.safe_load(block(text, "yaml"))
         given.pop("opennebula", None)
         site |= given
     key = {"SSH_PUBLIC_KEY": first_site.admin_public_key()}
@@ -281,7 +289,7 @@ def test_the_second_plan_of_opentofu_is_empty(monkeypatch) -> None:
     prefix = os.environ.get("B2CT_TEST_TOFU")
     if not prefix:
         pytest.skip("B2CT_TEST_TOFU is not set")
-    provider = block("offer-ec2.md", "hcl").replace("https://cloud.example.org/ec2/", URL)
+    provider = block(EC2_PAGE, "hcl").replace("https://cloud.example.org/ec2/", URL)
     image = ec2().describe_images()["Images"][0]["ImageId"]
     key = first_site.admin_public_key()
     (FOLDER / "main.tf").write_text(TOFU.format(provider=provider, key=key, image=image))

@@ -38,7 +38,7 @@ OWN_SETTING = "MAX_BACKUPS_HOST = 3"
 @pytest.fixture
 def page(request: pytest.FixtureRequest) -> Iterator[Reader]:
     """The step of the page whose number is in the name of the test."""
-    reader = Reader("first-year.md", int(request.node.name.split("_")[1]))
+    reader = Reader("your-first-year.md", int(request.node.name.split("_")[1]))
     yield reader
     assert request.session.testsfailed or not reader.blocks, "the page has further commands"
 
@@ -89,7 +89,7 @@ def change_site(old: str, new: str) -> None:
 
 
 def start_count() -> None:
-    page = Reader("first-year.md", 1)
+    page = Reader("your-first-year.md", 1)
     (address,) = re.findall(r'ETH0_IP="(.*)"', page.enter())
     accept_host_key(address)
     until("ssh takes the key", lambda: not attempt("ssh", f"debian@{address}", "true").returncode)

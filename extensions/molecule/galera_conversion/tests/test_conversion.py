@@ -7,7 +7,8 @@ import pytest
 
 from tests.containers.galera import await_size, node, sql
 from tests.containers.kills import B2CT
-from tests.containers.places import ROOT, SCENARIOS
+from tests.containers.places import SCENARIOS
+from tests.pages import section
 
 SCENARIO = SCENARIOS / "galera_conversion"
 NODES = ("control1", "node1", "node2")
@@ -97,8 +98,8 @@ def test_an_unreachable_server_is_not_taken_for_empty(site):
 
 
 def test_the_how_to_keeps_the_data_of_a_stopped_server_that_is_not_listed_first(site):
-    page = (ROOT / "docs/optional/use-galera-and-lvs.md").read_text()
-    assert f"mariadb: {EMPTY_FIRST}" in page
+    how_to = section("optional/use-galera-and-lvs.md", "Convert a single server to Galera")
+    assert f"mariadb: {EMPTY_FIRST}" in how_to
     node("control1").check_output("systemctl stop mariadb")
     deploy(site(EMPTY_FIRST))
     for name in NODES:

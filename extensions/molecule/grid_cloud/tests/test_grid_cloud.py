@@ -11,9 +11,11 @@ from tests.containers.grid import IAM, SLOW_S, GridJobs, Submitter, trust
 from tests.opennebula import apel, first_site
 from tests.opennebula.batch_queue import add_queue, serve_homes
 from tests.opennebula.first_site import FOLDER, FRONT, SITE, block, edit_site, on, oneadmin, run
+from tests.pages import section
 from tests.waiting import until
 
-PAGE, PASSWORD = "accept-grid-jobs.md", "not-a-real-password"
+HOW_TO = section("optional/run-workers-and-batch-jobs.md", "Accept grid jobs with an ARC-CE")
+PASSWORD = "not-a-real-password"
 
 
 def describe_site(site: dict) -> None:
@@ -30,7 +32,7 @@ def describe_site(site: dict) -> None:
 
 
 def add_grid(site: dict) -> None:
-    site |= yaml.safe_load(block(PAGE, "yaml").replace(".example.org", ".scenario.example.org"))
+    site |= yaml.safe_load(block(HOW_TO, "yaml").replace(".example.org", ".scenario.example.org"))
     site["grid"]["accounts"][0]["issuer"] += "belle"
     site["grid"]["banned"] = ["mallory"]
 
@@ -51,7 +53,7 @@ def test_the_image_is_built() -> None:
 
 
 def test_the_site_is_deployed() -> None:
-    run("sh", "-ec", block(PAGE, "sh"))
+    run("sh", "-ec", block(HOW_TO, "sh"))
     serve_homes()
     handover = (FOLDER / "for-belle.txt").read_text()
     trust(handover[handover.index("-----BEGIN") :])

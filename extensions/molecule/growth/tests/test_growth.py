@@ -15,11 +15,11 @@ from xml.etree import ElementTree
 
 import yaml
 
-from tests.containers.places import ROOT
 from tests.opennebula import first_site, small_guest
 from tests.opennebula.first_site import FOLDER, attempt, edit_site, on, oneadmin, run
 from tests.opennebula.reader import accept_host_key, enter, use_ssh
 from tests.opennebula.steps import in_order
+from tests.pages import section
 from tests.waiting import until
 
 OLD, NEW = "control1", "control2"
@@ -30,13 +30,14 @@ READ_CA_KEY = "openssl x509 -in /etc/b2ct/tls/ca.pem -noout -pubkey"
 CA_KEY = FOLDER / "ca.pub"
 
 
-def blocks(page: str) -> list[str]:
-    text = (ROOT / "docs/how-to" / page).read_text()
+def blocks(text: str) -> list[str]:
     return [textwrap.dedent(block) for block in re.findall(r"(?s)```\w+\n(.*?) *```", text)]
 
 
-MOVE_BACKUP, MOVE_STOP, MOVE_RESTORE = blocks("move-the-front-end.md")
-GALERA_BACKUP, GALERA_SETTINGS, GALERA_DEPLOY = blocks("convert-the-database-to-galera.md")
+MOVE = section("guides/replace-and-remove-nodes.md", "Move the front-end to another server")
+MOVE_BACKUP, MOVE_STOP, MOVE_RESTORE = blocks(MOVE)
+GALERA = section("optional/use-galera-and-lvs.md", "Convert a single server to Galera")
+GALERA_BACKUP, GALERA_SETTINGS, GALERA_DEPLOY = blocks(GALERA)
 
 
 def in_guest(command: str, address: str = GUEST) -> subprocess.CompletedProcess[str]:

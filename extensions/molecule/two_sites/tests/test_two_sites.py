@@ -29,9 +29,11 @@ from tests.opennebula.first_site import (
     oneadmin,
     run,
 )
+from tests.pages import section
 from tests.waiting import until
 
-PARTNER, PAGE = "10.89.0.31", "overflow-into-other-clouds.md"
+HOW_TO = section("optional/connect-to-other-clouds.md", "Set up cloud bursting")
+PARTNER = "10.89.0.31"
 PASSWORD, SECRET = "not-a-real-password", "not-a-real-key-for-ec2"
 ORIGIN = "packages.scenario.example.org"
 JOB = f"""#!/bin/sh
@@ -44,7 +46,7 @@ until test -e "go-$SLURM_JOB_PARTITION"; do sleep 5; ls >/dev/null; done
 
 
 def page(number: int) -> dict:
-    return yaml.safe_load(block(PAGE, "yaml", number))
+    return yaml.safe_load(block(HOW_TO, "yaml", number))
 
 
 def user(command: str, feed: str | None = None) -> str:
