@@ -109,10 +109,10 @@ update: setup-test ## Lock the newest Python packages that pyproject.toml allows
 	tools/lock --upgrade
 	$(MAKE) check
 
-demo: setup ## Check the example site, and make its install media
+demo: setup ## Check the example site, and make its install media (about 2 minutes)
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo
 
-demo-server: setup ## Install a virtual server from the example site's key, and log in to it
+demo-server: setup ## Install a virtual server from the example site's key, and log in to it (about 4.5 minutes)
 	@tools/setup-system tools/apt-lab.txt
 	@PATH="$(CURDIR)/$(BIN):$$PATH" tools/demo-server
 
@@ -307,7 +307,7 @@ bench: setup-test ## Measure the speed of loading, the inventory, rendering and 
 	$(BIN)/python benchmarks/render.py
 	$(BIN)/python benchmarks/usage.py
 
-docs: setup $(DOCS_STAMP) ## Build and check the handbook
+docs: setup $(DOCS_STAMP) ## Build and check the handbook (about 1.5 minutes)
 	@tools/handbook
 
 pictures: setup $(DOCS_STAMP) ## Take the handbook's screenshots with Chromium

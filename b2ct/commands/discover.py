@@ -126,7 +126,7 @@ def command(
     \b
     Example:
       b2ct discover /dev/disk/by-id/usb-SanDisk_Ultra_4C53-0:0 torino
-      b2ct discover /media/ada/B2CT-TORINO torino --node 1=control2 --yes
+      b2ct discover /media/ada/TORINO torino --node 1=control2 --yes
       b2ct discover servers.csv torino --like node1 --dry-run
       b2ct discover delivery.xlsx torino --column 'Port A=eno1' --column Owner=ignore
     """

@@ -137,7 +137,7 @@ def capture_command(
     \b
     Example:
       b2ct image capture torino node1
-      b2ct usb image torino --all -o torino.img
+      b2ct usb image torino --all --from image -o torino.img
     """
     from b2ct.image.capture import capture, golden_node
     from b2ct.remote.hosts import RemoteHosts, open_hosts

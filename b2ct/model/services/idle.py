@@ -76,5 +76,9 @@ class Idle(Model):
     keep_free_percent: Annotated[int, Field(ge=1, le=99), NOT_A_BOOLEAN, PERCENT] = Field(
         20, description="Share of the front-end's file system that undeploying must leave free"
     )
-    mail: OwnerMail | None = Field(None, description="Mail server; required for tell and undeploy")
+    mail: OwnerMail | None = Field(
+        None,
+        description="Mail server; required for tell and undeploy. Each mail has one plain recipient,"
+        " and names the account and its VMs",
+    )
     wake: Wake | None = Field(None, description="Wake VMs for updates; off by default")

@@ -189,7 +189,9 @@ argument_specs:
         description: The same for the scheduler configuration, C(schedulers/rank.conf), or C(sched.conf) on 6.10.
       opennebula_frontend_dummy_drivers:
         type: bool
-        description: Whether to enable OpenNebula's C(dummy) drivers, which simulate hosts for testing.
+        description: >-
+          Whether to enable OpenNebula's C(dummy) drivers, which simulate hosts for testing. It also enables
+          monitoring of C(dummy) system datastores, without which OpenNebula 6.10 places no VMs on these hosts.
       opennebula_frontend_datastore_folder:
         type: str
         description: Datastore directory, matching C(DATASTORE_LOCATION) in the settings. It is owned by oneadmin.
