@@ -76,7 +76,7 @@ workers:
 PAIR = "--controls 2"
 NAT = "--vm-range none"
 EL = "--release almalinux-9"
-#: By page, or by page and `##` heading: then each section of that page starts from a new site.
+INSTALLATION = "optional/customise-the-installation.md"
 #: By page, or by "page, heading": then each `##` section of that page starts from a new site.
 READINGS = {
     "core/set-up-high-availability.md": Reading(f"{PAIR} {EL}"),
@@ -106,10 +106,10 @@ READINGS = {
     ),
     "optional/connect-to-other-clouds.md, Connect two sites with a WireGuard VPN": Reading(NAT),
     "optional/connect-to-other-clouds.md, Set up cloud bursting": Reading(NAT, QUEUE),
-    "optional/customise-the-installation.md, Install additional packages": Reading(
+    f"{INSTALLATION}, Install additional packages": Reading(
         notes={"no node is of this family": "notes an entry for a family that no node has"}
     ),
-    "optional/customise-the-installation.md, Install with your own PXE server, Foreman or Cobbler": Reading(
+    f"{INSTALLATION}, Install with your own PXE server, Foreman or Cobbler": Reading(
         EL, notes={"erased without a question": "erases its disks at every boot, without a check"}
     ),
     "optional/run-workers-and-batch-jobs.md, Accept grid jobs with an ARC-CE": Reading(NAT, QUEUE),
@@ -123,9 +123,7 @@ READINGS = {
         notes={"GFS2 survives the loss of hall-a or hall-b": "which losses GFS2 survives"}
     ),
     "optional/track-usage-and-idle-vms.md, Report usage": Reading(
-        notes={
-            "the site has no backup": ("Have [a backup](../guides/back-up-and-restore.md) first")
-        }
+        notes={"the site has no backup": "Have [a backup](../guides/back-up-and-restore.md) first"}
     ),
     "optional/use-galera-and-lvs.md, Galera": Reading(
         given=f"{CACHE}  control2:"

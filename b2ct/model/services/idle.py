@@ -78,7 +78,7 @@ class Idle(Model):
     )
     mail: OwnerMail | None = Field(
         None,
-        description="Mail server; required for tell and undeploy. Each mail has one plain recipient,"
-        " and names the account and its VMs",
+        description="Mail server; required for tell and undeploy. Each mail has one plain"
+        " recipient, and names the account and its VMs",
     )
     wake: Wake | None = Field(None, description="Wake VMs for updates; off by default")
